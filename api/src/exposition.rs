@@ -17,14 +17,15 @@ const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Returns the content type and the page for a request with `headers`, given the page in
 /// OpenMetrics format.
 pub fn exposition(headers: &HeaderMap, open_metrics: String) -> (&'static str, String) {
-    let media_type = accepted_media_types(headers).unwrap_or_default();
-    let prefers_open_metrics = media_type
-        .iter()
-        .find_map(|media_type| match media_type.as_str() {
-            "application/openmetrics-text" => Some(true),
-            "text/plain" | "text/*" | "*/*" => Some(false),
-            _ => None,
-        });
+    let media_types = accepted_media_types(headers).unwrap_or_default();
+    let prefers_open_metrics =
+        media_types
+            .iter()
+            .find_map(|media_type| match media_type.as_str() {
+                "application/openmetrics-text" => Some(true),
+                "text/plain" | "text/*" | "*/*" => Some(false),
+                _ => None,
+            });
     if prefers_open_metrics == Some(true) {
         return (OPEN_METRICS, open_metrics);
     }
@@ -38,9 +39,9 @@ fn prometheus_text(open_metrics: &str) -> String {
         .collect();
     let mut text = String::with_capacity(open_metrics.len() + 16 * counters.len());
     for line in open_metrics.lines() {
-        let mut words = line.splitn(4, ' ');
-        let words = (words.next(), words.next(), words.next(), words.next());
-        match words {
+        let mut tokens = line.splitn(4, ' ');
+        let tokens = (tokens.next(), tokens.next(), tokens.next(), tokens.next());
+        match tokens {
             (Some("#"), Some("EOF" | "UNIT"), ..) => continue,
             (Some("#"), Some(keyword), Some(name), Some(rest)) if counters.contains(name) => {
                 text.extend(["# ", keyword, " ", name, "_total ", rest]);

@@ -21,8 +21,8 @@ pub const NOT_COORDINATOR: &str = "trimaran-not-coordinator";
 /// request that it could not start in that time, and never executes it later.
 pub const TIMEOUT_MS: &str = "trimaran-timeout-ms";
 
-/// In a query to the controllers: only a controller that a majority currently follows may respond.
-/// The value is ignored.
+/// Marks a query to the controllers as linearizable: only a leader confirmed by a majority may
+/// respond. The value is ignored.
 pub const LINEARIZABLE: &str = "trimaran-linearizable";
 
 /// On produce requests: `all` (default, also `-1`), `leader` (also `1`) or `none` (also `0`).

@@ -1,8 +1,8 @@
 //! Determines whether a failed append may have written its records.
 //!
-//! This is the only place that knows which errors guarantee that nothing was written. An error may
-//! state the outcome under `outcome` in its details, and that takes precedence, because the leader
-//! knows best. Otherwise the error code decides, and any doubt means "unknown".
+//! Only this module defines which errors guarantee that nothing was written. An explicit `outcome`
+//! in the error's details takes precedence, because the leader knows whether it appended the
+//! records. Otherwise the outcome is derived from the error code, and defaults to "unknown".
 
 use serde_json::{Value, json};
 use trimaran_types::KafkaError;
@@ -23,8 +23,8 @@ pub fn write_outcome(api_error: &ApiError) -> WriteOutcome {
     }
     match api_error.body.kafka_error {
         Some(error) => kafka_error_outcome(error),
-        // The REST layer rejects a request before it writes anything, so only a server error leaves
-        // doubt.
+        // The REST layer returns client errors before it writes anything, so only a server error
+        // has an unknown outcome.
         None if api_error.status.is_client_error() => WriteOutcome::NothingWritten,
         None => WriteOutcome::Unknown,
     }

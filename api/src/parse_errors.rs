@@ -37,7 +37,7 @@ pub fn describe_json_error(error: &serde_json::Error) -> String {
 /// Rewrites `text`, an error message of the query string parser, in terms that API users know.
 pub fn describe_query_error(text: &str) -> String {
     let parser_prefix = "Failed to deserialize query string";
-    text.replace(parser_prefix, "the query is not usable")
+    text.replace(parser_prefix, "invalid query string")
         .replace("invalid digit found in string", "expected a whole number")
         .replace(
             "cannot parse integer from empty string",

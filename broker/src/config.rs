@@ -61,7 +61,8 @@ pub struct BrokerConfig {
     pub log_scrub: LogScrubConfig,
     /// The level and format of the process log.
     pub logging: LoggingConfig,
-    /// What was set of all this, in the file or on the command line, by name, without units.
+    /// The settings given explicitly in the file or on the command line, by name, with values
+    /// stripped of unit suffixes.
     pub explicit_settings: BTreeMap<String, String>,
     /// The default value of each setting on this machine, by name.
     pub defaults: BTreeMap<String, String>,
@@ -89,11 +90,11 @@ pub struct RequestsConfig {
     /// `request.timeout.ms`: how long a produce or admin request waits for its result; default
     /// 30,000.
     pub timeout: Duration,
-    /// `queued.max.request.bytes`: request bodies in memory, all connections together; default
-    /// 256 MiB.
+    /// `queued.max.request.bytes`: the memory limit for request bodies across all connections;
+    /// default 256 MiB.
     pub body_bytes_max: usize,
-    /// `queued.max.response.bytes`: records read for clients and other brokers that wait to be sent,
-    /// all connections together; default 256 MiB.
+    /// `queued.max.response.bytes`: the memory limit, across all connections, for records waiting
+    /// to be sent to clients and other brokers; default 256 MiB.
     pub response_bytes_max: usize,
     /// `rest.compat`: the proxy that the v2 API imitates unless a request selects one; default
     /// `confluent`.
@@ -170,23 +171,36 @@ impl BrokerConfig {
     /// Returns the first invalid setting or unknown key.
     pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
         kafka::translate(&mut settings)?;
-        let request_timeout = ms(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
+        let request_timeout =
+            duration_setting(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
         let mut config = Self {
-            broker_id: BrokerId(settings.required("node.id", "it names this broker")?),
+            broker_id: BrokerId(settings.required("node.id", "set it to this broker's unique id")?),
             rack: settings.optional("broker.rack")?,
             logs: LogsConfig::from_settings(&settings)?,
             controllers: addresses::controllers(&settings)?,
             listeners: ListenersConfig::from_settings(&settings)?,
-            session: session(&settings)?,
+            session: session_config(&settings)?,
             replication: ReplicationConfig {
-                lag_time_max: ms(&settings, "replica.lag.time.max.ms", 20_000, 100, NEVER_MS)?,
+                lag_time_max: duration_setting(
+                    &settings,
+                    "replica.lag.time.max.ms",
+                    20_000,
+                    100,
+                    NEVER_MS,
+                )?,
                 lag_bytes_max: settings.limit(
                     "replica.lag.bytes.max",
                     16 * MIB as u64,
                     64 * 1024,
                     64 * 1024 * MIB as u64,
                 )?,
-                fetch_wait_max: ms(&settings, "replica.fetch.wait.max.ms", 500, 1, 60_000)?,
+                fetch_wait_max: duration_setting(
+                    &settings,
+                    "replica.fetch.wait.max.ms",
+                    500,
+                    1,
+                    60_000,
+                )?,
                 append_bytes_max: settings.limit(
                     "queued.append.max.bytes",
                     64 * MIB,
@@ -257,7 +271,8 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Ten years: the upper bound of times that Kafka lets an operator set to "never".
 const NEVER_MS: u64 = 10 * 365 * DAY_MS;
 
-/// `queued.max.request.bytes`. In Kafka, -1 and 0 mean unlimited; here they select the largest budget.
+/// Parses `queued.max.request.bytes`. In Kafka, -1 and 0 mean unlimited; here they select the
+/// largest budget.
 fn request_bytes_max(settings: &Settings) -> Result<usize, ConfigError> {
     let (key, largest) = ("queued.max.request.bytes", 64 * 1024 * MIB);
     match settings.limit(key, 256 * MIB, 16 * MIB, largest) {
@@ -266,30 +281,42 @@ fn request_bytes_max(settings: &Settings) -> Result<usize, ConfigError> {
     }
 }
 
-fn ms(
+fn duration_setting(
     settings: &Settings,
     key: &str,
     default: u64,
-    low: u64,
-    high: u64,
+    min: u64,
+    max: u64,
 ) -> Result<Duration, ConfigError> {
     settings
-        .limit(key, default, low, high)
+        .limit(key, default, min, max)
         .map(Duration::from_millis)
 }
 
-fn session(settings: &Settings) -> Result<SessionConfig, ConfigError> {
+fn session_config(settings: &Settings) -> Result<SessionConfig, ConfigError> {
     let session = SessionConfig {
-        heartbeat_interval: ms(settings, "broker.heartbeat.interval.ms", 250, 10, 60_000)?,
-        session_timeout: ms(settings, "broker.session.timeout.ms", 9_000, 100, 600_000)?,
-        registration_timeout: ms(
+        heartbeat_interval: duration_setting(
+            settings,
+            "broker.heartbeat.interval.ms",
+            250,
+            10,
+            60_000,
+        )?,
+        session_timeout: duration_setting(
+            settings,
+            "broker.session.timeout.ms",
+            9_000,
+            100,
+            600_000,
+        )?,
+        registration_timeout: duration_setting(
             settings,
             "initial.broker.registration.timeout.ms",
             60_000,
             100,
             NEVER_MS,
         )?,
-        shutdown_timeout: ms(
+        shutdown_timeout: duration_setting(
             settings,
             "controlled.shutdown.timeout.ms",
             30_000,

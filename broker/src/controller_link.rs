@@ -19,13 +19,14 @@ use trimaran_types::KafkaError;
 pub struct ControllerLink {
     http: Client,
     bootstrap: Vec<String>,
-    counter: AtomicUsize,
+    bootstrap_cursor: AtomicUsize,
     active: Mutex<Option<String>>,
     has_joined: AtomicBool,
     /// Whether a controller of another cluster has already been logged.
     foreign_cluster_logged: AtomicBool,
-    /// Another client, which is directed to the active controller whenever that responds here.
-    directed: Option<Arc<Controllers>>,
+    /// Another controller client. Whenever the active controller responds on this link, that client
+    /// is updated to prefer it.
+    shared_client: Option<Arc<Controllers>>,
 }
 
 impl ControllerLink {
@@ -35,18 +36,18 @@ impl ControllerLink {
         Self {
             http,
             bootstrap,
-            counter: AtomicUsize::new(0),
+            bootstrap_cursor: AtomicUsize::new(0),
             active: Mutex::new(None),
             has_joined: AtomicBool::new(false),
             foreign_cluster_logged: AtomicBool::new(false),
-            directed: None,
+            shared_client: None,
         }
     }
 
     /// Makes `controllers` prefer the active controller whenever that responds on this link.
     #[must_use]
-    pub fn directing(mut self, controllers: Arc<Controllers>) -> Self {
-        self.directed = Some(controllers);
+    pub fn share_active_controller_with(mut self, controllers: Arc<Controllers>) -> Self {
+        self.shared_client = Some(controllers);
         self
     }
 
@@ -66,8 +67,8 @@ impl ControllerLink {
         if let Some(address) = active.as_ref() {
             return address.clone();
         }
-        let counter = self.counter.load(Ordering::Relaxed);
-        let index = counter
+        let bootstrap_cursor = self.bootstrap_cursor.load(Ordering::Relaxed);
+        let index = bootstrap_cursor
             .checked_rem(self.bootstrap.len())
             .unwrap_or_default();
         self.bootstrap.get(index).cloned().unwrap_or_default()
@@ -80,7 +81,7 @@ impl ControllerLink {
         }
         let mut active = self.active.lock();
         *active = None;
-        self.counter.fetch_add(1, Ordering::Relaxed);
+        self.bootstrap_cursor.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records that the broker has joined the cluster. From now on a cluster id mismatch means that
@@ -92,12 +93,15 @@ impl ControllerLink {
 
     /// Turns a cluster id mismatch into a retriable error if the broker has already joined.
     fn classify_error(&self, error: CallError, address: &str) -> CallError {
-        let foreign = match &error {
-            CallError::Refused(rejection) => Some(&rejection.body)
-                .filter(|it| it.kafka_error == Some(KafkaError::InconsistentClusterId)),
+        let cluster_id_mismatch = match &error {
+            CallError::Refused(rejection) => Some(&rejection.body).filter(|error_body| {
+                error_body.kafka_error == Some(KafkaError::InconsistentClusterId)
+            }),
             _ => None,
         };
-        let Some(rejection) = foreign.filter(|_| self.has_joined.load(Ordering::Relaxed)) else {
+        let Some(rejection) =
+            cluster_id_mismatch.filter(|_| self.has_joined.load(Ordering::Relaxed))
+        else {
             return error;
         };
         let cause = rejection.message.clone();
@@ -123,8 +127,8 @@ impl ControllerLink {
         &self,
         request: impl FnOnce(&Client, &str) -> RequestBuilder,
     ) -> Result<T, CallError> {
-        let (address, response) = self.open(request).await?;
-        self.read(response, &address).await
+        let (address, response) = self.send_request(request).await?;
+        self.decode_response(response, &address).await
     }
 
     /// Decodes a response from `address` as JSON or MessagePack, according to its content type.
@@ -132,7 +136,7 @@ impl ControllerLink {
     /// # Errors
     /// Fails if the body is truncated or malformed. The next request then goes to another
     /// controller.
-    pub async fn read<T: DeserializeOwned>(
+    pub async fn decode_response<T: DeserializeOwned>(
         &self,
         response: Response,
         address: &str,
@@ -140,7 +144,11 @@ impl ControllerLink {
         let is_msgpack = response
             .headers()
             .get(http::header::CONTENT_TYPE)
-            .is_some_and(|kind| kind.as_bytes().starts_with(headers::MSGPACK.as_bytes()));
+            .is_some_and(|content_type| {
+                content_type
+                    .as_bytes()
+                    .starts_with(headers::MSGPACK.as_bytes())
+            });
         let bytes = read_body(response, address)
             .await
             .inspect_err(|_| self.mark_failed(address))?;
@@ -159,7 +167,7 @@ impl ControllerLink {
     }
 
     /// Sends one request, and returns the controller's address and the unread response.
-    pub async fn open(
+    pub async fn send_request(
         &self,
         request: impl FnOnce(&Client, &str) -> RequestBuilder,
     ) -> Result<(String, Response), CallError> {
@@ -168,7 +176,7 @@ impl ControllerLink {
         match call_bytes(request, &address).await {
             Ok(response) => {
                 self.update_active(response.headers());
-                if let Some(controllers) = &self.directed
+                if let Some(controllers) = &self.shared_client
                     && active_controller(response.headers()) == Some(&address)
                 {
                     controllers.prefer(&address);
@@ -196,8 +204,9 @@ impl ControllerLink {
     }
 }
 
-/// The address of the active controller according to a controller's response. It is absent if that controller
-/// is not in contact with a quorum, so its metadata may be stale.
+/// Returns the active controller's address from a controller's response headers. The header is
+/// absent if the responder is not in contact with a quorum, in which case its metadata may be
+/// stale.
 pub(crate) fn active_controller(response: &HeaderMap) -> Option<&str> {
     let value = response.get(headers::CONTROLLER_LEADER)?.to_str().ok()?;
     value.split_once('@').map(|(_, address)| address)
@@ -213,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn the_active_controller_comes_first_until_it_fails() {
+    fn active_controller_is_preferred_until_it_fails() {
         let link = link();
         assert_eq!(link.address(), "a:1");
         let mut response_headers = HeaderMap::new();
@@ -227,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_of_another_cluster_is_fatal_only_to_a_broker_that_has_not_joined() {
+    fn cluster_id_mismatch_is_fatal_only_before_joining() {
         let link = link();
         let rejection = ApiError::kafka(KafkaError::InconsistentClusterId, "no");
         let rejection = CallError::Refused(rejection);
@@ -239,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_failure_of_another_address_changes_nothing() {
+    fn mark_failed_ignores_an_address_that_is_not_current() {
         let link = link();
         link.mark_failed("b:2");
         assert_eq!(link.address(), "a:1");

@@ -12,8 +12,8 @@ use crate::config::{LogFormat, LoggingConfig};
 /// would be read as a module name and silence everything else.
 pub fn check_level(level: &str) -> Result<(), String> {
     EnvFilter::try_new(level).map_err(|error| error.to_string())?;
-    let bare = level.split(',').map(str::trim);
-    for word in bare.filter(|part| !part.contains(['=', '['])) {
+    let directives = level.split(',').map(str::trim);
+    for word in directives.filter(|part| !part.contains(['=', '['])) {
         if word.parse::<LevelFilter>().is_err() {
             return Err(format!(
                 "'{word}' is not a level: expected error, warn, info, debug, trace or off, or a filter \
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_data_plane_is_logged_as_the_rest_of_the_broker() {
+    fn broker_directives_also_apply_to_the_data_plane() {
         assert_eq!(with_data_plane("info"), "info");
         assert_eq!(
             with_data_plane(

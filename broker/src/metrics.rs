@@ -26,12 +26,12 @@ struct RequestLabels {
     status: u16,
 }
 
-/// One value of the broker's state: name, help, value.
+/// A gauge sample of the broker's state, as `(name, help, value)`.
 pub type Observation = (&'static str, &'static str, u64);
 
 type Observer = Box<dyn Fn() -> Vec<Observation> + Send + Sync>;
 
-/// One value of a log directory: name, help, path of the directory, value.
+/// A gauge sample of a log directory, as `(name, help, directory path, value)`.
 pub type DirObservation = (&'static str, &'static str, String, u64);
 
 type DirObserver = Box<dyn Fn() -> Vec<DirObservation> + Send + Sync>;
@@ -91,7 +91,7 @@ impl Metrics {
     /// effect.
     pub fn observe(&self, observer: impl Fn() -> Vec<Observation> + Send + Sync + 'static) {
         if self.observer.set(Box::new(observer)).is_err() {
-            tracing::error!("metrics are observed twice; the first observer stays");
+            tracing::error!("a metrics observer is already registered; ignoring the new one");
         }
     }
 
@@ -99,7 +99,7 @@ impl Metrics {
     /// first call has an effect.
     pub fn observe_dirs(&self, observer: impl Fn() -> Vec<DirObservation> + Send + Sync + 'static) {
         if self.dir_observer.set(Box::new(observer)).is_err() {
-            tracing::error!("log directories are observed twice; the first observer stays");
+            tracing::error!("a log directory observer is already registered; ignoring the new one");
         }
     }
 
@@ -160,7 +160,7 @@ impl Metrics {
         self.register_dirs(registry);
         let mut text = String::new();
         if let Err(error) = encode(&mut text, &root_registry) {
-            tracing::error!(%error, "metrics cannot be written");
+            tracing::error!(%error, "cannot encode the metrics");
         }
         text
     }
@@ -189,7 +189,7 @@ mod tests {
         metrics.sync_times().observe("/a", synced(1500));
         metrics.observe(|| vec![("fenced", "1 while fenced", 1)]);
         metrics.observe_dirs(|| {
-            let of = |dir: &str, value| {
+            let dir_observation = |dir: &str, value| {
                 (
                     "log_dir_failed",
                     "1 once it has failed",
@@ -197,7 +197,7 @@ mod tests {
                     value,
                 )
             };
-            vec![of("/a", 0), of("/b", 1)]
+            vec![dir_observation("/a", 0), dir_observation("/b", 1)]
         });
         let text = metrics.text(|_| ());
         for line in [

@@ -18,11 +18,11 @@ pub enum Phase {
     /// The broker is opening its logs.
     Recovering {
         /// The number of open logs.
-        done: usize,
+        opened: usize,
         /// The total number of logs.
         total: usize,
     },
-    /// The broker is ready, and is waiting to be unfenced.
+    /// The broker has finished starting up and is waiting to be unfenced.
     WaitingToServe,
     /// The broker is serving.
     Serving,
@@ -52,9 +52,10 @@ pub struct OutOfService {
     pub reasons: Vec<String>,
     /// The partitions (`topic-n`, sorted) that reject appends on this broker because the disk is
     /// full.
-    pub lacking_space: Vec<String>,
-    /// The number of stray logs, which are retained although no committed metadata explains them.
-    pub strays_kept: u64,
+    pub out_of_space: Vec<String>,
+    /// The number of stray logs: logs that are retained although the committed metadata does not
+    /// account for them.
+    pub retained_strays: u64,
 }
 
 impl std::fmt::Debug for ReplicaStatusProbe {
@@ -158,21 +159,21 @@ impl Readiness {
     fn phase_reason(&self) -> Option<String> {
         Some(match &*self.phase.borrow() {
             Phase::Metadata { problem: None } => {
-                "the metadata log is not replayed to its end yet".to_owned()
+                "the broker has not caught up with the metadata log yet".to_owned()
             }
             Phase::Metadata {
                 problem: Some(problem),
             } => problem.clone(),
             Phase::Registering => "not registered with the controllers yet".to_owned(),
-            Phase::Recovering { done, total } => {
-                format!("opening logs: {done} of {total} are open")
+            Phase::Recovering { opened, total } => {
+                format!("opening logs: {opened} of {total} are open")
             }
             Phase::WaitingToServe => {
-                "the controllers have not put this broker into service yet".to_owned()
+                "waiting for the controllers to unfence this broker".to_owned()
             }
             Phase::Stopping => "the broker is shutting down".to_owned(),
             Phase::Serving if self.is_fenced() => {
-                "the controllers hold this broker out of service (fenced)".to_owned()
+                "the controllers have fenced this broker".to_owned()
             }
             Phase::Serving => return None,
         })
@@ -196,8 +197,14 @@ mod tests {
                 "nobody at c:1",
             ),
             (Phase::Registering, "registered"),
-            (Phase::Recovering { done: 3, total: 7 }, "3 of 7"),
-            (Phase::WaitingToServe, "into service"),
+            (
+                Phase::Recovering {
+                    opened: 3,
+                    total: 7,
+                },
+                "3 of 7",
+            ),
+            (Phase::WaitingToServe, "unfence this broker"),
             (Phase::Stopping, "shutting down"),
             (Phase::Serving, "fenced"),
         ] {

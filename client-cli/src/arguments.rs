@@ -38,11 +38,10 @@ const DEFAULT_SERVER: &str = "127.0.0.1:8082";
     propagate_version = true,
     subcommand_required = true,
     arg_required_else_help = true,
-    after_help = "Start here:\n  trimaran dev                          three controllers, three brokers, on this machine\n  \
-                  trimaran topic create orders -p 3     in another terminal\n  \
-                  echo '{\"id\": 1}' | trimaran produce orders --key-field id\n  \
-                  trimaran consume orders\n\n\
-                  Exit codes: 0 done, 1 failed, 2 not understood, 130 interrupted."
+    after_help = "Start here:\n  trimaran dev                          three controllers, three brokers, \
+         on this machine\n  trimaran topic create orders -p 3     in another terminal\n  echo \
+         '{\"id\": 1}' | trimaran produce orders --key-field id\n  trimaran consume \
+         orders\n\nExit codes: 0 success, 1 failure, 2 usage error, 130 interrupted."
 )]
 pub(crate) struct Arguments {
     #[command(flatten)]
@@ -95,7 +94,7 @@ pub(crate) enum Command {
     Broker(BrokerCommand),
     /// Elect a preferred partition leader, or an unclean one, which may lose records.
     Elect(ElectArguments),
-    /// Move partitions to other brokers, while they are in use.
+    /// Move partitions to other brokers while they stay online.
     Reassign(ReassignArguments),
     /// Balance replicas, bytes and leaders over all brokers and racks.
     Rebalance(RebalanceArguments),

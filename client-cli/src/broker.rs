@@ -100,7 +100,7 @@ pub(crate) fn format_brokers(response: &BrokersResponse) -> String {
         .map(|broker| {
             vec![
                 format!("broker-{}", broker.broker_id),
-                state(broker),
+                format_state(broker),
                 broker.leaders.to_string(),
                 format!("{}/{}", broker.in_sync, broker.replicas),
                 age(broker.last_contact_ms),
@@ -125,7 +125,7 @@ pub(crate) fn format_brokers(response: &BrokersResponse) -> String {
     table(&header, rows)
 }
 
-fn state(broker: &BrokerStatus) -> String {
+fn format_state(broker: &BrokerStatus) -> String {
     let state = match broker.state {
         BrokerState::Fenced => "fenced",
         BrokerState::Active => "active",
@@ -173,7 +173,7 @@ mod tests {
                 "cordoned": cordoned, "drained": drained, "replicas": 0, "in_sync": 0,
                 "last_contact_ms": 1, "metadata_end": 40,
             }));
-            super::state(&broker.unwrap())
+            super::format_state(&broker.unwrap())
         };
         assert_eq!(state(false, false), "active");
         assert_eq!(state(true, false), "active, cordoned");

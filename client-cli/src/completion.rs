@@ -12,13 +12,15 @@ use crate::output::Printer;
 
 /// Arguments of `trimaran completion`.
 #[derive(Debug, Args)]
-#[command(after_help = "\
-For the shell that runs:    source <(trimaran completion bash)      (fish: trimaran completion fish | source)
-For every bash from now on: trimaran completion bash > ~/.local/share/bash-completion/completions/trimaran
-zsh, a folder of $fpath:    trimaran completion zsh > ~/.zfunc/_trimaran
-fish:                       trimaran completion fish > ~/.config/fish/completions/trimaran.fish")]
+#[command(
+    after_help = "Current shell session:  source <(trimaran completion bash)      (fish: trimaran completion \
+     fish | source)\nbash, permanently:      trimaran completion bash > \
+     ~/.local/share/bash-completion/completions/trimaran\nzsh, in $fpath:         trimaran \
+     completion zsh > ~/.zfunc/_trimaran\nfish, permanently:      trimaran completion fish > \
+     ~/.config/fish/completions/trimaran.fish"
+)]
 pub(crate) struct CompletionArguments {
-    /// The shell.
+    /// The shell to generate the script for.
     #[arg(value_enum)]
     shell: Shell,
 }
@@ -72,7 +74,10 @@ mod tests {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = String::from_utf8(script(shell)).unwrap();
             for word in ["describe", "replication-factor", "follow"] {
-                assert!(script.contains(word), "{shell} does not know {word}");
+                assert!(
+                    script.contains(word),
+                    "the {shell} script does not contain {word}"
+                );
             }
         }
     }

@@ -18,10 +18,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout of one request, in addition to any long-poll wait that it specifies.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a read is retried after retriable errors.
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a mutating request. It is long because topic creation waits until the partition
 /// leaders are serving.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
+const MUTATION_TIMEOUT: Duration = Duration::from_secs(45);
 /// Pause between rounds over all servers.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
@@ -35,7 +35,7 @@ impl Connection {
     /// Creates a connection to one or more `host:port` addresses.
     pub(crate) fn open(addresses: Vec<String>) -> Result<Self> {
         let http = http_client(CONNECT_TIMEOUT)
-            .map_err(|error| Failure::failed(format!("cannot make an HTTP client: {error}")))?;
+            .map_err(|error| Failure::failed(format!("cannot create an HTTP client: {error}")))?;
         Ok(Self {
             servers: Controllers::new(http, addresses),
         })
@@ -69,11 +69,11 @@ impl Connection {
         path: &str,
         query: &[(&str, String)],
     ) -> Result<T> {
-        self.get_waiting(path, query, Duration::ZERO).await
+        self.long_poll(path, query, Duration::ZERO).await
     }
 
-    /// Like [`Connection::get`], for a long poll that may take up to `wait`.
-    pub(crate) async fn get_waiting<T: DeserializeOwned>(
+    /// Sends a `GET` as a long poll that may take up to `wait`. See [`Connection::get`].
+    pub(crate) async fn long_poll<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &[(&str, String)],
@@ -95,7 +95,8 @@ impl Connection {
         Ok(response)
     }
 
-    /// Like `read`, but also returns the response headers.
+    /// Sends a `GET` with an optional `Accept` header, and returns the response headers and body.
+    /// Errors are returned unconverted.
     pub(crate) async fn read_with_headers<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -139,7 +140,7 @@ impl Connection {
         &self,
         request: impl Fn(&Client, &str) -> RequestBuilder,
     ) -> Result<(HeaderMap, T), CallError> {
-        let deadline = Instant::now() + READ_TIMEOUT;
+        let deadline = Instant::now() + READ_RETRY_TIMEOUT;
         let mut tries = 0_usize;
         let mut unreachable = 0_usize;
         loop {
@@ -179,7 +180,7 @@ impl Connection {
                 .try_once(|http, base| {
                     let request = http
                         .request(method.clone(), url(base, path))
-                        .timeout(CHANGE_TIMEOUT);
+                        .timeout(MUTATION_TIMEOUT);
                     match body {
                         Some(body) => request.json(body),
                         None => request,

@@ -59,16 +59,16 @@ impl ElectArguments {
     }
 }
 
-/// Applies `send_mutation` to each partition and collects the results. Continues after a rejection,
-/// but stops if the cluster does not respond.
+/// Applies `change` to each partition and collects the results. Continues after a rejection, but
+/// stops if the cluster does not respond.
 pub(crate) async fn for_each_partition<'a, T, F: Future<Output = Result<T>>>(
     partitions: &'a [TopicPartition],
     change: impl Fn(&'a TopicPartition) -> F,
 ) -> (Vec<T>, Vec<Failure>) {
-    let (mut done, mut failed) = (Vec::with_capacity(partitions.len()), Vec::new());
+    let (mut results, mut failed) = (Vec::with_capacity(partitions.len()), Vec::new());
     for partition in partitions {
         match change(partition).await {
-            Ok(result) => done.push(result),
+            Ok(result) => results.push(result),
             Err(failure) => {
                 let was_rejected = failure.is_api_error();
                 failed.push(failure);
@@ -78,7 +78,7 @@ pub(crate) async fn for_each_partition<'a, T, F: Future<Output = Result<T>>>(
             }
         }
     }
-    (done, failed)
+    (results, failed)
 }
 
 async fn elect(
@@ -161,7 +161,7 @@ mod tests {
             (2, 1)
         );
         assert_eq!(
-            run_with_first_failing(Failure::failed("nobody answers")).await,
+            run_with_first_failing(Failure::failed("no response")).await,
             (0, 1)
         );
     }

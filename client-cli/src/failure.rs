@@ -128,7 +128,7 @@ impl Failure {
     }
 
     /// Returns whether the cluster responded with this Kafka error.
-    pub(crate) fn is_kafka(&self, error: KafkaError) -> bool {
+    pub(crate) fn has_kafka_error(&self, error: KafkaError) -> bool {
         self.0
             .body
             .as_ref()
@@ -211,7 +211,7 @@ fn hint(body: &ErrorBody) -> Option<&'static str> {
     use KafkaError as E;
     match body.kafka_error {
         Some(E::UnknownTopicOrPartition) if body.error_code == UNKNOWN_PARTITION => {
-            Some("trimaran topic describe TOPIC   (its partitions)")
+            Some("trimaran topic describe TOPIC   (lists its partitions)")
         }
         Some(E::UnknownTopicOrPartition | E::UnknownTopicId) => Some("trimaran topic list"),
         Some(E::TopicAlreadyExists) => Some("trimaran topic describe TOPIC   (or another name)"),
@@ -250,7 +250,7 @@ mod tests {
              try: trimaran topic list"
         );
         assert_eq!(failure.json()["error"]["error_code"], 40403);
-        assert!(failure.is_kafka(E::UnknownTopicOrPartition));
+        assert!(failure.has_kafka_error(E::UnknownTopicOrPartition));
     }
     use KafkaError as E;
 

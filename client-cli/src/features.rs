@@ -27,7 +27,7 @@ pub(crate) enum FeaturesCommand {
     },
     /// Lower metadata.version so that nodes of an earlier release can join.
     Downgrade {
-        /// The metadata.version.
+        /// The target level.
         #[arg(long, value_name = "LEVEL")]
         metadata_version: u16,
         /// Validate the change without applying it.
@@ -39,7 +39,9 @@ pub(crate) enum FeaturesCommand {
 impl FeaturesCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let request = match self {
-            Self::Describe => return printer.result(&status(connection).await?, format_status),
+            Self::Describe => {
+                return printer.result(&fetch_status(connection).await?, format_status);
+            }
             Self::Upgrade {
                 metadata_version,
                 dry_run,
@@ -70,18 +72,18 @@ impl FeaturesCommand {
 }
 
 /// Fetches the cluster's level and the levels that each node supports.
-pub(crate) async fn status(connection: &Connection) -> Result<FeaturesStatus> {
+pub(crate) async fn fetch_status(connection: &Connection) -> Result<FeaturesStatus> {
     connection.get(paths::FEATURES, &[]).await
 }
 
 fn format_update(updated: &UpdateFeaturesResponse, dry_run: bool) -> String {
     let UpdateFeaturesResponse { from, to } = updated;
     if from == to {
-        format!("metadata.version is {to} already")
+        format!("metadata.version is already {to}")
     } else if dry_run {
-        format!("metadata.version could go from {from} to {to}; nothing is changed")
+        format!("metadata.version could be changed from {from} to {to}; nothing is changed")
     } else {
-        format!("metadata.version went from {from} to {to}")
+        format!("metadata.version was changed from {from} to {to}")
     }
 }
 
@@ -127,9 +129,15 @@ mod tests {
         };
         let ready = format_status(&status(Some(2)));
         assert!(ready.starts_with("metadata.version: 1; every node supports 2: trimaran features"));
-        let silent = format_status(&status(None));
-        assert!(silent.contains("a node is unreachable"), "{silent}");
-        assert!(silent.ends_with("broker-3      unreachable  -"), "{silent}");
+        let unreachable = format_status(&status(None));
+        assert!(
+            unreachable.contains("a node is unreachable"),
+            "{unreachable}"
+        );
+        assert!(
+            unreachable.ends_with("broker-3      unreachable  -"),
+            "{unreachable}"
+        );
         assert!(!format_status(&status(Some(1))).contains(';'));
     }
 }

@@ -112,7 +112,7 @@ impl<'a> GroupMember<'a> {
         {
             Ok(serde::de::IgnoredAny) => Ok(()),
             // A partition was revoked. Its records are committed already, and its next owner skips the markers.
-            Err(failure) if failure.is_kafka(KafkaError::IllegalGeneration) => Ok(()),
+            Err(failure) if failure.has_kafka_error(KafkaError::IllegalGeneration) => Ok(()),
             Err(failure) => Err(failure),
         }
     }

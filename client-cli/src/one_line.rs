@@ -21,9 +21,9 @@ pub(crate) fn one_line(value: &RawValue) -> Cow<'_, RawValue> {
         }
         keep
     });
-    let shorter =
+    let compact =
         RawValue::from_string(text).expect("removing insignificant whitespace leaves valid JSON");
-    Cow::Owned(shorter)
+    Cow::Owned(compact)
 }
 
 #[cfg(test)]

@@ -114,7 +114,7 @@ impl<'a> PartitionReader<'a> {
             .connection
             .read_with_headers(&path, &query, wait, Some(BINARY))
             .await;
-        let (reported_offset, records): (HeaderMap, Vec<FetchedRecord>) =
+        let (response_headers, records): (HeaderMap, Vec<FetchedRecord>) =
             response.map_err(|error| self.to_failure(&error))?;
         let records: Vec<ReadRecord> = records.into_iter().map(decode).collect::<Result<_>>()?;
         for record in &records {
@@ -128,7 +128,7 @@ impl<'a> PartitionReader<'a> {
         }
         // Transaction markers and aborted records occupy offsets but are not returned, so skip past
         // them.
-        let reported_offset = reported_offset
+        let reported_offset = response_headers
             .get(NEXT_OFFSET)
             .and_then(|header| header.to_str().ok()?.parse().ok());
         self.next_offset = reported_offset.map_or(self.next_offset, |reported_offset| {

@@ -167,7 +167,7 @@ async fn send_quorum_change<B: Serialize>(
 pub(crate) fn format_status(status: &QuorumStatus) -> String {
     let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |n| n.to_string());
     let lag_max = status.voters.iter().filter_map(|voter| voter.lag).max();
-    let facts = [
+    let summary_fields = [
         ("ClusterId:", status.cluster_id.to_string()),
         (
             "LeaderId:",
@@ -199,7 +199,7 @@ pub(crate) fn format_status(status: &QuorumStatus) -> String {
         })
         .collect();
     let mut text = String::new();
-    for (name, value) in facts {
+    for (name, value) in summary_fields {
         text.push_str(&format!("{name:<16}{value}\n"));
     }
     text.push_str(&verdict(status));
@@ -232,7 +232,7 @@ pub(crate) struct QuorumHealth {
     /// The number of reachable voters.
     pub(crate) alive: usize,
     /// The number of further failures that the quorum tolerates.
-    pub(crate) spare: usize,
+    pub(crate) tolerated_failures: usize,
 }
 
 impl QuorumHealth {
@@ -245,11 +245,11 @@ impl QuorumHealth {
             voters,
             majority,
             alive: 0,
-            spare: 0,
+            tolerated_failures: 0,
         };
         let alive = status.voters.iter().filter(|it| health.is_alive(it));
         health.alive = alive.count();
-        health.spare = health.alive.saturating_sub(majority);
+        health.tolerated_failures = health.alive.saturating_sub(majority);
         health
     }
 
@@ -271,7 +271,7 @@ fn verdict(status: &QuorumStatus) -> String {
         voters,
         majority,
         alive,
-        spare,
+        tolerated_failures,
         ..
     } = QuorumHealth::from_status(status);
     let Some(leader) = status.leader_id else {
@@ -291,9 +291,9 @@ fn verdict(status: &QuorumStatus) -> String {
     } else {
         "DEGRADED"
     };
-    let s = if spare == 1 { "" } else { "s" };
+    let s = if tolerated_failures == 1 { "" } else { "s" };
     format!(
-        "Verdict:        {condition}: {alive} of {voters} voters reachable, tolerates {spare} \
+        "Verdict:        {condition}: {alive} of {voters} voters reachable, tolerates {tolerated_failures} \
          more failure{s}"
     )
 }

@@ -2,10 +2,10 @@
 
 use std::str::FromStr;
 
-/// The port of a broker's client listener by convention.
+/// The conventional port of a broker's client listener.
 const PORT_DEFAULT: u16 = 8082;
 
-/// `host:port` of a broker, read from `http://host:port/`, `host:port` or `host`.
+/// A broker's `host:port`, parsed from `http://host:port/`, `host:port` or `host`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServerAddress(String);
 
@@ -14,14 +14,14 @@ pub(crate) struct ServerAddress(String);
 pub(crate) enum InvalidServerAddress {
     /// The scheme is not HTTP.
     #[error("'{0}': only http:// is supported, not TLS")]
-    Scheme(String),
+    UnsupportedScheme(String),
     /// The host is missing, the port is invalid, or there is a path.
     #[error("'{0}' is not http://host:port")]
-    Form(String),
+    Malformed(String),
 }
 
 impl ServerAddress {
-    /// `host:port`.
+    /// Returns the address as `host:port`.
     pub(crate) fn authority(&self) -> &str {
         &self.0
     }
@@ -31,10 +31,10 @@ impl FromStr for ServerAddress {
     type Err = InvalidServerAddress;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = || InvalidServerAddress::Form(text.to_owned());
+        let invalid = || InvalidServerAddress::Malformed(text.to_owned());
         let rest = match text.trim().split_once("://") {
             Some(("http", rest)) => rest,
-            Some(_) => return Err(InvalidServerAddress::Scheme(text.to_owned())),
+            Some(_) => return Err(InvalidServerAddress::UnsupportedScheme(text.to_owned())),
             None => text.trim(),
         };
         let rest = rest.trim_end_matches('/');

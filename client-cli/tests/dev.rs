@@ -35,8 +35,9 @@ fn stand_in() {
                 .unwrap()
                 .clone();
             let voters = voters.iter().filter_map(toml::Value::as_str);
-            let mut own = voters.filter_map(|voter| voter.split_once('@'));
-            own.find(|(voter, _)| *voter == id.to_string())
+            let mut voter_addresses = voters.filter_map(|voter| voter.split_once('@'));
+            voter_addresses
+                .find(|(voter, _)| *voter == id.to_string())
                 .unwrap()
                 .1
                 .to_owned()
@@ -66,12 +67,12 @@ impl DevCluster {
         static CLUSTER_LOCK: Mutex<()> = Mutex::new(());
         let guard = CLUSTER_LOCK.lock();
         let directory = tempfile::tempdir().unwrap();
-        let this = std::env::current_exe().unwrap();
+        let test_binary = std::env::current_exe().unwrap();
         for name in ["trimaran-controller", "trimaran-broker"] {
             let path = directory.path().join(name);
             let script = format!(
                 "#!/bin/sh\n{STAND_IN}=\"$2\" exec '{}' --exact stand_in --nocapture\n",
-                this.display()
+                test_binary.display()
             );
             std::fs::write(&path, script).unwrap();
             std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
@@ -104,7 +105,7 @@ impl DevCluster {
     }
 
     /// Starts the cluster and waits until it prints its addresses.
-    fn up(&mut self) {
+    fn start(&mut self) {
         let out = std::fs::File::create(self.directory.path().join("out")).unwrap();
         let arguments = ["-o", "json", "dev", "--controllers", "1", "--brokers", "2"];
         let process = self.command(&arguments).stdout(out).spawn().unwrap();
@@ -156,7 +157,7 @@ impl DevCluster {
 
     fn wait_for_exit(&mut self) -> std::process::ExitStatus {
         let mut process = self.process.take().unwrap();
-        wait_for("the cluster to end", || process.try_wait().unwrap())
+        wait_for("the cluster to exit", || process.try_wait().unwrap())
     }
 }
 
@@ -169,13 +170,16 @@ impl Drop for DevCluster {
     }
 }
 
-fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(value) = poll() {
             return value;
         }
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for {description}"
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -196,7 +200,7 @@ fn error_text(output: &Output) -> String {
 #[test]
 fn nodes_can_be_killed_stopped_and_started_from_another_terminal() {
     let mut dev = DevCluster::new();
-    dev.up();
+    dev.start();
     assert_eq!(dev.pids().len(), 3);
 
     let output = dev.run(&["dev"]);
@@ -234,7 +238,7 @@ fn nodes_can_be_killed_stopped_and_started_from_another_terminal() {
 #[test]
 fn restarted_cluster_keeps_its_addresses() {
     let mut dev = DevCluster::new();
-    dev.up();
+    dev.start();
     let addresses = |nodes: Value| -> Vec<Value> {
         nodes
             .as_array()
@@ -248,7 +252,7 @@ fn restarted_cluster_keeps_its_addresses() {
     dev.signal(Signal::TERM);
     assert!(dev.wait_for_exit().success());
     for pid in pids {
-        wait_for("a node to end", || has_exited(pid).then_some(()));
+        wait_for("a node to exit", || has_exited(pid).then_some(()));
     }
     let output = dev.run(&["dev", "status"]);
     assert_eq!(output.status.code(), Some(1));
@@ -256,14 +260,14 @@ fn restarted_cluster_keeps_its_addresses() {
         error_text(&output).contains("no development cluster runs"),
         "{output:?}"
     );
-    dev.up();
+    dev.start();
     assert_eq!(addresses(dev.nodes()), before);
 }
 
 #[test]
 fn nodes_die_with_the_process_that_started_them() {
     let mut dev = DevCluster::new();
-    dev.up();
+    dev.start();
     let pids = dev.pids();
     assert_eq!(pids.len(), 3);
     dev.signal(Signal::KILL);
@@ -272,7 +276,7 @@ fn nodes_die_with_the_process_that_started_them() {
         wait_for("a node to die", || has_exited(pid).then_some(()));
     }
     // Files left by the killed process do not prevent a restart.
-    dev.up();
+    dev.start();
 }
 
 #[test]
@@ -288,7 +292,7 @@ fn node_startup_failure_stops_the_cluster_and_shows_its_output() {
 }
 
 #[test]
-fn missing_programs_are_named() {
+fn error_names_the_missing_binary() {
     let dev = DevCluster::new();
     std::fs::remove_file(dev.directory.path().join("trimaran-broker")).unwrap();
     let output = dev.run(&["dev"]);

@@ -32,7 +32,7 @@ struct PreparedLog {
     _root: tempfile::TempDir,
     reopened: Log,
     files: Vec<Arc<dyn DiskFile>>,
-    /// Batches in every file but the last.
+    /// The number of batches in each segment file except the last.
     batches_in_file: usize,
     batches: usize,
     records: usize,
@@ -40,7 +40,9 @@ struct PreparedLog {
 }
 
 fn open(context: &LogContext, root: &Path, recovery_point: Offset) -> Log {
-    let topic_id: TopicId = "rYY3nnFSTqSSPHTTP0qT-g".parse().expect("an id");
+    let topic_id: TopicId = "rYY3nnFSTqSSPHTTP0qT-g"
+        .parse()
+        .expect("the topic id is valid");
     let start = LogOpenParams {
         topic_id,
         recovery_point,
@@ -56,13 +58,13 @@ fn open(context: &LogContext, root: &Path, recovery_point: Offset) -> Log {
         .0
 }
 
-fn write(records: usize) -> PreparedLog {
+fn prepare_log(records: usize) -> PreparedLog {
     let bytes = batch_bytes(records);
-    let root = tempfile::tempdir().expect("a directory");
+    let root = tempfile::tempdir().expect("a temporary directory can be created");
     let context = LogContext::standalone(Arc::new(RealDisk), root.path());
     let mut log = open(&context, root.path(), Offset::ZERO);
     log.assign_epoch(LeaderEpoch(0), Offset::ZERO)
-        .expect("a new epoch");
+        .expect("the epoch is new");
     let batches = usize::try_from(LOG_BYTES).expect("fits") / bytes.len();
     (0..batches).for_each(|_| append(&mut log, &bytes, 1));
     let end = log.log_end();
@@ -76,16 +78,16 @@ fn write(records: usize) -> PreparedLog {
         .filter(|name| name.ends_with(".log"))
         .collect();
     names.sort();
-    let opened = |name: &String| RealDisk.open(&dir.join(name), OpenMode::Existing);
+    let open_file = |name: &String| RealDisk.open(&dir.join(name), OpenMode::Existing);
     let files: Vec<_> = names
         .iter()
-        .map(|name| opened(name).expect("opens"))
+        .map(|name| open_file(name).expect("opens"))
         .collect();
-    let in_file = files[0].bytes().expect("has a length");
+    let file_bytes = files[0].bytes().expect("the file length is readable");
     PreparedLog {
         reopened: open(&context, root.path(), end),
         _root: root,
-        batches_in_file: usize::try_from(in_file).expect("fits") / bytes.len(),
+        batches_in_file: usize::try_from(file_bytes).expect("fits") / bytes.len(),
         files,
         batches,
         records,
@@ -98,7 +100,7 @@ impl PreparedLog {
         Offset((self.batches * self.records) as i64)
     }
 
-    fn sequentially(&self) -> f64 {
+    fn time_sequential_log_reads(&self) -> f64 {
         let (reader, end) = (self.reopened.reader(), self.end());
         let start = Instant::now();
         let mut from = Offset::ZERO;
@@ -109,22 +111,25 @@ impl PreparedLog {
         start.elapsed().as_secs_f64()
     }
 
-    fn sequentially_bare(&self) -> f64 {
+    fn time_sequential_raw_reads(&self) -> f64 {
         let start = Instant::now();
         for file in &self.files {
-            let mut at = 0;
+            let mut position = 0;
             loop {
                 let mut buffer = Vec::new();
-                match file.read_at(at, READ_BYTES, &mut buffer).expect("reads") {
+                match file
+                    .read_at(position, READ_BYTES, &mut buffer)
+                    .expect("reads")
+                {
                     0 => break,
-                    read => at += black_box(read) as u64,
+                    read => position += black_box(read) as u64,
                 }
             }
         }
         start.elapsed().as_secs_f64()
     }
 
-    fn at_random(&self, numbers: &[usize]) -> Histogram<u64> {
+    fn time_random_log_reads(&self, numbers: &[usize]) -> Histogram<u64> {
         let (reader, end) = (self.reopened.reader(), self.end());
         let mut latencies = histogram();
         for number in numbers {
@@ -138,7 +143,7 @@ impl PreparedLog {
         latencies
     }
 
-    fn at_random_bare(&self, numbers: &[usize]) -> Histogram<u64> {
+    fn time_random_raw_reads(&self, numbers: &[usize]) -> Histogram<u64> {
         let mut latencies = histogram();
         for number in numbers {
             let file = &self.files[number / self.batches_in_file];
@@ -155,7 +160,7 @@ impl PreparedLog {
 }
 
 fn histogram() -> Histogram<u64> {
-    Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("bounds are in order")
+    Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("the histogram bounds are valid")
 }
 
 fn nanos(since: Instant) -> u64 {
@@ -163,57 +168,63 @@ fn nanos(since: Instant) -> u64 {
 }
 
 /// Returns pseudo-random batch numbers, identical in every run.
-fn numbers(below: usize) -> Vec<usize> {
+fn random_batch_numbers(batch_count: usize) -> Vec<usize> {
     let mut random = Seeded(1);
-    (0..RANDOM_READS).map(|_| random.below(below)).collect()
+    (0..RANDOM_READS)
+        .map(|_| random.below(batch_count))
+        .collect()
 }
 
 fn measure(records: usize) {
-    let written = write(records);
-    let numbers = numbers(written.batches);
-    let (mut ours, mut bare) = (Vec::new(), Vec::new());
-    let (mut our_p50, mut our_p99) = (Vec::new(), Vec::new());
-    let (mut bare_p50, mut bare_p99) = (Vec::new(), Vec::new());
+    let prepared = prepare_log(records);
+    let numbers = random_batch_numbers(prepared.batches);
+    let (mut log_seconds, mut raw_seconds) = (Vec::new(), Vec::new());
+    let (mut log_p50, mut log_p99) = (Vec::new(), Vec::new());
+    let (mut raw_p50, mut raw_p99) = (Vec::new(), Vec::new());
     for round in 0..=ROUNDS {
-        let times = (written.sequentially(), written.sequentially_bare());
+        let times = (
+            prepared.time_sequential_log_reads(),
+            prepared.time_sequential_raw_reads(),
+        );
         let random = (
-            written.at_random(&numbers),
-            written.at_random_bare(&numbers),
+            prepared.time_random_log_reads(&numbers),
+            prepared.time_random_raw_reads(&numbers),
         );
         // The first round warms the page cache.
         if round == 0 {
             continue;
         }
-        ours.push(times.0);
-        bare.push(times.1);
-        let at = |histogram: &Histogram<u64>, q| histogram.value_at_quantile(q) as f64 / 1e3;
-        our_p50.push(at(&random.0, 0.5));
-        our_p99.push(at(&random.0, 0.99));
-        bare_p50.push(at(&random.1, 0.5));
-        bare_p99.push(at(&random.1, 0.99));
+        log_seconds.push(times.0);
+        raw_seconds.push(times.1);
+        let quantile_us =
+            |histogram: &Histogram<u64>, q| histogram.value_at_quantile(q) as f64 / 1e3;
+        log_p50.push(quantile_us(&random.0, 0.5));
+        log_p99.push(quantile_us(&random.0, 0.99));
+        raw_p50.push(quantile_us(&random.1, 0.5));
+        raw_p99.push(quantile_us(&random.1, 0.99));
     }
-    let rate = |seconds: f64| (written.batches * written.batch_bytes) as f64 / seconds / 1e6;
-    row(
+    let rate = |seconds: f64| (prepared.batches * prepared.batch_bytes) as f64 / seconds / 1e6;
+    print_row(
         &format!("sequential, batches of {records} x 1 KiB, MB/s"),
-        rate(median(ours)),
-        rate(median(bare)),
+        rate(median(log_seconds)),
+        rate(median(raw_seconds)),
     );
-    row(
+    print_row(
         &format!("random, batches of {records} x 1 KiB, p50 us"),
-        median(our_p50),
-        median(bare_p50),
+        median(log_p50),
+        median(raw_p50),
     );
-    row(
+    print_row(
         &format!("random, batches of {records} x 1 KiB, p99 us"),
-        median(our_p99),
-        median(bare_p99),
+        median(log_p99),
+        median(raw_p99),
     );
 }
 
-fn row(name: &str, ours: f64, bare: f64) {
+fn print_row(name: &str, log_result: f64, raw_result: f64) {
     println!(
-        "{name:<44} {ours:>8.1} {bare:>8.1} {:>6.0} %",
-        100.0 * ours / bare
+        "{name:<44} {log_result:>8.1} {raw_result:>8.1} {:>6.0} %",
+        100.0 * log_result / raw_result
     );
 }
 

@@ -32,9 +32,9 @@ fn flush(log: &mut Log) {
 }
 
 /// Reads and checksums every byte of the segments.
-fn plain_pass(root: &Path) -> u32 {
+fn read_and_checksum(root: &Path) -> u32 {
     let dir = root.join("t-0");
-    let mut sum = 0;
+    let mut checksum = 0;
     for entry in RealDisk.list(&dir).expect("lists") {
         if !entry.name.ends_with(".log") {
             continue;
@@ -44,14 +44,16 @@ fn plain_pass(root: &Path) -> u32 {
             .expect("opens");
         file.drop_page_cache();
         let mut block = Vec::with_capacity(BLOCK_BYTES);
-        let mut at = 0;
-        while at < entry.bytes {
+        let mut position = 0;
+        while position < entry.bytes {
             block.clear();
-            at += file.read_at(at, BLOCK_BYTES, &mut block).expect("reads") as u64;
-            sum = crc32c::crc32c_append(sum, &block);
+            position += file
+                .read_at(position, BLOCK_BYTES, &mut block)
+                .expect("reads") as u64;
+            checksum = crc32c::crc32c_append(checksum, &block);
         }
     }
-    sum
+    checksum
 }
 
 fn seconds(work: impl FnOnce()) -> f64 {
@@ -60,8 +62,8 @@ fn seconds(work: impl FnOnce()) -> f64 {
     start.elapsed().as_secs_f64()
 }
 
-fn recover(records: usize, bytes: u64) {
-    let root = tempfile::tempdir().expect("a directory");
+fn measure_recovery(records: usize, bytes: u64) {
+    let root = tempfile::tempdir().expect("a temporary directory can be created");
     let batch = batch_bytes(records);
     let mut log = open(root.path());
     let mut written = 0;
@@ -72,21 +74,21 @@ fn recover(records: usize, bytes: u64) {
     flush(&mut log);
     let end = log.log_end();
     drop(log);
-    let (mut ours, mut plain) = (Vec::new(), Vec::new());
+    let (mut recovery_seconds, mut baseline_seconds) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        plain.push(seconds(|| {
-            std::hint::black_box(plain_pass(root.path()));
+        baseline_seconds.push(seconds(|| {
+            std::hint::black_box(read_and_checksum(root.path()));
         }));
-        ours.push(seconds(|| assert_eq!(open(root.path()).log_end(), end)));
+        recovery_seconds.push(seconds(|| assert_eq!(open(root.path()).log_end(), end)));
     }
-    let (ours, plain) = (median(ours), median(plain));
+    let (recovery_seconds, baseline_seconds) = (median(recovery_seconds), median(baseline_seconds));
     let rate = |seconds: f64| written as f64 / seconds / 1e6;
     let name = format!("recover {} MiB of {records} x 1 KiB batches", written >> 20);
     println!(
         "{name:<44} {:>8.0} {:>8.0} {:>6.0} %",
-        rate(ours),
-        rate(plain),
-        100.0 * plain / ours
+        rate(recovery_seconds),
+        rate(baseline_seconds),
+        100.0 * baseline_seconds / recovery_seconds
     );
 }
 
@@ -99,15 +101,15 @@ fn open_in(dir: &LogDir, name: &str) -> Log {
     opened.expect("opens").0
 }
 
-fn open_many_after_a_clean_stop() {
-    let root = tempfile::tempdir().expect("a directory");
+fn measure_open_after_clean_shutdown() {
+    let root = tempfile::tempdir().expect("a temporary directory can be created");
     let names: Vec<_> = (0..PARTITIONS).map(|it| format!("t-{it}")).collect();
     let batch = batch_bytes(10);
     let mut dir = data_dir(root.path());
     for name in &names {
         let mut log = open_in(&dir, name);
         log.assign_epoch(LeaderEpoch(0), Offset::ZERO)
-            .expect("a new epoch");
+            .expect("the epoch is new");
         append(&mut log, &batch, 1);
         log.close().expect("closes");
     }
@@ -130,7 +132,7 @@ fn main() {
     let is_quick = std::env::args().any(|argument| argument == "--quick");
     let bytes = if is_quick { 256 << 20 } else { 2 << 30 };
     println!("{:<44} {:>8} {:>8} {:>8}", "", "MB/s", "plain", "ratio");
-    recover(100, bytes);
-    recover(1, bytes);
-    open_many_after_a_clean_stop();
+    measure_recovery(100, bytes);
+    measure_recovery(1, bytes);
+    measure_open_after_clean_shutdown();
 }

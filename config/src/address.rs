@@ -1,4 +1,4 @@
-//! [`Address`]: a host and a port, as people write them.
+//! [`Address`]: a host and port, parsed from a setting or a command-line argument.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
@@ -28,15 +28,21 @@ pub enum InvalidAddress {
         port: u16,
     },
     /// The scheme requires TLS or authentication.
-    #[error("'{scheme}' requires TLS or authentication, and there is none yet: leave it out")]
+    #[error(
+        "'{scheme}' requires TLS or authentication support, and there is none yet: remove the \
+         prefix"
+    )]
     Scheme {
         /// The text before `://`.
         scheme: String,
     },
     /// The host is a wildcard, which is valid for listening but not for connecting.
-    #[error("others cannot reach a node at {host}: write the name or address of its machine")]
+    #[error(
+        "clients and peers cannot reach a node at {host}: use the host name or IP address of its \
+         machine"
+    )]
     Wildcard {
-        /// As written.
+        /// The wildcard host.
         host: String,
         /// The port.
         port: u16,
@@ -73,12 +79,12 @@ impl Address {
         Ok(address)
     }
 
-    /// An address to advertise. Like [`Address::parse_connect`], but the host may be empty, as in Kafka's
-    /// `PLAINTEXT://:9092`; the node then fills in its default host.
+    /// Parses an advertised address. Unlike in [`Address::parse_connect`], the host may be empty,
+    /// as in Kafka's `PLAINTEXT://:9092`; the node then fills in its default host.
     ///
     /// # Errors
-    /// [`InvalidAddress`].
-    pub fn to_advertise(text: &str, port: u16) -> Result<Self, InvalidAddress> {
+    /// Returns [`InvalidAddress`] if the address is malformed or a wildcard.
+    pub fn parse_advertised(text: &str, port: u16) -> Result<Self, InvalidAddress> {
         match without_scheme(text)?.strip_prefix(':').map(str::parse) {
             Some(Ok(port)) => Ok(Self::new("", port)),
             _ => Self::parse_connect(text, port),
@@ -90,13 +96,13 @@ impl Address {
         Self { host, port }
     }
 
-    /// The same host with another port.
+    /// Returns an address with the same host and the given port.
     pub fn with_port(&self, port: u16) -> Self {
         Self::new(&self.host, port)
     }
 
-    /// The host: a name, an IP address without brackets, or `*`. It is empty in an advertised address that
-    /// gives only a port.
+    /// Returns the host: a name, an IP address without brackets, or `*`. It is empty in an
+    /// advertised address that specifies only a port.
     pub fn host(&self) -> &str {
         &self.host
     }
@@ -189,11 +195,11 @@ fn parse(text: &str, port: u16) -> Result<Address, InvalidAddress> {
         Some((host, port)) => (host, port.parse().map_err(|_| invalid.clone())?),
         None => (text, port),
     };
-    let legal = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_');
+    let is_valid_char = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_');
     let is_host = host == "*"
         || host.parse::<Ipv6Addr>().is_ok()
         || (!host.is_empty()
-            && host.chars().all(legal)
+            && host.chars().all(is_valid_char)
             && !host.bytes().all(|b| b.is_ascii_digit()));
     if is_host {
         Ok(Address::new(host, port))
@@ -208,12 +214,12 @@ mod tests {
 
     fn listen(text: &str) -> String {
         Address::parse_listen(text, 8082)
-            .map_or_else(|error| error.to_string(), |it| it.to_string())
+            .map_or_else(|error| error.to_string(), |address| address.to_string())
     }
 
-    fn reach(text: &str) -> String {
+    fn connect(text: &str) -> String {
         Address::parse_connect(text, 8082)
-            .map_or_else(|error| error.to_string(), |it| it.to_string())
+            .map_or_else(|error| error.to_string(), |address| address.to_string())
     }
 
     #[test]
@@ -232,13 +238,13 @@ mod tests {
             ("PLAINTEXT://h:9", "h:9"),
         ] {
             assert_eq!(listen(text), expected, "{text}");
-            assert_eq!(reach(text), expected, "{text}");
+            assert_eq!(connect(text), expected, "{text}");
         }
         assert_eq!(listen("9"), "localhost:9");
     }
 
     #[test]
-    fn a_wildcard_is_for_listening_only() {
+    fn wildcard_is_valid_only_as_a_listen_address() {
         for (text, expected) in [
             (":9", "*:9"),
             ("*:9", "*:9"),
@@ -252,7 +258,7 @@ mod tests {
             assert_eq!(listen(text), expected);
             let address = Address::parse_listen(text, 8082).unwrap();
             assert!(address.is_wildcard() && address.is_open(), "{text}");
-            let message = reach(text);
+            let message = connect(text);
             let is_rejected = message.contains("cannot reach") || message.contains("expected");
             assert!(is_rejected, "{text}: {message}");
         }
@@ -265,9 +271,9 @@ mod tests {
             "", "h:x", "h:70000", "u@h:1", "h/p", "h:1/p", "a b:1", "[h]:1", "[::1", "[::1]9", "h:",
         ] {
             assert_eq!(listen(text), form, "{text}");
-            assert_eq!(reach(text), form, "{text}");
+            assert_eq!(connect(text), form, "{text}");
         }
-        assert_eq!(reach("8082"), form);
+        assert_eq!(connect("8082"), form);
         assert!(
             listen("::1:9093").contains("[::1]:9093"),
             "{}",

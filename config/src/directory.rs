@@ -12,9 +12,10 @@ pub fn directory_advice(error: &Error) -> Option<&'static str> {
              edit' creates a drop-in for it)",
         ),
         ErrorKind::PermissionDenied => Some(
-            "the user that this process runs as may not write there; give it the directory (chown)",
+            "the user that runs this process has no write permission; make that user the owner \
+             of the directory (chown)",
         ),
-        ErrorKind::NotADirectory => Some("a part of the path is a file"),
+        ErrorKind::NotADirectory => Some("a component of the path is a file, not a directory"),
         _ => None,
     }
 }

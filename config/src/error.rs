@@ -1,4 +1,4 @@
-//! [`ConfigError`].
+//! [`ConfigError`]: errors in reading and validating a node's configuration.
 
 /// Why a configuration cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -14,17 +14,17 @@ pub enum ConfigError {
     /// The text is neither TOML nor a properties file.
     #[error("not valid TOML: line {line}, {content}: {cause}")]
     Syntax {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: usize,
         /// The content of the line.
         content: String,
-        /// What is wrong with it.
+        /// A description of the syntax error.
         cause: String,
     },
-    /// Keys that the node does not know; at least one.
+    /// The configuration contains at least one unknown key.
     #[error("{}", .keys.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     UnknownKeys {
-        /// Each of them.
+        /// The unknown keys.
         keys: Vec<UnknownKey>,
     },
     /// A required key is missing.
@@ -32,7 +32,7 @@ pub enum ConfigError {
     Missing {
         /// The key.
         key: String,
-        /// What it is for.
+        /// The purpose of the setting.
         purpose: String,
     },
     /// A value is invalid.
@@ -40,14 +40,14 @@ pub enum ConfigError {
     Value {
         /// The key.
         key: String,
-        /// The value given.
+        /// The rejected value.
         value: String,
-        /// What is wrong with it.
+        /// The reason why the value is invalid.
         cause: String,
     },
 }
 
-/// A key that the node does not know.
+/// A configuration key that the node does not support.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnknownKey {
     /// The key.

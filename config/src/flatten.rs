@@ -1,4 +1,4 @@
-//! From nested TOML tables to dotted keys and text values.
+//! Flattens nested TOML tables into dotted keys and string values.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,15 @@ use toml::Value;
 
 use crate::ConfigError;
 
-/// Every value under its dotted key; arrays become comma-separated text, as in Kafka's files.
+/// Returns every value under its dotted key. Arrays become comma-separated strings, as in Kafka's
+/// properties files.
 pub(crate) fn flatten(table: toml::Table) -> Result<BTreeMap<String, String>, ConfigError> {
     let mut flat = BTreeMap::new();
-    descend(String::new(), Value::Table(table), &mut flat)?;
+    flatten_into(String::new(), Value::Table(table), &mut flat)?;
     Ok(flat)
 }
 
-fn descend(
+fn flatten_into(
     key: String,
     value: Value,
     flat: &mut BTreeMap<String, String>,
@@ -21,30 +22,30 @@ fn descend(
     match value {
         Value::Table(table) => {
             for (name, value) in table {
-                let inner = if key.is_empty() {
+                let nested_key = if key.is_empty() {
                     name
                 } else {
                     format!("{key}.{name}")
                 };
-                descend(inner, value, flat)?;
+                flatten_into(nested_key, value, flat)?;
             }
         }
         Value::Array(items) => {
             let mut texts = Vec::with_capacity(items.len());
             for item in items {
-                texts.push(scalar(&key, item)?);
+                texts.push(scalar_to_string(&key, item)?);
             }
             flat.insert(key, texts.join(","));
         }
         other => {
-            let text = scalar(&key, other)?;
+            let text = scalar_to_string(&key, other)?;
             flat.insert(key, text);
         }
     }
     Ok(())
 }
 
-fn scalar(key: &str, value: Value) -> Result<String, ConfigError> {
+fn scalar_to_string(key: &str, value: Value) -> Result<String, ConfigError> {
     match value {
         Value::String(text) => Ok(text),
         Value::Integer(number) => Ok(number.to_string()),
@@ -53,7 +54,7 @@ fn scalar(key: &str, value: Value) -> Result<String, ConfigError> {
         other => Err(ConfigError::Value {
             key: key.to_owned(),
             value: other.to_string(),
-            cause: "expected text, a number, true or false".to_owned(),
+            cause: "expected a string, a number, true or false".to_owned(),
         }),
     }
 }

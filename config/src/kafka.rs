@@ -4,7 +4,7 @@
 /// How a Kafka setting maps to Trimaran.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum KafkaMapping {
-    /// It has another name.
+    /// The setting has a different name in Trimaran.
     Renamed(&'static str),
     /// A topic default, which is stored in the cluster metadata.
     TopicDefault,
@@ -14,7 +14,7 @@ enum KafkaMapping {
     BrokerOnly,
     /// Trimaran handles this differently, as the text explains.
     Alternative(&'static str),
-    /// There is nothing to set.
+    /// Trimaran has no equivalent setting.
     NoEquivalent,
 }
 
@@ -27,7 +27,7 @@ const NO_ZOOKEEPER: &str =
     "there is no ZooKeeper: controller.quorum.bootstrap.servers lists the controllers";
 
 /// Mappings by setting name. A name ending in a dot is a prefix. The first match wins.
-const NAMES: &[(&str, KafkaMapping)] = &[
+const MAPPINGS: &[(&str, KafkaMapping)] = &[
     (
         "advertised.host.name",
         Renamed("advertised.listeners.kafka"),
@@ -105,9 +105,12 @@ const NAMES: &[(&str, KafkaMapping)] = &[
     ),
     (
         "metric.reporters",
-        Alternative("/metrics has them, for Prometheus"),
+        Alternative("metrics are exposed in Prometheus format at /metrics"),
     ),
-    ("metrics.", Alternative("/metrics has them, for Prometheus")),
+    (
+        "metrics.",
+        Alternative("metrics are exposed in Prometheus format at /metrics"),
+    ),
     ("min.insync.replicas", TopicDefault),
     ("num.network.threads", BrokerOnly),
     ("num.partitions", BrokerOnly),
@@ -141,7 +144,7 @@ const NAMES: &[(&str, KafkaMapping)] = &[
     ("authorizer.class.name", Alternative(NO_TLS)),
     (
         "auto.leader.rebalance.enable",
-        Alternative("it belongs in the files of controllers"),
+        Alternative("this setting belongs in the controller configuration"),
     ),
     ("background.threads", NoEquivalent),
     ("connections.max.idle.ms", NoEquivalent),
@@ -151,7 +154,7 @@ const NAMES: &[(&str, KafkaMapping)] = &[
     ("leader.imbalance.per.broker.percentage", NoEquivalent),
     (
         "leader.imbalance.check.interval.seconds",
-        Alternative("it belongs in the files of controllers"),
+        Alternative("this setting belongs in the controller configuration"),
     ),
     ("listener.security.protocol.map", Alternative(NO_TLS)),
     ("log.message.format.version", NoEquivalent),
@@ -171,17 +174,19 @@ const HOUR_MS: u64 = 60 * 60 * 1_000;
 /// Returns advice for the unknown `key` if it is a Kafka setting. `is_known` tests whether this
 /// node supports a key.
 pub(crate) fn advice(key: &str, value: &str, is_known: impl Fn(&str) -> bool) -> Option<String> {
-    let fits = |name: &str| key == name || (name.ends_with('.') && key.starts_with(name));
-    let (_, mapping) = NAMES.iter().find(|(name, _)| fits(name))?;
+    let matches_key = |name: &str| key == name || (name.ends_with('.') && key.starts_with(name));
+    let (_, mapping) = MAPPINGS.iter().find(|(name, _)| matches_key(name))?;
     match mapping {
-        Renamed(ours) if is_known(ours) => Some(format!("here it is '{ours}'")),
+        Renamed(native_key) if is_known(native_key) => Some(format!("here it is '{native_key}'")),
         Renamed(_) => None,
         TopicDefault => Some(topic_default_advice(key, value, 1)),
         ScaledTopicDefault(name, factor) => Some(topic_default_advice(name, value, *factor)),
-        BrokerOnly => Some("it belongs in the files of brokers: leave it out here".to_owned()),
-        Alternative(what) => Some(format!("{what}; leave it out")),
+        BrokerOnly => Some(
+            "this setting belongs in the files of brokers; remove it from this file".to_owned(),
+        ),
+        Alternative(explanation) => Some(format!("{explanation}; remove this key")),
         NoEquivalent => {
-            Some("it is Kafka's, and there is nothing to set here; leave it out".to_owned())
+            Some("this Kafka setting has no equivalent in Trimaran; remove it".to_owned())
         }
     }
 }
@@ -192,8 +197,8 @@ fn topic_default_advice(name: &str, value: &str, factor: u64) -> String {
         Err(_) => value.trim().to_owned(),
     };
     format!(
-        "it is a default of all topics, which is stored in the cluster: leave it out here and \
-         run 'trimaran config set {name}={value}'"
+        "topic defaults are stored in the cluster metadata: remove this key and run 'trimaran \
+         config set {name}={value}'"
     )
 }
 
@@ -222,9 +227,9 @@ mod tests {
             ),
             ("zookeeper.connect", "h:2181", "no ZooKeeper"),
             ("ssl.keystore.location", "x", "no TLS"),
-            ("num.io.threads", "8", "nothing to set here"),
+            ("num.io.threads", "8", "no equivalent"),
             ("group.initial.rebalance.delay.ms", "0", "files of brokers"),
-            ("group.share.enable", "true", "nothing to set here"),
+            ("group.share.enable", "true", "no equivalent"),
             ("offsets.topic.segment.bytes", "1", "files of brokers"),
             // The same value would mean a different timeout.
             (

@@ -11,17 +11,18 @@ use java_properties::PropertiesIter;
 pub(crate) fn read(text: &str) -> Option<BTreeMap<String, String>> {
     let mut values = BTreeMap::new();
     let mut lines = PropertiesIter::new_with_encoding(text.as_bytes(), UTF_8);
-    let read = lines.read_into(|key, value| {
+    let parse_result = lines.read_into(|key, value| {
         values.insert(key, value.trim().to_owned());
     });
     let is_key = |key: &String| {
-        let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-        !key.is_empty() && key.chars().all(legal)
+        let is_valid_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+        !key.is_empty() && key.chars().all(is_valid_char)
     };
     let is_toml = |value: &String| {
         value.starts_with(['"', '\'', '[', '{', '“', '‘']) && !begins_with_ipv6(value)
     };
-    let is_properties = read.is_ok() && values.keys().all(is_key) && !values.values().any(is_toml);
+    let is_properties =
+        parse_result.is_ok() && values.keys().all(is_key) && !values.values().any(is_toml);
     is_properties.then_some(values)
 }
 
@@ -39,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_java_reads() {
+    fn parses_java_properties_syntax() {
         let text = "! a comment\n# another\nbroker.rack=a b \nlog.dirs = /data/1,\\\n   /data/2\n\
                     listeners: http://h:1\nother=[::1]:8082\nempty=\nx=1\nx=2\nname=M\\u00fcller\n";
         let expected = [

@@ -61,7 +61,8 @@ impl Settings {
             .retain(|key, value| !(value.trim().is_empty() && keys.contains(&key.as_str())));
     }
 
-    /// The value of `key` as written. Unlike [`Settings::optional`], this does not make the key known.
+    /// Returns the unparsed value of `key`. Unlike [`Settings::optional`], this does not mark the
+    /// key as read.
     pub fn peek(&self, key: &str) -> Option<&str> {
         self.values.get(key).map(|value| value.trim())
     }
@@ -131,11 +132,16 @@ impl Settings {
         native_key: &str,
         value: String,
     ) -> Result<(), ConfigError> {
-        let wins = self.overridden.contains(kafka_key) && !self.overridden.contains(native_key);
-        let other = self.values.get(native_key).filter(|other| **other != value);
-        if let Some(other) = other.filter(|_| !wins) {
-            let cause =
-                format!("'{native_key}' is the same setting, and is '{other}': keep one of them");
+        let alias_takes_precedence =
+            self.overridden.contains(kafka_key) && !self.overridden.contains(native_key);
+        let conflicting = self
+            .values
+            .get(native_key)
+            .filter(|conflicting| **conflicting != value);
+        if let Some(conflicting) = conflicting.filter(|_| !alias_takes_precedence) {
+            let cause = format!(
+                "'{native_key}' is the same setting, and is '{conflicting}': keep one of them"
+            );
             return Err(ConfigError::Value {
                 key: kafka_key.to_owned(),
                 value: self.values.get(kafka_key).cloned().unwrap_or_default(),
@@ -157,18 +163,18 @@ impl Settings {
             return Ok(None);
         };
         let plain = text.trim();
-        let read = plain.parse().or_else(|error: T::Err| {
-            let Some(plain) = unit::plain(key, plain) else {
+        let parsed = plain.parse().or_else(|error: T::Err| {
+            let Some(plain) = unit::normalise(key, plain) else {
                 return Err(error);
             };
             let value = plain.parse().ok().ok_or(error)?;
             self.normalised.borrow_mut().insert(key.to_owned(), plain);
             Ok(value)
         });
-        read.map(Some).map_err(|error| ConfigError::Value {
+        parsed.map(Some).map_err(|error| ConfigError::Value {
             key: key.to_owned(),
             value: text.clone(),
-            cause: unit::expected(key, &error),
+            cause: unit::expected_format(key, &error),
         })
     }
 
@@ -193,10 +199,10 @@ impl Settings {
         self.defaults.borrow().clone()
     }
 
-    /// The value of `key`, or `default`, within `low..=high`.
+    /// Returns the value of `key`, which must be within `low..=high`, or `default` if it is unset.
     ///
     /// # Errors
-    /// When the value is not a `T` or out of bounds.
+    /// Fails if the value cannot be parsed as `T` or is out of bounds.
     pub fn bounded<T>(&self, key: &str, default: T, low: T, high: T) -> Result<T, ConfigError>
     where
         T: FromStr + PartialOrd + Display,
@@ -206,35 +212,35 @@ impl Settings {
         Ok(self.optional_bounded(key, low, high)?.unwrap_or(default))
     }
 
-    /// The value of `key`, if it is set, within `low..=high`.
+    /// Returns the value of `key`, which must be within `low..=high`, or `None` if it is unset.
     ///
     /// # Errors
-    /// The value is not a `T`, or is out of bounds.
+    /// Fails if the value cannot be parsed as `T` or is out of bounds.
     pub fn optional_bounded<T>(&self, key: &str, low: T, high: T) -> Result<Option<T>, ConfigError>
     where
         T: FromStr + PartialOrd + Display,
         T::Err: Display + 'static,
     {
-        let outside = |value| ConfigError::Value {
+        let out_of_range = |value| ConfigError::Value {
             key: key.to_owned(),
             value,
             cause: format!("must lie between {low} and {high}"),
         };
         match self.optional::<T>(key) {
-            Ok(Some(value)) if value < low || value > high => Err(outside(value.to_string())),
-            // A number that a `T` cannot hold, such as -1.
+            Ok(Some(value)) if value < low || value > high => Err(out_of_range(value.to_string())),
+            // The value is an integer that `T` cannot represent, such as -1 for an unsigned type.
             Err(ConfigError::Value { value, .. }) if value.trim().parse::<i128>().is_ok() => {
-                Err(outside(value))
+                Err(out_of_range(value))
             }
             value => value,
         }
     }
 
-    /// Reads a limit or a timeout like [`Settings::bounded`], but also accepts Java's largest `int` and
-    /// `long`, Kafka's spellings of "unlimited". Above `high`, they count as `high`.
+    /// Reads a limit or a timeout like [`Settings::bounded`], but also accepts Java's maximum `int`
+    /// and `long` values, which mean "unlimited" in Kafka. They are clamped to `high`.
     ///
     /// # Errors
-    /// The value is not a `T`, or is another number that is out of bounds.
+    /// Fails if any other value cannot be parsed as `T` or is out of bounds.
     pub fn limit<T>(&self, key: &str, default: T, low: T, high: T) -> Result<T, ConfigError>
     where
         T: FromStr + PartialOrd + Display + Copy,
@@ -261,10 +267,10 @@ impl Settings {
         })
     }
 
-    /// The comma-separated parts of `key`, trimmed; none when it is not set.
+    /// Returns the trimmed, comma-separated elements of `key`, or an empty list if it is unset.
     ///
     /// # Errors
-    /// When a part is not a `T`.
+    /// Fails if an element cannot be parsed as `T`.
     pub fn list<T>(&self, key: &str) -> Result<Vec<T>, ConfigError>
     where
         T: FromStr,
@@ -286,12 +292,13 @@ impl Settings {
             .collect()
     }
 
-    /// Returns the known keys that are set, with their values in the plain form that Kafka's tools parse:
-    /// `10s` is returned as `10000`.
+    /// Returns the known keys that are set, with their values in the plain form that Kafka's tools
+    /// parse: `10s` is returned as `10000`.
     ///
     /// # Errors
-    /// Lists every unknown key with its counterpart here or its nearest neighbour. A Kafka setting whose
-    /// value only turns a limit or a feature off is not an error.
+    /// Fails if any key is unknown. The error lists each one with its Trimaran equivalent or the
+    /// most similar known key. A Kafka setting whose value only disables a limit or a feature is
+    /// not an error.
     pub fn finish(mut self) -> Result<BTreeMap<String, String>, ConfigError> {
         let read_keys = self.read_keys.into_inner();
         self.values
@@ -314,11 +321,11 @@ impl Settings {
 }
 
 /// Returns the known key of which `key` is probably a misspelling.
-fn nearest<'a>(known: &'a BTreeSet<String>, key: &str) -> Option<&'a String> {
+fn nearest<'a>(known_keys: &'a BTreeSet<String>, key: &str) -> Option<&'a String> {
     let distance_max = (key.len() / 6).max(2);
-    let distances = known
+    let distances = known_keys
         .iter()
-        .map(|known| (strsim::damerau_levenshtein(known, key), known));
+        .map(|candidate| (strsim::damerau_levenshtein(candidate, key), candidate));
     let (_, nearest) = distances
         .filter(|(distance, _)| *distance <= distance_max)
         .min()?;
@@ -349,12 +356,12 @@ mod tests {
     }
 
     #[test]
-    fn an_override_wins_by_either_name() {
+    fn override_takes_precedence_under_either_alias() {
         let read = |file: &str, key: &str| {
             let overrides = [(key.to_owned(), "2".to_owned())];
             let mut settings = Settings::parse(file, &overrides).unwrap();
-            let same = |value: &str| Ok(value.to_owned());
-            settings.resolve_alias("broker.id", "node.id", same)?;
+            let identity = |value: &str| Ok(value.to_owned());
+            settings.resolve_alias("broker.id", "node.id", identity)?;
             settings.required::<u32>("node.id", "names the node")
         };
         for file in ["broker.id = 1", "node.id = 1", ""] {

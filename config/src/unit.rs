@@ -24,7 +24,7 @@ impl Unit {
         }
     }
 
-    const fn expected(self) -> &'static str {
+    const fn expected_format(self) -> &'static str {
         match self {
             Self::Milliseconds => {
                 "expected milliseconds, such as 10000, or a time with its unit, such as 10s"
@@ -42,7 +42,7 @@ impl Unit {
 pub fn without_unit(key: &str, text: &str) -> Result<String, &'static str> {
     match Unit::from_key(key) {
         Some(unit) if text.trim().parse::<i128>().is_err() => {
-            plain(key, text.trim()).ok_or(unit.expected())
+            normalise(key, text.trim()).ok_or(unit.expected_format())
         }
         _ => Ok(text.to_owned()),
     }
@@ -50,7 +50,7 @@ pub fn without_unit(key: &str, text: &str) -> Result<String, &'static str> {
 
 /// Normalises `text`: `10s` becomes `10000`, `64MiB` becomes `67108864` and `True` becomes `true`.
 /// Returns `None` if the text needs no conversion or is not recognised.
-pub(crate) fn plain(key: &str, text: &str) -> Option<String> {
+pub(crate) fn normalise(key: &str, text: &str) -> Option<String> {
     let lower = text.to_ascii_lowercase();
     if lower != text && matches!(lower.as_str(), "true" | "false") {
         return Some(lower);
@@ -83,7 +83,7 @@ pub(crate) fn plain(key: &str, text: &str) -> Option<String> {
 }
 
 /// Translates a parse error into a description of the expected format for `key`.
-pub(crate) fn expected<E: std::fmt::Display + 'static>(key: &str, error: &E) -> String {
+pub(crate) fn expected_format<E: std::fmt::Display + 'static>(key: &str, error: &E) -> String {
     let any: &dyn Any = error;
     if any.is::<ParseBoolError>() {
         return "expected true or false".to_owned();
@@ -98,7 +98,7 @@ pub(crate) fn expected<E: std::fmt::Display + 'static>(key: &str, error: &E) -> 
         return "the number is too large".to_owned();
     }
     Unit::from_key(key)
-        .map_or("expected a whole number", Unit::expected)
+        .map_or("expected a whole number", Unit::expected_format)
         .to_owned()
 }
 
@@ -127,7 +127,7 @@ mod tests {
             ("a.enable", "True", Some("true")),
             ("a.enable", "yes", None),
         ] {
-            assert_eq!(plain(key, text).as_deref(), expected, "{key} = {text}");
+            assert_eq!(normalise(key, text).as_deref(), expected, "{key} = {text}");
         }
     }
     #[test]

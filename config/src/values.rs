@@ -16,8 +16,8 @@ pub(crate) fn read(text: &str) -> Result<BTreeMap<String, String>, ConfigError> 
 
 /// Builds a syntax error with the line number and cause of a TOML error.
 fn syntax_error(text: &str, error: &toml::de::Error) -> ConfigError {
-    let at = error.span().map_or(0, |span| span.start.min(text.len()));
-    let before = text.get(..at).unwrap_or_default();
+    let position = error.span().map_or(0, |span| span.start.min(text.len()));
+    let before = text.get(..position).unwrap_or_default();
     let line = before.matches('\n').count();
     let content = text.lines().nth(line).unwrap_or_default().trim();
     let cause = error.message().trim().replace('\n', ", ");
@@ -31,11 +31,13 @@ fn syntax_error(text: &str, error: &toml::de::Error) -> ConfigError {
 /// Suggests a correction for the most common syntax errors.
 fn advice(content: &str) -> Option<String> {
     if content.contains(['“', '”', '„', '‘', '’']) {
-        return Some("these are not plain quotes: write \" or '".to_owned());
+        return Some("typographic quotes are not allowed: use \" or '".to_owned());
     }
     if content.contains('\u{a0}') {
         return Some(
-            "it has a no-break space, as web pages have them: write a plain one".to_owned(),
+            "the line contains a no-break space, possibly copied from a web page: replace it \
+             with a regular space"
+                .to_owned(),
         );
     }
     let (key, value) = content.split_once('=')?;
@@ -44,7 +46,7 @@ fn advice(content: &str) -> Option<String> {
     if !is_bare || value.contains(['\'', '"', '#']) {
         return None;
     }
-    Some(format!("text needs quotes: {key} = '{value}'"))
+    Some(format!("string values must be quoted: {key} = '{value}'"))
 }
 
 #[cfg(test)]
@@ -56,11 +58,11 @@ mod tests {
         for (text, expected) in [
             (
                 "a = 'x'\n\nlog.dirs = /data/1\n",
-                "line 3, log.dirs = /data/1: text needs quotes: log.dirs = '/data/1'",
+                "line 3, log.dirs = /data/1: string values must be quoted: log.dirs = '/data/1'",
             ),
             (
                 "a = “x”",
-                "line 1, a = “x”: these are not plain quotes: write \" or '",
+                "line 1, a = “x”: typographic quotes are not allowed: use \" or '",
             ),
             ("a =\u{a0}'x'", "no-break space"),
             ("a = 'x'\nb = [1, 2", "line 2, b = [1, 2: "),

@@ -25,9 +25,9 @@ impl Clock {
 
     /// Returns the wall-clock time, clamped to the Unix epoch if it is earlier.
     pub(crate) fn wall(self) -> Timestamp {
-        let since = SystemTime::now()
+        let since_epoch = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
-        Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+        Timestamp(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
     }
 }

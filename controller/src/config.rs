@@ -12,7 +12,7 @@ use crate::voter_address::{PORT_DEFAULT, VoterAddress};
 /// The settings of one controller. A setting that has Kafka's meaning uses Kafka's key.
 #[derive(Debug, Clone)]
 pub struct ControllerConfig {
-    /// `node.id`: names this controller among the voters.
+    /// `node.id`: the id of this controller among the voters.
     pub node_id: ControllerId,
     /// `controller.quorum.voters`: `id@host:port` of every initial voter, including this one.
     pub voters: Vec<VoterAddress>,
@@ -43,7 +43,8 @@ pub struct ControllerConfig {
     pub delete_topic_enabled: bool,
     /// `controller.request.timeout.ms`: how long a change may wait for its commit. Default 30 s.
     pub request_timeout: Duration,
-    /// `metadata.log.entries.between.snapshots`: default 20,000.
+    /// `metadata.log.entries.between.snapshots`: the number of log entries after which a snapshot
+    /// is taken. Default 20,000.
     pub snapshot_every_entries: u64,
     /// `metadata.log.entries.kept`: the number of entries retained before a snapshot. Default
     /// 20,000.
@@ -60,7 +61,9 @@ impl ControllerConfig {
     /// voters.
     pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
         apply_kafka_aliases(&mut settings)?;
-        let node_id = ControllerId(settings.required("node.id", "names this controller")?);
+        let node_id = ControllerId(
+            settings.required("node.id", "identifies this controller among the voters")?,
+        );
         let voters: Vec<VoterAddress> = settings.list("controller.quorum.voters")?;
         let own = own_address(node_id, &voters)?.to_owned();
         let listen_address = listen_address(&settings, &own)?;
@@ -148,7 +151,7 @@ fn leader_check_interval(settings: &Settings) -> Result<Option<Duration>, Config
     Ok(is_enabled.then_some(interval))
 }
 
-/// Ten years, which stands for Kafka's "never".
+/// The maximum interval, ten years. Kafka's "unlimited" values are clamped to it.
 const CHECK_INTERVAL_SECONDS_MAX: u64 = 10 * 365 * 24 * 60 * 60;
 const ELECTION_TIMEOUT_MS: u64 = 1_000;
 
@@ -183,9 +186,10 @@ fn apply_kafka_aliases(settings: &mut Settings) -> Result<(), ConfigError> {
         _ => {}
     }
     // A Kafka controller stores its metadata log in the first log directory.
-    let first = |dirs: &str| Ok(dirs.split(',').next().unwrap_or_default().trim().to_owned());
-    settings.resolve_alias("log.dir", "metadata.log.dir", first)?;
-    settings.resolve_alias("log.dirs", "metadata.log.dir", first)
+    let first_directory =
+        |dirs: &str| Ok(dirs.split(',').next().unwrap_or_default().trim().to_owned());
+    settings.resolve_alias("log.dir", "metadata.log.dir", first_directory)?;
+    settings.resolve_alias("log.dirs", "metadata.log.dir", first_directory)
 }
 
 /// Returns the configured listen address, or by default this voter's own address.

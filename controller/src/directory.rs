@@ -52,8 +52,8 @@ pub enum DirectoryError {
     },
     /// The directory belongs to another controller.
     #[error(
-        "{path} belongs to controller {found}, this is controller {expected}: correct node.id or \
-         metadata.log.dir"
+        "{path} belongs to controller {found}, but this is controller {expected}: correct \
+         node.id or metadata.log.dir"
     )]
     OtherNode {
         /// The directory.
@@ -111,7 +111,7 @@ impl DirectoryError {
 pub(crate) struct MetadataDirectory {
     path: PathBuf,
     properties: MetaProperties,
-    /// Held for as long as the process may touch the directory.
+    /// The directory lock, held for as long as the process may access the directory.
     _lock: File,
 }
 
@@ -128,10 +128,10 @@ impl MetadataDirectory {
     ) -> Result<Self, DirectoryError> {
         fs::create_dir_all(path).map_err(io_error("create", path))?;
         let lock = lock(path)?;
-        let properties = match read(path) {
+        let properties = match read_properties(path) {
             Err(DirectoryError::Io { cause, .. }) if cause.kind() == io::ErrorKind::NotFound => {
                 let generated = MetaProperties::generated(node_id);
-                replace(path, &generated)?;
+                replace_properties(path, &generated)?;
                 generated
             }
             properties => properties?,
@@ -151,11 +151,11 @@ impl MetadataDirectory {
     /// Fails if `path` is not a controller directory, or if its controller is running.
     pub(crate) fn open_existing(path: &Path) -> Result<Self, DirectoryError> {
         // Read first, so that no lock file is created in an unrelated directory.
-        let node_id = read(path)?.node_id;
+        let node_id = read_properties(path)?.node_id;
         let lock = lock(path)?;
         let directory = Self {
             path: path.to_owned(),
-            properties: read(path)?,
+            properties: read_properties(path)?,
             _lock: lock,
         };
         directory.check(node_id, None)?;
@@ -210,7 +210,7 @@ impl MetadataDirectory {
     /// # Errors
     /// Fails on an I/O error, in which case the old identity remains.
     pub(crate) fn store(&mut self, properties: MetaProperties) -> Result<(), DirectoryError> {
-        replace(&self.path, &properties)?;
+        replace_properties(&self.path, &properties)?;
         self.properties = properties;
         Ok(())
     }
@@ -228,7 +228,7 @@ fn lock(directory: &Path) -> Result<File, DirectoryError> {
     }
 }
 
-fn read(directory: &Path) -> Result<MetaProperties, DirectoryError> {
+fn read_properties(directory: &Path) -> Result<MetaProperties, DirectoryError> {
     let file = directory.join(META_PROPERTIES);
     let text = fs::read_to_string(&file).map_err(io_error("read", &file))?;
     MetaProperties::parse(&text).map_err(|cause| DirectoryError::Damaged {
@@ -237,7 +237,7 @@ fn read(directory: &Path) -> Result<MetaProperties, DirectoryError> {
     })
 }
 
-fn replace(directory: &Path, properties: &MetaProperties) -> Result<(), DirectoryError> {
+fn replace_properties(directory: &Path, properties: &MetaProperties) -> Result<(), DirectoryError> {
     let temp_path = directory.join("meta.properties.new");
     let target = directory.join(META_PROPERTIES);
     let mut file = File::create(&temp_path).map_err(io_error("create", &temp_path))?;

@@ -17,7 +17,8 @@ pub enum Fatal {
     /// The raft store cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The raft store failed. What it acknowledged is safe with the other controllers.
+    /// The Raft store failed. The entries that it acknowledged are still stored on the other
+    /// controllers.
     #[error("{0}")]
     Store(String),
     /// The other controllers' log has diverged from the log applied here.

@@ -64,14 +64,14 @@ fn choose_successor(node: &Node, requested: Option<u64>) -> Result<u64, Leadersh
         return Err(LeadershipTransferError::NotLeader);
     }
     let metrics = node.raft().metrics().borrow_watched().clone();
-    let own = metrics.id;
-    if requested == Some(own) {
-        return Err(LeadershipTransferError::TargetUnavailable(own));
+    let own_id = metrics.id;
+    if requested == Some(own_id) {
+        return Err(LeadershipTransferError::TargetUnavailable(own_id));
     }
     let voters: Vec<u64> = metrics
         .membership_config
         .voter_ids()
-        .filter(|id| *id != own)
+        .filter(|id| *id != own_id)
         .collect();
     let timeout = node.config().election_timeout;
     let heartbeat_times = metrics.heartbeat.unwrap_or_default();
@@ -97,11 +97,11 @@ fn choose_successor(node: &Node, requested: Option<u64>) -> Result<u64, Leadersh
 
 /// Returns once no other voter accepts connections, as when the whole quorum is shutting down.
 async fn wait_until_peers_unreachable(node: &Node) {
-    let own = node.identity().controller_id.0;
+    let own_id = node.identity().controller_id.0;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let (reachable, _) = node.reachable_voters().await;
-        if reachable.iter().all(|id| *id == own) {
+        if reachable.iter().all(|id| *id == own_id) {
             return;
         }
     }

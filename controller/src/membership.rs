@@ -177,12 +177,12 @@ async fn validate_new_controller(
             "{address} is controller {actual_id}, not {id}"
         )));
     }
-    let own = node.identity().cluster_id;
+    let own_cluster_id = node.identity().cluster_id;
     match status.cluster_id {
-        Some(cluster) if cluster == own => {}
+        Some(cluster) if cluster == own_cluster_id => {}
         Some(cluster) => {
             return Err(invalid_request(format!(
-                "controller {id} belongs to cluster {cluster}, this is {own}"
+                "controller {id} belongs to cluster {cluster}, this is {own_cluster_id}"
             )));
         }
         None => {
@@ -192,11 +192,11 @@ async fn validate_new_controller(
             )));
         }
     }
-    let release: ClusterStatus = call(get(paths::CLUSTER), address)
+    let cluster_status: ClusterStatus = call(get(paths::CLUSTER), address)
         .await
         .map_err(unreachable_error)?;
     let (supported_max, level) = (
-        release.metadata_version_max,
+        cluster_status.metadata_version_max,
         node.published().image().metadata_version(),
     );
     if supported_max < level {
@@ -214,7 +214,7 @@ async fn validate_new_controller(
 /// Counts the voters other than `leaving`, including this leader, that responded recently and do
 /// not refuse connections now.
 async fn count_reachable_voters(node: &Node, leaving: ControllerId) -> usize {
-    let own = node.identity().controller_id.0;
+    let own_id = node.identity().controller_id.0;
     let recent_voters: Vec<u64> = {
         let metrics = node.raft().metrics();
         let metrics = metrics.borrow_watched();
@@ -225,7 +225,7 @@ async fn count_reachable_voters(node: &Node, leaving: ControllerId) -> usize {
                 .as_ref()
                 .and_then(|heartbeat| heartbeat.get(id));
             let heartbeat = heartbeat.and_then(Option::as_ref);
-            *id == own || heartbeat.is_some_and(|heartbeat| heartbeat.elapsed() <= timeout)
+            *id == own_id || heartbeat.is_some_and(|heartbeat| heartbeat.elapsed() <= timeout)
         };
         let others = metrics.membership_config.voter_ids();
         others
@@ -234,7 +234,7 @@ async fn count_reachable_voters(node: &Node, leaving: ControllerId) -> usize {
     };
     let probes = recent_voters.into_iter().map(|id| async move {
         let address = node.address_of(id);
-        id == own || matches!(address, Some(address) if !is_refused(&address).await)
+        id == own_id || matches!(address, Some(address) if !is_refused(&address).await)
     });
     let results = join_all(probes).await;
     results

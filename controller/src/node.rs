@@ -259,7 +259,7 @@ impl Node {
         };
         let metrics = self.parts.raft.data_metrics();
         let last = metrics.borrow_watched().last_log;
-        MessageBounds::of(term, last.map(|log_id| log_id.index))
+        MessageBounds::new(term, last.map(|log_id| log_id.index))
     }
 
     /// Returns the first index that the Raft log still holds.

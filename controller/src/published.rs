@@ -17,7 +17,7 @@ use crate::feed_ring::{AppliedEntry, FeedRing};
 #[derive(Debug)]
 pub(crate) struct Published {
     image: ArcSwap<MetadataImage>,
-    /// First index that is not applied; 0 before anything is.
+    /// The first unapplied index, or 0 if nothing has been applied.
     applied_end: watch::Sender<u64>,
     ring: Mutex<FeedRing>,
     /// The first index from which the log is known to hold only committed entries, up to the

@@ -7,7 +7,7 @@ use crate::{GroupId, InstanceId, MemberEpoch, MemberId};
 /// The reason why the coordinator rejected a request. The state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
-    /// No such group.
+    /// The group does not exist.
     #[error("there is no group '{group}'")]
     UnknownGroup {
         /// The group.

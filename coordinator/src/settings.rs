@@ -21,7 +21,7 @@ pub struct CoordinatorSettings {
     pub offset_metadata_bytes_max: usize,
     /// `offsets.retention.minutes`, in milliseconds: how long offsets outlive the last member.
     pub offsets_retention_ms: u64,
-    /// `offsets.retention.check.interval.ms`.
+    /// `offsets.retention.check.interval.ms`: the interval between checks for expired offsets.
     pub offsets_check_interval_ms: u64,
 }
 

@@ -24,7 +24,7 @@ pub struct ReplicationConfig {
 /// Configuration of log compaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogCleanerConfig {
-    /// `log.cleaner.enable`: default true. Without it, compacted topics grow for ever.
+    /// `log.cleaner.enable`: default true. If false, compacted topics grow without bound.
     pub is_enabled: bool,
     /// `log.cleaner.threads`: default 1.
     pub threads: usize,

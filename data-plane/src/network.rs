@@ -43,9 +43,9 @@ pub trait Network: Debug + Send + Sync {
         timeout: Duration,
     ) -> BoxFuture<'a, Option<Leadership>>;
 
-    /// Asks the broker `follower` at `address` what its metadata shows about this broker's leaderships.
-    /// This broker has applied the metadata before `metadata_end`. Returns `None` if there is no response
-    /// within `timeout`.
+    /// Queries the broker `follower` at `address` for its view of the partitions that this broker
+    /// leads. This broker has applied the metadata before `metadata_end`. Returns `None` if there
+    /// is no response within `timeout`.
     fn follower_view<'a>(
         &'a self,
         follower: BrokerId,

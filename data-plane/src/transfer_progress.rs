@@ -1,7 +1,7 @@
-//! [`TransferProgress`]: a timeout that tells a slow transfer from a stalled one.
+//! [`TransferProgress`]: a timeout that distinguishes a slow transfer from a stalled one.
 //!
-//! A fetch response can hold a batch of more than 100 MiB. With a fixed timeout, a follower on a slow link would
-//! request that batch again and again without ever receiving it.
+//! A fetch response can hold a batch of more than 100 MiB. With a fixed timeout, a follower on a
+//! slow link would request that batch repeatedly without ever receiving it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

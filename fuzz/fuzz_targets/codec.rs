@@ -1,10 +1,11 @@
-//! Any bytes as a block of compressed records, in each codec, and blocks that were good and are damaged.
+//! Fuzzes decompression in each codec, with arbitrary bytes and with corrupted valid blocks.
 //!
-//! Two bounds, since the output may be thousands of times larger than the input.
-//! Where four times the block may come out, all that is held is at most eight times the
-//! block: what came out, the piece it has grown from, and nothing that a block merely claims. Under the
-//! limits of production it is that and three times what came out; what stopped half way may have come
-//! to the limit.
+//! The output may be thousands of times larger than the input, so two memory bounds are checked:
+//! - With the output limited to four times the block size, peak memory is at most eight times the
+//!   block size. That covers the output and its previous buffer, but no allocation for a size that
+//!   the block merely declares.
+//! - With the production limits, three times the output size is allowed in addition. A failed
+//!   decompression is assumed to have reached the output limit.
 
 #![no_main]
 

@@ -172,12 +172,12 @@ pub struct Expectation {
 /// The groups of both journal files, and the group sequence and position of each log's last
 /// `Forget` entry.
 #[derive(Default)]
-struct Found {
+struct VerifyReport {
     groups: BTreeMap<u64, Group>,
     forgotten: BTreeMap<String, (u64, usize)>,
 }
 
-impl Found {
+impl VerifyReport {
     fn read(halves: [Option<&[u8]>; 2]) -> Self {
         let mut found = Self::default();
         for half in halves.into_iter().flatten() {
@@ -218,7 +218,7 @@ impl Found {
 /// Computes the expected result of replaying the journal files onto `segments`. `None` represents a
 /// missing file.
 pub fn owed(halves: [Option<&[u8]>; 2], segments: &BTreeMap<PathBuf, Vec<u8>>) -> Expectation {
-    let found = Found::read(halves);
+    let found = VerifyReport::read(halves);
     let (mut files, mut flushed) = (segments.clone(), None);
     for (sequence, group) in found.groups.range(found.first_counting()..) {
         for (number, (name, note)) in group.notes.iter().enumerate() {

@@ -26,6 +26,7 @@ pub fn within(input_bytes: usize, fixed_bytes: usize, work: impl FnOnce() -> usi
     let bytes_max = input_bytes * RATIO_MAX + fixed_bytes + made_bytes;
     assert!(
         held <= bytes_max,
-        "held {held} bytes for {input_bytes} bytes of input and {made_bytes} of output, {bytes_max} are allowed"
+        "peak memory was {held} bytes for {input_bytes} bytes of input and {made_bytes} of \
+         output; the limit is {bytes_max}"
     );
 }

@@ -36,7 +36,7 @@ fn segments_of(tree: &Tree) -> Borrowed<'_> {
 }
 
 impl Directory {
-    /// The log's segments.
+    /// Returns the log's segments.
     pub fn segments(&self) -> Segments {
         let segments = segments_of(&self.tree).into_iter();
         segments
@@ -51,16 +51,16 @@ impl Directory {
     pub fn look(&self, owed: &Expectation) {
         let disk = MemoryDisk::holding(self.tree.clone());
         let through = ReadThroughJournal::over(Arc::new(disk), &logs_dir());
-        let through = through.expect("memory does not fail");
+        let through = through.expect("the in-memory disk cannot fail");
         let flushed = through.flushed_end(&partition());
         assert_eq!(flushed.map(|end| end.0), owed.flushed);
         let seen_through = through.disk();
         for (path, content) in &owed.files {
             let file = seen_through.open(path, OpenMode::Existing);
-            let file = file.expect("is there");
+            let file = file.expect("the segment exists");
             let mut seen = Vec::new();
             let read = file.read_at(0, content.len() + 1, &mut seen);
-            read.expect("memory does not fail");
+            read.expect("the in-memory disk cannot fail");
             assert!(seen == *content, "{} differs from the expected content", path.display());
         }
     }
@@ -72,7 +72,7 @@ impl Directory {
     /// segment, the log opens without synced records, or an unmodified log fails to open.
     pub fn start_over(self, owed: &Expectation) -> usize {
         let disk = MemoryDisk::holding(self.tree.clone());
-        let dir = open_dir(&disk).expect("no journal keeps a directory from opening");
+        let dir = open_dir(&disk).expect("the directory opens with any journal");
         let put = disk.tree();
         let files = owed.files.iter();
         let owed_segments: Borrowed<'_> = files
@@ -110,8 +110,8 @@ impl Directory {
     /// Panics if the record is lost.
     pub fn go_on(self) {
         let disk = MemoryDisk::holding(self.tree);
-        let mut dir = open_dir(&disk).expect("no journal keeps a directory from opening");
-        dir.use_journal(LIMITS).expect("memory does not fail");
+        let mut dir = open_dir(&disk).expect("the directory opens with any journal");
+        dir.use_journal(LIMITS).expect("the in-memory disk cannot fail");
         let Some(mut log) = open_log(&dir) else {
             return;
         };
@@ -126,7 +126,7 @@ impl Directory {
         let before = disk.tree();
         let mut builder = BatchBuilder::new(TimestampType::CreateTime);
         let pushed = builder.push(Timestamp(1), None, Some(b"last"), &[]);
-        pushed.expect("it is small");
+        pushed.expect("the record fits in a batch");
         let batch = builder.build().expect("one record");
         if log
             .append_as_leader(vec![batch], epoch, Timestamp(1))
@@ -134,12 +134,12 @@ impl Directory {
         {
             return;
         }
-        let request = log.begin_flush().expect("there is something");
+        let request = log.begin_flush().expect("the log has unflushed records");
         let token = request.token();
         let flusher = Flusher::without_threads(Arc::clone(&dir.context().health));
         flusher.submit(
             request,
-            Box::new(|done| done.expect("memory does not fail")),
+            Box::new(|done| done.expect("the in-memory disk cannot fail")),
         );
         flusher.run_waiting();
         log.flushed(&token);
@@ -155,10 +155,10 @@ impl Directory {
         let last = log
             .reader()
             .read(end, Offset(i64::MAX), 1)
-            .expect("is there");
-        let batch = split(last).next().expect("is there").expect("is good");
+            .expect("the synced record is readable");
+        let batch = split(last).next().expect("the batch exists").expect("the batch is valid");
         let record = batch.records().expect("not compressed").next();
-        let record = record.expect("one").expect("is good");
+        let record = record.expect("one").expect("the record is valid");
         assert_eq!(record.value.as_deref(), Some(&b"last"[..]));
     }
 }
@@ -189,7 +189,7 @@ fn walk(log: &Log) {
         let last = read.ok().and_then(|bytes| split(bytes).last());
         from = match last {
             Some(batch) => batch
-                .expect("only good ones are served")
+                .expect("reads return only valid batches")
                 .header()
                 .next_offset(),
             None => return,

@@ -10,15 +10,15 @@ use crate::Listener;
 /// Maximum attempts to find an ephemeral port that is free on all of the host's addresses.
 const BIND_ATTEMPTS_MAX: usize = 32;
 
-/// Why a listener cannot be opened.
+/// An error that prevents a listener from being opened.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
     /// The address is not in `host:port` form, or the host does not resolve.
     #[error("'{address}' is not a usable host:port: {cause}")]
     Address {
-        /// As configured.
+        /// The configured address.
         address: String,
-        /// What is wrong with it.
+        /// The reason why the address is unusable.
         cause: String,
     },
     /// The address would be reachable from other machines.
@@ -27,13 +27,13 @@ pub enum BindError {
          is safe; set allow_insecure = true to accept that anyone who reaches this port owns the data"
     )]
     NotLoopback {
-        /// As resolved.
+        /// The resolved address.
         address: SocketAddr,
     },
     /// The operating system failed to bind the address.
     #[error("cannot listen on {address}: {cause}{}", advice(.cause))]
     Io {
-        /// As resolved.
+        /// The resolved address.
         address: SocketAddr,
         /// The operating system's error.
         cause: io::Error,
@@ -55,12 +55,13 @@ impl BindError {
 fn advice(cause: &io::Error) -> &'static str {
     match cause.kind() {
         ErrorKind::AddrInUse => {
-            ": another process listens there ('ss -ltnp' says which); stop it, or take another port"
+            ": another process listens there ('ss -ltnp' shows which); stop it, or use another \
+             port"
         }
         ErrorKind::AddrNotAvailable => {
             ": this machine does not have that address ('ip address' lists those it has)"
         }
-        ErrorKind::PermissionDenied => ": ports below 1024 are for root; take a higher one",
+        ErrorKind::PermissionDenied => ": ports below 1024 require root; use a higher one",
         _ => "",
     }
 }
@@ -72,7 +73,7 @@ fn advice(cause: &io::Error) -> &'static str {
 /// Fails if the address is invalid, in use, or not loopback while `allow_insecure` is false.
 pub async fn bind(address: &str, allow_insecure: bool) -> Result<Listener, BindError> {
     let socket_addrs = socket_addrs(address).await?;
-    check(&socket_addrs, allow_insecure)?;
+    check_exposure(&socket_addrs, allow_insecure)?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let is_name = host != "localhost" && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err();
     if is_name && !socket_addrs.iter().any(is_exposed) {
@@ -86,7 +87,7 @@ pub async fn bind(address: &str, allow_insecure: bool) -> Result<Listener, BindE
     let mut attempts = 0;
     loop {
         attempts += 1;
-        match open(&socket_addrs).await {
+        match bind_all(&socket_addrs).await {
             Err(BindError::Io { cause, .. })
                 if cause.kind() == ErrorKind::AddrInUse
                     && socket_addrs
@@ -113,7 +114,7 @@ async fn socket_addrs(address: &str) -> Result<Vec<SocketAddr>, BindError> {
     let parts = address.rsplit_once(':');
     let parts = parts.and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
     let (host, port) = parts.ok_or_else(|| unusable("expected host:port"))?;
-    let both: [IpAddr; 2] = match host {
+    let dual_stack_ips: [IpAddr; 2] = match host {
         // Bypass the hosts file, which may list only one of the two addresses.
         "localhost" => [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
         "*" => [Ipv6Addr::UNSPECIFIED.into(), Ipv4Addr::UNSPECIFIED.into()],
@@ -129,14 +130,14 @@ async fn socket_addrs(address: &str) -> Result<Vec<SocketAddr>, BindError> {
             return Ok(socket_addrs);
         }
     };
-    Ok(both.map(|ip| SocketAddr::new(ip, port)).to_vec())
+    Ok(dual_stack_ips.map(|ip| SocketAddr::new(ip, port)).to_vec())
 }
 
 fn is_exposed(socket_addr: &SocketAddr) -> bool {
     !socket_addr.ip().to_canonical().is_loopback()
 }
 
-fn check(socket_addrs: &[SocketAddr], allow_insecure: bool) -> Result<(), BindError> {
+fn check_exposure(socket_addrs: &[SocketAddr], allow_insecure: bool) -> Result<(), BindError> {
     let Some(address) = socket_addrs.iter().copied().find(is_exposed) else {
         return Ok(());
     };
@@ -152,7 +153,7 @@ fn check(socket_addrs: &[SocketAddr], allow_insecure: bool) -> Result<(), BindEr
 
 /// Binds all addresses on the same port. Skips addresses that this machine does not have, provided
 /// that at least one can be bound.
-async fn open(socket_addrs: &[SocketAddr]) -> Result<Vec<TcpListener>, BindError> {
+async fn bind_all(socket_addrs: &[SocketAddr]) -> Result<Vec<TcpListener>, BindError> {
     let mut sockets: Vec<TcpListener> = Vec::with_capacity(socket_addrs.len());
     let mut absent = None;
     let mut port = None;
@@ -200,7 +201,7 @@ mod tests {
             let error = error.to_string();
             assert!(error.contains("allow_insecure"), "{error}");
             let socket_addrs = socket_addrs(address).await.unwrap();
-            assert!(check(&socket_addrs, true).is_ok(), "{address}");
+            assert!(check_exposure(&socket_addrs, true).is_ok(), "{address}");
         }
         for nonsense in ["nonsense", "h:x", "localhost:70000"] {
             let error = bind(nonsense, false).await.unwrap_err();

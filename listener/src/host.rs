@@ -27,12 +27,13 @@ fn is_host(value: &HeaderValue) -> bool {
     value.is_empty() || (!value.contains(&b'@') && Authority::try_from(value).is_ok())
 }
 
-/// The response to a request with an invalid `Host`.
+/// Builds the response to a request with an invalid `Host` header.
 pub(crate) fn bad_request(message: &str) -> Response {
     error_response(StatusCode::BAD_REQUEST, 400, message)
 }
 
-/// An error in the JSON form of the API. `message` must not contain characters that JSON escapes.
+/// Builds an error response in the API's JSON format. `message` must not contain characters that
+/// JSON escapes.
 pub(crate) fn error_response(status: StatusCode, error_code: u32, message: &str) -> Response {
     let body = format!(r#"{{"error_code":{error_code},"message":"{message}","retriable":false}}"#);
     let mut response = Response::new(Body::from(body));

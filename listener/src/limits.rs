@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::BrowserPolicy;
 
-/// The bounds of one listener.
+/// The size limits and timeouts of one listener.
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// Maximum concurrent connections. Additional connections receive a 503 response and are
@@ -36,9 +36,10 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// 4,096 connections, 75 s for a head (which is also how long an idle connection is kept),
-    /// 64 KiB and 100 headers, no half-closed connections, 30 s to take a byte, no linger, 2 s to
-    /// drain, and no foreign origins or host names for browsers.
+    /// Allows 4,096 connections, and request heads of up to 64 KiB and 100 headers. The header
+    /// timeout is 75 s, which also limits idle connections. The write timeout is 30 s and the drain
+    /// timeout 2 s. Half-closed connections and lingering are disabled, and browsers may not use
+    /// foreign origins or host names.
     fn default() -> Self {
         Self {
             connections_max: 4_096,

@@ -48,8 +48,8 @@ impl<S> Routes for S where
 {
 }
 
-/// Serves `routes` on `listener` until `stop`; then lingers for [`Limits::linger`] and
-/// drains, at most [`Limits::drain_timeout`].
+/// Serves `routes` on `listener` until `stop` is cancelled. It then keeps serving for
+/// [`Limits::linger`], and drains open connections for at most [`Limits::drain_timeout`].
 pub async fn serve(
     listener: impl Into<Listener> + Send,
     routes: impl Routes,
@@ -62,7 +62,9 @@ pub async fn serve(
         stopping: stop.clone(),
     });
     let handlers = ConnectionHandlers {
-        on_accept: |stream, close| connection(stream, Arc::clone(&handler), limits.clone(), close),
+        on_accept: |stream, close| {
+            serve_connection(stream, Arc::clone(&handler), limits.clone(), close)
+        },
         reject: reject_connection,
     };
     accept(listener.into(), handlers, &limits, stop).await;
@@ -89,7 +91,7 @@ impl<R: Routes> RequestHandler<R> {
     async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Result<Response, Infallible> {
         let admission = match host::validation_error(request.version(), request.headers()) {
             None => self.browser_policy.admit(&request),
-            Some(fault) => Admission::Respond(Box::new(host::bad_request(fault))),
+            Some(message) => Admission::Respond(Box::new(host::bad_request(message))),
         };
         let response = match admission {
             Admission::Serve(cors) => {
@@ -103,7 +105,7 @@ impl<R: Routes> RequestHandler<R> {
     }
 }
 
-async fn connection(
+async fn serve_connection(
     stream: TcpStream,
     handler: Arc<RequestHandler<impl Routes>>,
     limits: Limits,
@@ -127,17 +129,17 @@ async fn connection(
         )
         .with_upgrades();
     tokio::pin!(connection);
-    let ended = tokio::select! {
-        ended = connection.as_mut() => ended,
+    let result = tokio::select! {
+        result = connection.as_mut() => result,
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             match tokio::time::timeout(limits.drain_timeout, connection).await {
-                Ok(ended) => ended,
+                Ok(result) => result,
                 Err(_) => return,
             }
         }
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::trace!(%error, "connection ended");
     }
 }
@@ -157,7 +159,7 @@ mod tests {
     use axum::routing::get;
     use tokio::io::AsyncReadExt as _;
 
-    async fn started(limits: Limits) -> (std::net::SocketAddr, CancellationToken) {
+    async fn start_server(limits: Limits) -> (std::net::SocketAddr, CancellationToken) {
         let listener = crate::bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
@@ -193,7 +195,7 @@ mod tests {
             connections_max: 1,
             ..Limits::default()
         };
-        let (address, _stop) = started(limits).await;
+        let (address, _stop) = start_server(limits).await;
         let mut first = TcpStream::connect(address).await.unwrap();
         assert!(send_request(&mut first).await.starts_with("HTTP/1.1 200"));
         let mut second = TcpStream::connect(address).await.unwrap();
@@ -209,7 +211,7 @@ mod tests {
             header_timeout: Duration::from_millis(50),
             ..Limits::default()
         };
-        let (address, _stop) = started(limits).await;
+        let (address, _stop) = start_server(limits).await;
         let mut slow = TcpStream::connect(address).await.unwrap();
         slow.write_all(b"GET / HT").await.unwrap();
         let mut response = Vec::new();
@@ -229,11 +231,12 @@ mod tests {
         let listener = crate::bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();
         let request_started = Arc::new(tokio::sync::Notify::new());
-        let go = Arc::new(tokio::sync::Notify::new());
-        let (started_notifier, waits) = (Arc::clone(&request_started), Arc::clone(&go));
+        let release = Arc::new(tokio::sync::Notify::new());
+        let (started_notifier, release_signal) =
+            (Arc::clone(&request_started), Arc::clone(&release));
         let handler = move || async move {
             started_notifier.notify_one();
-            waits.notified().await;
+            release_signal.notified().await;
             "ok"
         };
         let router = Router::new().route("/", get(handler));
@@ -247,7 +250,7 @@ mod tests {
         for _ in 0..10 {
             tokio::task::yield_now().await;
         }
-        go.notify_one();
+        release.notify_one();
         let mut response = String::new();
         stream.read_to_string(&mut response).await.unwrap();
         assert!(response.starts_with("HTTP/1.1 200"), "{response}");
@@ -256,7 +259,7 @@ mod tests {
 
     #[tokio::test]
     async fn trailing_bytes_do_not_delay_the_response() {
-        let (address, _stop) = started(Limits::default()).await;
+        let (address, _stop) = start_server(Limits::default()).await;
         for trailing in ["\r\n", "G", "GET / HT"] {
             let mut stream = TcpStream::connect(address).await.unwrap();
             let request = format!("GET / HTTP/1.1\r\nhost: x\r\n\r\n{trailing}");
@@ -271,7 +274,7 @@ mod tests {
 
     #[tokio::test]
     async fn invalid_or_oversized_head_gets_an_error_response() {
-        let (address, _stop) = started(Limits::default()).await;
+        let (address, _stop) = start_server(Limits::default()).await;
         let many = "a: b\r\n".repeat(101);
         for (head, status) in [
             ("nonsense\r\n\r\n".to_owned(), "400"),
@@ -296,7 +299,7 @@ mod tests {
             linger: Duration::from_secs(3_600),
             ..Limits::default()
         };
-        let (address, stop) = started(limits).await;
+        let (address, stop) = start_server(limits).await;
         let mut open = TcpStream::connect(address).await.unwrap();
         let before = send_request(&mut open).await;
         assert!(before.starts_with("HTTP/1.1 200"), "{before}");
@@ -313,7 +316,7 @@ mod tests {
 
     #[tokio::test]
     async fn stopping_ends_idle_connections() {
-        let (address, stop) = started(Limits::default()).await;
+        let (address, stop) = start_server(Limits::default()).await;
         let mut idle = TcpStream::connect(address).await.unwrap();
         assert!(send_request(&mut idle).await.starts_with("HTTP/1.1 200"));
         stop.cancel();

@@ -52,13 +52,13 @@ impl<'a> ImageFile<'a> {
         }
         let (header, checksummed) = bytes.split_at(CHECKSUM_END);
         if header[MAGIC.len()..] != crc32c::crc32c(checksummed).to_be_bytes() {
-            return Err("its checksum does not fit");
+            return Err("its checksum does not match");
         }
         let (cluster_id_text, snapshot) = checksummed.split_at(CLUSTER_ID_BYTES);
         let cluster_id = std::str::from_utf8(cluster_id_text)
             .ok()
             .and_then(|cluster_id_text| cluster_id_text.parse().ok())
-            .ok_or("it names no cluster")?;
+            .ok_or("its cluster id is invalid")?;
         Ok(Self {
             cluster_id,
             snapshot,

@@ -7,32 +7,32 @@ use openraft::RaftTypeConfig;
 /// The encoding is stored in the log, so implementations must version it. The store verifies
 /// checksums, but decoders must still return an error for unexpected bytes and never panic.
 pub trait AppCodec<C: RaftTypeConfig>: Clone + Send + Sync + 'static {
-    /// Appends the bytes of `data` to `out`.
+    /// Encodes `data` and appends it to `out`.
     ///
     /// # Errors
-    /// When the data has no stored form.
+    /// Fails if the data cannot be encoded.
     fn encode_data(data: &C::D, out: &mut Vec<u8>) -> Result<(), CodecError>;
 
-    /// Reads back what [`Self::encode_data`] wrote.
+    /// Decodes the output of [`Self::encode_data`].
     ///
     /// # Errors
-    /// When the bytes are not a stored form that this build knows.
+    /// Fails if the bytes are not in a format that this release supports.
     fn decode_data(bytes: &[u8]) -> Result<C::D, CodecError>;
 
-    /// Appends the bytes of `node` to `out`.
+    /// Encodes `node` and appends it to `out`.
     ///
     /// # Errors
-    /// When the node has no stored form.
+    /// Fails if the node cannot be encoded.
     fn encode_node(node: &C::Node, out: &mut Vec<u8>) -> Result<(), CodecError>;
 
-    /// Reads back what [`Self::encode_node`] wrote.
+    /// Decodes the output of [`Self::encode_node`].
     ///
     /// # Errors
-    /// When the bytes are not a stored form that this build knows.
+    /// Fails if the bytes are not in a format that this release supports.
     fn decode_node(bytes: &[u8]) -> Result<C::Node, CodecError>;
 }
 
-/// Why application bytes could not be written or read.
+/// An error in encoding or decoding application data.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}: {cause}")]
 pub struct CodecError {

@@ -7,11 +7,11 @@ use std::sync::Arc;
 /// exits.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreFault {
-    /// The disk failed. After a failed sync the kernel may have dropped the pages, so that a retry
-    /// that succeeds proves nothing.
+    /// A disk operation failed. It is not retried: after a failed sync the kernel may have dropped
+    /// the dirty pages, so a successful retry would not guarantee durability.
     #[error("the metadata log failed to {operation}: {cause}")]
     Disk {
-        /// What was attempted.
+        /// The operation that failed.
         operation: &'static str,
         /// The error reported by the disk or the database.
         cause: String,

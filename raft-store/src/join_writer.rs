@@ -11,11 +11,11 @@ use parking_lot::Mutex;
 
 /// Maximum time that a drop waits. The writer keeps running while staged snapshots are still
 /// referenced.
-const WAIT: Duration = Duration::from_secs(5);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct JoinWriter {
     thread: ThreadId,
-    ended: Mutex<Receiver<()>>,
+    exit_receiver: Mutex<Receiver<()>>,
 }
 
 impl JoinWriter {
@@ -24,10 +24,10 @@ impl JoinWriter {
         channel()
     }
 
-    pub(crate) fn new(thread: ThreadId, ended: Receiver<()>) -> Self {
+    pub(crate) fn new(thread: ThreadId, exit_receiver: Receiver<()>) -> Self {
         Self {
             thread,
-            ended: Mutex::new(ended),
+            exit_receiver: Mutex::new(exit_receiver),
         }
     }
 }
@@ -38,8 +38,8 @@ impl Drop for JoinWriter {
         if std::thread::current().id() == self.thread {
             return;
         }
-        let ended = self.ended.lock();
-        if ended.recv_timeout(WAIT) == Err(RecvTimeoutError::Timeout) {
+        let exit_receiver = self.exit_receiver.lock();
+        if exit_receiver.recv_timeout(JOIN_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
             tracing::debug!("the raft store is still being closed");
         }
     }

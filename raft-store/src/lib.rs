@@ -48,7 +48,7 @@ pub use format::FormatError;
 pub use log_reader::LogReader;
 pub use log_store::LogStore;
 pub use open_error::OpenError;
-pub use options::{Step, StoreOptions};
+pub use options::{StoreOptions, WriterStep};
 pub use range::{INDEX_MAX, TERM_MAX};
 pub use snapshot_body::{SnapshotBody, SnapshotReadError};
 pub use snapshot_store::{CurrentSnapshot, SnapshotStore};

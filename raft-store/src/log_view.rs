@@ -11,17 +11,17 @@ use crate::stored_types::StoredLogId;
 
 /// An appended entry does not have the next index.
 #[derive(Debug, thiserror::Error)]
-#[error("entry {found} cannot follow: entry {expected} comes next")]
+#[error("non-consecutive log entry {found}, expected entry {expected}")]
 pub(crate) struct NotConsecutive {
     pub(crate) expected: u64,
     pub(crate) found: u64,
 }
 
-struct Recent<E> {
+struct CachedEntry<E> {
     entry: E,
     bytes: usize,
     /// The sequence number of the write that persists this entry.
-    write: u64,
+    write_number: u64,
 }
 
 pub(crate) struct LogView<E> {
@@ -29,16 +29,16 @@ pub(crate) struct LogView<E> {
     next: u64,
     last_purged: Option<StoredLogId>,
     last: Option<StoredLogId>,
-    recent: VecDeque<Recent<E>>,
+    recent: VecDeque<CachedEntry<E>>,
     recent_bytes: usize,
     recent_bytes_max: usize,
     /// Incremented whenever entries are removed, so that a read can detect a concurrent removal.
     removals: u64,
 }
 
-/// The next step of a read: a piece from the disk, or entries from memory.
+/// The next step of a read: either a range to read from disk or cached entries.
 pub(crate) struct ReadPlan<E> {
-    /// `[start, end)` to be read from the disk; empty when equal.
+    /// The index range to read from disk. Empty if no disk read is needed.
     pub(crate) disk: std::ops::Range<u64>,
     pub(crate) recent: Vec<E>,
     pub(crate) removals: u64,
@@ -70,9 +70,9 @@ impl<E: Clone> LogView<E> {
         self.last_purged
     }
 
-    /// Returns the first index that truncating after `keep` would remove, if any.
-    pub(crate) fn first_truncated_index(&self, keep: Option<StoredLogId>) -> Option<u64> {
-        let from = keep
+    /// Returns the first index that truncating after `last_retained` would remove, if any.
+    pub(crate) fn first_truncated_index(&self, last_retained: Option<StoredLogId>) -> Option<u64> {
+        let from = last_retained
             .map_or(0, |log_id| log_id.index.saturating_add(1))
             .max(self.first);
         (from < self.next).then_some(from)
@@ -86,19 +86,19 @@ impl<E: Clone> LogView<E> {
         self.removals
     }
 
-    /// `[first, next)` of what the log holds.
+    /// Returns the range of indexes in the log.
     #[cfg(test)]
     pub(crate) fn range(&self) -> std::ops::Range<u64> {
         self.first..self.next
     }
 
-    /// Appends entries that write number `write` will persist. A log that has never held entries
-    /// may start at any index.
+    /// Appends entries that the write numbered `write_number` will persist. A log that has never
+    /// held entries may start at any index.
     pub(crate) fn append(
         &mut self,
         entries: Vec<(StoredLogId, E, usize)>,
-        write: u64,
-        written: u64,
+        write_number: u64,
+        last_completed_write: u64,
     ) -> Result<(), NotConsecutive> {
         let mut expected = self.next;
         for (position, (log_id, ..)) in entries.iter().enumerate() {
@@ -120,20 +120,24 @@ impl<E: Clone> LogView<E> {
             self.next = log_id.index + 1;
             self.last = Some(log_id);
             self.recent_bytes = self.recent_bytes.saturating_add(bytes);
-            self.recent.push_back(Recent {
+            self.recent.push_back(CachedEntry {
                 entry,
                 bytes,
-                write,
+                write_number,
             });
         }
-        self.evict(written);
+        self.evict(last_completed_write);
         self.validate();
         Ok(())
     }
 
-    /// Removes the entries after `keep`, or all entries for `None`. Returns the removed indexes.
-    pub(crate) fn truncate_after(&mut self, keep: Option<StoredLogId>) -> std::ops::Range<u64> {
-        let Some(from) = self.first_truncated_index(keep) else {
+    /// Removes the entries after `last_retained`, or all entries for `None`. Returns the removed
+    /// indexes.
+    pub(crate) fn truncate_after(
+        &mut self,
+        last_retained: Option<StoredLogId>,
+    ) -> std::ops::Range<u64> {
+        let Some(from) = self.first_truncated_index(last_retained) else {
             return self.next..self.next;
         };
         let removed = from..self.next;
@@ -147,7 +151,7 @@ impl<E: Clone> LogView<E> {
         self.last = if from == self.first {
             self.last_purged
         } else {
-            keep
+            last_retained
         };
         self.removals += 1;
         self.validate();
@@ -215,10 +219,10 @@ impl<E: Clone> LogView<E> {
         }
     }
 
-    fn evict(&mut self, written: u64) {
+    fn evict(&mut self, last_completed_write: u64) {
         while self.recent_bytes > self.recent_bytes_max {
             match self.recent.front() {
-                Some(oldest) if oldest.write <= written => {
+                Some(oldest) if oldest.write_number <= last_completed_write => {
                     self.recent_bytes = self.recent_bytes.saturating_sub(oldest.bytes);
                     self.recent.pop_front();
                 }

@@ -17,7 +17,7 @@ fn items(range: std::ops::Range<u64>) -> Vec<(StoredLogId, u64, usize)> {
     range.map(|index| (id(index), index, 10)).collect()
 }
 
-fn filled(recent_bytes_max: usize) -> LogView<u64> {
+fn view_with_ten_entries(recent_bytes_max: usize) -> LogView<u64> {
     let mut view = LogView::new(0, 0, None, None, recent_bytes_max);
     view.append(items(0..5), 1, 0).unwrap();
     view.append(items(5..10), 2, 1).unwrap();
@@ -26,7 +26,7 @@ fn filled(recent_bytes_max: usize) -> LogView<u64> {
 
 #[test]
 fn append_rejects_non_consecutive_entries() {
-    let mut view = filled(1_000);
+    let mut view = view_with_ten_entries(1_000);
     assert_eq!(view.range(), 0..10);
     assert!(view.append(items(11..12), 3, 2).is_err());
     assert!(view.append(items(9..10), 3, 2).is_err());
@@ -38,7 +38,7 @@ fn append_rejects_non_consecutive_entries() {
 }
 
 #[test]
-fn a_fresh_log_may_begin_anywhere() {
+fn new_log_may_start_at_any_index() {
     let mut view = LogView::new(0, 0, None, None, 1_000);
     view.append(items(7..9), 1, 0).unwrap();
     assert_eq!(view.range(), 7..9);
@@ -58,7 +58,7 @@ fn unwritten_entries_are_never_evicted() {
 
 #[test]
 fn truncation_drops_the_tail() {
-    let mut view = filled(1_000);
+    let mut view = view_with_ten_entries(1_000);
     assert_eq!(view.truncate_after(Some(id(9))), 10..10);
     assert_eq!(view.truncate_after(Some(id(6))), 7..10);
     assert_eq!((view.range(), view.last()), (0..7, Some(id(6))));
@@ -69,7 +69,7 @@ fn truncation_drops_the_tail() {
 
 #[test]
 fn truncation_stops_at_the_purged_index() {
-    let mut view = filled(1_000);
+    let mut view = view_with_ten_entries(1_000);
     assert_eq!(view.purge(id(4)), Some(0..5));
     assert_eq!(view.truncate_after(None), 5..10);
     assert_eq!((view.range(), view.last()), (5..5, Some(id(4))));
@@ -78,8 +78,8 @@ fn truncation_stops_at_the_purged_index() {
 }
 
 #[test]
-fn purge_may_pass_the_end() {
-    let mut view = filled(1_000);
+fn purge_beyond_log_end_advances_the_log() {
+    let mut view = view_with_ten_entries(1_000);
     assert_eq!(view.purge(id(20)), Some(0..10));
     assert_eq!(
         (view.range(), view.last(), view.last_purged()),
@@ -93,8 +93,8 @@ fn purge_may_pass_the_end() {
 }
 
 #[test]
-fn a_plan_is_clipped_and_bounded() {
-    let mut view = filled(1_000);
+fn read_plan_respects_log_bounds_and_byte_limit() {
+    let mut view = view_with_ten_entries(1_000);
     view.purge(id(1)).unwrap();
     let plan = view.plan(0, 100, 1_000);
     assert_eq!((plan.disk, plan.recent.len()), (2..2, 8));

@@ -11,9 +11,9 @@ pub enum OpenError {
     /// A stored value is corrupt or was written by a newer release.
     #[error("the metadata log is damaged: {what}: {cause}")]
     Format {
-        /// Which value.
+        /// A description of the value.
         what: String,
-        /// What is wrong with it.
+        /// The decoding error.
         cause: FormatError,
     },
     /// An entry is missing from the log.
@@ -26,25 +26,26 @@ pub enum OpenError {
     },
     /// A term or index is implausibly large, and Raft could overflow it.
     #[error(
-        "the metadata log cannot be used: {what} is of term {term} and index {index}, far beyond \
-         what a cluster can come to; a forged or damaged message brought it here. Leave this \
-         controller stopped; if the others are a majority, remove it from the quorum and add it \
-         again with an empty directory"
+        "the metadata log cannot be used: {what} has term {term} and index {index}, which is out \
+         of range and must have come from a forged or corrupt message. Leave this controller \
+         stopped; if the others are a majority, remove it from the quorum and add it again with \
+         an empty directory"
     )]
     OutOfRange {
-        /// Which value.
+        /// A description of the value.
         what: &'static str,
-        /// Its term.
+        /// The value's term.
         term: u64,
-        /// Its index; 0 for a vote.
+        /// The value's index, or 0 for a vote.
         index: u64,
     },
     /// The database is missing data that was previously synced.
     #[error(
-        "the metadata log has lost what it had synced: it holds {found}, and had {recorded}; the disk \
-         lost or changed data, or an older copy was put in its place. Nothing was changed now. \
-         Leave this controller stopped while the others are a majority: it starts when the right \
-         bytes are back. Never delete raft.synced-end"
+        "the metadata log has lost what it had synced: it contains {found}, but had synced \
+         {recorded}; the disk lost or corrupted data, or the directory was replaced with an \
+         older copy. No files were modified. Leave this controller stopped while the others are \
+         a majority: it can start once the original data is restored. Never delete \
+         raft.synced-end"
     )]
     LostTail {
         /// The recorded synced end.

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 /// A point in the writer's cycle at which a test can inject a failure or crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum WriterStep {
     /// A group of writes is ready but not yet written.
     BeforeWrite,
-    /// The group is in the database and readable, not synced.
+    /// The group is written to the database and readable, but not yet synced.
     Written,
     /// The group is synced, but its callers have not been notified.
     Synced,
-    /// Superseded snapshots are removed.
+    /// Superseded snapshots have been removed.
     Swept,
 }
 
@@ -25,12 +25,12 @@ pub struct StoreOptions {
     pub recent_entries_bytes_max: usize,
     /// Maximum bytes of entries queued for the writer. `append` waits when the limit is reached.
     pub pending_bytes_max: usize,
-    /// Most bytes that one read for replication returns; the first entry is always returned.
+    /// Maximum bytes that one read for replication returns. The first entry is always returned.
     pub read_bytes_max: usize,
     /// Called with the duration of each sync.
     pub on_sync: Option<Arc<dyn Fn(Duration) + Send + Sync>>,
     /// Called by the writer between steps. An error is treated as a disk failure.
-    pub steps: Option<Arc<dyn Fn(Step) -> io::Result<()> + Send + Sync>>,
+    pub on_step: Option<Arc<dyn Fn(WriterStep) -> io::Result<()> + Send + Sync>>,
 }
 
 impl Default for StoreOptions {
@@ -40,7 +40,7 @@ impl Default for StoreOptions {
             pending_bytes_max: 64 * 1024 * 1024,
             read_bytes_max: 4 * 1024 * 1024,
             on_sync: None,
-            steps: None,
+            on_step: None,
         }
     }
 }

@@ -50,7 +50,7 @@ impl Progress {
             *current = Some(fault);
             true
         });
-        first_fault.expect("both branches set it")
+        first_fault.expect("both branches set first_fault")
     }
 
     pub(crate) fn check(&self) -> Result<(), WriteError> {
@@ -78,7 +78,7 @@ pub(crate) struct LogMemory<C: StoredTypes> {
     pub(crate) view: LogView<StoredEntry<C>>,
     pub(crate) vote: Option<StoredVote>,
     pub(crate) committed: Option<StoredLogId>,
-    /// Number of the last append handed to the writer.
+    /// The sequence number of the last append sent to the writer.
     pub(crate) last_write: u64,
 }
 
@@ -123,10 +123,10 @@ impl<C: StoredTypes> Shared<C> {
         self.ops.reserve().await.map_err(|_| WriteError::Closed)
     }
 
-    /// Hands an operation to the writer and waits until it is done.
+    /// Sends an operation to the writer and waits for it to complete.
     pub(crate) async fn execute(
         &self,
-        op: impl FnOnce(crate::write_op::Done) -> WriteOp,
+        op: impl FnOnce(crate::write_op::WriteCallback) -> WriteOp,
     ) -> Result<(), WriteError> {
         let permit = self.reserve().await?;
         let (sender, receiver) = tokio::sync::oneshot::channel();

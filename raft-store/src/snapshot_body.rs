@@ -18,31 +18,32 @@ pub enum SnapshotReadError {
     #[error("cannot read a snapshot: {0}")]
     Database(#[from] rocksdb::Error),
     /// A chunk is missing because the snapshot was superseded or the store is corrupt.
-    #[error("chunk {number} of snapshot {sequence} is gone")]
+    #[error("chunk {number} of snapshot {sequence} is missing")]
     ChunkMissing {
-        /// Which snapshot.
+        /// The snapshot's sequence number.
         sequence: u64,
-        /// Which chunk.
+        /// The chunk number.
         number: u32,
     },
-    /// A chunk is damaged.
+    /// A chunk is corrupt.
     #[error("chunk {number} of snapshot {sequence} is damaged: {cause}")]
     Damaged {
-        /// Which snapshot.
+        /// The snapshot's sequence number.
         sequence: u64,
-        /// Which chunk.
+        /// The chunk number.
         number: u32,
-        /// What is wrong with it.
+        /// The decoding error.
         cause: FormatError,
     },
     /// The snapshot's total length or checksum differs from the recorded value.
     #[error(
-        "snapshot {sequence} has length {length} and checksum {checksum:08x}, not those it was written with"
+        "snapshot {sequence} has length {length} and checksum {checksum:08x}, which do not match \
+         the recorded values"
     )]
     Mismatch {
-        /// Which snapshot.
+        /// The snapshot's sequence number.
         sequence: u64,
-        /// Bytes that were read.
+        /// The number of bytes that were read.
         length: u64,
         /// The checksum of the bytes that were read.
         checksum: u32,
@@ -52,7 +53,7 @@ pub enum SnapshotReadError {
     Interrupted,
 }
 
-/// The bytes of one finished snapshot. Cheap to clone; holds no bytes itself.
+/// A handle for reading a complete snapshot. It holds no data and is cheap to clone.
 #[derive(Clone)]
 pub struct SnapshotBody {
     pub(crate) pointer: SnapshotPointer,
@@ -60,7 +61,7 @@ pub struct SnapshotBody {
     pub(crate) guard: Option<Arc<StagedGuard>>,
 }
 
-/// Discards a staged snapshot when its last handle is dropped without a switch to it.
+/// Discards a staged snapshot if its last handle is dropped before it becomes current.
 pub(crate) struct StagedGuard {
     pub(crate) sequence: u64,
     pub(crate) ops: tokio::sync::mpsc::WeakSender<crate::write_op::WriteOp>,
@@ -72,8 +73,8 @@ impl Drop for StagedGuard {
         if !self.switched.load(std::sync::atomic::Ordering::Acquire)
             && let Some(ops) = self.ops.upgrade()
         {
-            // When the queue is full the chunks stay until the next open removes them.
-            drop(ops.try_send(crate::write_op::WriteOp::SnapshotForget {
+            // If the queue is full, the chunks remain until the store is next opened.
+            drop(ops.try_send(crate::write_op::WriteOp::SnapshotDiscard {
                 sequence: self.sequence,
             }));
         }
@@ -92,7 +93,7 @@ impl SnapshotBody {
         self.pointer.length
     }
 
-    /// crc32c of all bytes.
+    /// Returns the CRC-32C of the whole snapshot.
     pub fn checksum(&self) -> u32 {
         self.pointer.checksum
     }
@@ -102,10 +103,10 @@ impl SnapshotBody {
         self.pointer.chunks
     }
 
-    /// Chunk `number`, counted from 0, of at most 1 MiB.
+    /// Reads the chunk with the zero-based index `number`. A chunk holds at most 1 MiB.
     ///
     /// # Errors
-    /// When the chunk is gone or damaged, or the store is closed.
+    /// Fails if the chunk is missing or corrupt, or the store is closed.
     pub async fn chunk(&self, number: u32) -> Result<Vec<u8>, SnapshotReadError> {
         let body = self.clone();
         tokio::task::spawn_blocking(move || body.chunk_blocking(number))
@@ -113,7 +114,7 @@ impl SnapshotBody {
             .unwrap_or(Err(SnapshotReadError::Interrupted))
     }
 
-    /// [`Self::chunk`] for a caller that may block.
+    /// Reads a chunk like [`Self::chunk`], but blocks the calling thread.
     pub fn chunk_blocking(&self, number: u32) -> Result<Vec<u8>, SnapshotReadError> {
         let sequence = self.pointer.sequence;
         let missing = SnapshotReadError::ChunkMissing { sequence, number };
@@ -157,7 +158,7 @@ impl SnapshotBody {
         Ok(bytes)
     }
 
-    /// [`Self::read_all_blocking`] on a blocking thread.
+    /// Runs [`Self::read_all_blocking`] on a blocking thread.
     pub async fn read_all(&self) -> Result<Vec<u8>, SnapshotReadError> {
         let body = self.clone();
         tokio::task::spawn_blocking(move || body.read_all_blocking())

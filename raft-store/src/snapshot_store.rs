@@ -17,7 +17,7 @@ use crate::snapshot_writer::SnapshotWriter;
 use crate::stored_types::{StoredMeta, StoredTypes};
 use crate::write_op::WriteOp;
 
-/// The snapshot that a restart would find.
+/// The latest durable snapshot, which the node would load after a restart.
 #[derive(Clone)]
 pub struct CurrentSnapshot<C: StoredTypes> {
     /// The last log id and membership that the snapshot covers.
@@ -41,12 +41,12 @@ impl<C: StoredTypes, K: AppCodec<C>> SnapshotStore<C, K> {
         }
     }
 
-    /// The current snapshot, if there is any.
+    /// Returns the current snapshot, if there is one.
     pub fn current(&self) -> Option<CurrentSnapshot<C>> {
         self.shared.snapshot.lock().clone()
     }
 
-    /// Starts a new snapshot beside the current one.
+    /// Returns a writer that stages a new snapshot alongside the current one.
     pub fn writer(&self) -> SnapshotWriter<C> {
         let sequence = self.shared.next_snapshot.fetch_add(1, Ordering::AcqRel);
         SnapshotWriter::new(Arc::clone(&self.shared), sequence)
@@ -104,9 +104,9 @@ impl<C: StoredTypes, K: AppCodec<C>> SnapshotStore<C, K> {
             .execute(|done| WriteOp::SnapshotSwitch {
                 value,
                 sequence: pointer.sequence,
-                covers,
-                // Runs on the writer, in the order of the switches, so that the last one wins in
-                // memory as it does on the disk.
+                last_log_id: covers,
+                // The writer runs these callbacks in switch order, so the in-memory snapshot always
+                // matches the one on disk.
                 done: Box::new(move |result: Result<(), WriteError>| {
                     if result.is_ok() {
                         *shared.snapshot.lock() = Some(current);

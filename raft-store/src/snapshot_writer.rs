@@ -10,7 +10,7 @@ use crate::snapshot_body::{SnapshotBody, StagedGuard};
 use crate::stored_types::StoredTypes;
 use crate::write_op::WriteOp;
 
-/// Bytes of one chunk.
+/// The maximum size of a chunk, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// Writes a snapshot incrementally. The current snapshot remains until the caller switches to the
@@ -57,9 +57,9 @@ impl<C: StoredTypes> SnapshotWriter<C> {
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), WriteError> {
         while !bytes.is_empty() {
             let remaining = CHUNK_BYTES - self.pending.len();
-            let (now, later) = bytes.split_at(remaining.min(bytes.len()));
-            self.pending.extend_from_slice(now);
-            bytes = later;
+            let (head, tail) = bytes.split_at(remaining.min(bytes.len()));
+            self.pending.extend_from_slice(head);
+            bytes = tail;
             if self.pending.len() == CHUNK_BYTES {
                 self.store_chunk().await?;
             }
@@ -67,10 +67,10 @@ impl<C: StoredTypes> SnapshotWriter<C> {
         Ok(())
     }
 
-    /// Stores what is left and returns the finished snapshot, not yet the current one.
+    /// Stores the buffered bytes and returns the complete snapshot, without making it current.
     ///
     /// # Errors
-    /// When the store has failed or is closed.
+    /// Fails if the store has failed or is closed.
     pub async fn finish(mut self) -> Result<SnapshotBody, WriteError> {
         if !self.pending.is_empty() {
             self.store_chunk().await?;

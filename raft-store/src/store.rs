@@ -32,7 +32,8 @@ use crate::writer::Writer;
 use openraft::LogId;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 
-/// One open store. Its parts stay usable until it is closed; the directory is locked meanwhile.
+/// An open store. Its log and snapshot handles remain usable, and its directory remains locked,
+/// until it is closed.
 pub struct RaftStore<C: StoredTypes, K> {
     shared: Arc<Shared<C>>,
     codec: std::marker::PhantomData<fn() -> K>,
@@ -58,7 +59,7 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
         let database = verified_open::open(path, |database| {
             Ok(synced_end(&recover_log::<C>(database, &options)?))
         })?;
-        mark_format(&database)?;
+        ensure_format_marker(&database)?;
         let log = recover_log::<C>(&database, &options)?;
         let pointer = match database.meta_value(META_SNAPSHOT)? {
             Some(value) => Some(
@@ -68,7 +69,7 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
             None => None,
         };
         let current = pointer.as_ref().map(|(pointer, _)| pointer.sequence);
-        let next_snapshot = remove_leftovers(&database, current)?;
+        let next_snapshot = remove_stale_snapshot_chunks(&database, current)?;
         let recovered_end = synced_end(&log);
         let synced_end_file = SyncedEndFile::open(path, recovered_end)?;
 
@@ -88,12 +89,12 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
             synced_sequence: 0,
             synced_end_file,
         };
-        let (ending, ended) = JoinWriter::channel();
+        let (exit_sender, exit_receiver) = JoinWriter::channel();
         let thread = std::thread::Builder::new()
             .name("raft-store".to_owned())
             .spawn(move || {
                 writer.run();
-                drop(ending);
+                drop(exit_sender);
             })
             .map_err(OpenError::Thread)?;
         let snapshot = pointer.map(|(pointer, meta)| {
@@ -114,7 +115,7 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
             log: Mutex::new(log),
             snapshot: Mutex::new(snapshot),
             next_snapshot: AtomicU64::new(next_snapshot),
-            _join_writer: JoinWriter::new(thread.thread().id(), ended),
+            _join_writer: JoinWriter::new(thread.thread().id(), exit_receiver),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -122,17 +123,18 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
         })
     }
 
-    /// The log, for openraft.
+    /// Returns a handle to the log, which implements openraft's log storage.
     pub fn log(&self) -> LogStore<C, K> {
         LogStore::new(Arc::clone(&self.shared))
     }
 
-    /// The snapshots.
+    /// Returns a handle to the snapshot store.
     pub fn snapshots(&self) -> SnapshotStore<C, K> {
         SnapshotStore::new(Arc::clone(&self.shared))
     }
 
-    /// Becomes `Some` once, when the store fails for the first time. The process should end then.
+    /// Returns a watch that changes to `Some` on the store's first fault. The process should then
+    /// exit.
     pub fn fault(&self) -> watch::Receiver<Option<Arc<StoreFault>>> {
         self.shared.progress.watch()
     }
@@ -160,7 +162,7 @@ fn synced_end<C: StoredTypes>(log: &LogMemory<C>) -> SyncedEnd {
     }
 }
 
-fn mark_format(database: &Database) -> Result<(), OpenError> {
+fn ensure_format_marker(database: &Database) -> Result<(), OpenError> {
     if let Some(value) = database.meta_value(META_FORMAT)? {
         format::open(META_FORMAT, &value).map_err(OpenError::format("the format marker"))?;
         return Ok(());
@@ -234,7 +236,8 @@ fn stored_log_id(database: &Database, key: &[u8]) -> Result<Option<StoredLogId>,
         .map_err(OpenError::format(name))
 }
 
-/// Checks every entry and that none is missing; returns `[first, next)` and the last log id.
+/// Verifies every entry and checks that the log has no gaps. Returns the first index, the next
+/// index and the last log id.
 fn scan_log(
     database: &Database,
     last_purged: Option<StoredLogId>,
@@ -284,8 +287,12 @@ fn scan_log(
     }
 }
 
-/// Removes the chunks of every snapshot but the current one; returns the next free sequence.
-fn remove_leftovers(database: &Database, current: Option<u64>) -> Result<u64, OpenError> {
+/// Removes the chunks of every snapshot except the current one, and returns the next unused
+/// sequence number.
+fn remove_stale_snapshot_chunks(
+    database: &Database,
+    current: Option<u64>,
+) -> Result<u64, OpenError> {
     let sequences = database.snapshot_sequences()?;
     let mut batch = rocksdb::WriteBatch::default();
     for sequence in sequences

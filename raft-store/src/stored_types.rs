@@ -6,10 +6,10 @@ use openraft::{Entry, EntryPayload, LogId, RaftTypeConfig, SnapshotMeta, Vote};
 /// A stored log id. Each term has one leader, so the term identifies the leader.
 pub type StoredLogId = LogId<CommittedLeaderId<u64>>;
 
-/// A vote as stored.
+/// A stored vote.
 pub type StoredVote = Vote<LeaderId<u64, u64>>;
 
-/// An entry of the log of `C`.
+/// A log entry for the type config `C`.
 pub type StoredEntry<C> = Entry<
     CommittedLeaderId<u64>,
     EntryPayload<<C as RaftTypeConfig>::D, u64, <C as RaftTypeConfig>::Node>,

@@ -25,8 +25,8 @@ pub(crate) fn open(
     read_end: impl Fn(&Database) -> Result<SyncedEnd, OpenError>,
 ) -> Result<Database, OpenError> {
     SyncedEndFile::create_if_new(path)?;
-    if let Some(new) = Database::create(path)? {
-        return Ok(new);
+    if let Some(database) = Database::create(path)? {
+        return Ok(database);
     }
     let Some(recorded) = SyncedEndFile::read(path)? else {
         // Without a synced-end file, only the position of the corruption distinguishes a torn tail
@@ -46,7 +46,7 @@ pub(crate) fn open(
         Ok(read_only) => {
             let found = read_end(&read_only)?;
             let sequence = read_only.db().latest_sequence_number();
-            check(path, (found, sequence), &recorded)?;
+            check_no_synced_data_lost(path, (found, sequence), &recorded)?;
             if let Some(damage) = damage {
                 tracing::warn!(
                     path = %path.display(),
@@ -66,7 +66,7 @@ pub(crate) fn open(
 
 /// Fails if more was synced than the database contains. The database ends at `found`, with RocksDB
 /// sequence number `sequence`.
-fn check(
+fn check_no_synced_data_lost(
     path: &Path,
     (found, sequence): (SyncedEnd, u64),
     recorded: &SyncedEnd,
@@ -74,7 +74,7 @@ fn check(
     let recorded = if found.is_behind(recorded) {
         recorded.to_string()
     } else if synced_mark::highest(path)? > sequence {
-        "more, as later records of its write-ahead log tell".to_owned()
+        "more, according to later records in its write-ahead log".to_owned()
     } else {
         return Ok(());
     };

@@ -8,31 +8,32 @@ use crate::stored_types::{StoredLogId, StoredVote};
 
 /// A completion callback, invoked once and in call order when the write has the durability that its
 /// operation requires.
-pub(crate) type Done = Box<dyn FnOnce(Result<(), WriteError>) + Send>;
+pub(crate) type WriteCallback = Box<dyn FnOnce(Result<(), WriteError>) + Send>;
 
 pub(crate) enum WriteOp {
-    /// Synced.
+    /// Saves the vote and syncs.
     Vote {
         vote: StoredVote,
         value: Vec<u8>,
-        done: Done,
+        done: WriteCallback,
     },
-    /// Synced. `write` numbers the appends, so that readers know which entries are in the database.
+    /// Appends entries and syncs. `write` is the append's sequence number, which readers use to
+    /// determine which entries are in the database.
     Append {
         entries: Vec<(u64, Vec<u8>)>,
         last: StoredLogId,
         write: u64,
         budget: OwnedSemaphorePermit,
-        done: Done,
+        done: WriteCallback,
     },
-    /// Synced. Deletes `[from, end)`; the log then ends with `last`.
+    /// Deletes `[from, end)` and syncs. The log then ends with `last`.
     Truncate {
         from: u64,
         end: u64,
         last: Option<StoredLogId>,
-        done: Done,
+        done: WriteCallback,
     },
-    /// Synced, although no caller waits for it. Writes the purge marker and deletes `[from, end)`.
+    /// Writes the purge marker, deletes `[from, end)` and syncs, although no caller waits for it.
     /// The log then ends with `last`.
     Purge {
         last: Option<StoredLogId>,
@@ -40,29 +41,29 @@ pub(crate) enum WriteOp {
         from: u64,
         end: u64,
     },
-    /// Not synced, because the committed index is only a hint.
+    /// Saves the committed log id without syncing, because it is only a hint.
     Committed { value: Vec<u8> },
-    /// Not synced; the switch that follows syncs it.
+    /// Writes a snapshot chunk without syncing. The subsequent snapshot switch syncs it.
     SnapshotChunk {
         key: [u8; 12],
         value: Vec<u8>,
-        done: Done,
+        done: WriteCallback,
     },
-    /// Synced. Makes the snapshot of this sequence the current one.
+    /// Makes snapshot `sequence` the current snapshot and syncs.
     SnapshotSwitch {
         value: Vec<u8>,
         sequence: u64,
-        covers: Option<StoredLogId>,
-        done: Done,
+        last_log_id: Option<StoredLogId>,
+        done: WriteCallback,
     },
     /// Discards the chunks of an abandoned snapshot.
-    SnapshotForget { sequence: u64 },
+    SnapshotDiscard { sequence: u64 },
     /// Closes the store. No later operation is processed.
-    Close { done: Done },
+    Close { done: WriteCallback },
 }
 
 impl WriteOp {
-    /// Bytes that the operation adds to the database, roughly.
+    /// Returns the approximate number of bytes that the operation adds to the database.
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Append { entries, .. } => entries.iter().map(|(_, value)| value.len() + 8).sum(),
@@ -71,8 +72,8 @@ impl WriteOp {
         }
     }
 
-    /// Whether it must be on the disk before it is acknowledged.
-    pub(crate) fn is_synced(&self) -> bool {
+    /// Returns whether the operation must be synced to disk before it is acknowledged.
+    pub(crate) fn requires_sync(&self) -> bool {
         match self {
             Self::Vote { .. }
             | Self::Append { .. }
@@ -81,7 +82,7 @@ impl WriteOp {
             | Self::SnapshotSwitch { .. } => true,
             Self::Committed { .. }
             | Self::SnapshotChunk { .. }
-            | Self::SnapshotForget { .. }
+            | Self::SnapshotDiscard { .. }
             | Self::Close { .. } => false,
         }
     }
@@ -124,7 +125,7 @@ impl WriteOp {
                 drop(budget);
                 done(result);
             }
-            Self::Purge { .. } | Self::Committed { .. } | Self::SnapshotForget { .. } => {}
+            Self::Purge { .. } | Self::Committed { .. } | Self::SnapshotDiscard { .. } => {}
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::database::{Database, DatabaseHandle};
 use crate::fault::{StoreFault, WriteError};
 use crate::format::SyncedEnd;
 use crate::format::{self, META_COMMITTED, META_LAST_PURGED, META_SNAPSHOT, META_VOTE, log_key};
-use crate::options::{Step, StoreOptions};
+use crate::options::{StoreOptions, WriterStep};
 use crate::shared::Progress;
 use crate::stored_types::StoredLogId;
 use crate::synced_end_file::SyncedEndFile;
@@ -30,10 +30,11 @@ use crate::write_op::WriteOp;
 const GROUP_BYTES_MAX: usize = 8 * 1024 * 1024;
 const GROUP_OPS_MAX: usize = 256;
 
-/// Up to this many entries are deleted one by one: a range tombstone slows every later iterator.
+/// Maximum number of entries to delete individually. Larger deletions use a range tombstone, which
+/// slows down all later iterators.
 const POINT_DELETES_MAX: u64 = 64;
 
-const RECORD_SYNCED_END: &str = "note what was synced";
+const RECORD_SYNCED_END: &str = "record the synced end";
 
 /// How long a close waits for readers to release the database.
 const CLOSE_WAIT: Duration = Duration::from_secs(5);
@@ -43,7 +44,7 @@ pub(crate) struct Writer {
     pub(crate) database: DatabaseHandle,
     pub(crate) progress: Arc<Progress>,
     pub(crate) options: StoreOptions,
-    /// Sequence of the current snapshot and what it covers.
+    /// The current snapshot's sequence number and last log id.
     pub(crate) current: Option<(u64, Option<StoredLogId>)>,
     /// Snapshots to be removed after the next switch.
     pub(crate) superseded: Vec<u64>,
@@ -82,7 +83,7 @@ impl Writer {
         if group.is_empty() {
             return;
         }
-        let before = self.current;
+        let previous_snapshot = self.current;
         let (group, rejected) = self.reject_stale_snapshots(group);
         let result = self.progress.check().and_then(|()| {
             let database = self.database.get().ok_or(WriteError::Closed)?;
@@ -91,7 +92,7 @@ impl Writer {
         });
         let sync_end_file = group.iter().any(WriteOp::syncs_end_file);
         if result.is_err() {
-            self.current = before;
+            self.current = previous_snapshot;
         }
         for op in group {
             op.complete(result.clone());
@@ -110,7 +111,7 @@ impl Writer {
         }
         // An aborted snapshot transfer also leaves chunks to delete.
         if result.is_ok() && !self.superseded.is_empty() {
-            self.sweep();
+            self.delete_superseded_snapshots();
         }
     }
 
@@ -121,7 +122,9 @@ impl Writer {
         for op in group {
             match &op {
                 WriteOp::SnapshotSwitch {
-                    sequence, covers, ..
+                    sequence,
+                    last_log_id: covers,
+                    ..
                 } => {
                     if self.current.is_some_and(|(_, current)| *covers < current) {
                         self.superseded.push(*sequence);
@@ -132,7 +135,7 @@ impl Writer {
                         self.superseded.push(old);
                     }
                 }
-                WriteOp::SnapshotForget { sequence } => self.superseded.push(*sequence),
+                WriteOp::SnapshotDiscard { sequence } => self.superseded.push(*sequence),
                 _ => {}
             }
             accepted.push(op);
@@ -141,7 +144,7 @@ impl Writer {
     }
 
     fn write(&mut self, database: &Database, group: &[WriteOp]) -> Result<(), StoreFault> {
-        self.step(Step::BeforeWrite)?;
+        self.run_step_hook(WriterStep::BeforeWrite)?;
         let (mut end, mut lowest) = (self.end, self.end);
         for op in group {
             end = op.end_after(end);
@@ -161,7 +164,7 @@ impl Writer {
         batch.put_log_data(synced_mark::encode(self.synced_sequence));
         let mut written = 0;
         for op in group {
-            stage(database, &mut batch, op);
+            add_to_batch(database, &mut batch, op);
             if let WriteOp::Append { write, .. } = op {
                 written = *write;
             }
@@ -174,10 +177,10 @@ impl Writer {
         }
         self.progress.set_written(written);
         self.end = end;
-        self.step(Step::Written)?;
-        if group.iter().any(WriteOp::is_synced) {
+        self.run_step_hook(WriterStep::Written)?;
+        if group.iter().any(WriteOp::requires_sync) {
             self.sync(database)?;
-            self.step(Step::Synced)?;
+            self.run_step_hook(WriterStep::Synced)?;
             self.synced_end_file
                 .raise(end)
                 .map_err(|error| StoreFault::new(RECORD_SYNCED_END, error))?;
@@ -198,7 +201,7 @@ impl Writer {
 
     /// Deletes superseded snapshots without syncing. The next open removes any that reappear after
     /// a crash.
-    fn sweep(&mut self) {
+    fn delete_superseded_snapshots(&mut self) {
         let Some(database) = self.database.get() else {
             return;
         };
@@ -214,15 +217,17 @@ impl Writer {
             .db()
             .write_opt(batch, &WriteOptions::default())
             .map_err(|error| StoreFault::new("remove an old snapshot", error))
-            .and_then(|()| self.step(Step::Swept));
+            .and_then(|()| self.run_step_hook(WriterStep::Swept));
         if let Err(fault) = swept {
             self.progress.fail(fault);
         }
     }
 
-    fn step(&self, step: Step) -> Result<(), StoreFault> {
-        match &self.options.steps {
-            Some(hook) => hook(step).map_err(|error| StoreFault::new("pass a test hook", error)),
+    fn run_step_hook(&self, run_step_hook: WriterStep) -> Result<(), StoreFault> {
+        match &self.options.on_step {
+            Some(hook) => {
+                hook(run_step_hook).map_err(|error| StoreFault::new("run a test hook", error))
+            }
             None => Ok(()),
         }
     }
@@ -252,7 +257,7 @@ impl Writer {
     }
 }
 
-fn stage(database: &Database, batch: &mut WriteBatch, op: &WriteOp) {
+fn add_to_batch(database: &Database, batch: &mut WriteBatch, op: &WriteOp) {
     match op {
         WriteOp::Vote { value, .. } => batch.put_cf(database.meta(), META_VOTE, value),
         WriteOp::Append { entries, .. } => {
@@ -275,7 +280,7 @@ fn stage(database: &Database, batch: &mut WriteBatch, op: &WriteOp) {
         WriteOp::SnapshotSwitch { value, .. } => {
             batch.put_cf(database.meta(), META_SNAPSHOT, value);
         }
-        WriteOp::SnapshotForget { .. } | WriteOp::Close { .. } => {}
+        WriteOp::SnapshotDiscard { .. } | WriteOp::Close { .. } => {}
     }
 }
 
@@ -289,7 +294,8 @@ fn delete_entries(database: &Database, batch: &mut WriteBatch, from: u64, end: u
     }
 }
 
-/// Readers hold the database only for the time of one read.
+/// Waits up to `CLOSE_WAIT` for readers to release the database. Each reader holds it for only one
+/// read.
 fn wait_for_readers(database: &Arc<Database>) {
     let mut waited = Duration::ZERO;
     let pause = Duration::from_millis(1);

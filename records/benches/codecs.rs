@@ -39,9 +39,9 @@ fn json_batch() -> RecordBatch {
                 Some(text.as_bytes()),
                 &[],
             )
-            .expect("fits a batch");
+            .expect("the record fits in the batch");
     }
-    builder.build().expect("not empty")
+    builder.build().expect("the batch is not empty")
 }
 
 /// Returns the duration of one call in seconds.

@@ -17,7 +17,7 @@ pub use compression::{
     Codec, CompressError, DecompressError, DecompressLimits, PlainRecords, TopicCompression,
     UnknownCompressionType, compress, decompress, decompression_effort,
 };
-pub use partitioner::{murmur2, partition_of_key};
+pub use partitioner::{murmur2, partition_for_key};
 pub use record_batch::{
     Attributes, BASE_OFFSET_BYTES, BATCH_HEADER_BYTES, BatchBuilder, BatchError, BatchHeader,
     BatchProducer, BatchTooLarge, Compression, EndMarker, FilteredBatch, HeaderView, HeaderViews,

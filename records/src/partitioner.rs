@@ -7,7 +7,7 @@
 use trimaran_types::PartitionIndex;
 
 /// Returns the partition for `key` among `count` partitions, or `None` if `count` is zero.
-pub fn partition_of_key(key: &[u8], count: u32) -> Option<PartitionIndex> {
+pub fn partition_for_key(key: &[u8], count: u32) -> Option<PartitionIndex> {
     let positive = murmur2(key) & 0x7fff_ffff;
     positive.checked_rem(count).map(PartitionIndex)
 }
@@ -18,7 +18,7 @@ pub fn murmur2(data: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
     const R: u32 = 24;
 
-    // Keys are at most a mebibyte; Kafka's own length is 32 bits wide too.
+    // The cast cannot truncate, because keys are at most 1 MiB. Kafka also uses a 32-bit length.
     let mut hash = SEED ^ (data.len() as u32);
     let (words, tail) = data.as_chunks::<4>();
     for word in words {
@@ -63,9 +63,9 @@ mod tests {
     #[test]
     fn partition_is_in_range_and_none_for_zero_partitions() {
         for count in 1..50 {
-            let partition = partition_of_key(b"N12345", count).unwrap();
+            let partition = partition_for_key(b"N12345", count).unwrap();
             assert!(partition.0 < count);
         }
-        assert_eq!(partition_of_key(b"x", 0), None);
+        assert_eq!(partition_for_key(b"x", 0), None);
     }
 }

@@ -3,8 +3,8 @@
 
 use trimaran_types::Timestamp;
 
-const BEFORE: &str = "message.timestamp.before.max.ms";
-const AFTER: &str = "message.timestamp.after.max.ms";
+const BEFORE_MAX_SETTING: &str = "message.timestamp.before.max.ms";
+const AFTER_MAX_SETTING: &str = "message.timestamp.after.max.ms";
 
 /// A topic's limits on producer timestamps. They do not apply to topics that use `LogAppendTime`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl Default for TimestampBounds {
 #[error(
     "timestamp {} lies {distance_ms} ms {} the broker's clock, {setting} is {ms_max}",
     timestamp.0,
-    if *setting == AFTER { "after" } else { "before" }
+    if *setting == AFTER_MAX_SETTING { "after" } else { "before" }
 )]
 pub struct TimestampOutOfBounds {
     /// The timestamp.
@@ -51,10 +51,11 @@ impl TimestampBounds {
         after_ms_max: u64::MAX,
     };
 
-    /// Checks one timestamp against the wall clock. The value -1 means "no timestamp" and always passes.
+    /// Checks one timestamp against the wall clock. The value -1 means "no timestamp" and always
+    /// passes.
     ///
     /// # Errors
-    /// It is too far from `now`.
+    /// Fails if the timestamp is further from `now` than the bounds allow.
     #[inline]
     pub const fn check(
         &self,
@@ -63,9 +64,9 @@ impl TimestampBounds {
     ) -> Result<(), TimestampOutOfBounds> {
         let distance_ms = timestamp.0.abs_diff(now.0);
         let (setting, ms_max) = if timestamp.0 > now.0 {
-            (AFTER, self.after_ms_max)
+            (AFTER_MAX_SETTING, self.after_ms_max)
         } else {
-            (BEFORE, self.before_ms_max)
+            (BEFORE_MAX_SETTING, self.before_ms_max)
         };
         if timestamp.0 == -1 || distance_ms <= ms_max {
             return Ok(());

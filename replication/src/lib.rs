@@ -23,9 +23,10 @@ pub use durability::Durability;
 pub use peers::{Peer, Peers};
 pub use positions::LogPositions;
 
-/// The diverging epoch with which a leader makes a follower discard its log and copy it again (ADR 0030). No log has
-/// this epoch, so a follower of an earlier release also truncates to the accompanying end offset, which is 0.
-const COPY_AGAIN_EPOCH: trimaran_types::LeaderEpoch = trimaran_types::LeaderEpoch(i32::MAX);
+/// The diverging epoch that a leader sends to make a follower discard its log and replicate it from
+/// the start (ADR 0030). No log has this epoch, so a follower of an earlier release also truncates
+/// to the accompanying end offset, which is 0.
+const RESYNC_EPOCH: trimaran_types::LeaderEpoch = trimaran_types::LeaderEpoch(i32::MAX);
 
 #[cfg(test)]
 mod simulation_test;

@@ -1,4 +1,4 @@
-//! [`until`]: the only way a test waits, for a state and with a deadline.
+//! [`until`]: polls for a condition with a deadline. All waiting in tests goes through it.
 
 use std::time::Duration;
 
@@ -15,21 +15,23 @@ pub async fn until<T, F>(what: &str, timeout: Duration, mut poll: F) -> Result<T
 where
     F: AsyncFnMut() -> Result<Option<T>>,
 {
-    let began = Instant::now();
-    let deadline = began + timeout;
-    let mut last = anyhow!("no poll completed");
+    let started = Instant::now();
+    let deadline = started + timeout;
+    let mut last_error = anyhow!("no poll completed");
     loop {
         match timeout_at(deadline, poll()).await {
-            Ok(Ok(Some(found))) => {
-                log_slow_wait(what, began.elapsed());
-                return Ok(found);
+            Ok(Ok(Some(value))) => {
+                log_slow_wait(what, started.elapsed());
+                return Ok(value);
             }
-            Ok(Ok(None)) => last = anyhow!("not yet"),
-            Ok(Err(error)) => last = error,
-            Err(_) => last = last.context("the last poll did not return"),
+            Ok(Ok(None)) => last_error = anyhow!("not yet"),
+            Ok(Err(error)) => last_error = error,
+            Err(_) => last_error = last_error.context("the last poll did not return"),
         }
         if Instant::now() >= deadline {
-            return Err(last.context(format!("timed out after {timeout:?} waiting for {what}")));
+            return Err(
+                last_error.context(format!("timed out after {timeout:?} waiting for {what}"))
+            );
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -62,13 +64,13 @@ mod tests {
 
     #[tokio::test]
     async fn polls_until_a_value_is_returned() {
-        let mut looks = 0;
-        let found = until("the third look", Duration::from_secs(5), async || {
-            looks += 1;
-            Ok((looks == 3).then_some(looks))
+        let mut polls = 0;
+        let value = until("the third poll", Duration::from_secs(5), async || {
+            polls += 1;
+            Ok((polls == 3).then_some(polls))
         })
         .await
         .unwrap();
-        assert_eq!(found, 3);
+        assert_eq!(value, 3);
     }
 }

@@ -70,7 +70,7 @@ kafka_errors! {
     NotCoordinator = 16, "NOT_COORDINATOR", true;
     /// The topic name is invalid.
     InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION", false;
-    /// A batch that is larger than a segment of its topic.
+    /// A batch is larger than the topic's segment size.
     RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE", false;
     /// The ISR is smaller than `min.insync.replicas`. Nothing was written.
     NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS", true;

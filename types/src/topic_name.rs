@@ -69,8 +69,8 @@ impl TopicName {
         &self.0
     }
 
-    /// Whether coordinators store their state in this topic. Other names that start with two underscores,
-    /// such as those of Debezium's heartbeat topics, belong to users.
+    /// Returns whether coordinators store their state in this topic. Other names that start with
+    /// two underscores, such as those of Debezium's heartbeat topics, belong to users.
     pub fn is_internal(&self) -> bool {
         matches!(self.as_str(), "__consumer_offsets" | "__transaction_state")
     }

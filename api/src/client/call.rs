@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::CallError;
 use crate::{ApiError, ErrorBody, body, headers};
 
-/// Largest response that a call accepts, in bytes. It has room for the largest record in base64.
+/// Maximum size of a response body, in bytes. The limit fits the largest record encoded as base64.
 const RESPONSE_BYTES_MAX: usize = 2 * trimaran_types::limits::BATCH_BYTES_MAX;
 
 /// Sends `request` and decodes the response as JSON or MessagePack, according to its content type.
@@ -81,23 +81,23 @@ pub async fn call_bytes(
     Err(CallError::Refused(api_error))
 }
 
-/// Reads a body of at most 256 MiB.
+/// Reads a response body of at most 256 MiB.
 ///
 /// # Errors
-/// When the connection breaks, time runs out, or the body is larger.
+/// Fails if the connection breaks, the request times out, or the body exceeds the limit.
 pub async fn read_body(response: reqwest::Response, address: &str) -> Result<Bytes, CallError> {
-    let mut collected = BytesMut::new();
+    let mut buffer = BytesMut::new();
     let mut stream = response.bytes_stream();
     while let Some(chunk) = stream.next().await {
         let chunk = chunk.map_err(|error| CallError::of(&error, address))?;
-        if collected.len() + chunk.len() > RESPONSE_BYTES_MAX {
+        if buffer.len() + chunk.len() > RESPONSE_BYTES_MAX {
             let cause = format!("the response is larger than {RESPONSE_BYTES_MAX} bytes");
             return Err(CallError::Unreadable {
                 address: address.to_owned(),
                 cause,
             });
         }
-        collected.extend_from_slice(&chunk);
+        buffer.extend_from_slice(&chunk);
     }
-    Ok(collected.freeze())
+    Ok(buffer.freeze())
 }

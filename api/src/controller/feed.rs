@@ -28,18 +28,20 @@ pub struct FeedEntry {
     pub index: u64,
     /// The entry's Raft term.
     pub term: u64,
-    /// The time at which the entry was decided. It is absent in entries without records.
+    /// The time at which the active controller created the entry. It is absent in entries without
+    /// records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Timestamp>,
-    /// The offset of the entry's first record, which is part of its guard. It is absent in entries
-    /// without records.
+    /// The offset of the entry's first record. It is checked on replay to detect a stale entry, and
+    /// is absent in entries without records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_offset: Option<MetadataOffset>,
-    /// The term in which the entry was decided, which is part of its guard.
+    /// The term in which the active controller created the entry. It is checked on replay to detect
+    /// a stale entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decided_in_term: Option<u64>,
-    /// The entry's records, which a reader replays with the same guard check. A blank entry has
-    /// none.
+    /// The entry's records. A reader must check `base_offset` and `decided_in_term` before
+    /// replaying them, as the controllers do. A blank entry has no records.
     #[serde(default)]
     #[schemars(with = "Vec<serde_json::Value>")]
     pub records: Vec<MetadataRecord>,

@@ -54,7 +54,8 @@ pub struct VoterStatus {
     pub address: String,
     /// The voter's role.
     pub role: VoterRole,
-    /// The first unwritten index of the voter's log. Only the leader knows it for other voters.
+    /// The index after the last entry in the voter's log. Only the leader knows it for other
+    /// voters.
     pub log_end: Option<u64>,
     /// The number of entries by which the voter is behind the leader.
     pub lag: Option<u64>,

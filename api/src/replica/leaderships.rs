@@ -1,4 +1,5 @@
-//! A leader that cannot reach the controllers asks a follower whether it knows of a later leader.
+//! Messages with which a leader that cannot reach the controllers checks whether a follower knows
+//! of a newer leader.
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, LeaderEpoch, MetadataOffset, TopicIdPartition};

@@ -10,7 +10,7 @@ use super::{RequiredAcks, TimestampQuery};
 pub struct AppendQuery {
     /// The acknowledgements required before the leader responds.
     pub acks: RequiredAcks,
-    /// How long the caller waits.
+    /// The caller's timeout in milliseconds.
     pub timeout_ms: u64,
 }
 

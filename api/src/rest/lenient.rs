@@ -92,8 +92,10 @@ pub(crate) fn setting_value<'de, D: Deserializer<'de>>(
     deserializer.deserialize_any(SettingValueVisitor)
 }
 
-/// Like `setting_value`, but rejects null.
-pub(super) fn set_value<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+/// Deserialises a setting value as a string, converting numbers and booleans. Null is rejected.
+pub(super) fn required_setting_value<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<String, D::Error> {
     setting_value(deserializer)?
         .ok_or_else(|| de::Error::custom("a value is required; use DELETE to reset a setting"))
 }

@@ -64,7 +64,7 @@ pub struct ListMetadata {
 pub struct ClusterData {
     /// `KafkaCluster`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster id.
     pub cluster_id: ClusterId,
@@ -101,7 +101,7 @@ pub struct CreateTopicBody {
     /// `replication_factor`.
     #[serde(default)]
     pub replicas_assignments: Option<BTreeMap<String, Vec<BrokerId>>>,
-    /// Settings.
+    /// The topic's configuration overrides.
     #[serde(default, deserialize_with = "lenient::or_default")]
     pub configs: Vec<ConfigEntry>,
     /// Validates the request without applying it.
@@ -129,7 +129,7 @@ pub struct TruncateBody {
 pub struct TruncationData {
     /// `KafkaPartitionTruncation`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -146,7 +146,7 @@ pub struct TruncationData {
 pub struct TopicData {
     /// `KafkaTopic`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster id.
     pub cluster_id: ClusterId,
@@ -158,9 +158,9 @@ pub struct TopicData {
     pub replication_factor: usize,
     /// The number of partitions.
     pub partitions_count: usize,
-    /// The partitions.
+    /// Link to the partitions.
     pub partitions: Link,
-    /// The settings.
+    /// Link to the topic's settings.
     pub configs: Link,
     /// Link to the reassignments in progress.
     pub partition_reassignments: Link,
@@ -175,7 +175,7 @@ pub struct TopicData {
 pub struct ResourceList<T> {
     /// The resource kind with the suffix `List`.
     pub kind: String,
-    /// Links.
+    /// The list's URL and pagination link.
     pub metadata: ListMetadata,
     /// All resources in the list.
     pub data: Vec<T>,
@@ -186,7 +186,7 @@ pub struct ResourceList<T> {
 pub struct PartitionData {
     /// `KafkaPartition`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster id.
     pub cluster_id: ClusterId,
@@ -208,7 +208,7 @@ pub struct PartitionData {
 pub struct ReplicaData {
     /// `KafkaReplica`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster id.
     pub cluster_id: ClusterId,
@@ -231,7 +231,7 @@ pub struct ReplicaData {
 pub struct BrokerData {
     /// `KafkaBroker`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster id.
     pub cluster_id: ClusterId,
@@ -279,6 +279,6 @@ pub struct ProducedData {
     /// `BINARY`, `JSON` or `STRING`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Bytes stored.
+    /// The stored size in bytes.
     pub size: usize,
 }

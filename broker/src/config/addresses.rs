@@ -16,9 +16,9 @@ const CONNECTIONS_MAX: usize = 2_147_483_647;
 /// The listeners of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListenersConfig {
-    /// `listeners.client`: REST for clients; default `localhost:8082`.
+    /// `listeners.client`: the REST listener for clients; default `localhost:8082`.
     pub client: Address,
-    /// `listeners.inter_node`: for other brokers; default `127.0.0.1:8083`.
+    /// `listeners.inter_node`: the listener for other brokers; default `127.0.0.1:8083`.
     pub inter_node: Address,
     /// `listeners.kafka`: the Kafka protocol for clients; default port 9092 on the host of
     /// `listeners.client`.
@@ -35,9 +35,10 @@ pub struct ListenersConfig {
     /// `listeners.kafka` if that is set, and otherwise uses the host of
     /// `advertised.listeners.client`.
     pub advertised_kafka: Option<Address>,
-    /// `max.connections`: per listener; default 4,096.
+    /// `max.connections`: the connection limit of each listener; default 4,096.
     pub connections_max: usize,
-    /// `allow_insecure`: listen beyond loopback although nothing is encrypted or authenticated.
+    /// `allow_insecure`: whether listeners may bind to non-loopback addresses, although connections
+    /// are neither encrypted nor authenticated.
     pub allow_insecure: bool,
     /// `http.allowed.origins`: the origins whose web pages may use the client listener; default none.
     pub allowed_origins: Vec<AllowedOrigin>,
@@ -47,7 +48,7 @@ pub struct ListenersConfig {
 
 impl ListenersConfig {
     pub(super) fn from_settings(settings: &Settings) -> Result<Self, ConfigError> {
-        let listening = |key, default: &str, port| {
+        let parse_listener = |key, default: &str, port| {
             let text = settings.or(key, default.to_owned())?;
             Address::parse_listen(&text, port).map_err(|error| invalid_value(key, &text, &error))
         };
@@ -65,17 +66,17 @@ impl ListenersConfig {
             Some(kafka) if !is_local(kafka) => kafka.with_port(port).to_string(),
             _ => default.to_owned(),
         };
-        let client = listening(
+        let client = parse_listener(
             CLIENT,
             &default_address("localhost:8082", CLIENT_PORT),
             CLIENT_PORT,
         )?;
         let inter_node = default_address("127.0.0.1:8083", INTER_NODE_PORT);
-        let inter_node = listening(INTER_NODE, &inter_node, INTER_NODE_PORT)?;
-        let advertised = |key, port| {
+        let inter_node = parse_listener(INTER_NODE, &inter_node, INTER_NODE_PORT)?;
+        let parse_advertised = |key, port| {
             let text: Option<String> = settings.optional(key)?;
             let parsed = text.map(|text| {
-                Address::to_advertise(&text, port)
+                Address::parse_advertised(&text, port)
                     .map_err(|error| invalid_value(key, &text, &error))
             });
             parsed.transpose()
@@ -87,8 +88,8 @@ impl ListenersConfig {
         };
         settings.record_default(KAFKA, &kafka_default);
         let kafka = kafka.unwrap_or(kafka_default);
-        let advertised_client = advertised("advertised.listeners.client", client.port())?;
-        let advertised_kafka = match advertised("advertised.listeners.kafka", kafka.port())? {
+        let advertised_client = parse_advertised("advertised.listeners.client", client.port())?;
+        let advertised_kafka = match parse_advertised("advertised.listeners.kafka", kafka.port())? {
             None if !is_kafka_set => {
                 let client_address = advertised_client.as_ref();
                 // Port 0 is later replaced by the port that the listener is bound to.
@@ -99,7 +100,7 @@ impl ListenersConfig {
         let listeners = Self {
             advertised_client,
             advertised_kafka,
-            advertised_inter_node: advertised(
+            advertised_inter_node: parse_advertised(
                 "advertised.listeners.inter_node",
                 inter_node.port(),
             )?,
@@ -119,18 +120,18 @@ impl ListenersConfig {
     /// Checks, without resolving host names, that no two listeners share a port and that
     /// non-loopback addresses are allowed.
     fn validate(&self) -> Result<(), ConfigError> {
-        let all = [
+        let listeners = [
             (CLIENT, &self.client),
             (INTER_NODE, &self.inter_node),
             (KAFKA, &self.kafka),
         ];
-        for (index, (key, address)) in all.iter().enumerate() {
+        for (index, (key, address)) in listeners.iter().enumerate() {
             if address.is_open() && !self.allow_insecure {
-                let cause = "it is not loopback, and nothing is encrypted or authenticated: set \
-                             allow_insecure = true to accept that";
+                let cause = "the address is not loopback, and connections are neither encrypted nor \
+                     authenticated; set allow_insecure = true to allow this";
                 return Err(invalid_value(key, &address.to_string(), &cause));
             }
-            let others = all.iter().skip(index + 1);
+            let others = listeners.iter().skip(index + 1);
             // A default Kafka port cannot conflict, because another one is chosen if it is taken.
             let others = others.filter(|(key, _)| *key != KAFKA || !self.is_kafka_port_default);
             for (other_key, other) in others {
@@ -138,7 +139,8 @@ impl ListenersConfig {
                     address.host() == other.host() || address.is_wildcard() || other.is_wildcard();
                 if address.port() == other.port() && address.port() != 0 && is_same_host {
                     let cause = format!(
-                        "the same as {other_key} = '{other}': each needs a port of its own"
+                        "conflicts with {other_key} = '{other}'; use a different port for each \
+                         listener"
                     );
                     return Err(invalid_value(key, &address.to_string(), &cause));
                 }
@@ -160,7 +162,8 @@ pub(super) fn controllers(settings: &Settings) -> Result<Vec<String>, ConfigErro
     if controllers.is_empty() {
         return Err(ConfigError::Missing {
             key: key.to_owned(),
-            purpose: "it lists the controllers' addresses, as host:port, host:port".to_owned(),
+            purpose: "set it to a comma-separated list of controller addresses (host:port)"
+                .to_owned(),
         });
     }
     let parse_controller = |text: &String| match Address::parse_connect(text, CONTROLLER_PORT) {

@@ -2,18 +2,18 @@
 
 use super::*;
 
-const SMALLEST: &str = "node.id = 1\nlog.dirs = '/var/lib/trimaran'\n\
+const MINIMAL_CONFIG: &str = "node.id = 1\nlog.dirs = '/var/lib/trimaran'\n\
     controller.quorum.bootstrap.servers = ['127.0.0.1:9093', '127.0.0.1:9094']\n";
 
-fn read(more: &str) -> Result<BrokerConfig, String> {
-    let text = format!("{SMALLEST}{more}");
+fn parse_config(extra_settings: &str) -> Result<BrokerConfig, String> {
+    let text = format!("{MINIMAL_CONFIG}{extra_settings}");
     let settings = Settings::parse(&text, &[]).map_err(|error| error.to_string())?;
     BrokerConfig::from_settings(settings).map_err(|error| error.to_string())
 }
 
 #[test]
-fn the_smallest_file_takes_the_documented_defaults() {
-    let config = read("").unwrap();
+fn minimal_config_uses_the_documented_defaults() {
+    let config = parse_config("").unwrap();
     assert_eq!(config.broker_id, BrokerId(1));
     assert_eq!(config.controllers.len(), 2);
     assert_eq!(config.listeners.client.to_string(), "localhost:8082");
@@ -64,7 +64,7 @@ fn each_error_names_the_key_and_the_remedy() {
         ("allow_insecure = 'maybe'", "'allow_insecure' = 'maybe'"),
         (
             "listeners.client = '127.0.0.1:8083'",
-            "the same as listeners.inter_node",
+            "conflicts with listeners.inter_node",
         ),
         ("listeners.client = '0.0.0.0:8082'", "set allow_insecure"),
         (
@@ -88,9 +88,9 @@ fn each_error_names_the_key_and_the_remedy() {
             "trimaran config set log.retention.ms=5",
         ),
     ];
-    for (line, part) in table {
-        let error = read(line).unwrap_err();
-        assert!(error.contains(part), "{line}: {error}");
+    for (line, expected_fragment) in table {
+        let error = parse_config(line).unwrap_err();
+        assert!(error.contains(expected_fragment), "{line}: {error}");
     }
 }
 
@@ -110,44 +110,51 @@ fn unusual_but_valid_settings_are_accepted() {
         "logging.level = 'OFF'",
         "default.replication.factor = 5",
     ] {
-        assert!(read(line).is_ok(), "{line}: {:?}", read(line));
+        assert!(
+            parse_config(line).is_ok(),
+            "{line}: {:?}",
+            parse_config(line)
+        );
     }
 }
 
 #[test]
 fn kafka_file_is_accepted_or_all_required_changes_are_listed() {
-    let parsed = |text: &str| {
+    let parse = |text: &str| {
         let settings = Settings::parse(text, &[]).map_err(|error| error.to_string())?;
         BrokerConfig::from_settings(settings).map_err(|error| error.to_string())
     };
-    let good = "broker.id=7\nlog.dir=/data\nlisteners=http://localhost:8090\n\
+    let valid_config = "broker.id=7\nlog.dir=/data\nlisteners=http://localhost:8090\n\
                 controller.quorum.voters=1@c1:9093,2@c2:9093\nprocess.roles=broker\n";
-    let config = parsed(good).unwrap();
+    let config = parse(valid_config).unwrap();
     assert_eq!(config.broker_id, BrokerId(7));
     assert_eq!(config.logs.dirs, [Path::new("/data")]);
     assert_eq!(config.controllers, ["c1:9093", "c2:9093"]);
     assert_eq!(config.listeners.client.to_string(), "localhost:8090");
-    let more = "log.retention.hours=168\nzookeeper.connect=h:2181\nnum.io.threads=8\n";
-    let error = parsed(&format!("{good}{more}")).unwrap_err();
-    for part in [
+    let extra_settings = "log.retention.hours=168\nzookeeper.connect=h:2181\nnum.io.threads=8\n";
+    let error = parse(&format!("{valid_config}{extra_settings}")).unwrap_err();
+    for expected_fragment in [
         "log.retention.ms=604800000",
         "no ZooKeeper",
         "'num.io.threads'",
     ] {
-        assert!(error.contains(part), "{error}");
+        assert!(error.contains(expected_fragment), "{error}");
     }
 }
 
 #[test]
 fn listener_names_select_the_protocol() {
-    let listener_addresses = |more: &str| {
-        let listeners = read(&format!("allow_insecure = true\n{more}"))?.listeners;
-        let advertised = listeners.advertised_kafka.map(|it| it.to_string());
+    let listener_addresses = |extra_settings: &str| {
+        let listeners =
+            parse_config(&format!("allow_insecure = true\n{extra_settings}"))?.listeners;
+        let advertised = listeners
+            .advertised_kafka
+            .map(|address| address.to_string());
         let addresses = [listeners.client, listeners.inter_node, listeners.kafka];
         let addresses = addresses.map(|address| address.to_string()).join(" ");
         Ok::<_, String>((addresses, advertised))
     };
-    for (more, addresses, advertised) in [
+    for (extra_settings, addresses, advertised) in [
         ("", "localhost:8082 127.0.0.1:8083 localhost:9092", None),
         (
             "listeners.client = '127.0.0.1:0'",
@@ -171,48 +178,62 @@ fn listener_names_select_the_protocol() {
         ),
     ] {
         let expected = (addresses.to_owned(), advertised.map(str::to_owned));
-        assert_eq!(listener_addresses(more).unwrap(), expected, "{more}");
+        assert_eq!(
+            listener_addresses(extra_settings).unwrap(),
+            expected,
+            "{extra_settings}"
+        );
     }
-    for (more, part) in [
-        ("listeners = 'A://h:1,B://h:2'", "is one more"),
-        ("listeners = 'CONTROLLER://h:1'", "a controller's file"),
+    for (extra_settings, expected_fragment) in [
+        ("listeners = 'A://h:1,B://h:2'", "too many listeners"),
+        (
+            "listeners = 'CONTROLLER://h:1'",
+            "a controller's configuration file",
+        ),
         ("listeners = 'SASL_SSL://h:1'", "there is none yet"),
         (
             "listeners.kafka = 'localhost:8082'",
-            "the same as listeners.kafka",
+            "conflicts with listeners.kafka",
         ),
     ] {
-        let error = listener_addresses(more).unwrap_err();
-        assert!(error.contains(part), "{more}: {error}");
+        let error = listener_addresses(extra_settings).unwrap_err();
+        assert!(
+            error.contains(expected_fragment),
+            "{extra_settings}: {error}"
+        );
     }
 }
 
 #[test]
-fn a_log_directory_and_some_controller_are_needed() {
-    let parsed = |text: &str| {
+fn required_settings_and_log_dirs_are_validated() {
+    let parse_error = |text: &str| {
         let settings = Settings::parse(text, &[]).unwrap();
         BrokerConfig::from_settings(settings)
             .unwrap_err()
             .to_string()
     };
-    assert!(parsed("").contains("'node.id' is missing"));
-    assert!(parsed("node.id = 1").contains("'log.dirs' is missing"));
-    assert!(parsed("node.id = 1\nlog.dirs = '/a'").contains("bootstrap.servers"));
-    let both = |dirs: &str| {
-        format!("{SMALLEST}log.dirs = {dirs}").replacen("log.dirs = '/var/lib/trimaran'\n", "", 1)
+    assert!(parse_error("").contains("'node.id' is missing"));
+    assert!(parse_error("node.id = 1").contains("'log.dirs' is missing"));
+    assert!(parse_error("node.id = 1\nlog.dirs = '/a'").contains("bootstrap.servers"));
+    let config_with_log_dirs = |dirs: &str| {
+        format!("{MINIMAL_CONFIG}log.dirs = {dirs}").replacen(
+            "log.dirs = '/var/lib/trimaran'\n",
+            "",
+            1,
+        )
     };
-    assert!(parsed(&both("['/a', '/b', '/a']")).contains("named twice"));
-    assert!(parsed(&both("['/a', '/b', '/a/']")).contains("named twice"));
-    assert!(parsed(&both("['/a', '/a/b']")).contains("lies in /a"));
-    assert!(parsed(&both("['/a/b/c', '/a']")).contains("lies in /a"));
-    let settings = Settings::parse(&both("'/a,/b'"), &[]).unwrap();
-    let several = BrokerConfig::from_settings(settings).unwrap().logs.dirs;
-    assert_eq!(several, [Path::new("/a"), Path::new("/b")]);
+    assert!(parse_error(&config_with_log_dirs("['/a', '/b', '/a']")).contains("named twice"));
+    assert!(parse_error(&config_with_log_dirs("['/a', '/b', '/a/']")).contains("named twice"));
+    assert!(parse_error(&config_with_log_dirs("['/a', '/a/b']")).contains("lies in /a"));
+    assert!(parse_error(&config_with_log_dirs("['/a/b/c', '/a']")).contains("lies in /a"));
+    let settings = Settings::parse(&config_with_log_dirs("'/a,/b'"), &[]).unwrap();
+    let log_dirs = BrokerConfig::from_settings(settings).unwrap().logs.dirs;
+    assert_eq!(log_dirs, [Path::new("/a"), Path::new("/b")]);
 }
 
 #[test]
 fn unlimited_values_select_the_upper_bound() {
-    let config = read(
+    let config = parse_config(
         "max.connections = 2147483647\nqueued.max.request.bytes = -1\ngroup.max.size = 2147483647\n\
          group.max.session.timeout.ms = 2147483647\nrequest.timeout.ms = 2147483647\n\
          log.retention.check.interval.ms = 9223372036854775807\nlog.retention.hours = -1\n\
@@ -228,7 +249,14 @@ fn unlimited_values_select_the_upper_bound() {
     let never = Duration::from_millis(NEVER_MS);
     assert_eq!(config.logs.retention_check_interval, never);
     assert_eq!(config.logs.log_defaults().retention_ms, None);
-    assert!(read("").unwrap().logs.log_defaults().retention_ms.is_some());
+    assert!(
+        parse_config("")
+            .unwrap()
+            .logs
+            .log_defaults()
+            .retention_ms
+            .is_some()
+    );
 }
 
 #[test]
@@ -236,8 +264,8 @@ fn empty_values_leave_settings_unset() {
     let empty = "broker.rack = ''\nlog.dir = ''\ncontroller.quorum.voters = ''\nbroker.id = -1\n\
                  advertised.listeners = ''\nmetric.reporters = ''\n\
                  authorizer.class.name = ''\nssl.keystore.location = ''\n";
-    assert_eq!(read(empty), read(""));
-    let config = read("advertised.listeners = 'PLAINTEXT://:19092'").unwrap();
+    assert_eq!(parse_config(empty), parse_config(""));
+    let config = parse_config("advertised.listeners = 'PLAINTEXT://:19092'").unwrap();
     let advertised = config.listeners.advertised_kafka.unwrap();
     assert_eq!((advertised.host(), advertised.port()), ("", 19092));
 }

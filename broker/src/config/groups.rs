@@ -5,7 +5,7 @@ use std::time::Duration;
 use trimaran_config::{ConfigError, Settings};
 use trimaran_coordinator::CoordinatorSettings;
 
-use super::{DAY_MS, MIB, NEVER_MS, checked, ms};
+use super::{DAY_MS, MIB, NEVER_MS, checked, duration_setting};
 use crate::coordination::InternalTopicConfig;
 use crate::groups::{GroupsConfig, OFFSETS_TOPIC};
 
@@ -70,7 +70,7 @@ pub(super) fn from_settings(
             )?,
             ..coordinator_settings(settings)?
         },
-        instance_timeout: ms(
+        instance_timeout: duration_setting(
             settings,
             "consumer.instance.timeout.ms",
             300_000,

@@ -17,19 +17,19 @@ const UNSET_IF_EMPTY: &[&str] = &[
 /// Rewrites Kafka's settings to their Trimaran equivalents.
 pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
     settings.unset_if_empty(UNSET_IF_EMPTY);
-    let same = |value: &str| Ok(value.to_owned());
-    settings.resolve_alias("broker.id", "node.id", same)?;
-    settings.resolve_alias("log.dir", "log.dirs", same)?;
+    let unchanged = |value: &str| Ok(value.to_owned());
+    settings.resolve_alias("broker.id", "node.id", unchanged)?;
+    settings.resolve_alias("log.dir", "log.dirs", unchanged)?;
     settings.resolve_alias(
         "controller.quorum.voters",
         "controller.quorum.bootstrap.servers",
-        |voters| Ok(without_ids(voters)),
+        |voters| Ok(strip_voter_ids(voters)),
     )?;
     settings.expand_alias("listeners", |value| {
-        by_protocol(value, ["listeners.client", "listeners.kafka"])
+        split_listeners_by_protocol(value, ["listeners.client", "listeners.kafka"])
     })?;
     settings.expand_alias("advertised.listeners", |value| {
-        by_protocol(
+        split_listeners_by_protocol(
             value,
             ["advertised.listeners.client", "advertised.listeners.kafka"],
         )
@@ -39,8 +39,8 @@ pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
         Some(roles) if roles.trim() != "broker" => Err(ConfigError::Value {
             key: "process.roles".to_owned(),
             value: roles,
-            cause: "this is a broker; controllers are processes of their own, each with its own \
-                    file: trimaran-controller"
+            cause: "must be 'broker'; run controllers as separate trimaran-controller processes, \
+                 each with its own configuration file"
                 .to_owned(),
         }),
         _ => Ok(()),
@@ -48,7 +48,7 @@ pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
 }
 
 /// Converts a list of `id@host:port` to a list of `host:port`.
-fn without_ids(voters: &str) -> String {
+fn strip_voter_ids(voters: &str) -> String {
     let addresses = voters.split(',').map(|voter| match voter.split_once('@') {
         Some((_, address)) => address.trim(),
         None => voter.trim(),
@@ -58,30 +58,35 @@ fn without_ids(voters: &str) -> String {
 
 /// Maps Kafka-style named listeners to Trimaran's keys. One may be named `http`, as in a REST
 /// proxy's file, and one with any other name uses the Kafka protocol. An unnamed listener is HTTP.
-fn by_protocol(
+fn split_listeners_by_protocol(
     value: &str,
     [http, kafka]: [&'static str; 2],
 ) -> Result<Vec<(&'static str, String)>, String> {
-    let mut parts: Vec<(&'static str, String)> = Vec::new();
-    for listener in value.split(',').map(str::trim).filter(|it| !it.is_empty()) {
+    let mut listeners: Vec<(&'static str, String)> = Vec::new();
+    for listener in value
+        .split(',')
+        .map(str::trim)
+        .filter(|entry| !entry.is_empty())
+    {
         let name = listener.split_once("://").map_or("http", |(name, _)| name);
         if name.eq_ignore_ascii_case("controller") {
             return Err(format!(
-                "'{listener}' belongs in a controller's file, which is a process of its own"
+                "'{listener}' belongs in a controller's configuration file; controllers run as \
+                 separate processes"
             ));
         }
         let key = match name.eq_ignore_ascii_case("http") {
             true => http,
             false => kafka,
         };
-        if parts.iter().any(|(other, _)| *other == key) {
+        if listeners.iter().any(|(other, _)| *other == key) {
             return Err(format!(
-                "a broker has one listener for HTTP (http://host:port) and one for Kafka's protocol \
-                 (PLAINTEXT://host:port); '{listener}' is one more. Other brokers come to \
-                 listeners.inter_node"
+                "too many listeners: remove '{listener}'; a broker supports one HTTP listener \
+                 (http://host:port) and one Kafka listener (PLAINTEXT://host:port), and other \
+                 brokers connect to listeners.inter_node"
             ));
         }
-        parts.push((key, listener.to_owned()));
+        listeners.push((key, listener.to_owned()));
     }
-    Ok(parts)
+    Ok(listeners)
 }

@@ -4,7 +4,7 @@ use trimaran_config::{ConfigError, Settings};
 use trimaran_data_plane::config::LogCleanerConfig;
 use trimaran_metadata::settings::CLEANER_RATE;
 
-use super::{MIB, NEVER_MS, ms};
+use super::{MIB, NEVER_MS, duration_setting};
 
 pub(super) fn from_settings(settings: &Settings) -> Result<LogCleanerConfig, ConfigError> {
     Ok(LogCleanerConfig {
@@ -18,7 +18,7 @@ pub(super) fn from_settings(settings: &Settings) -> Result<LogCleanerConfig, Con
         )?,
         io_bytes: settings.bounded("log.cleaner.io.buffer.size", 512 * 1024, 4096, 64 * MIB)?,
         io_bytes_per_second_max: io_rate(settings)?,
-        backoff: ms(settings, "log.cleaner.backoff.ms", 15_000, 10, NEVER_MS)?,
+        backoff: duration_setting(settings, "log.cleaner.backoff.ms", 15_000, 10, NEVER_MS)?,
     })
 }
 

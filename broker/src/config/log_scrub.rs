@@ -3,7 +3,7 @@
 use trimaran_config::{ConfigError, Settings};
 use trimaran_data_plane::config::LogScrubConfig;
 
-use super::{DAY_MS, ms};
+use super::{DAY_MS, duration_setting};
 
 pub(super) fn from_settings(settings: &Settings) -> Result<LogScrubConfig, ConfigError> {
     Ok(LogScrubConfig {
@@ -13,7 +13,7 @@ pub(super) fn from_settings(settings: &Settings) -> Result<LogScrubConfig, Confi
             0,
             u64::MAX,
         )?,
-        interval: ms(
+        interval: duration_setting(
             settings,
             "log.scrub.interval.ms",
             7 * DAY_MS,

@@ -8,7 +8,7 @@ use trimaran_commit_log::{
 };
 use trimaran_config::{ConfigError, Settings};
 
-use super::{DAY_MS, NEVER_MS, ms};
+use super::{DAY_MS, NEVER_MS, duration_setting};
 
 /// The log directories and their maintenance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,14 +55,14 @@ impl LogsConfig {
             dirs: dirs(settings)?,
             recovery_threads: settings.bounded("num.recovery.threads.per.data.dir", 8, 1, 256)?,
             journal: journal(settings)?,
-            retention_check_interval: ms(
+            retention_check_interval: duration_setting(
                 settings,
                 "log.retention.check.interval.ms",
                 300_000,
                 1,
                 NEVER_MS,
             )?,
-            producer_id_expiration: ms(
+            producer_id_expiration: duration_setting(
                 settings,
                 "producer.id.expiration.ms",
                 DAY_MS,
@@ -70,7 +70,13 @@ impl LogsConfig {
                 // Kafka defines this setting as an int.
                 i32::MAX.unsigned_abs().into(),
             )?,
-            initial_task_delay: ms(settings, "log.initial.task.delay.ms", 30_000, 0, NEVER_MS)?,
+            initial_task_delay: duration_setting(
+                settings,
+                "log.initial.task.delay.ms",
+                30_000,
+                0,
+                NEVER_MS,
+            )?,
             is_retention_unlimited: is_retention_unlimited(settings)?,
         })
     }

@@ -16,7 +16,7 @@ pub enum CoordinationError {
     #[error(transparent)]
     Transaction(#[from] TransactionError),
     /// Another broker is the coordinator now.
-    #[error("this broker is not the coordinator any more")]
+    #[error("this broker is no longer the coordinator")]
     NotCoordinator,
     /// The marker belongs to an earlier transaction.
     #[error("the marker belongs to an earlier transaction")]
@@ -31,10 +31,10 @@ pub enum CoordinationError {
         waited: Duration,
     },
     /// Reading or writing the coordinator's log failed.
-    #[error("the coordinator's log: {0}")]
+    #[error("cannot access the coordinator's log: {0}")]
     Log(PartitionError),
     /// The coordinator's log is corrupt.
-    #[error("the coordinator's log is damaged: {cause}")]
+    #[error("the coordinator's log is corrupt: {cause}")]
     Damaged {
         /// The decoding error.
         cause: String,
@@ -47,8 +47,8 @@ pub enum CoordinationError {
     },
     /// The HTTP consumer was never created, was deleted, or has expired.
     #[error(
-        "Consumer instance not found: '{instance}' of group '{group}' was deleted, or not used for \
-         so long that it expired; create it again"
+        "Consumer instance not found: '{instance}' of group '{group}' was deleted or expired \
+         after being idle; create it again"
     )]
     UnknownInstance {
         /// The group.
@@ -68,7 +68,10 @@ pub enum CoordinationError {
         instance: String,
     },
     /// The partition of `__consumer_offsets` has reached its limit of HTTP consumers.
-    #[error("this coordinator has {count} consumer instances, which is its limit: delete some")]
+    #[error(
+        "this coordinator has reached its limit of {count} consumer instances; delete unused \
+         instances"
+    )]
     TooManyInstances {
         /// The number of existing consumers.
         count: usize,
@@ -77,10 +80,13 @@ pub enum CoordinationError {
     #[error("Subscription to topics, partitions and pattern are mutually exclusive")]
     ConflictingSubscription,
     /// The consumer has no subscription or assignment.
-    #[error("the consumer reads nothing yet: subscribe it to topics, or assign partitions to it")]
+    #[error(
+        "the consumer has no subscription or assignment; subscribe it to topics, or assign \
+         partitions to it"
+    )]
     NotSubscribed,
     /// A newer poll or stream has taken over the consumer.
-    #[error("another request reads for this consumer now; a consumer has one reader at a time")]
+    #[error("another request took over this consumer; a consumer has one reader at a time")]
     ReaderReplaced,
     /// The partition is not assigned to the consumer.
     #[error(

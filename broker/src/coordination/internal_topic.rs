@@ -19,7 +19,8 @@ pub struct InternalTopicConfig {
     /// The partition count. It never changes after creation, because it determines each key's
     /// partition.
     pub partitions: u32,
-    /// If absent, the topic is created on the brokers that exist and grows to the cluster's default.
+    /// The replication factor. If it is absent, the topic is created on the available brokers and
+    /// later grows to the cluster's default.
     pub replication_factor: Option<i64>,
     /// The segment size. It is small, so that a new coordinator has little uncompacted data to
     /// load.
@@ -77,8 +78,8 @@ pub(super) fn check_metadata_version(
         return Ok(());
     }
     let message = format!(
-        "{state_name} need metadata.version 2, and the cluster is at {level}; once every node has the new \
-         release: trimaran features upgrade"
+        "{state_name} need metadata.version 2, but the cluster is at {level}; upgrade every \
+         node, then run: trimaran features upgrade"
     );
     Err(ApiError::kafka(
         KafkaError::CoordinatorNotAvailable,

@@ -292,7 +292,10 @@ fn view_routes() -> Routes {
             post(cluster_changes::remove_controller),
         )
         .route(paths::BROKERS, get(views::view))
-        .route(paths::BROKER_PROBLEMS, get(super::problems::of_all_brokers))
+        .route(
+            paths::BROKER_PROBLEMS,
+            get(super::problems::get_cluster_problems),
+        )
         .route(
             paths::BROKER_REMOVE,
             post(cluster_changes::handle_remove_broker),

@@ -153,7 +153,7 @@ async fn bodies_in_common_encodings_produce_the_same_records() {
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| &it["value"])
+        .map(|record| &record["value"])
         .collect();
     assert_eq!(values, [&json!("M\u{fc}ller"); 5]);
 

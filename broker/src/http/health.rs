@@ -33,8 +33,8 @@ pub(super) async fn readyz(State(app): State<Arc<App>>) -> Response {
         "warnings": warnings,
         "replicas_out_of_service": out_of_service.names,
         "replicas_out_of_service_reasons": out_of_service.reasons,
-        "replicas_lacking_room": out_of_service.lacking_space,
-        "stray_logs_kept": out_of_service.strays_kept,
+        "replicas_lacking_room": out_of_service.out_of_space,
+        "stray_logs_kept": out_of_service.retained_strays,
         "log_dirs": dirs.iter().map(log_dir_json).collect::<Vec<_>>(),
     });
     (status, Json(body)).into_response()

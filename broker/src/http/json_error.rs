@@ -9,7 +9,7 @@ pub(super) fn invalid_json(error: &serde_json::Error) -> ApiError {
     let cause = describe_json_error(error);
     let message = match error.classify() {
         Category::Syntax | Category::Io => format!("the body is not valid JSON: {cause}"),
-        Category::Eof => format!("the body is not valid JSON, it ends early: {cause}"),
+        Category::Eof => format!("the body is not valid JSON because it ends early: {cause}"),
         Category::Data => format!("invalid request body: {cause}"),
     };
     ApiError::new(400, message)
@@ -37,13 +37,13 @@ mod tests {
 
     #[derive(Debug, serde::Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Shape {
+    struct TestBody {
         #[expect(dead_code, reason = "only its errors matter here")]
         one: i64,
     }
 
     fn error(text: &str) -> serde_json::Error {
-        serde_json::from_str::<Shape>(text).unwrap_err()
+        serde_json::from_str::<TestBody>(text).unwrap_err()
     }
 
     #[test]

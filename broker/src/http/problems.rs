@@ -21,14 +21,14 @@ use super::{App, Service};
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Responds with this broker's problems, even before it serves clients.
-pub(super) async fn of_this_broker(State(app): State<Arc<App>>) -> Json<ProblemsResponse> {
+pub(super) async fn get_local_problems(State(app): State<Arc<App>>) -> Json<ProblemsResponse> {
     Json(ProblemsResponse {
         problems: app.problems.current(),
     })
 }
 
 /// Responds with the problems of every broker in service. It needs no controller.
-pub(super) async fn of_all_brokers(
+pub(super) async fn get_cluster_problems(
     State(app): State<Arc<App>>,
     ClientService(service): ClientService,
 ) -> Json<ClusterProblemsResponse> {
@@ -62,14 +62,14 @@ async fn request_problems(service: &Service, broker: &BrokerRegistration) -> Vec
             kind: kinds::UNREACHABLE.to_owned(),
             severity: Severity::Degraded,
             summary: format!(
-                "it is in service but does not respond to broker {}",
+                "the broker is in service but does not respond to broker {}",
                 service.broker_id()
             ),
             cause: error.to_string(),
-            remedy:
-                "check that it runs, the network between the two brokers, and whether either has \
-                     run out of file descriptors (`ulimit -n`) or reached max.connections"
-                    .to_owned(),
+            remedy: "check that the broker is running, that the two brokers can reach each other, \
+                 and that neither has run out of file descriptors (`ulimit -n`) or reached \
+                 max.connections"
+                .to_owned(),
             partitions: 0,
         }],
     }

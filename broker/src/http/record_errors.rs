@@ -14,7 +14,7 @@ impl RecordError {
             Self::Timestamp(_) => 40002,
             Self::TooManyHeaders { .. } | Self::UnknownField { .. } => 422,
             Self::NoSuchPartition { .. } | Self::InvalidPartitionIndex { .. } => 40402,
-            Self::NeedsSchemas => 42206,
+            Self::SchemaRegistryRequired => 42206,
         }
     }
 

@@ -1,5 +1,5 @@
-//! A request's body, read whole within its bounds: a size limit, a share of the memory budget, and time.
-//! It is text, and comes out as UTF-8 without a mark, whatever it was sent in.
+//! Buffers a request body, subject to a size limit, the memory budget and a timeout. The body is
+//! text, and is converted from its original charset to UTF-8 without a byte order mark.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,7 +144,7 @@ fn charge_budget(
         return Ok(());
     }
     Err(ApiError::throttled(
-        "the bodies of other requests fill queued.max.request.bytes; try again in a moment",
+        "queued.max.request.bytes is exhausted by other requests; try again in a moment",
     ))
 }
 
@@ -191,8 +191,8 @@ fn too_large(bytes_max: usize) -> ApiError {
     ApiError::new(413, message)
 }
 
-/// The body limit of a produce request. An unknown topic may have been created a moment ago with a higher limit, so
-/// the controllers are asked if the body might exceed the default limit.
+/// Returns the body size limit of a produce request. An unknown topic may have just been created
+/// with a higher limit, so the controllers are queried if the body might exceed the default limit.
 pub(super) async fn produce_limit(
     service: &Service,
     topic: &TopicName,
@@ -227,8 +227,8 @@ mod tests {
                 415
             );
         }
-        let mut two = with_encoding(b"identity");
-        two.append(header::CONTENT_ENCODING, HeaderValue::from_static("zstd"));
-        assert!(check_content_encoding(&two).is_err());
+        let mut two_encodings = with_encoding(b"identity");
+        two_encodings.append(header::CONTENT_ENCODING, HeaderValue::from_static("zstd"));
+        assert!(check_content_encoding(&two_encodings).is_err());
     }
 }

@@ -81,7 +81,8 @@ pub(super) async fn resolve_topic(
     if error_code == UNKNOWN_TOPIC_ON_PRODUCE
         && let Some(content) = internal_topic_kind(name.as_str())
     {
-        let message = format!("{name} holds the {content}: only their coordinators write to it");
+        let message =
+            format!("{name} is an internal topic for {content}; only coordinators may write to it");
         return Err(ApiError::kafka(KafkaError::InvalidTopicException, message));
     }
     if let Some(resolved) = ResolvedTopic::from_image(service.image(), name) {

@@ -35,7 +35,7 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Timeout for the quorum leader's view, after which another controller's view is used.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a controller may take to say whether it has a quorum.
+/// Timeout for probing whether a controller is in contact with a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long unreachable controllers are retried in turn.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -83,10 +83,11 @@ async fn quorum_view(
     Ok(leader_response.unwrap_or(response))
 }
 
-/// The quorum as its leader sees it, for Kafka's clients.
+/// Returns the quorum status as seen by its leader, for Kafka clients.
 ///
 /// # Errors
-/// `NOT_CONTROLLER` while there is no leader: in Kafka only the leader describes the quorum.
+/// Returns `NOT_CONTROLLER` while there is no leader, because in Kafka only the leader describes
+/// the quorum.
 pub(crate) async fn quorum_status(service: &Service) -> Result<QuorumStatus, ApiError> {
     let (uri, headers) = (Uri::from_static(paths::QUORUM), HeaderMap::new());
     let status: QuorumStatus = parse_response(quorum_view(service, &uri, &headers).await?).await?;
@@ -203,20 +204,21 @@ async fn query_any_controller(
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<(String, reqwest::Response), ApiError> {
-    let first = ask_first_reachable(service, uri, headers).await;
-    let lacks_quorum = match &first {
+    let first_result = query_first_reachable(service, uri, headers).await;
+    let lacks_quorum = match &first_result {
         Ok((_, response)) => active_controller(response.headers()).is_none(),
         Err(error) => error.body.kafka_error == Some(KafkaError::NotController),
     };
-    if lacks_quorum && let Some(address) = find_with_quorum(service.controllers()).await {
+    if lacks_quorum && let Some(address) = find_controller_with_quorum(service.controllers()).await
+    {
         service.controllers().prefer(address);
-        return ask_first_reachable(service, uri, headers).await;
+        return query_first_reachable(service, uri, headers).await;
     }
-    first
+    first_result
 }
 
 /// Probes all controllers at once, and returns the first that is in contact with a quorum.
-async fn find_with_quorum(controllers: &Controllers) -> Option<&str> {
+async fn find_controller_with_quorum(controllers: &Controllers) -> Option<&str> {
     let mut probes = FuturesUnordered::new();
     for address in controllers.addresses() {
         let url = format!("http://{address}{}", paths::CLUSTER);
@@ -232,7 +234,7 @@ async fn find_with_quorum(controllers: &Controllers) -> Option<&str> {
 }
 
 /// Returns the response of the first controller that responds, and its address.
-async fn ask_first_reachable(
+async fn query_first_reachable(
     service: &Service,
     uri: &Uri,
     headers: &HeaderMap,

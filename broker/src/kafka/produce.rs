@@ -1,4 +1,4 @@
-//! `ProduceRequest` (0): validates one record batch for each partition and appends it.
+//! `Produce` (0): validates one record batch for each partition and appends it.
 //!
 //! The checks run in Kafka's order, so that a request with several faults gets the same error code.
 
@@ -332,6 +332,6 @@ impl Appends<'_> {
         let validated = self.context.service.codecs().run(effort, validate).await;
         let validated =
             validated.map_err(|error| ResponseError::from(PartitionError::from(error)))?;
-        validated.map_err(|error| Failure::of_validation(error, &self.record_errors_left))
+        validated.map_err(|error| Failure::from_validation_error(error, &self.record_errors_left))
     }
 }

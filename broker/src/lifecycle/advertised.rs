@@ -64,20 +64,20 @@ async fn detect_address(bound: SocketAddr, controllers: &[String]) -> Result<Add
         .into_owned();
     let hostname_ips = lookup_host((name, 0)).await.into_iter().flatten();
     let hostname_ips: Vec<IpAddr> = hostname_ips.map(|address| address.ip()).collect();
-    let ip = choose(bound.is_ipv4(), &route_sources, &hostname_ips)
+    let ip = choose_advertised_ip(bound.is_ipv4(), &route_sources, &hostname_ips)
         .ok_or(Fatal::NoAddress { listener: bound })?;
     if ip.is_loopback() {
         tracing::warn!(
             listener = %bound,
             advertised = %ip,
-            "no address of this machine is known but loopback: for clients on other machines, set \
-             advertised.listeners.client and advertised.listeners.inter_node"
+            "only a loopback address was found for this machine; for clients on other machines, \
+             set advertised.listeners.client and advertised.listeners.inter_node"
         );
     } else {
         tracing::info!(
             listener = %bound,
             advertised = %ip,
-            "advertising this machine's address; advertised.listeners.* set another one"
+            "advertising this machine's address; set advertised.listeners.* to override it"
         );
     }
     Ok(ip.into())
@@ -85,25 +85,29 @@ async fn detect_address(bound: SocketAddr, controllers: &[String]) -> Result<Add
 
 /// Returns the source IP address of the route to `address`. No packet is sent.
 async fn source_ip(address: SocketAddr) -> io::Result<IpAddr> {
-    let any: IpAddr = match address {
+    let unspecified_ip: IpAddr = match address {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    let socket = UdpSocket::bind((any, 0)).await?;
+    let socket = UdpSocket::bind((unspecified_ip, 0)).await?;
     socket.connect(address).await?;
     Ok(socket.local_addr()?.ip())
 }
 
 /// Returns the first address that other machines can reach. Falls back to loopback only if a
 /// controller runs on this machine.
-fn choose(ipv4_only: bool, route_sources: &[IpAddr], hostname_ips: &[IpAddr]) -> Option<IpAddr> {
+fn choose_advertised_ip(
+    ipv4_only: bool,
+    route_sources: &[IpAddr],
+    hostname_ips: &[IpAddr],
+) -> Option<IpAddr> {
     let is_usable = |ip: &&IpAddr| (ip.is_ipv4() || !ipv4_only) && !ip.is_unspecified();
     let is_reachable = |ip: &&IpAddr| {
-        let is_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
-        !ip.is_loopback() && !is_local
+        let is_link_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+        !ip.is_loopback() && !is_link_local
     };
-    let all = route_sources.iter().chain(hostname_ips);
-    let mut reachable = all.filter(is_usable).filter(is_reachable);
+    let candidates = route_sources.iter().chain(hostname_ips);
+    let mut reachable = candidates.filter(is_usable).filter(is_reachable);
     let chosen = reachable
         .next()
         .or_else(|| route_sources.iter().find(is_usable));
@@ -129,8 +133,8 @@ mod tests {
         for (listening, bound, expected) in table {
             let (listening, bound) = (listen(listening), bound.parse().unwrap());
             let resolve = |configured| resolve(configured, &listening, bound);
-            let shown = resolve(None).map(|address| address.to_string());
-            assert_eq!(shown.as_deref(), expected, "{listening}");
+            let resolved = resolve(None).map(|address| address.to_string());
+            assert_eq!(resolved.as_deref(), expected, "{listening}");
             let other = listen("outside:9");
             assert_eq!(resolve(Some(&other)), Some(other.clone()));
         }
@@ -144,7 +148,7 @@ mod tests {
             ("PLAINTEXT://:19092", "127.0.0.1:19092"),
             ("PLAINTEXT://:0", "127.0.0.1:5"),
         ] {
-            let configured = Address::to_advertise(text, 9092).unwrap();
+            let configured = Address::parse_advertised(text, 9092).unwrap();
             let address = advertised_address(Some(&configured), &listening, bound, &[]).await;
             assert_eq!(address.unwrap(), expected);
         }
@@ -167,7 +171,7 @@ mod tests {
             (true, &[], &["127.0.1.1"], None),
             (true, &[], &[], None),
         ] {
-            let chosen = choose(ipv4_only, &ips(controllers), &ips(hostname_ips));
+            let chosen = choose_advertised_ip(ipv4_only, &ips(controllers), &ips(hostname_ips));
             let expected = expected.map(|text| text.parse().unwrap());
             assert_eq!(chosen, expected, "{controllers:?} {hostname_ips:?}");
         }

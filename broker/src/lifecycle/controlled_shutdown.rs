@@ -10,8 +10,8 @@ use crate::session::{SessionIntent, SessionState};
 /// After this many session timeouts without a heartbeat response, the broker is fenced and has
 /// nothing left to hand over.
 const UNREACHABLE_SESSIONS_MAX: u32 = 2;
-/// How long to wait for unreachable controllers. They detect the end of the process as soon as they
-/// return.
+/// How long to wait for unreachable controllers. Once they are back, they detect that this process
+/// has exited.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Requests a controlled shutdown, and waits until the controllers have moved the leaderships and
@@ -26,33 +26,33 @@ pub(super) async fn hand_over(
     intent.send_replace(SessionIntent::STOPPING);
     let mut allowed = state.clone();
     let allowed = allowed.wait_for(|state| state.should_shut_down);
-    let unreachable = unreachable(
+    let unreachable = wait_until_unreachable(
         state.clone(),
         UNREACHABLE_TIMEOUT.min(session_timeout * UNREACHABLE_SESSIONS_MAX),
     );
     tokio::select! {
         permission = allowed => match permission {
-            Ok(_) => tracing::info!(waited = ?started.elapsed(), "leaderships are handed over"),
+            Ok(_) => tracing::info!(waited = ?started.elapsed(), "leadership transfer completed"),
             Err(_) => tracing::warn!(
-                "the controllers fenced this broker before it had handed its leaderships over; \
-                 other brokers take them"
+                "the controllers fenced this broker before its leadership transfer completed; \
+                 other brokers will take over its partitions"
             ),
         },
         () = unreachable => tracing::warn!(
             waited = ?started.elapsed(),
-            "the controllers are unreachable; stopping without handing leaderships over, which \
-             other brokers take as soon as a controller is back"
+            "the controllers are unreachable; stopping without a leadership transfer, so other \
+             brokers will take over once a controller is available"
         ),
         () = tokio::time::sleep(timeout) => tracing::warn!(
             waited = ?timeout,
-            "not all leaderships were handed over in time; stopping all the same \
-             (controlled.shutdown.timeout.ms gives more time)"
+            "leadership transfer timed out; stopping anyway (increase \
+             controlled.shutdown.timeout.ms to wait longer)"
         ),
     }
 }
 
 /// Returns once heartbeats have been failing for `duration`.
-async fn unreachable(mut state: watch::Receiver<SessionState>, duration: Duration) {
+async fn wait_until_unreachable(mut state: watch::Receiver<SessionState>, duration: Duration) {
     loop {
         if state.wait_for(|state| !state.is_connected).await.is_err() {
             return std::future::pending().await;

@@ -78,15 +78,15 @@ pub(super) async fn open(
     let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);
     recover(&replicas, (&image, &removed), recovery_threads, readiness).await?;
     member.removed.finish();
-    let observed = Arc::clone(&replicas);
+    let probed_replicas = Arc::clone(&replicas);
     readiness.set_replica_probe(move || OutOfService {
-        names: observed.out_of_service(),
-        reasons: observed.out_of_service_reasons(),
-        lacking_space: observed.lacking_space(),
-        strays_kept: observed.dirs().strays_kept(),
+        names: probed_replicas.out_of_service(),
+        reasons: probed_replicas.out_of_service_reasons(),
+        out_of_space: probed_replicas.lacking_space(),
+        retained_strays: probed_replicas.dirs().strays_kept(),
     });
-    let observed = Arc::clone(&replicas);
-    readiness.set_dir_probe(move || observed.dir_statuses());
+    let probed_replicas = Arc::clone(&replicas);
+    readiness.set_dir_probe(move || probed_replicas.dir_statuses());
     replicas.remove_deleted();
     let fetchers = Arc::new(Fetchers::new(context.clone()));
     let mut assignments = Assignments::new(Arc::clone(&replicas), Arc::clone(&fetchers));
@@ -120,7 +120,7 @@ fn start_threads(
     config: &BrokerConfig,
     replicas: &Arc<Replicas>,
 ) -> Result<(Arc<LogCleaner>, Arc<LogScrub>), Fatal> {
-    let failed = |what| move |cause| Fatal::System { what, cause };
+    let system_error = |what| move |cause| Fatal::System { what, cause };
     let cleaner = LogCleaner::start(Arc::clone(replicas), config.log_cleaner.clone());
     let scrub = LogScrub::start(
         Arc::clone(replicas),
@@ -129,8 +129,8 @@ fn start_threads(
         rand::random(),
     );
     Ok((
-        cleaner.map_err(failed("threads for the log cleaner"))?,
-        scrub.map_err(failed("a thread for the log scrub"))?,
+        cleaner.map_err(system_error("threads for the log cleaner"))?,
+        scrub.map_err(system_error("a thread for the log scrub"))?,
     ))
 }
 
@@ -181,9 +181,9 @@ async fn report_failed_directories(
         let failed_ids = failed.borrow_and_update().clone();
         tracing::error!(
             failed = ?failed_ids,
-            "a write or sync failed, and these log directories are offline; their replicas are \
-             copied to others. Check the disks, then restart this broker with them, or without \
-             them in log.dirs"
+            "these log directories are offline because a write or sync failed; their replicas \
+             are being rebuilt elsewhere. Check the disks, then restart this broker, removing \
+             any unusable directory from log.dirs"
         );
         if replicas.dirs().have_all_failed() {
             let cause = "every log directory is offline: check the disks, then restart this broker";
@@ -195,8 +195,9 @@ async fn report_failed_directories(
     std::future::pending::<()>().await;
 }
 
-/// Forwards the replicas' reports to the heartbeats. The findings of start-up are forwarded
-/// immediately, so that the controllers have them by the time the broker requests to be unfenced.
+/// Forwards the replicas' corruption reports to the heartbeats. Corruption found during start-up is
+/// forwarded immediately, so that the controllers know of it before the broker requests to be
+/// unfenced.
 fn report_damage(
     replicas: &Replicas,
     session_reports: watch::Sender<Arc<DamageReport>>,
@@ -221,8 +222,8 @@ fn watch_broker_epoch(
     stop: &CancellationToken,
 ) -> watch::Receiver<Option<BrokerEpoch>> {
     let mut state = state.clone();
-    let first = Some(state.borrow_and_update().broker_epoch);
-    let (sender, receiver) = watch::channel(first);
+    let initial_epoch = Some(state.borrow_and_update().broker_epoch);
+    let (sender, receiver) = watch::channel(initial_epoch);
     tasks.run_forever("broker epoch", stop, async move {
         while state.changed().await.is_ok() {
             let epoch = Some(state.borrow_and_update().broker_epoch);
@@ -241,7 +242,10 @@ async fn recover(
     readiness: &Readiness,
 ) -> Result<(), Fatal> {
     let (progress_sender, mut progress) = watch::channel(OpenProgress::default());
-    readiness.set_phase(Phase::Recovering { done: 0, total: 0 });
+    readiness.set_phase(Phase::Recovering {
+        opened: 0,
+        total: 0,
+    });
     let opening = replicas.open_all(image, removed, recovery_threads, &progress_sender);
     tokio::pin!(opening);
     loop {
@@ -252,7 +256,7 @@ async fn recover(
             }
             Ok(()) = progress.changed() => {
                 let current = *progress.borrow_and_update();
-                readiness.set_phase(Phase::Recovering { done: current.done, total: current.total });
+                readiness.set_phase(Phase::Recovering { opened: current.done, total: current.total });
             }
         }
     }

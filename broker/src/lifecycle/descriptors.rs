@@ -18,19 +18,19 @@ pub(super) fn raise_limit(connections_max: usize) {
         tracing::warn!(%error, "cannot raise the limit on open files");
     }
     let limit = getrlimit(Resource::Nofile).current;
-    let needed = needed(connections_max);
+    let needed = required_descriptors(connections_max);
     // `None` means unlimited.
     if limit.is_some_and(|limit| limit < needed) {
         tracing::warn!(
             limit,
             needed,
-            "the limit on open files is low: connections may take the descriptors that logs need; \
-             raise it (ulimit -n, LimitNOFILE) or lower max.connections"
+            "the limit on open files is low, so connections may exhaust the file descriptors \
+             needed for logs; raise it (ulimit -n, LimitNOFILE) or lower max.connections"
         );
     }
 }
 
-fn needed(connections_max: usize) -> u64 {
+fn required_descriptors(connections_max: usize) -> u64 {
     u64::try_from(connections_max)
         .unwrap_or(u64::MAX)
         .saturating_mul(2)
@@ -42,11 +42,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_is_raised_to_what_the_system_allows() {
+    fn soft_limit_is_raised_to_the_hard_limit() {
         raise_limit(1);
         let limit = getrlimit(Resource::Nofile);
         assert_eq!(limit.current, limit.maximum);
-        assert_eq!(needed(4_096), 12_288);
-        assert_eq!(needed(usize::MAX), u64::MAX);
+        assert_eq!(required_descriptors(4_096), 12_288);
+        assert_eq!(required_descriptors(usize::MAX), u64::MAX);
     }
 }

@@ -95,7 +95,7 @@ fn lock_all(
         let disk = Arc::new(RealDisk);
         let opened = LogDir::open(disk, log_dir, cluster_id, broker_id, directory_id);
         let opened = opened.and_then(|mut dir| {
-            if let Some(bytes) = memory::bytes() {
+            if let Some(bytes) = memory::available_bytes() {
                 dir.limit_unsynced(UnsyncedLimits::for_memory(bytes));
             }
             if let Some(limits) = journal {

@@ -25,8 +25,8 @@ pub enum Fatal {
     },
     /// No advertised address can be determined for a wildcard listener.
     #[error(
-        "{listener} means every address of this machine, and none is known that others can use: neither \
-         the names of the controllers nor this machine's own can be looked up; set \
+        "cannot determine an address to advertise for the wildcard listener {listener}: neither \
+         the controllers' host names nor this machine's resolve to a usable address; set \
          advertised.listeners.client and advertised.listeners.inter_node"
     )]
     NoAddress {

@@ -70,7 +70,7 @@ pub(super) async fn open(
         ..Limits::default()
     };
     // Only clients may half-close. Between nodes, a closed connection means that the peer is down.
-    let for_clients = Limits {
+    let client_limits = Limits {
         half_close: true,
         browser_policy: Arc::new(client_browser_policy(config, &addresses)),
         ..limits
@@ -85,7 +85,7 @@ pub(super) async fn open(
     let nodes = inter_node_router(Arc::clone(app));
     run(
         "client listener",
-        serve(client, clients, for_clients, stop.clone()).boxed(),
+        serve(client, clients, client_limits, stop.clone()).boxed(),
     );
     run(
         "inter-node listener",
@@ -107,7 +107,8 @@ fn client_browser_policy(config: &ListenersConfig, addresses: &Addresses) -> Bro
     }
 }
 
-/// No foreign origin may use the routes between brokers, whatever clients are allowed to do.
+/// Returns the browser policy of the inter-node listener. It rejects all cross-origin requests,
+/// regardless of the origins allowed on the client listener.
 fn inter_node_browser_policy(config: &ListenersConfig, addresses: &Addresses) -> BrowserPolicy {
     BrowserPolicy {
         origins: Vec::new(),
@@ -116,12 +117,14 @@ fn inter_node_browser_policy(config: &ListenersConfig, addresses: &Addresses) ->
     }
 }
 
-/// The names in `http.allowed.hosts`, and those in a listener's own addresses.
+/// Returns the host names in `http.allowed.hosts` and in the listener's own addresses.
 fn allowed_hosts(config: &ListenersConfig, own_addresses: [&str; 2]) -> Vec<AllowedHost> {
-    let own = own_addresses
+    let own_hosts = own_addresses
         .into_iter()
         .filter_map(AllowedHost::from_address);
-    own.chain(config.allowed_hosts.iter().cloned()).collect()
+    own_hosts
+        .chain(config.allowed_hosts.iter().cloned())
+        .collect()
 }
 
 async fn bind_listener(
@@ -141,8 +144,8 @@ async fn bind_kafka_listener(config: &ListenersConfig) -> Result<Listener, Fatal
         Err(error) if config.is_kafka_port_default && is_address_in_use(&error) => {
             tracing::warn!(
                 %error,
-                "the port for Kafka's clients is taken, so they get another one; listeners.kafka \
-                 chooses it"
+                "the default Kafka port is in use, so a free port is used instead; set \
+                 listeners.kafka to choose the port"
             );
             bind_listener(key, &config.kafka.with_port(0), config).await
         }

@@ -131,7 +131,9 @@ pub(super) async fn join(
 /// find a new active controller first, so they direct the other requests to it.
 fn session_link(controllers: &Arc<Controllers>) -> Result<Arc<ControllerLink>, Fatal> {
     let link = ControllerLink::new(client()?, controllers.addresses().to_vec());
-    Ok(Arc::new(link.directing(Arc::clone(controllers))))
+    Ok(Arc::new(
+        link.share_active_controller_with(Arc::clone(controllers)),
+    ))
 }
 
 fn client() -> Result<reqwest::Client, Fatal> {

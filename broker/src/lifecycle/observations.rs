@@ -46,7 +46,7 @@ fn path_of(dir: &DataDir) -> String {
 /// Returns the metrics of each log directory.
 pub(super) fn dir_observations(replicas: &Replicas) -> Vec<DirObservation> {
     let waiting = replicas.dirs().iter().map(|dir| {
-        let help = "Partitions that wait for a sync in the log directory";
+        let help = "Partitions waiting for a sync in the log directory";
         let waiting = dir.flusher().pending_requests() as u64;
         ("log_dir_flushes_waiting", help, path_of(dir), waiting)
     });
@@ -138,29 +138,31 @@ impl MetricSources {
             ),
             (
                 "response_body_bytes",
-                "Bytes of records in memory that were read and wait to be sent",
+                "Bytes of fetched records in memory, waiting to be sent",
                 self.response_budget.used_bytes() as u64,
             ),
         ];
-        values.extend(self.partitions(&image));
-        values.extend(self.damage());
+        values.extend(self.partition_metrics(&image));
+        values.extend(self.corruption_metrics());
         let cleaner = &self.log_cleaner;
         values.extend(cleaner.stats().observations(cleaner.uncleanable_count()));
         values.extend(self.log_scrub.stats().observations());
         values
     }
 
-    /// All log directories share one counter, so the first one gives the total.
+    /// Returns the bytes not yet synced to disk. All log directories share one counter, so the
+    /// first directory gives the total.
     fn unsynced_bytes(&self) -> u64 {
         let first = self.replicas.dirs().iter().next();
         first.map_or(0, |dir| dir.dir().context().unsynced.bytes())
     }
 
-    fn damage(&self) -> [Observation; 4] {
+    fn corruption_metrics(&self) -> [Observation; 4] {
         [
             (
                 "stray_logs_kept",
-                "Directories that end in -stray: logs that no committed metadata explains",
+                "Directories that end in -stray: logs that match no partition assigned in the \
+                 committed metadata",
                 self.replicas.dirs().strays_kept(),
             ),
             (
@@ -182,7 +184,7 @@ impl MetricSources {
         ]
     }
 
-    fn partitions(&self, image: &MetadataImage) -> [Observation; 7] {
+    fn partition_metrics(&self, image: &MetadataImage) -> [Observation; 7] {
         let (mut led, mut followed, mut idle, mut failed) = (0, 0, 0, 0);
         let (mut lag_records, mut lag_records_max) = (0_u64, 0_u64);
         for handle in self.replicas.table().all() {
@@ -224,12 +226,14 @@ impl MetricSources {
             ),
             (
                 "high_watermark_lag_records",
-                "Records of led partitions that are written and not committed",
+                "Records written but not yet committed, across the partitions that this broker \
+                 leads",
                 lag_records,
             ),
             (
                 "high_watermark_lag_records_max",
-                "Records that are written and not committed, in the partition that has most of them",
+                "Largest number of records written but not yet committed in one partition that \
+                 this broker leads",
                 lag_records_max,
             ),
         ]

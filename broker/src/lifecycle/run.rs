@@ -68,7 +68,7 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
         started = starting => started?,
         failure = next_failure(&mut failures) => return Err(failure),
         name = signals.next() => {
-            tracing::info!(signal = name, "stopped before the start was complete");
+            tracing::info!(signal = name, "stopped before start-up completed");
             return Ok(());
         }
     };
@@ -87,7 +87,7 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
         () = stopping => Ok(()),
         failure = next_failure(&mut failures) => Err(failure),
         name = signals.next() => {
-            tracing::warn!(signal = name, "a second signal: stopping at once");
+            tracing::warn!(signal = name, "received a second signal; stopping immediately");
             Ok(())
         }
     }
@@ -228,7 +228,8 @@ async fn stop(
     if let Err(error) = stopping.await {
         tracing::error!(
             %error,
-            "cannot stop the threads of the logs: a task has panicked, please report it"
+            "cannot stop the log cleaner and log scrub threads because a task panicked; please \
+             report this bug"
         );
     }
     let was_clean = replicas.shutdown().await;

@@ -34,13 +34,13 @@ pub enum CheckpointError {
         cause: io::Error,
     },
     /// The file is corrupt or belongs to another cluster.
-    #[error("the metadata checkpoint is damaged: {cause}")]
+    #[error("the metadata checkpoint is corrupt: {cause}")]
     Damaged {
         /// The check that failed.
         cause: &'static str,
     },
     /// The image cannot be encoded or decoded.
-    #[error("the metadata checkpoint holds no image")]
+    #[error("cannot encode or decode the image in the metadata checkpoint")]
     Image(#[from] SnapshotError),
 }
 
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_reads_back_and_a_newer_one_replaces_it() {
+    fn saved_image_is_loaded_and_replaced_by_a_newer_one() {
         let directory = tempfile::tempdir().unwrap();
         let checkpoint = Checkpoint::in_log_dir(directory.path());
         assert!(checkpoint.load(cluster(1)).unwrap().is_none());
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_was_interrupted_leaves_the_old_image() {
+    fn interrupted_write_keeps_the_previous_image() {
         let directory = tempfile::tempdir().unwrap();
         let checkpoint = Checkpoint::in_log_dir(directory.path());
         checkpoint.save(cluster(1), &image()).unwrap();

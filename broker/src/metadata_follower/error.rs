@@ -7,16 +7,17 @@ use trimaran_types::ClusterId;
 pub enum FollowerError {
     /// The controllers belong to another cluster than this broker's data.
     #[error(
-        "the controllers at {address} belong to cluster {theirs}, this broker's directory to {ours}; \
-         correct controller.quorum.bootstrap.servers or log.dirs"
+        "the controllers at {address} belong to cluster {controller_cluster_id}, but this \
+         broker's log directory belongs to cluster {local_cluster_id}; correct \
+         controller.quorum.bootstrap.servers or log.dirs"
     )]
     ForeignCluster {
         /// The controller's address.
         address: String,
-        /// The cluster of the directory.
-        ours: ClusterId,
-        /// The cluster of the feed.
-        theirs: ClusterId,
+        /// The cluster id stored in the log directory.
+        local_cluster_id: ClusterId,
+        /// The cluster id reported by the controller.
+        controller_cluster_id: ClusterId,
     },
     /// A controller rejected the request because of its cluster id.
     #[error("{message}")]

@@ -56,7 +56,7 @@ pub(super) async fn fetch_page(
         wait_ms: Some(wait.as_millis() as u64),
     };
     let controller_address = link.address();
-    let opening = link.open(|http, base| {
+    let opening = link.send_request(|http, base| {
         let request = http
             .get(format!("{base}{}", paths::METADATA_LOG))
             .query(&query)
@@ -67,7 +67,7 @@ pub(super) async fn fetch_page(
         with_timeout(PAGE_TIMEOUT, opening, (link, &controller_address)).await?;
     let has_quorum = active_controller(response.headers()).is_some();
     let timeout = page_timeout(response.content_length().unwrap_or_default());
-    let reading = link.read(response, &address);
+    let reading = link.decode_response(response, &address);
     let page = with_timeout(timeout, reading, (link, &address)).await?;
     Ok(FetchedPage {
         address,

@@ -19,7 +19,7 @@ use crate::controller_link::ControllerLink;
 
 /// Delays between attempts once every controller has failed.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 250);
-/// Pause after a controller with another metadata history.
+/// Delay after a response from a controller whose metadata history has diverged.
 const FORK_PAUSE: Duration = Duration::from_millis(100);
 /// Delay after a response from a controller that lags behind this broker.
 const LAGGING_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -124,8 +124,8 @@ impl MetadataFollower {
         if let Some(checkpoint_task) = self.checkpoint_task.take() {
             let _ = checkpoint_task.await;
         }
-        if let Some(last) = self.start_checkpoint() {
-            let _ = last.await;
+        if let Some(final_checkpoint) = self.start_checkpoint() {
+            let _ = final_checkpoint.await;
         }
         Ok(())
     }
@@ -161,16 +161,17 @@ impl MetadataFollower {
         if !self.verified.may_replay(&image, &address, from) {
             return Ok(());
         }
-        let step = replay_page(&image, &page);
+        let outcome = replay_page(&image, &page);
         // Ignore the log end of a diverged history, which this broker would never reach.
-        if !matches!(step, Ok(ReplayOutcome::Forked(_))) {
+        if !matches!(outcome, Ok(ReplayOutcome::Forked(_))) {
             self.catch_up_to.get_or_insert(page.applied_end);
         }
-        match step {
+        match outcome {
             Ok(ReplayOutcome::Idle) => {
                 self.on_success(&address, page.applied_end, None);
-                // The other controllers may have a quorum and newer metadata. An empty page ends a long poll,
-                // so rotating only after one keeps this loop slow while no controller has a quorum.
+                // Another controller may have a quorum and newer metadata. Switch only after an
+                // empty page, which means that the long poll expired, so that this loop does not
+                // spin while no controller has a quorum.
                 if !has_quorum && page.entries.is_empty() && page.snapshot.is_none() {
                     self.start.link.mark_failed(&address);
                 }
@@ -200,24 +201,30 @@ impl MetadataFollower {
         Ok(())
     }
 
-    fn check_cluster(&self, address: &str, theirs: ClusterId) -> Result<(), FollowerError> {
+    fn check_cluster(
+        &self,
+        address: &str,
+        controller_cluster_id: ClusterId,
+    ) -> Result<(), FollowerError> {
         match self.cluster_id() {
-            Some(ours) if ours != theirs => Err(FollowerError::ForeignCluster {
-                address: address.to_owned(),
-                ours,
-                theirs,
-            }),
+            Some(local_cluster_id) if local_cluster_id != controller_cluster_id => {
+                Err(FollowerError::ForeignCluster {
+                    address: address.to_owned(),
+                    local_cluster_id,
+                    controller_cluster_id,
+                })
+            }
             Some(_) => Ok(()),
             None => {
                 self.status
-                    .send_modify(|status| status.cluster_id = Some(theirs));
+                    .send_modify(|status| status.cluster_id = Some(controller_cluster_id));
                 Ok(())
             }
         }
     }
 
-    fn on_success(&mut self, address: &str, applied_end: u64, newer: Option<MetadataImage>) {
-        if let Some(image) = newer {
+    fn on_success(&mut self, address: &str, applied_end: u64, newer_image: Option<MetadataImage>) {
+        if let Some(image) = newer_image {
             let previous = self.image.send_replace(Arc::new(image));
             if previous.position.index == self.checkpointed_index {
                 // Delay the checkpoint, because a change such as a broker failure causes enough
@@ -254,7 +261,7 @@ impl MetadataFollower {
             let message = rejection.body.message.clone();
             return Err(FollowerError::Rejected { message });
         }
-        tracing::debug!(%error, "no metadata feed");
+        tracing::debug!(%error, "failed to fetch the metadata log");
         self.verified.clear();
         self.failures = self.failures.saturating_add(1);
         let controllers = self.start.link.bootstrap().len();
@@ -281,8 +288,9 @@ impl MetadataFollower {
         if self.lagging_responses == LAGGING_RESPONSES_MAX {
             let index = self.current().position.index;
             let problem = format!(
-                "the controllers have less metadata than this broker, which is at entry {index}, the \
-                 one at {address} is at {applied_end}; a controller may have lost synced data"
+                "the controllers have less metadata than this broker: this broker is at entry \
+                 {index}, but the controller at {address} is at {applied_end}; a controller may \
+                 have lost synced data"
             );
             tracing::error!("{problem}");
             self.status
@@ -296,21 +304,24 @@ impl MetadataFollower {
     /// lagging controller cannot. This happens after the quorum is recovered from a controller that
     /// was missing entries.
     async fn detect_shorter_fork(&self, address: &str, applied_end: u64) -> Option<Fork> {
-        let (last, ours) = (applied_end.checked_sub(1)?, self.current().position.term);
+        let (last_index, local_term) = (applied_end.checked_sub(1)?, self.current().position.term);
         let fetch = feed::fetch_page(
             &self.start.link,
             self.cluster_id(),
-            last,
+            last_index,
             feed::PollMode::Immediate,
         );
-        let feed::FetchedPage { page, .. } = fetch.await.ok().filter(|it| it.address == address)?;
+        let feed::FetchedPage { page, .. } = fetch
+            .await
+            .ok()
+            .filter(|fetched| fetched.address == address)?;
         let snapshot_end = page.snapshot.map(|pointer| (pointer.index, pointer.term));
         let entry = page.entries.last().map(|entry| (entry.index, entry.term));
-        let (index, theirs) = entry.or(snapshot_end)?;
-        (theirs > ours).then_some(Fork::Term {
+        let (index, controller_term) = entry.or(snapshot_end)?;
+        (controller_term > local_term).then_some(Fork::Term {
             index,
-            theirs,
-            ours,
+            controller_term,
+            local_term,
         })
     }
 
@@ -318,9 +329,9 @@ impl MetadataFollower {
     /// broker that has not opened its logs reloads its metadata from the start. A serving broker
     /// must not, because it would treat partitions that the new history lacks as deleted.
     async fn on_fork(&mut self, address: &str, fork: Fork) {
-        let is_theirs_newer = fork.is_theirs_newer();
-        let resets_image = is_theirs_newer && !self.status.borrow().is_caught_up;
-        let remedy = match (resets_image, is_theirs_newer) {
+        let is_controller_newer = fork.is_controller_history_newer();
+        let resets_image = is_controller_newer && !self.status.borrow().is_caught_up;
+        let remedy = match (resets_image, is_controller_newer) {
             (true, _) => "this broker discards its own metadata and loads the controller's",
             (false, true) => {
                 "restart this broker to load the controller's metadata; logs that it does not \
@@ -345,7 +356,7 @@ impl MetadataFollower {
         }
         self.status.send_if_modified(|status| {
             let old = status.clone();
-            if is_theirs_newer && status.diverged_history.is_none() {
+            if is_controller_newer && status.diverged_history.is_none() {
                 status.diverged_history = Some(problem.clone());
             }
             status.problem = Some(problem);

@@ -1,12 +1,19 @@
-//! The metadata follower: pulls the committed log from any controller and replays it.
+//! The metadata follower, which fetches the committed metadata log from any controller and replays
+//! it.
 //!
-//! Publishes each new image; keeps one on disk, so that a restart replays only what is new. While no
-//! controller answers, the last image stays in force. Another cluster's controller ends a broker that
-//! has not caught up yet; later it is left for another one, as is one that lags behind: the follower
-//! never goes back. A controller without a quorum is left as soon as it has nothing new.
-//! One whose history is not the one replayed here is not believed; when it is the
-//! quorum's, a broker that has not opened its logs yet begins again from it, and one that serves says
-//! that it must be restarted.
+//! The follower publishes each new image and checkpoints it to disk, so that a restart replays only
+//! newer entries. While no controller responds, the last image remains in effect.
+//!
+//! The follower switches to another controller if the current one:
+//!
+//! - lags behind this broker, so that the image never moves backwards;
+//! - has no quorum and no new entries;
+//! - belongs to another cluster. If the broker has not caught up yet, this is a fatal error
+//!   instead.
+//!
+//! The follower does not replay entries from a controller whose history has diverged from its own.
+//! If the quorum has adopted that history, a broker that has not opened its logs yet reloads its
+//! metadata from the start, and a serving broker reports that it must be restarted.
 
 mod checkpoint;
 mod error;

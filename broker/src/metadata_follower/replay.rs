@@ -25,14 +25,14 @@ pub(super) enum ReplayOutcome {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Fork {
     /// The controller's entry at this broker's last index has a different term.
-    #[error("entry {index} is of term {theirs} there, and of term {ours} here")]
+    #[error("entry {index} is of term {controller_term} there, and of term {local_term} here")]
     Term {
         /// The index of the last replayed entry.
         index: u64,
         /// The entry's term on the controller.
-        theirs: u64,
+        controller_term: u64,
         /// The entry's term on this broker.
-        ours: u64,
+        local_term: u64,
     },
     /// An entry that the controller applied does not apply to this broker's image.
     #[error(
@@ -50,9 +50,13 @@ pub(super) enum Fork {
 impl Fork {
     /// Returns whether the controller's history has a later leader than this broker's, which means
     /// that the quorum has adopted it.
-    pub(super) fn is_theirs_newer(&self) -> bool {
+    pub(super) fn is_controller_history_newer(&self) -> bool {
         match self {
-            Self::Term { theirs, ours, .. } => theirs > ours,
+            Self::Term {
+                controller_term,
+                local_term,
+                ..
+            } => controller_term > local_term,
             Self::Rejected { .. } => true,
         }
     }
@@ -62,12 +66,15 @@ impl Fork {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PageError {
     /// Entries are missing.
-    #[error("the feed goes from entry {have} to entry {got}")]
+    #[error(
+        "gap in the metadata feed: entry {last_replayed_index} is followed by entry \
+         {received_index}"
+    )]
     Gap {
         /// The last entry replayed.
-        have: u64,
-        /// The next one in the page.
-        got: u64,
+        last_replayed_index: u64,
+        /// The index of the next entry in the page.
+        received_index: u64,
     },
 }
 
@@ -79,7 +86,8 @@ pub(super) const fn next_index(image: &MetadataImage) -> u64 {
     image.position.index.saturating_add(1)
 }
 
-/// Replays a page on top of `image`, with the guard that every node applies.
+/// Replays a page on top of `image`. As on every node, entries with a stale term or base offset are
+/// rejected.
 pub(super) fn replay_page(
     image: &MetadataImage,
     page: &MetadataLogPage,
@@ -97,41 +105,41 @@ pub(super) fn replay_page(
     if page.applied_end < next_index(image) && image.position.index > 0 {
         return Ok(ReplayOutcome::ControllerLagging);
     }
-    let mut newer: Option<MetadataImage> = None;
+    let mut newer_image: Option<MetadataImage> = None;
     for entry in &page.entries {
-        let current = newer.as_ref().unwrap_or(image);
-        let have = current.position.index;
+        let current = newer_image.as_ref().unwrap_or(image);
+        let last_replayed_index = current.position.index;
         if entry.index == position.index
             && let Some(fork) = term_fork(position, entry.term)
         {
             return Ok(ReplayOutcome::Forked(fork));
         }
-        if entry.index <= have {
+        if entry.index <= last_replayed_index {
             continue;
         }
-        if entry.index > have.saturating_add(1) {
+        if entry.index > last_replayed_index.saturating_add(1) {
             return Err(PageError::Gap {
-                have,
-                got: entry.index,
+                last_replayed_index,
+                received_index: entry.index,
             });
         }
         match replay_entry(current, entry) {
-            Ok(image) => newer = Some(image),
+            Ok(image) => newer_image = Some(image),
             Err(fork) => return Ok(ReplayOutcome::Forked(fork)),
         }
     }
-    Ok(newer.map_or(ReplayOutcome::Idle, |image| {
+    Ok(newer_image.map_or(ReplayOutcome::Idle, |image| {
         ReplayOutcome::Advanced(Box::new(image))
     }))
 }
 
 /// Returns a fork if the controller's term for the entry at `position` differs. An empty image is
 /// at entry 0 without having replayed it, so it never forks.
-fn term_fork(position: ImagePosition, theirs: u64) -> Option<Fork> {
-    (position.index > 0 && theirs != position.term).then_some(Fork::Term {
+fn term_fork(position: ImagePosition, controller_term: u64) -> Option<Fork> {
+    (position.index > 0 && controller_term != position.term).then_some(Fork::Term {
         index: position.index,
-        theirs,
-        ours: position.term,
+        controller_term,
+        local_term: position.term,
     })
 }
 
@@ -221,11 +229,11 @@ mod tests {
         let replayed = replay_page(&image, &page(vec![other, blank(3)], 4)).unwrap();
         let fork = Fork::Term {
             index: 2,
-            theirs: 2,
-            ours: 1,
+            controller_term: 2,
+            local_term: 1,
         };
         assert_eq!(replayed, ReplayOutcome::Forked(fork.clone()));
-        assert!(fork.is_theirs_newer());
+        assert!(fork.is_controller_history_newer());
 
         // The entry is based on fewer records than this image has, which no leader of the same
         // history would do.
@@ -233,11 +241,11 @@ mod tests {
         let ReplayOutcome::Forked(fork @ Fork::Rejected { index: 3, .. }) = replayed else {
             panic!("expected a fork, got {replayed:?}");
         };
-        assert!(fork.is_theirs_newer());
+        assert!(fork.is_controller_history_newer());
     }
 
     #[test]
-    fn entries_are_replayed_with_the_guard_and_once() {
+    fn stale_and_already_replayed_entries_are_skipped() {
         let empty = MetadataImage::default();
         let entries = vec![
             blank(1),
@@ -258,7 +266,13 @@ mod tests {
     #[test]
     fn gap_in_the_feed_is_an_error() {
         let error = replay_page(&MetadataImage::default(), &page(vec![blank(3)], 4)).unwrap_err();
-        assert_eq!(error, PageError::Gap { have: 0, got: 3 });
+        assert_eq!(
+            error,
+            PageError::Gap {
+                last_replayed_index: 0,
+                received_index: 3
+            }
+        );
     }
 
     #[test]

@@ -24,8 +24,8 @@ use crate::node_stream::{
     write_message,
 };
 
-/// Largest response that a follower accepts, in bytes. The leader's two read budgets, for disk and for memory, can
-/// each be exceeded by one batch.
+/// Maximum size of a response that a follower accepts, in bytes. The leader has separate budgets
+/// for reads from disk and from memory, and may exceed each by one batch.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024 + 2 * BATCH_BYTES_MAX;
 /// The size of the read buffer, which is reused between responses.
 const INPUT_BYTES: usize = 64 * 1024;
@@ -90,18 +90,19 @@ impl LeaderStream {
         encode_request(fetch, &mut self.output);
         self.stream.write_all(&self.output).await?;
         reserve_input(&mut self.input, INPUT_BYTES);
-        let early = tokio::select! {
+        let uninterrupted_response = tokio::select! {
             response = self.read_response() => Some(response?),
             () = interrupt => None,
         };
-        let response = match early {
+        let response = match uninterrupted_response {
             Some(response) => response,
             None => {
                 self.stream.write_all(&INTERRUPT).await?;
                 self.read_response().await?
             }
         };
-        // Otherwise the buffer's unused tail would keep the memory of a large batch allocated while the stream is idle.
+        // Replace the buffer after a large response. Otherwise its unused tail would keep the large
+        // allocation alive while the stream is idle.
         if response.len() > 2 * REPLICA_FETCH_BYTES_MAX {
             self.input = BytesMut::from(&self.input[..]);
         }
@@ -148,7 +149,8 @@ impl LegacyStream {
     /// Merges an incremental fetch into the stored positions and returns the full request.
     fn full_request(&mut self, fetch: &IncrementalFetchRequest) -> ReplicaFetchRequest {
         let changed = fetch.changed.iter().cloned();
-        self.positions.extend(changed.map(|it| (it.partition, it)));
+        self.positions
+            .extend(changed.map(|position| (position.partition, position)));
         for partition in &fetch.removed {
             self.positions.remove(partition);
         }

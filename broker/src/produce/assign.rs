@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{
-    BATCH_HEADER_BYTES, BatchBuilder, RecordBatch, TimestampType, partition_of_key,
+    BATCH_HEADER_BYTES, BatchBuilder, RecordBatch, TimestampType, partition_for_key,
 };
 use trimaran_types::{PartitionIndex, Timestamp};
 
@@ -64,7 +64,7 @@ pub fn assign(
         }
         let by_key = || {
             let key = draft.key.as_deref()?;
-            partition_of_key(key, count)
+            partition_for_key(key, count)
         };
         let partition = draft.partition.or_else(by_key).or(sticky);
         let partition = partition.unwrap_or(PartitionIndex(0));
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn explicit_partition_overrides_key_and_key_overrides_sticky() {
-        let by_key = partition_of_key(b"21", 3).unwrap().0;
+        let by_key = partition_for_key(b"21", 3).unwrap().0;
         let drafts = [
             draft(Some(1), Some("21"), "a"),
             draft(None, Some("21"), "b"),

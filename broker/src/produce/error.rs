@@ -20,9 +20,9 @@ pub enum RecordError {
     TooLarge {
         /// The record's size in bytes.
         bytes: usize,
-        /// The limit.
+        /// The maximum size in bytes.
         bytes_max: usize,
-        /// Where the limit comes from.
+        /// The name of the limit that was exceeded.
         limit: &'static str,
     },
     /// The timestamp is further from the current time than the topic allows.
@@ -44,7 +44,7 @@ pub enum RecordError {
     },
     /// The format requires a schema registry.
     #[error("Payload error. Schema Registry must be configured when using schemas.")]
-    NeedsSchemas,
+    SchemaRegistryRequired,
     /// The record has an unknown field, whose content would be lost if it were ignored.
     #[error("Unrecognized field: {field}; expected {expected}")]
     UnknownField {

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn stored(text: &str) -> String {
+fn canonical_text(text: &str) -> String {
     let key: &RawValue = serde_json::from_str(text).unwrap();
     String::from_utf8(canonical(key).unwrap().into_owned()).unwrap()
 }
@@ -50,14 +50,14 @@ fn every_spelling_of_a_key_becomes_the_same_bytes() {
             r#"{"a":[{"c":{"f":2},"d":{"e":1}}]}"#,
         ),
     ] {
-        assert_eq!(stored(text), expected, "{text}");
-        assert_eq!(stored(expected), expected, "twice: {text}");
+        assert_eq!(canonical_text(text), expected, "{text}");
+        assert_eq!(canonical_text(expected), expected, "twice: {text}");
     }
 }
 
 #[test]
 fn numbers_that_overflow_a_double_are_unchanged() {
-    assert_eq!(stored("[1e400, -1e401]"), "[1e400,-1e401]");
+    assert_eq!(canonical_text("[1e400, -1e401]"), "[1e400,-1e401]");
 }
 
 #[test]
@@ -71,11 +71,11 @@ fn canonical_scalars_are_borrowed() {
 #[test]
 fn keys_are_limited_only_by_record_size() {
     let deep = format!("{} {}", "[".repeat(100_000), "]".repeat(100_000));
-    assert_eq!(stored(&deep), deep.replace(' ', ""));
+    assert_eq!(canonical_text(&deep), deep.replace(' ', ""));
     // Every level has a duplicate field. The nested value must not be copied once per level.
     let twice = format!("{}1{}", r#"{"a":0,"a":"#.repeat(50_000), "}".repeat(50_000));
     let once = format!("{}1{}", r#"{"a":"#.repeat(50_000), "}".repeat(50_000));
-    assert_eq!(stored(&twice), once);
+    assert_eq!(canonical_text(&twice), once);
     let long = format!("[\"{}\"]", "x".repeat(JSON_KEY_BYTES_MAX));
     let key: &RawValue = serde_json::from_str(&long).unwrap();
     assert_eq!(canonical(key).unwrap_err().error_code(), 413);
@@ -102,14 +102,14 @@ proptest! {
     #[test]
     fn whitespace_is_ignored(value in plain_json()) {
         let pretty = serde_json::to_string_pretty(&value).unwrap();
-        prop_assert_eq!(stored(&pretty), value.to_string());
+        prop_assert_eq!(canonical_text(&pretty), value.to_string());
     }
 
     #[test]
     fn canonicalisation_is_idempotent(text in "[\\[\\]{}:,\"a\\\\u0-9eE.+ -]{1,24}") {
         if serde_json::from_str::<&RawValue>(&text).is_ok() {
-            let once = stored(&text);
-            prop_assert_eq!(&stored(&once), &once);
+            let once = canonical_text(&text);
+            prop_assert_eq!(&canonical_text(&once), &once);
         }
     }
 }

@@ -52,7 +52,7 @@ pub enum RoutingError {
     #[error(transparent)]
     Remote(#[from] CallError),
     /// The idempotency key was already used for different records.
-    #[error("the idempotency key was used before, for a request with another body")]
+    #[error("the idempotency key was already used for a request with a different body")]
     KeyReused,
     /// The records could not be compressed with the topic's codec.
     #[error("{cause}")]

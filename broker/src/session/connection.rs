@@ -58,7 +58,7 @@ async fn run_connection(
     backoff: &mut Backoff,
 ) {
     let path = paths::fill(paths::BROKER_SESSION, &[&broker_id]);
-    let opening = link.open(|http, base| {
+    let opening = link.send_request(|http, base| {
         http.get(format!("{base}{path}"))
             .query(&[("broker_epoch", epoch.0)])
             .header(headers::CLUSTER_ID, cluster_id.to_string())

@@ -16,7 +16,7 @@ pub enum SessionError {
         "another process is still registered under this node.id after {waited:?}: {message}; stop it \
          or give this broker another node.id"
     )]
-    Duplicate {
+    DuplicateRegistration {
         /// How long registration was retried.
         waited: Duration,
         /// The controllers' error message.
@@ -24,9 +24,10 @@ pub enum SessionError {
     },
     /// The controllers belong to a different cluster than the log directory.
     #[error(
-        "the controllers registered this broker in cluster {theirs}, its directory belongs to {ours}"
+        "the controllers registered this broker in cluster {theirs}, but its log directory \
+         belongs to cluster {ours}"
     )]
-    ForeignCluster {
+    ClusterIdMismatch {
         /// The directory's cluster.
         ours: trimaran_types::ClusterId,
         /// The controllers' cluster.

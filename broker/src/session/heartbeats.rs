@@ -49,7 +49,7 @@ pub struct SessionStart {
     pub config: SessionConfig,
     /// How long a follower may go without fetching before its leader removes it from the ISR.
     pub lag_time_max: Duration,
-    /// Ends the session.
+    /// Cancelling this token ends the session.
     pub stop: CancellationToken,
 }
 
@@ -169,14 +169,14 @@ impl Session {
         }
         tracing::error!(
             ?stalled_for,
-            "this broker made no progress for a whole session timeout, perhaps because of its disk; it \
-             sends no heartbeats until it does, so that other brokers lead"
+            "this broker made no progress for a whole session timeout, possibly because of a \
+             stalled disk; suspending heartbeats so that other brokers take over its leaderships"
         );
         if progress.changed().await.is_err() {
             // The main runtime has shut down, and the process is exiting.
             std::future::pending::<()>().await;
         }
-        tracing::warn!("this broker makes progress and sends heartbeats again");
+        tracing::warn!("this broker is making progress again; resuming heartbeats");
     }
 
     async fn heartbeat(&self, intent: SessionIntent) -> Result<HeartbeatResponse, CallError> {
@@ -249,7 +249,8 @@ impl Session {
             (true, false) => tracing::info!(epoch = %new.broker_epoch, "in service"),
             (false, true) => tracing::warn!(
                 epoch = %new.broker_epoch,
-                "the controllers have fenced this broker; it comes back when its heartbeats arrive"
+                "the controllers have fenced this broker; it will be unfenced once its \
+                 heartbeats reach them"
             ),
             _ => {}
         }
@@ -280,7 +281,7 @@ impl Session {
                 self.lease.send_replace(None);
                 tracing::warn!(
                     %error,
-                    "the controllers do not know this broker's registration any more; registering \
+                    "the controllers no longer recognise this broker's registration; registering \
                      again"
                 );
                 self.register_again().await?;

@@ -12,8 +12,8 @@ use super::registration::register_once;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Session {
-    /// Registers again under the current epoch if the metadata supports the Kafka address but does
-    /// not have it. A failure is retried after the next heartbeat.
+    /// Registers again under the current epoch if the metadata version supports a Kafka address and
+    /// the registration lacks the current one. A failure is retried after the next heartbeat.
     pub(super) async fn register_kafka_address(&self) {
         if !self.needs_kafka_address() {
             return;
@@ -23,10 +23,11 @@ impl Session {
         let result = register_once(&start.link, &request, TIMEOUT).await;
         match result {
             Ok(RegisterBrokerResponse { .. }) => {
-                tracing::info!("registered the address for Kafka's clients");
+                tracing::info!("registered the Kafka listener address");
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot register the address for Kafka's clients yet");
+                tracing::warn!(%error, "cannot register the Kafka listener address; retrying after the next \
+                     heartbeat");
             }
         }
     }

@@ -31,13 +31,13 @@ pub async fn register(
 ) -> Result<RegisterBrokerResponse, SessionError> {
     let request = identity.request(cluster_id);
     let started = Instant::now();
-    let mut attempt = Attempts::default();
+    let mut attempt = RetryState::default();
     loop {
         match register_once(link, &request, CALL_TIMEOUT).await {
             Ok(response) => return check_cluster_id(response, cluster_id),
             Err(error) => {
                 check_retriable(&error, started.elapsed(), timeout)?;
-                attempt.report(&error);
+                attempt.log_failure(&error);
                 tokio::time::sleep(attempt.backoff()).await;
             }
         }
@@ -68,7 +68,7 @@ fn check_cluster_id(
     ours: Option<ClusterId>,
 ) -> Result<RegisterBrokerResponse, SessionError> {
     match ours {
-        Some(ours) if ours != response.cluster_id => Err(SessionError::ForeignCluster {
+        Some(ours) if ours != response.cluster_id => Err(SessionError::ClusterIdMismatch {
             ours,
             theirs: response.cluster_id,
         }),
@@ -93,7 +93,7 @@ fn check_retriable(
     let message = message.clone();
     match kafka_error {
         Some(KafkaError::DuplicateBrokerRegistration) if waited >= timeout => {
-            Err(SessionError::Duplicate { waited, message })
+            Err(SessionError::DuplicateRegistration { waited, message })
         }
         Some(
             KafkaError::InconsistentClusterId
@@ -107,18 +107,18 @@ fn check_retriable(
 
 /// The retry state: the number of attempts and the last logged cause.
 #[derive(Debug, Default)]
-struct Attempts {
+struct RetryState {
     count: u32,
-    reported: String,
+    last_logged_cause: String,
 }
 
-impl Attempts {
+impl RetryState {
     /// Logs the failure, unless its cause is the same as the last one.
-    fn report(&mut self, error: &CallError) {
+    fn log_failure(&mut self, error: &CallError) {
         let cause = error.to_string();
-        if self.reported != cause {
+        if self.last_logged_cause != cause {
             tracing::warn!(%cause, "cannot register with the controllers yet; trying again");
-            self.reported = cause;
+            self.last_logged_cause = cause;
         }
     }
 
@@ -148,7 +148,7 @@ mod tests {
         assert!(check_retriable(&duplicate, second, minute).is_ok());
         assert!(matches!(
             check_retriable(&duplicate, minute, minute),
-            Err(SessionError::Duplicate { .. })
+            Err(SessionError::DuplicateRegistration { .. })
         ));
         assert!(
             check_retriable(&rejection_with(KafkaError::NotController), minute, second).is_ok()
@@ -177,8 +177,8 @@ mod tests {
     }
 
     #[test]
-    fn pauses_double_up_to_a_bound() {
-        let mut attempts = Attempts::default();
+    fn backoff_doubles_up_to_the_maximum() {
+        let mut attempts = RetryState::default();
         let pauses: Vec<u128> = (0..7).map(|_| attempts.backoff().as_millis()).collect();
         assert_eq!(pauses, [50, 100, 200, 250, 250, 250, 250]);
     }

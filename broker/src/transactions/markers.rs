@@ -75,7 +75,7 @@ impl MarkerWriter {
         let mut backoff = RETRY_BACKOFF;
         // This broker knew each partition when it was added to the transaction, so an unknown
         // partition has been deleted.
-        while let Some(id) = self.id_of(partition) {
+        while let Some(id) = self.resolve_partition_id(partition) {
             let deadline = Instant::now() + TIMEOUT;
             let appended =
                 self.router
@@ -85,7 +85,8 @@ impl MarkerWriter {
                 KafkaError::InvalidProducerEpoch => {
                     tracing::warn!(
                         %partition, %error,
-                        "a marker was not written: the producer has begun a later transaction here"
+                        "skipped a transaction marker: the partition already has a newer epoch \
+                         of this producer"
                     );
                     return;
                 }
@@ -103,7 +104,7 @@ impl MarkerWriter {
         }
     }
 
-    fn id_of(&self, partition: &TopicPartition) -> Option<TopicIdPartition> {
+    fn resolve_partition_id(&self, partition: &TopicPartition) -> Option<TopicIdPartition> {
         self.images.borrow().resolve_partition_id(partition)
     }
 }

@@ -1,10 +1,12 @@
-//! Transactions: their coordinators on this broker, and what their producers' partitions ask of them.
+//! Runs this broker's transaction coordinators and handles verification requests from partition
+//! leaders.
 //!
-//! The rules are in the crate `coordinator`. Here is what carries them out: the topic `__transaction_state`,
-//! whose partitions have the tasks of `coordination`, and the markers that end a transaction in each of its
-//! partitions.
+//! The transaction state machine is in the `coordinator` crate. This module drives it: each
+//! partition of `__transaction_state` is served by a `coordination` task, and commit or abort
+//! markers are written to every partition of a transaction.
 //!
-//! Reading order: `shard` (the transactional ids of a partition), `markers`, `verification`, `connection_order`.
+//! Reading order: `shard` (the transactional ids of one partition), `markers`, `verification`,
+//! `connection_order`.
 
 mod config;
 mod connection_order;
@@ -27,5 +29,5 @@ pub(crate) use verification::{
 /// The name of the internal topic that stores the transactional ids.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
-/// The coordinators of transactions on this broker.
+/// The transaction coordinators on this broker.
 pub type TransactionCoordinators = coordination::Coordinators<TransactionShard>;

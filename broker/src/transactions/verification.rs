@@ -16,7 +16,8 @@ use crate::http::Service;
 /// How long to keep retrying while the previous transaction's markers are written or the
 /// coordinator moves.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Markers usually take a few milliseconds, and the producer's next transaction waits for them.
+/// The backoff is short because markers usually take a few milliseconds, and the producer's next
+/// transaction waits for them.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(2, 100);
 /// How long to wait for a new partition to appear in this broker's metadata.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
@@ -39,7 +40,8 @@ pub(crate) async fn verify_partition(
             Err(rejection) => rejection,
         };
         if rejection.body.kafka_error == Some(KafkaError::ProducerFenced) {
-            // A partition cannot tell a takeover from a timeout, so Kafka reports the recoverable error.
+            // A partition leader cannot distinguish a fenced producer from a timed-out transaction,
+            // so Kafka reports the recoverable error.
             let error = KafkaError::InvalidProducerEpoch;
             return Err(ApiError::kafka(error, rejection.body.message));
         }
@@ -106,7 +108,7 @@ pub(crate) async fn handle_verification(
         Ok(Ok(_))
     ) {
         let message = format!(
-            "the transaction's coordinator knows no partition {}; try again",
+            "partition {} is not in the transaction coordinator's metadata; try again",
             request.partition
         );
         let error = KafkaError::UnknownTopicOrPartition;

@@ -83,7 +83,7 @@ pub(super) async fn cancel(connection: &Connection, broker: BrokerId) -> Result<
 /// Cancels a reassignment and returns whether it was still in progress.
 async fn cancel_reassignment(connection: &Connection, partition: &TopicPartition) -> Result<bool> {
     match reassign::cancel(connection, partition).await {
-        Err(failure) if failure.is_kafka(KafkaError::NoReassignmentInProgress) => Ok(false),
+        Err(failure) if failure.has_kafka_error(KafkaError::NoReassignmentInProgress) => Ok(false),
         Err(failure) => Err(failure.try_next(format!("trimaran reassign cancel {partition}"))),
         Ok(()) => Ok(true),
     }

@@ -6,7 +6,7 @@ mod owner;
 use clap::{Args, Subcommand};
 use trimaran_api::controller::ConfigEntry;
 use trimaran_api::rest::{ConfigSource, SettingData};
-use trimaran_metadata::settings::{about, topic_setting, topic_setting_by_cluster_name};
+use trimaran_metadata::settings::{descriptions, topic_setting, topic_setting_by_cluster_name};
 
 pub(crate) use changes::{SettingChange, alter_settings, text as changes_text, warning};
 pub(crate) use owner::{ConfigResource, ResourceArguments, config_entry};
@@ -72,13 +72,13 @@ impl ConfigCommand {
             Self::List { owner, all } => {
                 let owner = ConfigResource::from(owner);
                 let mut settings = owner.all_settings(connection).await?;
-                let has_file = |setting: &SettingData| {
+                let is_static = |setting: &SettingData| {
                     matches!(setting.source, ConfigSource::StaticBrokerConfig)
                 };
-                if matches!(owner, ConfigResource::Broker(_)) && !settings.iter().any(has_file) {
+                if matches!(owner, ConfigResource::Broker(_)) && !settings.iter().any(is_static) {
                     notice(
-                        "note: the broker is not responding, so the settings in its file are not \
-                         shown",
+                        "note: the broker is not responding, so the settings from its \
+                         configuration file are not shown",
                     );
                 }
                 settings.retain(|setting| all || !setting.is_default);
@@ -98,7 +98,7 @@ impl ConfigCommand {
         };
         let changes = alter_settings(connection, &owner.into(), &entries, is_dry_run).await?;
         if is_dry_run {
-            notice("only checked: nothing is changed");
+            notice("dry run: nothing is changed");
         }
         printer.result(&changes, |changes| changes_text(changes))
     }
@@ -122,7 +122,9 @@ fn unknown_setting(owner: &ConfigResource, name: &str) -> Failure {
         Some(equivalent) => failure.try_next(format!(
             "{equivalent}, the name of this setting at this level"
         )),
-        None => failure.try_next("trimaran config list --all   (--topic or --broker for theirs)"),
+        None => failure.try_next(
+            "trimaran config list --all   (add --topic or --broker for topic or broker settings)",
+        ),
     }
 }
 
@@ -134,7 +136,7 @@ fn list_text(settings: &[SettingData]) -> String {
         vec![
             setting.name.clone(),
             display_value(setting.value.as_ref()),
-            source(setting.source).to_owned(),
+            source_label(setting.source).to_owned(),
         ]
     };
     let rows = settings.iter().map(row).collect();
@@ -146,13 +148,13 @@ fn setting_text(setting: &SettingData) -> String {
     if let Some(honoured) = &setting.honoured_value {
         text.push_str(&format!("  (counts as {honoured})"));
     }
-    if let Some(about) = about::description(&setting.name) {
+    if let Some(about) = descriptions::description(&setting.name) {
         text.push_str(&format!("\n  {about}"));
     }
     for synonym in &setting.synonyms {
         text.push_str(&format!(
             "\n  {}: {}={}",
-            source(synonym.source),
+            source_label(synonym.source),
             synonym.name,
             display_value(synonym.value.as_ref())
         ));
@@ -164,8 +166,8 @@ fn display_value(value: Option<&String>) -> String {
     value.map_or_else(|| "-".to_owned(), Clone::clone)
 }
 
-const fn source(source: ConfigSource) -> &'static str {
-    match source {
+const fn source_label(source_label: ConfigSource) -> &'static str {
+    match source_label {
         ConfigSource::DynamicTopicConfig => "on the topic",
         ConfigSource::DynamicBrokerConfig => "for this broker",
         ConfigSource::DynamicDefaultBrokerConfig => "for the cluster",

@@ -10,14 +10,14 @@ use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::partition_reader::{PartitionReader, ReadRecord};
 
-/// Partitions followed at once; each holds a connection.
+/// Maximum number of partitions to follow at once. Each one holds a connection.
 const PARTITIONS_MAX: usize = 256;
 
 /// How long one poll waits for a record.
 const POLL_WAIT: Duration = Duration::from_secs(20);
 
 /// Maximum number of pages queued for printing. A full channel blocks the readers.
-const PAGES_WAITING_MAX: usize = 16;
+const QUEUED_PAGES_MAX: usize = 16;
 
 type Page = Result<Vec<ReadRecord>>;
 
@@ -36,12 +36,13 @@ pub(super) async fn run(
         ))
         .try_next(format!("trimaran consume {topic} --follow --partition 0")));
     }
-    let (pages, mut received) = mpsc::channel(PAGES_WAITING_MAX);
+    let (pages, mut received) = mpsc::channel(QUEUED_PAGES_MAX);
     let readers = partitions
         .iter()
-        .map(|partition| read(connection, arguments, *partition, pages.clone()));
+        .map(|partition| follow_partition(connection, arguments, *partition, pages.clone()));
     let readers = futures_util::future::join_all(readers);
-    // Each reader owns a sender: when all have ended, the channel closes and ends the writing.
+    // Each reader owns a sender, so the channel closes and printing stops once all readers have
+    // finished.
     drop(pages);
     let write = async {
         while sink.remaining > 0 {
@@ -58,7 +59,7 @@ pub(super) async fn run(
     }
 }
 
-async fn read(
+async fn follow_partition(
     connection: &Connection,
     arguments: &ConsumeArguments,
     partition: PartitionIndex,

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{ConsumeArguments, Sink, Start};
+use super::{ConsumeArguments, Sink, StartPosition};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::group_member::{GroupMember, end_offsets};
@@ -23,9 +23,9 @@ pub(super) async fn run(
 ) -> Result {
     let (topic, isolation) = (&arguments.topic, arguments.isolation.into());
     let reset = match arguments.from {
-        Start::Earliest => "earliest",
-        Start::Latest => "latest",
-        Start::At(_) | Start::BeforeEnd(_) | Start::Since(_) => {
+        StartPosition::Earliest => "earliest",
+        StartPosition::Latest => "latest",
+        StartPosition::At(_) | StartPosition::BeforeEnd(_) | StartPosition::Since(_) => {
             let message = "a group resumes from its committed offsets: with --group, --from must be \
                  earliest or latest and applies only to partitions without one";
             return Err(Failure::usage(message).try_next(format!(

@@ -14,7 +14,7 @@ use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{OffsetsV2, TopicV2};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
-pub(crate) use start::{Start, parse_time};
+pub(crate) use start::{StartPosition, parse_time};
 
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
@@ -22,14 +22,16 @@ use crate::output::{OutputFormat, Printer, notice};
 use crate::partition_reader::{PartitionReader, ReadRecord};
 use crate::record_json::{self, DataFormat, DataFormats};
 
-/// The wait of a read before the end offset. The data exists, so this only covers a leader change.
+/// The long-poll wait of a read below the end offset. The data exists, so the wait only has to
+/// cover a leader change.
 const READ_WAIT: Duration = Duration::from_secs(1);
 
 /// The number of consecutive empty reads before the end offset after which the command fails.
 const EMPTY_READS_MAX: usize = 5;
 
-/// The number of partitions whose offsets are requested concurrently, since most of thousands may
-/// be empty. A broker may query the controllers for each, and allows 64 concurrent queries.
+/// The number of partitions whose offsets are requested concurrently. Concurrency matters for
+/// topics with thousands of mostly empty partitions. A broker may query the controllers for each
+/// request, and allows 64 concurrent queries.
 pub(crate) const CONCURRENT_OFFSET_REQUESTS: usize = 16;
 
 /// Arguments of `trimaran consume`.
@@ -37,16 +39,16 @@ pub(crate) const CONCURRENT_OFFSET_REQUESTS: usize = 16;
 pub(crate) struct ConsumeArguments {
     /// The topic.
     pub(crate) topic: TopicName,
-    /// Only this partition; default: all of them, one after the other.
+    /// Read only this partition. Default: all partitions, one after another.
     #[arg(short, long)]
     pub(crate) partition: Option<u32>,
-    /// Where to begin in each partition: earliest, latest, an offset, -10 for ten records before the end,
-    /// or a time as for --from-time.
+    /// Start position in each partition: earliest, latest, an offset, -10 for ten records before
+    /// the end, or a time in the format of --from-time.
     #[arg(short, long, default_value = "earliest", allow_hyphen_values = true)]
-    pub(crate) from: Start,
-    /// Begin at the first record of this time or later, in each partition; where there is none, at
-    /// the end. ISO 8601 such as 2026-11-21T10:00:00Z or 2026-11-21T11:00+01:00, milliseconds since
-    /// 1970, or how long ago: -1h, -90s.
+    pub(crate) from: StartPosition,
+    /// Start each partition at its first record at or after this time, or at the end if there is
+    /// none. Accepts ISO 8601 (2026-11-21T10:00:00Z, 2026-11-21T11:00+01:00), milliseconds since
+    /// 1970, or a relative time (-1h, -90s).
     #[arg(
         long,
         value_name = "TIME",
@@ -58,17 +60,18 @@ pub(crate) struct ConsumeArguments {
     /// Stop after this many records.
     #[arg(short = 'n', long)]
     pub(crate) count: Option<u64>,
-    /// Keep reading at the end, and wait for new records; order holds within a partition.
+    /// Keep waiting for new records after reaching the end. Order is preserved within each
+    /// partition.
     #[arg(long)]
     pub(crate) follow: bool,
     /// Read as a member of this consumer group: resume from its committed offsets, share partitions
     /// with other members, and commit the records that were printed.
     #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["partition", "from_time"])]
     pub(crate) group: Option<String>,
-    /// Which records of transactions to read.
+    /// The isolation level for transactional records.
     #[arg(long, value_enum, default_value_t = IsolationLevel::ReadUncommitted)]
     pub(crate) isolation: IsolationLevel,
-    /// What to write of each record.
+    /// The output format of each record.
     #[arg(long, value_enum, default_value_t = RecordFormat::Value)]
     pub(crate) format: RecordFormat,
     /// How --format json writes keys; default: JSON if a key is valid JSON, else text, else binary. A key
@@ -100,10 +103,10 @@ impl From<IsolationLevel> for Isolation {
     }
 }
 
-/// What to write of a record.
+/// The output format of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RecordFormat {
-    /// The value's bytes as they are, and a newline.
+    /// The raw bytes of the value, followed by a newline.
     Value,
     /// One line of JSON with partition, offset, timestamp, key, value and headers. key_type and
     /// value_type give the encoding: JSON, STRING (stored without quotes), BINARY (in base64), or
@@ -123,7 +126,7 @@ impl ConsumeArguments {
         };
         if self.key_format.is_some() && !is_json {
             let message = "--key-format has no effect, because --format value writes no keys";
-            return Err(Failure::usage(message).try_next("the same with --format json"));
+            return Err(Failure::usage(message).try_next("the same command with --format json"));
         }
         let mut sink = Sink {
             printer,
@@ -145,7 +148,7 @@ impl ConsumeArguments {
         self.read_all(connection, &partitions, &mut sink).await
     }
 
-    /// Reads one partition after the other to its end.
+    /// Reads the partitions one after another, each up to its end offset.
     async fn read_all(
         &self,
         connection: &Connection,
@@ -154,12 +157,12 @@ impl ConsumeArguments {
     ) -> Result {
         let (mut out_of_range, mut any_in_range) = (None, false);
         for partitions in partitions.chunks(CONCURRENT_OFFSET_REQUESTS) {
-            let find = |partition: &PartitionIndex| {
+            let resolve_start = |partition: &PartitionIndex| {
                 let isolation = self.isolation.into();
                 self.start()
                     .resolve(connection, &self.topic, *partition, isolation)
             };
-            let starts = join_all(partitions.iter().map(find)).await;
+            let starts = join_all(partitions.iter().map(resolve_start)).await;
             for (partition, start) in partitions.iter().zip(starts) {
                 if sink.remaining == 0 {
                     return Ok(());
@@ -182,8 +185,8 @@ impl ConsumeArguments {
         out_of_range.filter(|_| !any_in_range).map_or(Ok(()), Err)
     }
 
-    fn start(&self) -> Start {
-        self.from_time.map_or(self.from, Start::Since)
+    fn start(&self) -> StartPosition {
+        self.from_time.map_or(self.from, StartPosition::Since)
     }
 
     async fn partitions(&self, connection: &Connection) -> Result<Vec<PartitionIndex>> {
@@ -259,11 +262,11 @@ fn offset_out_of_range(
 fn no_progress_error(
     topic: &TopicName,
     partition: PartitionIndex,
-    at: Offset,
+    position: Offset,
     end: Offset,
 ) -> Failure {
     Failure::failed(format!(
-        "{topic}-{partition} returned no records at offset {at} in {EMPTY_READS_MAX} reads, \
+        "{topic}-{partition} returned no records at offset {position} in {EMPTY_READS_MAX} reads, \
          although it ends at {end}"
     ))
     .try_next(format!("trimaran topic describe {topic}"))

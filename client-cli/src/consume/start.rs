@@ -1,4 +1,4 @@
-//! [`Start`]: where in a partition to begin.
+//! [`StartPosition`]: the position in a partition at which to start consuming.
 
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -14,7 +14,7 @@ use crate::partition_reader::{offsets, offsets_at_time};
 
 /// A start position from the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Start {
+pub(crate) enum StartPosition {
     /// The log start offset.
     Earliest,
     /// The end offset.
@@ -27,7 +27,7 @@ pub(crate) enum Start {
     Since(Timestamp),
 }
 
-impl Start {
+impl StartPosition {
     /// Returns the offset bounds of a partition and the offset to start at.
     pub(crate) async fn resolve(
         self,
@@ -60,7 +60,7 @@ impl Start {
     }
 }
 
-impl FromStr for Start {
+impl FromStr for StartPosition {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -87,7 +87,7 @@ impl FromStr for Start {
 pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
     parse_time_at(text, since_1970.unwrap_or_default())
-        .map_err(|cause| format!("{cause}; or how long ago, such as -1h or -90s"))
+        .map_err(|cause| format!("{cause}; or use a relative time, such as -1h or -90s"))
 }
 
 fn parse_time_at(text: &str, now: Duration) -> Result<Timestamp, String> {
@@ -123,18 +123,20 @@ mod tests {
             ("-18446744073709551615", 3),
         ] {
             assert_eq!(
-                text.parse::<Start>().unwrap().resolve_from_bounds(&bounds),
+                text.parse::<StartPosition>()
+                    .unwrap()
+                    .resolve_from_bounds(&bounds),
                 Offset(offset)
             );
         }
-        let at = |text: &str| text.parse::<Start>();
+        let at = |text: &str| text.parse::<StartPosition>();
         assert_eq!(
             at("2026-11-21T10:00:00Z"),
-            Ok(Start::Since(Timestamp(1_795_255_200_000)))
+            Ok(StartPosition::Since(Timestamp(1_795_255_200_000)))
         );
-        assert!(matches!(at("-1h"), Ok(Start::Since(_))));
+        assert!(matches!(at("-1h"), Ok(StartPosition::Since(_))));
         for text in ["", "-", "--1", "-1.5", "1.5", "middle", "--dry-run"] {
-            assert!(text.parse::<Start>().is_err(), "{text}");
+            assert!(text.parse::<StartPosition>().is_err(), "{text}");
         }
     }
 

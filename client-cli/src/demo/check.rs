@@ -24,11 +24,11 @@ pub(super) struct Findings {
     pub(super) differing: usize,
     /// Acknowledged rows that precede an earlier row with the same key.
     pub(super) reordered: usize,
-    /// Records in the log beyond one for each row.
+    /// Extra copies of rows in the log.
     pub(super) duplicated: usize,
-    /// Records in the log that no row accounts for.
-    pub(super) foreign: usize,
-    /// Offsets that are missing between others.
+    /// Records in the log that match no produced row.
+    pub(super) unexpected: usize,
+    /// The number of offsets missing between consecutive records.
     pub(super) gaps: usize,
     /// Rows that were not acknowledged and are in the log.
     pub(super) unacknowledged_written: usize,
@@ -41,12 +41,12 @@ pub(super) struct Findings {
 impl Findings {
     /// Returns whether no guarantee was violated.
     pub(super) fn is_clean(&self) -> bool {
-        self.lost + self.differing + self.reordered + self.foreign + self.gaps == 0
+        self.lost + self.differing + self.reordered + self.unexpected + self.gaps == 0
     }
 
-    fn add_example(&mut self, what: impl FnOnce() -> String) {
+    fn add_example(&mut self, describe: impl FnOnce() -> String) {
         if self.examples.len() < EXAMPLES_MAX {
-            self.examples.push(what());
+            self.examples.push(describe());
         }
     }
 }
@@ -108,13 +108,13 @@ fn check_acknowledged(
 }
 
 fn check_order(rows: &[ProduceRecord], outcomes: &[Outcome], findings: &mut Findings) {
-    let mut last_of_key: HashMap<&str, Offset> = HashMap::new();
+    let mut last_offset_by_key: HashMap<&str, Offset> = HashMap::new();
     for (index, (row, outcome)) in rows.iter().zip(outcomes).enumerate() {
         let (Outcome::Acknowledged { offset, .. }, Some(key)) = (outcome, row.key.as_deref())
         else {
             continue;
         };
-        if last_of_key
+        if last_offset_by_key
             .insert(key.get(), *offset)
             .is_some_and(|last| last >= *offset)
         {
@@ -153,10 +153,10 @@ fn check_content(rows: &[ProduceRecord], outcomes: &[Outcome], log: &Log, findin
             findings.duplicated += std::mem::take(count);
         }
     }
-    let foreign: usize = in_log.values().sum();
-    findings.foreign = foreign;
-    if foreign > 0 {
-        findings.add_example(|| format!("{foreign} records in the log were never sent"));
+    let unexpected_count: usize = in_log.values().sum();
+    findings.unexpected = unexpected_count;
+    if unexpected_count > 0 {
+        findings.add_example(|| format!("{unexpected_count} records in the log were never sent"));
     }
 }
 
@@ -258,11 +258,11 @@ mod tests {
             (1, &[1][..], false)
         );
         let differing = check(&both, &deliveries, &log(&[(0, A), (1, C)]));
-        assert_eq!((differing.differing, differing.foreign), (1, 1));
+        assert_eq!((differing.differing, differing.unexpected), (1, 1));
         let duplicated = check(&both, &deliveries, &log(&[(0, A), (1, B), (2, A)]));
         assert_eq!((duplicated.duplicated, duplicated.is_clean()), (1, true));
         let foreign = check(&both, &deliveries, &log(&[(0, A), (1, B), (2, C)]));
-        assert_eq!((foreign.foreign, foreign.is_clean()), (1, false));
+        assert_eq!((foreign.unexpected, foreign.is_clean()), (1, false));
         let reordered = check(&both, &[acked(1), acked(0)], &log(&[(0, B), (1, A)]));
         assert_eq!((reordered.reordered, reordered.is_clean()), (1, false));
         let gap = check(&both, &[acked(0), acked(5)], &log(&[(0, A), (5, B)]));

@@ -29,7 +29,7 @@ pub(super) async fn create(
         configs: Vec::new(),
     };
     match arguments.create(connection).await {
-        Err(failure) if failure.is_kafka(KafkaError::TopicAlreadyExists) => {
+        Err(failure) if failure.has_kafka_error(KafkaError::TopicAlreadyExists) => {
             topic::delete(connection, topic).await?;
             wait_for_deletion(connection, topic).await?;
             arguments.create(connection).await?;
@@ -47,7 +47,9 @@ async fn wait_for_deletion(connection: &Connection, topic: &TopicName) -> Result
         let broker = Connection::open(vec![address.clone()])?;
         loop {
             match broker.get::<TopicV2>(&format!("topics/{topic}"), &[]).await {
-                Err(failure) if failure.is_kafka(KafkaError::UnknownTopicOrPartition) => break,
+                Err(failure) if failure.has_kafka_error(KafkaError::UnknownTopicOrPartition) => {
+                    break;
+                }
                 Err(failure) => return Err(failure),
                 Ok(_) if Instant::now() >= deadline => {
                     return Err(Failure::failed(format!(

@@ -41,7 +41,7 @@ impl DemoArguments {
         let rows = rows::read(&self.data)?;
         let programs = Programs::find()?;
         let layout = Layout::open_or_create(&self.dir, LayoutOptions::default())?;
-        let mut signals = Signals::catch()?;
+        let mut signals = Signals::install()?;
         let cluster = Cluster::start(layout, programs).await?;
         let result = tokio::select! {
             result = steps::run(&cluster, &rows, &mut printer) => result,

@@ -48,9 +48,9 @@ pub(super) struct Report {
 pub(super) struct Measurements {
     pub(super) started: Instant,
     pub(super) killed: String,
-    pub(super) killed_led: usize,
+    pub(super) killed_leader_count: usize,
     pub(super) killed_at: Instant,
-    pub(super) open_at_kill: usize,
+    pub(super) in_flight_at_kill: usize,
     pub(super) back_in_sync: Duration,
     pub(super) group: GroupStats,
 }
@@ -88,8 +88,8 @@ impl Report {
             reordered: first.reordered,
             duplicated: last.duplicated,
             killed: measured.killed,
-            killed_led: measured.killed_led,
-            open_at_kill: measured.open_at_kill,
+            killed_led: measured.killed_leader_count,
+            open_at_kill: measured.in_flight_at_kill,
             longest_gap_ms: ms(longest_gap(times, measured.killed_at)),
             produce_seconds: produce.as_secs_f64(),
             cold_start_ms: ms(cold_start),
@@ -98,7 +98,7 @@ impl Report {
             member_replaced_ms: ms(measured.group.taken_over_after),
             is_clean: first.is_clean()
                 && measured.group.missed == 0
-                && last.lost + last.differing + last.foreign + last.gaps == 0
+                && last.lost + last.differing + last.unexpected + last.gaps == 0
                 && last.absent.is_empty()
                 && last.duplicated <= unknown,
             examples: first
@@ -112,53 +112,62 @@ impl Report {
 
     /// Formats the report as text.
     pub(super) fn text(&self) -> String {
-        let wide = |name: &str, value: String| format!("  {name:<44}{value}\n");
+        let format_row = |name: &str, value: String| format!("  {name:<44}{value}\n");
         let mut text = String::from("Measured in this run:\n");
-        text.push_str(&wide("records sent", grouped(self.records)));
-        text.push_str(&wide("records acknowledged", grouped(self.acknowledged)));
-        text.push_str(&wide(
+        text.push_str(&format_row("records sent", grouped(self.records)));
+        text.push_str(&format_row(
+            "records acknowledged",
+            grouped(self.acknowledged),
+        ));
+        text.push_str(&format_row(
             "records of unknown outcome (response lost)",
             format!(
                 "{} ({} were in the log)",
                 self.unknown, self.unknown_written
             ),
         ));
-        text.push_str(&wide(
+        text.push_str(&format_row(
             "records sent again at the end",
             grouped(self.sent_again),
         ));
-        text.push_str(&wide("acknowledged records lost", self.lost.to_string()));
-        text.push_str(&wide(
+        text.push_str(&format_row(
+            "acknowledged records lost",
+            self.lost.to_string(),
+        ));
+        text.push_str(&format_row(
             "acknowledged records that differ",
             self.differing.to_string(),
         ));
-        text.push_str(&wide(
+        text.push_str(&format_row(
             "acknowledged records out of order",
             self.reordered.to_string(),
         ));
-        text.push_str(&wide("records duplicated", self.duplicated.to_string()));
-        text.push_str(&wide(
+        text.push_str(&format_row(
+            "records duplicated",
+            self.duplicated.to_string(),
+        ));
+        text.push_str(&format_row(
             "longest gap between acknowledgements",
             format!("{} ms (around the kill)", self.longest_gap_ms),
         ));
-        text.push_str(&wide(
-            "time to produce, the kill included",
+        text.push_str(&format_row(
+            "time to produce, including the kill",
             milliseconds(Duration::try_from_secs_f64(self.produce_seconds).unwrap_or_default()),
         ));
-        text.push_str(&wide(
+        text.push_str(&format_row(
             "cold start to first acknowledged record",
             format!(
                 "{} ms (six processes, topic creation included)",
                 self.cold_start_ms
             ),
         ));
-        text.push_str(&wide(
-            "killed broker's start to back in every ISR",
+        text.push_str(&format_row(
+            "time from restart to rejoining every ISR",
             milliseconds(
                 Duration::try_from_secs_f64(self.back_in_sync_seconds).unwrap_or_default(),
             ),
         ));
-        text.push_str(&wide(
+        text.push_str(&format_row(
             "records that the group did not read",
             self.missed_by_group.to_string(),
         ));
@@ -231,9 +240,9 @@ mod tests {
         let measured = Measurements {
             started: now,
             killed: "broker-1".to_owned(),
-            killed_led: 2,
+            killed_leader_count: 2,
             killed_at: now,
-            open_at_kill: 1,
+            in_flight_at_kill: 1,
             back_in_sync: Duration::ZERO,
             group: GroupStats {
                 records: 1,
@@ -246,26 +255,26 @@ mod tests {
 
     #[test]
     fn only_a_clean_run_succeeds() {
-        let fine = Findings::default();
-        assert!(report(fine.clone(), fine.clone()).verdict().is_ok());
+        let clean = Findings::default();
+        assert!(report(clean.clone(), clean.clone()).verdict().is_ok());
         let absent = Findings {
             absent: vec![0],
-            ..fine.clone()
+            ..clean.clone()
         };
-        // Absent at first and sent again since: fine.
-        assert!(report(absent.clone(), fine.clone()).verdict().is_ok());
-        assert!(report(fine.clone(), absent).verdict().is_err());
+        // A record that was absent at first and then resent is not a violation.
+        assert!(report(absent.clone(), clean.clone()).verdict().is_ok());
+        assert!(report(clean.clone(), absent).verdict().is_err());
         let lost = Findings {
             lost: 1,
-            ..fine.clone()
+            ..clean.clone()
         };
-        assert!(report(lost, fine.clone()).verdict().is_err());
+        assert!(report(lost, clean.clone()).verdict().is_err());
         // One duplicate is explained by the one record of unknown outcome, two are not.
         let duplicated = |count| Findings {
             duplicated: count,
-            ..fine.clone()
+            ..clean.clone()
         };
-        assert!(report(fine.clone(), duplicated(1)).verdict().is_ok());
-        assert!(report(fine.clone(), duplicated(2)).verdict().is_err());
+        assert!(report(clean.clone(), duplicated(1)).verdict().is_ok());
+        assert!(report(clean.clone(), duplicated(2)).verdict().is_err());
     }
 }

@@ -12,12 +12,12 @@ use crate::failure::{Failure, Result};
 use crate::partition_reader::{PartitionReader, offsets};
 use crate::topic;
 
-/// How long the broker may take to be in every ISR again.
+/// How long the restarted broker may take to rejoin every ISR.
 const IN_SYNC_TIMEOUT: Duration = Duration::from_secs(120);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The wait of a read before the end offset.
+/// The long-poll wait of a read below the end offset.
 const READ_WAIT: Duration = Duration::from_secs(1);
 
 /// Maximum number of consecutive empty reads before the end offset.
@@ -32,7 +32,7 @@ pub(super) async fn restart_broker(
 ) -> Result<Duration> {
     let started = Instant::now();
     cluster.nodes().start(node).await.map_err(Failure::failed)?;
-    cluster.ready().await?;
+    cluster.wait_until_ready().await?;
     wait_until_in_sync(connection, topic).await?;
     Ok(started.elapsed())
 }

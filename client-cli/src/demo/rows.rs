@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::failure::{Failure, Result};
 use crate::produce::{ProduceRecord, keyed_values};
 
-/// The field that becomes the key: a plane's flights stay in order.
+/// The field used as the record key, so that each aircraft's flights stay in order.
 const KEY_FIELD: &str = "tailnum";
 
 /// Maximum file size. Every row is kept in memory for the comparison.
@@ -29,7 +29,10 @@ pub(super) fn read(path: &Path) -> Result<Vec<ProduceRecord>> {
     let rows = keyed_values(file.take(FILE_BYTES_MAX), KEY_FIELD)
         .map_err(|error| Failure::failed(format!("{}: {error}", path.display())))?;
     if rows.is_empty() {
-        return Err(Failure::failed(format!("{} holds no rows", path.display())));
+        return Err(Failure::failed(format!(
+            "{} contains no rows",
+            path.display()
+        )));
     }
     Ok(rows)
 }
@@ -40,8 +43,8 @@ mod tests {
 
     #[test]
     fn null_keys_are_accepted_and_invalid_lines_are_reported() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("rows");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("rows");
         std::fs::write(
             &path,
             "\u{feff}{\"tailnum\":\"N1\"}\r\n\r\n{\"tailnum\":null}\n",
@@ -57,6 +60,6 @@ mod tests {
         assert!(read(&path).unwrap_err().message().contains("line 2"));
         std::fs::write(&path, "").unwrap();
         assert!(read(&path).unwrap_err().message().contains("no rows"));
-        assert!(read(&folder.path().join("none")).is_err());
+        assert!(read(&directory.path().join("none")).is_err());
     }
 }

@@ -27,7 +27,7 @@ const TOPIC: &str = "flights";
 const PARTITIONS: i64 = 6;
 const REPLICAS: i64 = 3;
 
-/// Entries of the metadata log that are shown at the end.
+/// The number of metadata log entries to print at the end.
 const LOG_ENTRIES: u64 = 12;
 
 /// The number of rows per resend request.
@@ -42,16 +42,19 @@ pub(super) async fn run(
     rows: &[ProduceRecord],
     printer: &mut Printer,
 ) -> Result {
-    cluster.ready().await?;
-    step(
+    cluster.wait_until_ready().await?;
+    print_step(
         printer,
-        &format!("six processes are ready after {}", since(cluster.started())),
+        &format!(
+            "six processes are ready after {}",
+            format_elapsed(cluster.started())
+        ),
     )?;
     let connection = Connection::open(cluster.layout().broker_addresses())?;
     let topic = TopicName::new(TOPIC).map_err(|error| Failure::failed(error.to_string()))?;
     let status = fresh_topic::create(&connection, &topic, PARTITIONS, REPLICAS).await?;
-    let (victim, led) = leader_of_most(&status)?;
-    step(
+    let (victim, led) = broker_with_most_leaders(&status)?;
+    print_step(
         printer,
         &format!("topic '{topic}' has {PARTITIONS} partitions, {REPLICAS} replicas each"),
     )?;
@@ -61,24 +64,24 @@ pub(super) async fn run(
     // Exclude the time to join the group from the cold start, because producing does not depend on
     // it.
     let started = cluster.started() + joining.elapsed();
-    let (produced, (killed_at, open_at_kill), group) =
+    let (produced, (killed_at, in_flight_at_kill), group) =
         write_and_read(cluster, &connection, &topic, rows, victim, readers).await?;
-    step(
+    print_step(
         printer,
         &format!(
             "{victim}, leader of {led} partitions, was killed with SIGKILL while {} of {} \
              records were still unacknowledged; the rest went through the survivors",
-            grouped(open_at_kill),
+            grouped(in_flight_at_kill),
             grouped(rows.len())
         ),
     )?;
-    step(printer, &format_group_stats(&group))?;
+    print_step(printer, &format_group_stats(&group))?;
 
     let back_in_sync = restore::restart_broker(cluster, &connection, &topic, victim).await?;
-    step(
+    print_step(
         printer,
         &format!(
-            "{victim} was started again; in every ISR after {}",
+            "{victim} was restarted and rejoined every ISR after {}",
             milliseconds(back_in_sync)
         ),
     )?;
@@ -87,13 +90,13 @@ pub(super) async fn run(
     let measured = Measurements {
         started,
         killed: victim.to_string(),
-        killed_led: led,
+        killed_leader_count: led,
         killed_at,
-        open_at_kill,
+        in_flight_at_kill,
         back_in_sync,
         group,
     };
-    step(
+    print_step(
         printer,
         "everything was read back and compared, record by record",
     )?;
@@ -113,24 +116,24 @@ async fn write_and_read(
     victim: NodeName,
     readers: Readers<'_>,
 ) -> Result<(Produced, (Instant, usize), GroupStats)> {
-    let kill = async |open: usize| -> Result<(Instant, usize)> {
+    let kill = async |in_flight: usize| -> Result<(Instant, usize)> {
         let killed_at = Instant::now();
         cluster
             .nodes()
             .kill(victim)
             .await
             .map_err(Failure::failed)?;
-        Ok((killed_at, open))
+        Ok((killed_at, in_flight))
     };
-    let part = (rows.len() / 3).max(1);
-    let is_over = Cell::new(false);
+    let kill_after_rows = (rows.len() / 3).max(1);
+    let is_producing_done = Cell::new(false);
     let producing = async {
-        let produced = senders::produce(connection, topic, rows, part, kill).await;
-        is_over.set(true);
+        let produced = senders::produce(connection, topic, rows, kill_after_rows, kill).await;
+        is_producing_done.set(true);
         produced
     };
     let partitions = usize::try_from(PARTITIONS).unwrap_or_default();
-    let (produced, group) = tokio::join!(producing, readers.follow(partitions, &is_over));
+    let (produced, group) = tokio::join!(producing, readers.follow(partitions, &is_producing_done));
     let (produced, killed) = produced?;
     Ok((produced, killed, group?))
 }
@@ -151,13 +154,10 @@ pub(super) fn print_next_steps(
         .next()
         .unwrap_or_default();
     printer.line(&format!(
-        "\nThe cluster goes on until Ctrl-C. In another terminal, in this folder:\n  \
-         trimaran consume {TOPIC} --count 3 --format json\n  \
-         trimaran topic describe {TOPIC}\n  \
-         curl -s http://{first}/topics/{TOPIC}\n  \
-         trimaran dev kill broker-1 --data {}\n\
-         Kafka clients: bootstrap.servers={}\n\
-         From elsewhere: export TRIMARAN_SERVER={}",
+        "\nThe cluster runs until Ctrl-C. In another terminal, in this directory:\n  trimaran \
+         consume {TOPIC} --count 3 --format json\n  trimaran topic describe {TOPIC}\n  curl -s \
+         http://{first}/topics/{TOPIC}\n  trimaran dev kill broker-1 --data {}\nKafka clients: \
+         bootstrap.servers={}\nFrom elsewhere: export TRIMARAN_SERVER={}",
         directory.display(),
         cluster.layout().bootstrap_servers(),
         cluster.layout().broker_addresses().join(","),
@@ -165,7 +165,7 @@ pub(super) fn print_next_steps(
     printer.flush()
 }
 
-fn step(printer: &mut Printer, text: &str) -> Result {
+fn print_step(printer: &mut Printer, text: &str) -> Result {
     if printer.format() == OutputFormat::Table {
         printer.line(&format!("* {text}"))?;
         printer.flush()?;
@@ -175,29 +175,30 @@ fn step(printer: &mut Printer, text: &str) -> Result {
 
 fn format_group_stats(group: &GroupStats) -> String {
     format!(
-        "two members of group '{GROUP}' read along; then one of them died, and the other had its \
-         partitions {} after its last request: {} of {} records were read",
+        "two members of group '{GROUP}' consumed the topic; one of them died, and the other took \
+         over its partitions {} after its last request: {} of {} records were read",
         milliseconds(group.taken_over_after),
         grouped(group.records - group.missed),
         grouped(group.records)
     )
 }
 
-fn since(start: Instant) -> String {
+fn format_elapsed(start: Instant) -> String {
     milliseconds(start.elapsed())
 }
 
 /// Returns the broker that leads the most partitions, and their number.
-fn leader_of_most(status: &TopicStatus) -> Result<(NodeName, usize)> {
-    let mut led: BTreeMap<u32, usize> = BTreeMap::new();
+fn broker_with_most_leaders(status: &TopicStatus) -> Result<(NodeName, usize)> {
+    let mut leader_counts: BTreeMap<u32, usize> = BTreeMap::new();
     for leader in status
         .partitions
         .iter()
         .filter_map(|partition| partition.leader)
     {
-        *led.entry(leader.0).or_default() += 1;
+        *leader_counts.entry(leader.0).or_default() += 1;
     }
-    led.into_iter()
+    leader_counts
+        .into_iter()
         .max_by_key(|(broker, count)| (*count, std::cmp::Reverse(*broker)))
         .map(|(broker, count)| (NodeName::broker(broker), count))
         .ok_or_else(|| Failure::failed("no partition has a leader"))
@@ -283,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_victim_leads_most_and_the_lowest_breaks_a_tie() {
+    fn victim_leads_the_most_partitions_and_lowest_id_breaks_ties() {
         let partition = |n: u32, leader: Option<u32>| {
             serde_json::json!({
                 "partition": n, "leader": leader, "leader_epoch": 0, "partition_epoch": 0,
@@ -302,12 +303,12 @@ mod tests {
             }))
             .unwrap()
         };
-        let victim = |leaders: &[Option<u32>]| leader_of_most(&status(leaders)).unwrap();
+        let victim = |leaders: &[Option<u32>]| broker_with_most_leaders(&status(leaders)).unwrap();
         assert_eq!(
             victim(&[Some(2), Some(1), Some(2)]),
             (NodeName::broker(2), 2)
         );
         assert_eq!(victim(&[Some(3), Some(2), None]), (NodeName::broker(2), 1));
-        assert!(leader_of_most(&status(&[None])).is_err());
+        assert!(broker_with_most_leaders(&status(&[None])).is_err());
     }
 }

@@ -41,7 +41,8 @@ pub(super) async fn run(directory: &Path, mut printer: Printer) -> Result {
     drop(progress);
     printer.result(&view, |view| {
         format!(
-            "{}\n\nIt holds nothing yet. To give it its share: trimaran rebalance --execute",
+            "{}\n\nThe new broker has no replicas yet. To move some to it: trimaran rebalance \
+             --execute",
             table(&HEADER, vec![row(view)])
         )
     })

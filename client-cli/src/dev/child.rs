@@ -11,7 +11,7 @@ use tokio::process::Command;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::event::{Event, Run};
+use super::event::{Event, NodeRun};
 use super::layout::Layout;
 use super::node_name::NodeName;
 use super::programs::Programs;
@@ -44,7 +44,7 @@ impl Child {
     pub(super) fn start(
         layout: &Layout,
         programs: &Programs,
-        run: Run,
+        run: NodeRun,
         events: mpsc::Sender<Event>,
     ) -> std::io::Result<Self> {
         let node = run.node;

@@ -1,4 +1,4 @@
-//! [`Cluster`]: a development cluster from start to stop.
+//! [`Cluster`]: starts, monitors and stops a development cluster.
 
 use std::fs::{File, TryLockError};
 use std::path::Path;
@@ -12,7 +12,7 @@ use super::node_name::{NodeName, NodeRole};
 use super::node_view::{NodeState, NodeView};
 use super::programs::Programs;
 use super::progress::Progress;
-use super::supervisor::{Nodes, Supervisor};
+use super::supervisor::{Supervisor, SupervisorHandle};
 use crate::failure::{Failure, Result};
 
 /// How long to wait for all nodes to become ready.
@@ -25,7 +25,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Cluster {
     layout: Layout,
-    nodes: Nodes,
+    nodes: SupervisorHandle,
     started: Instant,
     /// The directory lock. The kernel releases it however this process exits.
     _lock: File,
@@ -36,7 +36,7 @@ impl Cluster {
     pub(crate) async fn start(layout: Layout, programs: Programs) -> Result<Self> {
         let lock = lock(layout.directory())?;
         let http = http_client(CONNECT_TIMEOUT)
-            .map_err(|error| Failure::failed(format!("cannot make an HTTP client: {error}")))?;
+            .map_err(|error| Failure::failed(format!("cannot create an HTTP client: {error}")))?;
         let started = Instant::now();
         let nodes = Supervisor::spawn(layout.clone(), programs, http);
         control_server::spawn(layout.directory(), nodes.clone())?;
@@ -62,13 +62,13 @@ impl Cluster {
     }
 
     /// Returns the handle for observing and controlling the nodes.
-    pub(crate) fn nodes(&self) -> &Nodes {
+    pub(crate) fn nodes(&self) -> &SupervisorHandle {
         &self.nodes
     }
 
     /// Waits until every node is ready, showing progress. Ignores nodes that were stopped in the
     /// meantime.
-    pub(crate) async fn ready(&self) -> Result<Vec<NodeView>> {
+    pub(crate) async fn wait_until_ready(&self) -> Result<Vec<NodeView>> {
         let mut nodes = self.nodes.clone();
         let mut progress = Progress::start();
         let deadline = tokio::time::Instant::now() + READY_TIMEOUT;
@@ -93,7 +93,10 @@ impl Cluster {
     /// Gracefully stops the brokers, then the controllers.
     pub(crate) async fn stop(&self) {
         for role in [NodeRole::Broker, NodeRole::Controller] {
-            let of_role = self.running().into_iter().filter(|node| node.role == role);
+            let of_role = self
+                .running_nodes()
+                .into_iter()
+                .filter(|node| node.role == role);
             let stops = of_role.map(|node| self.nodes.stop(node));
             // Ignore errors for nodes that have already exited.
             let _ = futures_util::future::join_all(stops).await;
@@ -102,12 +105,15 @@ impl Cluster {
 
     /// Kills every process immediately.
     pub(crate) async fn kill(&self) {
-        let kills = self.running().into_iter().map(|node| self.nodes.kill(node));
+        let kills = self
+            .running_nodes()
+            .into_iter()
+            .map(|node| self.nodes.kill(node));
         // Ignore errors for nodes that have already exited.
         let _ = futures_util::future::join_all(kills).await;
     }
 
-    fn running(&self) -> Vec<NodeName> {
+    fn running_nodes(&self) -> Vec<NodeName> {
         let views = self.nodes.views();
         views
             .into_iter()
@@ -119,7 +125,7 @@ impl Cluster {
 
 /// Builds the error for a node that is not running, with a pointer to its log.
 pub(crate) fn not_running(view: &NodeView) -> Failure {
-    let detail = view.detail.as_deref().unwrap_or("no reason is known");
+    let detail = view.detail.as_deref().unwrap_or("unknown reason");
     Failure::failed(format!("{} {}: {detail}", view.node, view.state.text()))
         .try_next(format!("tail {}", view.log.display()))
 }
@@ -161,7 +167,7 @@ fn lock(directory: &Path) -> Result<File> {
     match lock.try_lock() {
         Ok(()) => Ok(lock),
         Err(TryLockError::WouldBlock) => Err(Failure::failed(format!(
-            "a development cluster runs in {} already",
+            "a development cluster is already running in {}",
             directory.display()
         ))
         .try_next(format!(

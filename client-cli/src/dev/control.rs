@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lines_are_plain_json() {
+    fn requests_are_serialised_as_plain_json() {
         let request = Request::Kill {
             node: NodeName::broker(2),
         };

@@ -16,7 +16,7 @@ pub(super) async fn send_request(directory: &Path, request: Request) -> Result<V
         .await
         .map_err(|error| {
             Failure::failed(format!(
-                "no development cluster runs in {} ({error})",
+                "no development cluster is running in {} ({error})",
                 directory.display()
             ))
             .try_next(format!("trimaran dev --data {}", directory.display()))

@@ -11,7 +11,7 @@ use trimaran_api::describe_json_error;
 
 use super::control::{LINE_BYTES_MAX, RESPONSE_TIMEOUT, Request, Response, socket_path};
 use super::event::ActionResult;
-use super::supervisor::Nodes;
+use super::supervisor::SupervisorHandle;
 use crate::failure::{Failure, Result};
 
 /// Maximum number of concurrent connections.
@@ -20,7 +20,7 @@ const CONNECTIONS_MAX: usize = 16;
 /// Opens the socket in `directory` and serves it until the runtime shuts down.
 ///
 /// The caller holds the directory lock, so an existing socket is left over from a dead process.
-pub(super) fn spawn(directory: &Path, nodes: Nodes) -> Result {
+pub(super) fn spawn(directory: &Path, nodes: SupervisorHandle) -> Result {
     let path = socket_path(directory);
     let failed = |error: std::io::Error| {
         Failure::failed(format!(
@@ -61,7 +61,7 @@ pub(super) fn spawn(directory: &Path, nodes: Nodes) -> Result {
     Ok(())
 }
 
-async fn handle_connection(stream: UnixStream, nodes: Nodes) -> std::io::Result<()> {
+async fn handle_connection(stream: UnixStream, nodes: SupervisorHandle) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();
     (&mut stream)
@@ -81,7 +81,7 @@ async fn handle_connection(stream: UnixStream, nodes: Nodes) -> std::io::Result<
     stream.shutdown().await
 }
 
-async fn handle_request(request: Request, nodes: &Nodes) -> Response {
+async fn handle_request(request: Request, nodes: &SupervisorHandle) -> Response {
     let to_response = |result: ActionResult| match result {
         Ok(view) => Response::Nodes(vec![view]),
         Err(reason) => Response::Rejected(reason),

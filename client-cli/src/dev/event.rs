@@ -8,12 +8,12 @@ use super::readiness::Readiness;
 
 /// One run of a node's process. Events from earlier runs are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Run {
+pub(super) struct NodeRun {
     pub(super) node: NodeName,
     pub(super) number: u64,
 }
 
-/// What to do to a node.
+/// An action to perform on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Start,
@@ -34,7 +34,7 @@ pub(super) enum Event {
     /// A request to add and start a broker.
     AddBrokerRequested(oneshot::Sender<ActionResult>),
     /// A process ended, with this status.
-    Exited(Run, String),
+    Exited(NodeRun, String),
     /// The readiness reported by a node changed.
-    Readiness(Run, Readiness),
+    Readiness(NodeRun, Readiness),
 }

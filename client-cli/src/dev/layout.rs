@@ -11,13 +11,13 @@ use super::{node_config, ports};
 use crate::failure::{Failure, Result};
 
 /// The version of the layout file format.
-const FORMAT: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 
 /// Maximum number of nodes per role.
 pub(super) const NODES_MAX: u32 = 20;
 
 /// The name of the layout file in the cluster's directory.
-const FILE: &str = "dev.json";
+const FILE_NAME: &str = "dev.json";
 
 /// The requested cluster shape. `None` uses the existing value or the default.
 #[derive(Debug, Clone, Copy, Default)]
@@ -78,7 +78,7 @@ impl Layout {
 
     /// Opens the layout in `directory`, if there is one.
     pub(crate) fn open(directory: &Path) -> Result<Option<Self>> {
-        let path = directory.join(FILE);
+        let path = directory.join(FILE_NAME);
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -95,7 +95,7 @@ impl Layout {
         };
         let file: LayoutFile =
             serde_json::from_str(&text).map_err(|error| unusable(describe_json_error(&error)))?;
-        if file.format != FORMAT {
+        if file.format != FORMAT_VERSION {
             return Err(unusable(format!("format {} is not known", file.format)));
         }
         let directory =
@@ -108,12 +108,13 @@ impl Layout {
         let brokers = options.brokers.unwrap_or(3).min(NODES_MAX);
         let count = u16::try_from(controllers + 2 * brokers).unwrap_or(u16::MAX);
         let mut ports = ports::choose(count, options.base_port)?.into_iter();
-        let mut take = |count: u32| -> Vec<u16> { ports.by_ref().take(count as usize).collect() };
-        let client_ports = take(brokers);
-        let inter_node_ports = take(brokers);
-        let controller_ports = take(controllers);
+        let mut take_ports =
+            |count: u32| -> Vec<u16> { ports.by_ref().take(count as usize).collect() };
+        let client_ports = take_ports(brokers);
+        let inter_node_ports = take_ports(brokers);
+        let controller_ports = take_ports(controllers);
         let file = LayoutFile {
-            format: FORMAT,
+            format: FORMAT_VERSION,
             controllers: (1..)
                 .zip(controller_ports)
                 .map(|(id, port)| ControllerEntry { id, port })
@@ -146,14 +147,15 @@ impl Layout {
         }
         let id = self.file.brokers.iter().map(|entry| entry.id).max();
         let id = id.unwrap_or(0) + 1;
-        let (mut taken, kafka) = (self.http_ports(), self.kafka_ports());
-        let last = taken.iter().copied().max().unwrap_or_default();
-        let last_of_kafka = kafka.iter().copied().max().unwrap_or(last);
-        taken.extend(kafka);
-        let own = ports::choose_after(last, 2, &taken)?;
-        taken.extend(&own);
-        let kafka = ports::choose_after(last_of_kafka, 1, &taken)?;
-        let (&[client_port, inter_node_port], &[kafka_port]) = (own.as_slice(), kafka.as_slice())
+        let (mut allocated, kafka) = (self.http_ports(), self.kafka_ports());
+        let last = allocated.iter().copied().max().unwrap_or_default();
+        let last_kafka_port = kafka.iter().copied().max().unwrap_or(last);
+        allocated.extend(kafka);
+        let new_http_ports = ports::choose_after(last, 2, &allocated)?;
+        allocated.extend(&new_http_ports);
+        let kafka = ports::choose_after(last_kafka_port, 1, &allocated)?;
+        let (&[client_port, inter_node_port], &[kafka_port]) =
+            (new_http_ports.as_slice(), kafka.as_slice())
         else {
             return Err(Failure::failed("no ports are free"));
         };
@@ -164,12 +166,12 @@ impl Layout {
             kafka_port: Some(kafka_port),
             added: true,
         };
-        let mut grown = self.clone();
-        grown.file.brokers.push(entry);
+        let mut updated = self.clone();
+        updated.file.brokers.push(entry);
         let node = NodeName::broker(id);
-        grown.write_config(node)?;
-        grown.save()?;
-        *self = grown;
+        updated.write_config(node)?;
+        updated.save()?;
+        *self = updated;
         Ok(node)
     }
 
@@ -189,7 +191,12 @@ impl Layout {
 
     /// Allocates Kafka ports unless every broker already has one.
     fn with_kafka_ports(mut self) -> Result<Self> {
-        if self.file.brokers.iter().all(|it| it.kafka_port.is_some()) {
+        if self
+            .file
+            .brokers
+            .iter()
+            .all(|entry| entry.kafka_port.is_some())
+        {
             return Ok(self);
         }
         let others = self.http_ports();
@@ -202,13 +209,13 @@ impl Layout {
         Ok(self)
     }
 
-    /// Rejects a directory path that a node's configuration cannot hold, where commas separate list
-    /// items.
+    /// Rejects a directory path that cannot be written to a node's configuration, in which commas
+    /// separate list items.
     fn validate_directory(&self) -> Result {
         match self.directory.to_str() {
             Some(text) if !text.contains(',') && !text.chars().any(char::is_control) => Ok(()),
             _ => Err(Failure::failed(format!(
-                "{} has a comma, a control character or no Unicode name",
+                "{} contains a comma, a control character or invalid Unicode",
                 self.directory.display()
             ))
             .try_next("another directory: --data DIR")),
@@ -229,8 +236,8 @@ impl Layout {
             },
         );
         let base_port = self.file.brokers.first().map(|broker| broker.client_port);
-        let is_other_port = options.base_port.is_some() && options.base_port != base_port;
-        if requested != existing || is_other_port {
+        let base_port_differs = options.base_port.is_some() && options.base_port != base_port;
+        if requested != existing || base_port_differs {
             return Err(Failure::failed(format!(
                 "{} holds a cluster of {} controllers and {} brokers from port {} on",
                 self.directory.display(),
@@ -247,7 +254,7 @@ impl Layout {
     }
 
     fn save(&self) -> Result {
-        let path = self.directory.join(FILE);
+        let path = self.directory.join(FILE_NAME);
         let written = serde_json::to_vec_pretty(&self.file)
             .map_err(std::io::Error::from)
             .and_then(|bytes| write_atomically(&path, &bytes));
@@ -262,12 +269,12 @@ impl Layout {
 
     fn write_config(&self, node: NodeName) -> Result {
         let path = self.config_path(node);
-        let written = write_atomically(&path, node_config::text(self, node).as_bytes());
+        let written = write_atomically(&path, node_config::render_toml(self, node).as_bytes());
         written
             .map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
     }
 
-    /// All nodes, controllers first.
+    /// Returns all nodes, controllers first.
     pub(crate) fn nodes(&self) -> Vec<NodeName> {
         let controllers = self
             .file
@@ -326,7 +333,7 @@ impl Layout {
         addresses.collect::<Vec<_>>().join(",")
     }
 
-    /// Every broker's client listener.
+    /// Returns the address of every broker's client listener.
     pub(crate) fn broker_addresses(&self) -> Vec<String> {
         self.file
             .brokers

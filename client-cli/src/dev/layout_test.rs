@@ -79,14 +79,14 @@ fn different_node_count_is_rejected() {
 #[test]
 fn corrupt_layout_file_is_reported() {
     let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join(FILE), "{").unwrap();
+    fs::write(directory.path().join(FILE_NAME), "{").unwrap();
     let failure = Layout::open(directory.path()).unwrap_err();
     assert!(
         failure.message().contains("dev.json is not usable"),
         "{failure:?}"
     );
     fs::write(
-        directory.path().join(FILE),
+        directory.path().join(FILE_NAME),
         r#"{"format":9,"controllers":[],"brokers":[]}"#,
     )
     .unwrap();

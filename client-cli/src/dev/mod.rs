@@ -102,7 +102,7 @@ enum DevCommand {
 /// Selects a node of a development cluster.
 #[derive(Debug, Args)]
 struct NodeArguments {
-    /// The node: broker-2, controller-1.
+    /// The node name, such as broker-2 or controller-1.
     node: NodeName,
     /// The cluster's directory.
     #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
@@ -147,10 +147,10 @@ impl DevArguments {
             Some(DevCommand::Node { .. }) => return Err(Failure::usage("no node to launch here")),
         };
         let nodes = control_client::send_request(&data, request).await?;
-        printer.result(&nodes, |nodes| status(nodes))
+        printer.result(&nodes, |nodes| format_status(nodes))
     }
 }
 
-fn status(nodes: &[NodeView]) -> String {
+fn format_status(nodes: &[NodeView]) -> String {
     table(&HEADER, nodes.iter().map(row).collect())
 }

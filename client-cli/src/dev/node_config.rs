@@ -1,10 +1,11 @@
-//! The configuration file of a node: only what differs from the defaults.
+//! Generates a node's configuration file, which contains only the settings that differ from the
+//! defaults.
 
 use super::layout::Layout;
 use super::node_name::{NodeName, NodeRole};
 
-/// The TOML text for `node`.
-pub(super) fn text(layout: &Layout, node: NodeName) -> String {
+/// Returns the TOML configuration of `node`.
+pub(super) fn render_toml(layout: &Layout, node: NodeName) -> String {
     let controllers: Vec<NodeName> = layout
         .nodes()
         .into_iter()
@@ -46,8 +47,8 @@ fn on_localhost(address: &str) -> String {
     address.replace("127.0.0.1", "localhost")
 }
 
-fn quoted(text: &str) -> String {
-    toml::Value::String(text.to_owned()).to_string()
+fn quoted(render_toml: &str) -> String {
+    toml::Value::String(render_toml.to_owned()).to_string()
 }
 
 fn joined(items: impl Iterator<Item = String>) -> String {
@@ -78,7 +79,7 @@ mod tests {
             base_port: None,
         };
         let layout = Layout::open_or_create(&directory, options).unwrap();
-        let parse = |node| text(&layout, node).parse::<toml::Table>().unwrap();
+        let parse = |node| render_toml(&layout, node).parse::<toml::Table>().unwrap();
         let controller = parse(NodeName::controller(2));
         let voters = value(&controller, "controller.quorum.voters");
         let expected = format!("2@{}", layout.address(NodeName::controller(2)));

@@ -1,4 +1,4 @@
-//! [`NodeName`]: `broker-2`, `controller-1`.
+//! [`NodeName`]: the name of a node, such as `broker-2` or `controller-1`.
 
 use std::str::FromStr;
 
@@ -17,7 +17,7 @@ pub(crate) enum NodeRole {
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct NodeName {
     pub(crate) role: NodeRole,
-    /// Its `node.id`, from 1.
+    /// The node's `node.id`, starting at 1.
     pub(crate) id: u32,
 }
 
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_read_back_and_order_controllers_first() {
+    fn names_round_trip_and_controllers_sort_first() {
         for text in ["controller-1", "broker-12"] {
             assert_eq!(text.parse::<NodeName>().unwrap().to_string(), text);
         }

@@ -41,7 +41,7 @@ impl Programs {
         }
     }
 
-    /// The executable of nodes of this kind.
+    /// Returns the executable for nodes with this role.
     pub(super) fn for_role(&self, role: NodeRole) -> &PathBuf {
         match role {
             NodeRole::Controller => &self.controller,
@@ -63,10 +63,13 @@ fn directories() -> Vec<PathBuf> {
         return vec![PathBuf::from(directory)];
     }
     // `current_exe` resolves symbolic links to the real file.
-    let own = std::env::current_exe().ok();
-    let beside = own.as_deref().and_then(Path::parent).map(Path::to_owned);
+    let current_exe = std::env::current_exe().ok();
+    let exe_directory = current_exe
+        .as_deref()
+        .and_then(Path::parent)
+        .map(Path::to_owned);
     let path = std::env::var_os("PATH").unwrap_or_default();
-    beside
+    exe_directory
         .into_iter()
         .chain(absolute_path_entries(&path))
         .collect()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use trimaran_api::paths;
 
-use super::event::{Event, Run};
+use super::event::{Event, NodeRun};
 
 /// The poll interval while the node starts. It is short because start-up takes milliseconds.
 const STARTING_PAUSE: Duration = Duration::from_millis(10);
@@ -31,7 +31,7 @@ pub(super) enum Readiness {
 pub(super) async fn watch(
     http: reqwest::Client,
     address: String,
-    run: Run,
+    run: NodeRun,
     events: mpsc::Sender<Event>,
 ) {
     let mut last = None;

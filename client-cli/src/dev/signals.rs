@@ -14,14 +14,14 @@ pub(crate) struct Signals {
 
 impl Signals {
     /// Installs the handlers, so that these signals no longer terminate the process.
-    pub(crate) fn catch() -> Result<Self> {
+    pub(crate) fn install() -> Result<Self> {
         let catch = |kind| {
             signal(kind).map_err(|error| Failure::failed(format!("cannot catch signals: {error}")))
         };
         Ok(Self {
             interrupt: catch(SignalKind::interrupt())?,
             terminate: catch(SignalKind::terminate())?,
-            hangup: if is_hangup_ignored(&status()) {
+            hangup: if is_hangup_ignored(&read_process_status()) {
                 None
             } else {
                 Some(catch(SignalKind::hangup())?)
@@ -47,11 +47,11 @@ async fn hangup(signal: Option<&mut Signal>) {
 }
 
 /// Reads `/proc/self/status`. Returns an empty string if it cannot be read.
-fn status() -> String {
+fn read_process_status() -> String {
     std::fs::read_to_string("/proc/self/status").unwrap_or_default()
 }
 
-/// Whether SIGHUP, number 1 and so the lowest bit, is among the ignored signals.
+/// Returns whether SIGHUP is ignored. It is signal 1, and so the lowest bit of the `SigIgn` mask.
 fn is_hangup_ignored(status: &str) -> bool {
     status
         .lines()

@@ -6,7 +6,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 
 use super::child::{Child, StopMode, last_lines};
-use super::event::{Action, ActionResult, Event, Run};
+use super::event::{Action, ActionResult, Event, NodeRun};
 use super::layout::Layout;
 use super::node_name::NodeName;
 use super::node_view::{NodeState, NodeView};
@@ -17,29 +17,29 @@ use super::readiness::{self, Readiness};
 const EVENTS_MAX: usize = 256;
 
 /// The number of log lines included in the report of an unexpected exit.
-const LAST_LINES: usize = 4;
+const LOG_TAIL_LINES: usize = 4;
 
 /// A handle for sending requests to the supervisor and watching node states.
 #[derive(Debug, Clone)]
-pub(crate) struct Nodes {
+pub(crate) struct SupervisorHandle {
     events: mpsc::Sender<Event>,
     views: watch::Receiver<Vec<NodeView>>,
 }
 
-impl Nodes {
+impl SupervisorHandle {
     /// Starts a stopped node without waiting for it to become ready.
     pub(crate) async fn start(&self, node: NodeName) -> ActionResult {
-        self.act(node, Action::Start).await
+        self.request_action(node, Action::Start).await
     }
 
     /// Stops a node gracefully and waits until it has exited.
     pub(crate) async fn stop(&self, node: NodeName) -> ActionResult {
-        self.act(node, Action::Stop).await
+        self.request_action(node, Action::Stop).await
     }
 
-    /// Ends a node's process at once with SIGKILL, and waits until it has ended.
+    /// Kills a node with SIGKILL and waits until it has exited.
     pub(crate) async fn kill(&self, node: NodeName) -> ActionResult {
-        self.act(node, Action::Kill).await
+        self.request_action(node, Action::Kill).await
     }
 
     /// Adds a broker to the layout and starts it.
@@ -47,7 +47,7 @@ impl Nodes {
         self.request(Event::AddBrokerRequested).await
     }
 
-    async fn act(&self, node: NodeName, action: Action) -> ActionResult {
+    async fn request_action(&self, node: NodeName, action: Action) -> ActionResult {
         self.request(|reply| Event::ActionRequested(node, action, reply))
             .await
     }
@@ -70,7 +70,7 @@ impl Nodes {
         self.views.borrow().clone()
     }
 
-    /// Waits until something has changed since the last call.
+    /// Waits until a node's status has changed since the last call.
     pub(crate) async fn changed(&mut self) {
         if self.views.changed().await.is_err() {
             std::future::pending().await
@@ -78,28 +78,28 @@ impl Nodes {
     }
 }
 
-/// Owns the processes.
+/// The state of the task that owns the node processes.
 #[derive(Debug)]
 pub(super) struct Supervisor {
     layout: Layout,
     programs: Programs,
     http: reqwest::Client,
-    slots: BTreeMap<NodeName, Slot>,
-    runs: u64,
+    slots: BTreeMap<NodeName, NodeSlot>,
+    run_count: u64,
     events: mpsc::Sender<Event>,
     views: watch::Sender<Vec<NodeView>>,
 }
 
 /// The supervisor's state for one node.
 #[derive(Debug)]
-struct Slot {
+struct NodeSlot {
     state: NodeState,
     detail: Option<String>,
-    running: Option<Running>,
+    running: Option<RunningProcess>,
     waiters: Vec<oneshot::Sender<ActionResult>>,
 }
 
-impl Slot {
+impl NodeSlot {
     const fn stopped() -> Self {
         Self {
             state: NodeState::Stopped,
@@ -111,25 +111,29 @@ impl Slot {
 }
 
 #[derive(Debug)]
-struct Running {
-    run: Run,
+struct RunningProcess {
+    run: NodeRun,
     child: Child,
-    readiness: AbortHandle,
+    readiness_task: AbortHandle,
 }
 
 impl Supervisor {
-    /// Starts the task that owns `layout`'s nodes; none of them runs yet.
-    pub(super) fn spawn(layout: Layout, programs: Programs, http: reqwest::Client) -> Nodes {
+    /// Spawns the supervisor task for the nodes of `layout`. All nodes are initially stopped.
+    pub(super) fn spawn(
+        layout: Layout,
+        programs: Programs,
+        http: reqwest::Client,
+    ) -> SupervisorHandle {
         let (events, mut received) = mpsc::channel(EVENTS_MAX);
         let nodes = layout.nodes().into_iter();
-        let slots = nodes.map(|node| (node, Slot::stopped())).collect();
+        let slots = nodes.map(|node| (node, NodeSlot::stopped())).collect();
         let (views, published) = watch::channel(Vec::new());
         let mut supervisor = Self {
             layout,
             programs,
             http,
             slots,
-            runs: 0,
+            run_count: 0,
             events: events.clone(),
             views,
         };
@@ -140,7 +144,7 @@ impl Supervisor {
                 supervisor.publish();
             }
         });
-        Nodes {
+        SupervisorHandle {
             events,
             views: published,
         }
@@ -148,24 +152,29 @@ impl Supervisor {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::ActionRequested(node, action, reply) => self.act(node, action, reply),
+            Event::ActionRequested(node, action, reply) => self.handle_action(node, action, reply),
             Event::AddBrokerRequested(reply) => {
                 let added = self.add_broker();
                 send_reply(reply, added);
             }
-            Event::Exited(run, status) => self.exited(run, &status),
-            Event::Readiness(run, readiness) => self.readiness(run, readiness),
+            Event::Exited(run, status) => self.on_exit(run, &status),
+            Event::Readiness(run, readiness) => self.reported(run, readiness),
         }
     }
 
-    fn act(&mut self, node: NodeName, action: Action, reply: oneshot::Sender<ActionResult>) {
+    fn handle_action(
+        &mut self,
+        node: NodeName,
+        action: Action,
+        reply: oneshot::Sender<ActionResult>,
+    ) {
         let Some(slot) = self.slots.get_mut(&node) else {
-            let known: Vec<String> = self.slots.keys().map(ToString::to_string).collect();
+            let node_names: Vec<String> = self.slots.keys().map(ToString::to_string).collect();
             return send_reply(
                 reply,
                 Err(format!(
-                    "there is no {node}; there are {}",
-                    known.join(", ")
+                    "unknown node {node}; the cluster has {}",
+                    node_names.join(", ")
                 )),
             );
         };
@@ -177,11 +186,14 @@ impl Supervisor {
             (Action::Start, Some(running)) => {
                 send_reply(
                     reply,
-                    Err(format!("{node} runs already (pid {})", running.child.pid)),
+                    Err(format!(
+                        "{node} is already running (pid {})",
+                        running.child.pid
+                    )),
                 );
             }
             (Action::Stop | Action::Kill, None) => {
-                send_reply(reply, Err(format!("{node} does not run")));
+                send_reply(reply, Err(format!("{node} is not running")));
             }
             (Action::Stop, Some(running)) => {
                 running.child.stop(StopMode::Stop);
@@ -201,16 +213,16 @@ impl Supervisor {
     fn add_broker(&mut self) -> ActionResult {
         let added = self.layout.add_broker();
         let node = added.map_err(|failure| failure.message().to_owned())?;
-        self.slots.insert(node, Slot::stopped());
+        self.slots.insert(node, NodeSlot::stopped());
         self.start(node)?;
         Ok(self.view(node))
     }
 
     fn start(&mut self, node: NodeName) -> Result<(), String> {
-        self.runs += 1;
-        let run = Run {
+        self.run_count += 1;
+        let run = NodeRun {
             node,
-            number: self.runs,
+            number: self.run_count,
         };
         let child = Child::start(&self.layout, &self.programs, run, self.events.clone())
             .map_err(|error| format!("cannot start {node}: {error}"))?;
@@ -220,20 +232,20 @@ impl Supervisor {
             run,
             self.events.clone(),
         );
-        let readiness = tokio::spawn(watching).abort_handle();
+        let readiness_task = tokio::spawn(watching).abort_handle();
         if let Some(slot) = self.slots.get_mut(&node) {
             slot.state = NodeState::Starting;
             slot.detail = None;
-            slot.running = Some(Running {
+            slot.running = Some(RunningProcess {
                 run,
                 child,
-                readiness,
+                readiness_task,
             });
         }
         Ok(())
     }
 
-    fn exited(&mut self, run: Run, status: &str) {
+    fn on_exit(&mut self, run: NodeRun, status: &str) {
         let log = self.layout.log_path(run.node);
         let Some(slot) = self.slots.get_mut(&run.node) else {
             return;
@@ -241,7 +253,7 @@ impl Supervisor {
         let Some(running) = slot.running.take_if(|running| running.run == run) else {
             return;
         };
-        running.readiness.abort();
+        running.readiness_task.abort();
         match slot.state {
             NodeState::Stopping => slot.state = NodeState::Stopped,
             NodeState::Killed => {}
@@ -251,7 +263,7 @@ impl Supervisor {
         }
         slot.detail = Some(status.to_owned());
         if slot.state == NodeState::Died {
-            let log_tail = last_lines(&log, LAST_LINES).join(" | ");
+            let log_tail = last_lines(&log, LOG_TAIL_LINES).join(" | ");
             slot.detail = Some(format!("{status}; last log lines: {log_tail}"));
         }
         let waiters = std::mem::take(&mut slot.waiters);
@@ -261,7 +273,7 @@ impl Supervisor {
         }
     }
 
-    fn readiness(&mut self, run: Run, readiness: Readiness) {
+    fn reported(&mut self, run: NodeRun, reported: Readiness) {
         let Some(slot) = self.slots.get_mut(&run.node) else {
             return;
         };
@@ -272,7 +284,7 @@ impl Supervisor {
         if !is_current || !matches!(slot.state, NodeState::Starting | NodeState::Ready) {
             return;
         }
-        (slot.state, slot.detail) = match readiness {
+        (slot.state, slot.detail) = match reported {
             Readiness::Ready => (NodeState::Ready, None),
             Readiness::NotReady(reason) => (NodeState::Starting, Some(reason)),
         };

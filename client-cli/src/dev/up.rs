@@ -24,10 +24,10 @@ use crate::output::{Printer, milliseconds, table};
 pub(super) async fn run(arguments: UpArguments, mut printer: Printer) -> Result {
     let programs = Programs::find()?;
     let layout = Layout::open_or_create(&arguments.data, arguments.layout_options())?;
-    let mut signals = Signals::catch()?;
+    let mut signals = Signals::install()?;
     let cluster = Cluster::start(layout, programs).await?;
     let ready = tokio::select! {
-        ready = cluster.ready() => ready,
+        ready = cluster.wait_until_ready() => ready,
         () = signals.next() => {
             stop(&cluster, &mut signals).await;
             return Ok(());
@@ -35,7 +35,7 @@ pub(super) async fn run(arguments: UpArguments, mut printer: Printer) -> Result 
     };
     let result = match ready {
         Ok(views) => {
-            raise_level(&cluster).await;
+            upgrade_metadata_version(&cluster).await;
             print_summary(&cluster, &views, &arguments.data, &mut printer)
         }
         Err(failure) => Err(failure),
@@ -51,17 +51,19 @@ pub(super) async fn run(arguments: UpArguments, mut printer: Printer) -> Result 
 
 /// Upgrades `metadata.version` of a cluster created by an earlier release, since all nodes now run
 /// this release.
-async fn raise_level(cluster: &Cluster) {
-    let raise = async {
+async fn upgrade_metadata_version(cluster: &Cluster) {
+    let upgrade = async {
         let connection = Connection::open(cluster.layout().broker_addresses())?;
         let request = UpdateFeaturesRequest::default();
-        let raised = connection.send_mutation(Method::POST, paths::FEATURES, Some(&request));
-        raised.await
+        let result = connection.send_mutation(Method::POST, paths::FEATURES, Some(&request));
+        result.await
     };
-    let raised: Result<UpdateFeaturesResponse> = raise.await;
-    match raised {
+    let result: Result<UpdateFeaturesResponse> = upgrade.await;
+    match result {
         Ok(UpdateFeaturesResponse { from, to }) if from != to => {
-            print_status(&format!("metadata.version went from {from} to {to}"));
+            print_status(&format!(
+                "metadata.version was upgraded from {from} to {to}"
+            ));
         }
         Ok(_) => {}
         Err(_) => {
@@ -77,10 +79,10 @@ fn print_summary(
     data: &Path,
     printer: &mut Printer,
 ) -> Result {
-    let took = cluster.started().elapsed();
+    let startup_time = cluster.started().elapsed();
     let result = json!({
         "data": cluster.layout().directory(),
-        "ready_seconds": took.as_secs_f64(),
+        "ready_seconds": startup_time.as_secs_f64(),
         "nodes": views,
         "bootstrap_servers": cluster.layout().bootstrap_servers(),
     });
@@ -105,7 +107,7 @@ fn print_summary(
              trimaran dev kill broker-1{data_option}     (SIGKILL; then: trimaran broker list)\n\n\
              Ctrl-C stops the cluster; the same command resumes it.",
             table(&HEADER, views.iter().map(row).collect()),
-            milliseconds(took),
+            milliseconds(startup_time),
             cluster.layout().directory().display(),
             kafka = cluster.layout().bootstrap_servers(),
             data_option = data_option(data),
@@ -147,7 +149,8 @@ pub(crate) async fn supervise(cluster: &Cluster, signals: &mut Signals) {
 /// Stops the cluster gracefully. A second signal kills it immediately.
 pub(crate) async fn stop(cluster: &Cluster, signals: &mut Signals) {
     print_status(
-        "stopping: brokers hand over their leaderships, then the controllers stop; again to kill",
+        "stopping: brokers hand over their leaderships, then the controllers stop; press Ctrl-C \
+         again to kill them",
     );
     tokio::select! {
         () = cluster.stop() => {}

@@ -3,16 +3,16 @@
 use trimaran_metadata::{BrokerRegistration, FenceReason};
 use trimaran_types::BrokerId;
 
-use super::{Explanation, Facts, has_disk_trouble, reported_problems};
+use super::{ClusterFacts, Explanation, has_disk_trouble, reported_problems};
 use crate::output::{age, counted, grouped};
 
-/// Explains a broker; `None` when none is registered under this id.
-pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
+/// Explains the state of a broker. Returns `None` if no broker is registered under this id.
+pub(crate) fn explain_broker(facts: &ClusterFacts, id: BrokerId) -> Option<Explanation> {
     let registration = facts.image.brokers.get(id)?;
     let led = facts.image.partitions_led_by(id).count();
     let hosted = facts.image.partitions_hosted_on(id).count();
     let in_sync = facts.image.partitions_in_sync_on(id).count();
-    let since = facts.ago(registration.last_change.origin.at);
+    let since = facts.format_age(registration.last_change.origin.at);
     if registration.is_active() {
         let mut explanation = Explanation::new(format!(
             "broker {id} is in service: it leads {} and has {} of {} in sync",
@@ -20,17 +20,17 @@ pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
             grouped(in_sync),
             counted(hosted, "replica")
         ));
-        if let Some(trouble) = metadata_problem(facts, id) {
-            explanation.add_cause(trouble);
+        if let Some(problem) = metadata_problem(facts, id) {
+            explanation.add_cause(problem);
             explanation
                 .add_effect("it serves stale metadata: new topics and leaders have not reached it");
-            explanation.add_command(facts.restart_of_broker(id));
+            explanation.add_command(facts.restart_broker_command(id));
         }
-        add_own_reports(facts, id, &mut explanation);
+        add_reported_problems(facts, id, &mut explanation);
         if in_sync < hosted {
             let out_of_sync = counted(hosted - in_sync, "replica");
             explanation.add_cause(format!(
-                "{out_of_sync} not in sync: still being copied, or out of service"
+                "{out_of_sync} not in sync: still catching up, or out of service"
             ));
             explanation.add_command(format!(
                 "curl http://{}/readyz   (shows the state of its disks and replicas)",
@@ -40,7 +40,7 @@ pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
         if facts.image.is_cordoned(id) {
             explanation.add_cause("it is cordoned, so it gets no new partitions");
             explanation.add_command(format!(
-                "trimaran broker drain {id} --cancel   (if it is to stay)"
+                "trimaran broker drain {id} --cancel   (to keep it in the cluster)"
             ));
         }
         return Some(explanation);
@@ -48,36 +48,36 @@ pub(crate) fn broker(facts: &Facts, id: BrokerId) -> Option<Explanation> {
     let state = if registration.fenced {
         format!("broker {id} went out of service {since}")
     } else {
-        format!("broker {id} began to stop {since}")
+        format!("broker {id} began shutting down {since}")
     };
     let mut explanation = Explanation::new(state);
     explanation.add_cause(inactive_reason(facts, registration));
     explanation.add_effect(match (hosted, unwritable_partitions(facts, id)) {
         (0, _) => "nothing: it holds no replicas".to_owned(),
         (_, 0) => format!(
-            "{} under-replicated; other brokers lead, and reads and writes go on",
+            "{} under-replicated; other brokers lead them, and reads and writes continue",
             counted(hosted, "partition")
         ),
-        (_, stuck) => format!(
+        (_, unwritable) => format!(
             "{} under-replicated, {} of them cannot be written",
             counted(hosted, "partition"),
-            grouped(stuck)
+            grouped(unwritable)
         ),
     });
     if registration.fenced && registration.last_change.reason != FenceReason::Requested {
-        explanation.add_command(facts.start_of_broker(id));
+        explanation.add_command(facts.start_broker_command(id));
     }
     if registration.fenced {
         let command = if hosted > 0 { "drain" } else { "remove" };
         explanation.add_command(format!(
-            "trimaran broker {command} {id}   (if it will not come back)"
+            "trimaran broker {command} {id}   (if it is permanently lost)"
         ));
     }
     Some(explanation)
 }
 
 /// Adds what broker `id` reports about its disks and its other problems.
-fn add_own_reports(facts: &Facts, id: BrokerId, explanation: &mut Explanation) {
+fn add_reported_problems(facts: &ClusterFacts, id: BrokerId, explanation: &mut Explanation) {
     if let Some(disks) = facts.disks.get(&id).filter(|_| has_disk_trouble(facts, id)) {
         disks.explain(facts, id, explanation);
     }
@@ -89,9 +89,9 @@ fn add_own_reports(facts: &Facts, id: BrokerId, explanation: &mut Explanation) {
 
 /// Returns why a live broker is not following the metadata log, or `None` if it is following or its
 /// status is unknown.
-pub(crate) fn metadata_problem(facts: &Facts, id: BrokerId) -> Option<String> {
-    /// Much longer than the heartbeat interval, even for a broker that is busy with many
-    /// partitions.
+pub(crate) fn metadata_problem(facts: &ClusterFacts, id: BrokerId) -> Option<String> {
+    /// The lag above which a broker is reported. It is much longer than the heartbeat interval,
+    /// even for a broker that is busy with many partitions.
     const LAG_MS_MAX: u64 = 5_000;
     let status = facts.broker_status(id)?;
     if let Some(problem) = &status.metadata_problem {
@@ -101,19 +101,19 @@ pub(crate) fn metadata_problem(facts: &Facts, id: BrokerId) -> Option<String> {
     let end = facts.image.position.next_offset;
     let missing_records = status
         .metadata_end
-        .map_or(0, |own| end.0.saturating_sub(own.0));
+        .map_or(0, |broker_end| end.0.saturating_sub(broker_end.0));
     Some(format!(
-        "its heartbeats come, but it lacks {} records of the metadata log, the first of them for {}",
+        "it sends heartbeats, but is {} records behind the metadata log and has lagged for {}",
         grouped(usize::try_from(missing_records).unwrap_or(usize::MAX)),
         age(Some(lag_ms)).trim_end_matches(" ago")
     ))
 }
 
 /// Returns the reason why a broker is out of service.
-pub(super) fn inactive_reason(facts: &Facts, broker: &BrokerRegistration) -> String {
+pub(super) fn inactive_reason(facts: &ClusterFacts, broker: &BrokerRegistration) -> String {
     let id = broker.broker_id;
     let last_contact = facts.broker_status(id);
-    let last_contact = age(last_contact.and_then(|it| it.last_contact_ms));
+    let last_contact = age(last_contact.and_then(|status| status.last_contact_ms));
     match broker.last_change.reason {
         FenceReason::ConnectionRefused => {
             format!(
@@ -122,14 +122,15 @@ pub(super) fn inactive_reason(facts: &Facts, broker: &BrokerRegistration) -> Str
             )
         }
         FenceReason::SessionTimeout => {
-            "no heartbeat came for a whole session timeout: it hangs, or the network is down"
+            "no heartbeat arrived within the session timeout: the broker is hung, or the network \
+             is down"
                 .to_owned()
         }
         FenceReason::ShutDown => "it was shut down".to_owned(),
         FenceReason::ControlledShutdown => {
-            "it is being stopped, and hands its leaderships over".to_owned()
+            "it is shutting down and handing over its leaderships".to_owned()
         }
-        FenceReason::DirectoryFailed => "its log directory failed; look at the disk".to_owned(),
+        FenceReason::DirectoryFailed => "its log directory failed; check the disk".to_owned(),
         FenceReason::Requested => {
             format!(
                 "it requested fencing because it is not ready to serve; last contact \
@@ -143,12 +144,14 @@ pub(super) fn inactive_reason(facts: &Facts, broker: &BrokerRegistration) -> Str
 }
 
 /// Counts the broker's partitions that have no leader or too few in-sync replicas to accept writes.
-fn unwritable_partitions(facts: &Facts, id: BrokerId) -> usize {
+fn unwritable_partitions(facts: &ClusterFacts, id: BrokerId) -> usize {
     let hosted = facts.image.partitions_hosted_on(id);
     hosted
-        .filter(|it| {
-            let minimum = facts.image.min_insync_replicas(&it.topic.name, it.state);
-            it.state.leader.is_none() || it.state.isr.len() < minimum
+        .filter(|partition| {
+            let minimum = facts
+                .image
+                .min_insync_replicas(&partition.topic.name, partition.state);
+            partition.state.leader.is_none() || partition.state.isr.len() < minimum
         })
         .count()
 }

@@ -10,9 +10,9 @@ use trimaran_api::paths;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::BrokerId;
 
-use super::{Explanation, Facts};
+use super::{ClusterFacts, Explanation};
 
-/// Kept short, because an unresponsive broker is diagnosed from its missing heartbeats.
+/// The timeout is short, because an unresponsive broker is diagnosed from its missing heartbeats.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The log directory section of a broker's `/readyz` response.
@@ -29,7 +29,7 @@ pub(crate) struct DiskReport {
 struct LogDir {
     path: String,
     state: String,
-    /// Why it is out of service.
+    /// The reason why the directory is offline.
     failure: Option<String>,
 }
 
@@ -39,18 +39,23 @@ impl DiskReport {
     }
 
     /// Adds the disk problems of broker `id` and their remedies to the explanation.
-    pub(super) fn explain(&self, facts: &Facts, id: BrokerId, explanation: &mut Explanation) {
+    pub(super) fn explain(
+        &self,
+        facts: &ClusterFacts,
+        id: BrokerId,
+        explanation: &mut Explanation,
+    ) {
         for warning in &self.warnings {
             explanation.add_cause(warning);
         }
         for dir in &self.log_dirs {
             if let Some(failure) = &dir.failure {
                 explanation.add_cause(failure);
-                explanation.add_command(facts.restart_of_broker(id));
+                explanation.add_command(facts.restart_broker_command(id));
             } else if dir.state == "lacks-room" {
                 explanation.add_command(format!(
-                    "trimaran topic alter TOPIC --set retention.ms=1d   (largest last, on its machine: \
-                     du -s {}/logs/* | sort -n)",
+                    "trimaran topic alter TOPIC --set retention.ms=1d   (to find the largest \
+                     logs, run on the broker's machine: du -s {}/logs/* | sort -n)",
                     dir.path
                 ));
             }

@@ -11,16 +11,16 @@ fn orders() -> TopicPartition {
     partition_name("orders-0").unwrap()
 }
 
-fn explained(facts: &Facts) -> Explanation {
-    partition::of(facts, partition::find(facts, &orders()).unwrap())
+fn explain_orders(facts: &ClusterFacts) -> Explanation {
+    partition::explain_partition(facts, partition::find(facts, &orders()).unwrap())
 }
 
 #[test]
-fn a_replica_is_missing_because_its_process_ended() {
+fn exited_broker_is_reported_as_the_cause_of_an_out_of_sync_replica() {
     let dead = [(1, FenceReason::ConnectionRefused)];
     let state = (Some(2), &[2, 3][..], ChangeReason::BrokerFenced);
     let facts = facts(&dead, state, RECENT_CONTACTS);
-    let explanation = explained(&facts);
+    let explanation = explain_orders(&facts);
     assert!(
         explanation
             .state
@@ -35,11 +35,11 @@ fn a_replica_is_missing_because_its_process_ended() {
     );
     assert_eq!(explanation.commands, ["trimaran dev start broker-1"]);
 
-    let explanation = broker(&facts, BrokerId(1)).unwrap();
+    let explanation = explain_broker(&facts, BrokerId(1)).unwrap();
     assert_eq!(explanation.state, "broker 1 went out of service 14.0s ago");
     assert!(explanation.effects[0].contains("1 partition under-replicated; other brokers lead"));
     assert_eq!(explanation.commands[0], "trimaran dev start broker-1");
-    assert!(broker(&facts, BrokerId(7)).is_none());
+    assert!(explain_broker(&facts, BrokerId(7)).is_none());
 }
 
 #[test]
@@ -50,15 +50,15 @@ fn leaderless_partition_lists_election_candidates() {
         (None, &[], ChangeReason::BrokerFenced),
         RECENT_CONTACTS,
     );
-    let explanation = explained(&facts);
+    let explanation = explain_orders(&facts);
     assert!(explanation.state.contains("NO LEADER, 0 of 3"));
     let text = explanation.text();
     assert!(
-        text.contains("broker 1 led last, and leads again"),
+        text.contains("broker 1 was the last leader, and will lead again"),
         "{text}"
     );
     assert!(
-        text.contains("AFFECTS\n  nobody can read or write it"),
+        text.contains("AFFECTS\n  the partition cannot be read or written"),
         "{text}"
     );
     let dry_run_command = "trimaran elect orders-0 --unclean --dry-run";
@@ -76,14 +76,14 @@ fn isr_below_minimum_is_reported_as_blocking_writes() {
         (Some(1), &[1], ChangeReason::BrokerFenced),
         RECENT_CONTACTS,
     );
-    let explanation = explained(&facts);
+    let explanation = explain_orders(&facts);
     assert!(
         explanation
             .causes
             .iter()
-            .any(|it| it.contains("min.insync.replicas is 2"))
+            .any(|cause| cause.contains("min.insync.replicas is 2"))
     );
-    assert!(explanation.effects[0].starts_with("writes with acks=all are refused"));
+    assert!(explanation.effects[0].starts_with("writes with acks=all are rejected"));
     let explanation = reassignment::reassignment(&facts, &orders(), None).unwrap();
     assert!(explanation.state.contains("is not being moved"));
 }
@@ -95,7 +95,7 @@ fn quorum_explanation_reports_fault_tolerance() {
     assert_eq!(explanation.effects, ["one more controller may fail"]);
     assert!(explanation.causes.is_empty());
     let explanation = quorum(&facts(&[], healthy, [Some(50), Some(9_000)]));
-    assert!(explanation.causes[0].contains("controller 3 at 127.0.0.1:9093 does not answer"));
+    assert!(explanation.causes[0].contains("controller 3 at 127.0.0.1:9093 is not responding"));
     assert_eq!(explanation.commands, ["trimaran dev start controller-3"]);
     let mut lost = facts(&[], healthy, [None, None]);
     lost.quorum.leader_id = None;

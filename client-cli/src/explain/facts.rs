@@ -1,4 +1,4 @@
-//! [`Facts`]: the metadata and node status from which explanations are derived.
+//! [`ClusterFacts`]: the metadata and node status from which explanations are derived.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,14 +20,14 @@ use crate::output::age;
 use crate::{broker, dev, features};
 
 /// The timeout for the feature status, for which each node may take a second.
-const FEATURES_WAIT: Duration = Duration::from_secs(2);
+const FEATURES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long another broker may take to report the quorum.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What is known of a cluster at one moment.
+/// A snapshot of the cluster's metadata and node status.
 #[derive(Debug, Clone)]
-pub(crate) struct Facts {
+pub(crate) struct ClusterFacts {
     pub(crate) image: MetadataImage,
     /// The status of every registered broker.
     pub(crate) brokers: Vec<BrokerStatus>,
@@ -43,7 +43,7 @@ pub(crate) struct Facts {
     pub(crate) is_dev: bool,
 }
 
-impl Facts {
+impl ClusterFacts {
     /// Collects the facts from the cluster. A broker may reach only controllers that have lost the quorum, so
     /// the other brokers are tried before the quorum is reported as lost.
     pub(crate) async fn gather(connection: &Connection) -> Result<Self> {
@@ -63,17 +63,19 @@ impl Facts {
         let brokers = broker::fetch_brokers(connection).await?.brokers;
         let image = Source::Now.image(connection).await?;
         // The active controller queries every node for this, so do not wait for one that hangs.
-        let request = tokio::time::timeout(FEATURES_WAIT, features::status(connection));
+        let request = tokio::time::timeout(FEATURES_TIMEOUT, features::fetch_status(connection));
         let features = match quorum.leader_id {
             Some(_) => request.await.ok().and_then(Result::ok),
             None => None,
         };
         let (disks, problems) = tokio::join!(
             disks::fetch_disk_reports(&image),
-            problems::request(connection)
+            problems::fetch_problems(connection)
         );
-        let own = dev::running_brokers(Path::new(".")).unwrap_or_default();
-        let is_dev = own.iter().any(|it| connection.addresses().contains(it));
+        let dev_brokers = dev::running_brokers(Path::new(".")).unwrap_or_default();
+        let is_dev = dev_brokers
+            .iter()
+            .any(|address| connection.addresses().contains(address));
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.ok().and_then(|now| i64::try_from(now.as_millis()).ok());
         Ok(Self {
@@ -88,23 +90,23 @@ impl Facts {
         })
     }
 
-    /// How long ago something happened, as `14.2s ago`.
-    pub(super) fn ago(&self, at: Timestamp) -> String {
+    /// Formats the time elapsed since `at`, such as `14.2s ago`.
+    pub(super) fn format_age(&self, at: Timestamp) -> String {
         age(u64::try_from(self.now.0.saturating_sub(at.0)).ok())
     }
 
-    /// The command that starts a broker.
-    pub(super) fn start_of_broker(&self, id: BrokerId) -> String {
-        self.start("broker", &id)
+    /// Returns the command that starts a broker.
+    pub(super) fn start_broker_command(&self, id: BrokerId) -> String {
+        self.start_command("broker", &id)
     }
 
     /// Returns the active controller's status of a broker.
     pub(super) fn broker_status(&self, id: BrokerId) -> Option<&BrokerStatus> {
-        self.brokers.iter().find(|it| it.broker_id == id)
+        self.brokers.iter().find(|status| status.broker_id == id)
     }
 
-    /// The command that ends a broker and starts it again.
-    pub(super) fn restart_of_broker(&self, id: BrokerId) -> String {
+    /// Returns the command that restarts a broker.
+    pub(super) fn restart_broker_command(&self, id: BrokerId) -> String {
         if self.is_dev {
             format!("trimaran dev stop broker-{id} && trimaran dev start broker-{id}")
         } else {
@@ -112,8 +114,8 @@ impl Facts {
         }
     }
 
-    /// The command that starts a node.
-    pub(super) fn start(&self, kind: &str, id: &dyn std::fmt::Display) -> String {
+    /// Returns the command that starts a node.
+    pub(super) fn start_command(&self, kind: &str, id: &dyn std::fmt::Display) -> String {
         if self.is_dev {
             format!("trimaran dev start {kind}-{id}")
         } else {
@@ -122,7 +124,7 @@ impl Facts {
     }
 }
 
-/// A connection to a broker that reaches an active controller, if there is one.
+/// Returns a connection to a broker that can reach an active controller, if there is one.
 async fn broker_with_quorum(image: &MetadataImage) -> Option<Connection> {
     let probes = image.brokers.iter().map(|broker| async {
         let connection = Connection::open(vec![broker.client_address.clone()]).ok()?;

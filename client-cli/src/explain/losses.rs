@@ -1,4 +1,4 @@
-//! Elections that may have lost acknowledged records, as far back as the metadata log goes.
+//! Searches the retained metadata log for elections that may have lost acknowledged records.
 
 use std::time::Duration;
 
@@ -6,15 +6,15 @@ use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataRecord};
 use trimaran_types::{Timestamp, TopicIdPartition};
 
-use super::{Explanation, Facts};
+use super::{ClusterFacts, Explanation};
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::metadata::log_page;
 
 /// Adds a cause for every election of the partition that may have lost records.
-pub(super) async fn add(
+pub(super) async fn add_possible_losses(
     connection: &Connection,
-    facts: &Facts,
+    facts: &ClusterFacts,
     partition: TopicIdPartition,
     explanation: &mut Explanation,
 ) -> Result {
@@ -23,7 +23,9 @@ pub(super) async fn add(
         let page = log_page(connection, next, Duration::ZERO).await?;
         for entry in &page.entries {
             for record in &entry.records {
-                if let Some(loss) = loss(facts, record, partition, entry.timestamp) {
+                if let Some(loss) =
+                    describe_possible_loss(facts, record, partition, entry.timestamp)
+                {
                     explanation.add_cause(loss);
                 }
             }
@@ -35,8 +37,8 @@ pub(super) async fn add(
     }
 }
 
-fn loss(
-    facts: &Facts,
+fn describe_possible_loss(
+    facts: &ClusterFacts,
     record: &MetadataRecord,
     partition: TopicIdPartition,
     at: Option<Timestamp>,
@@ -56,10 +58,11 @@ fn loss(
     if (*topic_id, change.partition) != (partition.topic_id, partition.partition) {
         return None;
     }
-    let when = at.map_or_else(|| "once".to_owned(), |at| facts.ago(at));
+    let when = at.map_or_else(|| "once".to_owned(), |at| facts.format_age(at));
     Some(format!(
-        "acknowledged records may have been LOST {when}: broker {leader} was elected though it may have \
-         lacked some ({}); its log says from which offset on",
+        "acknowledged records may have been LOST {when}: broker {leader} was elected although it \
+         may have been missing some ({}); that broker's log output gives the first affected \
+         offset",
         change.reason
     ))
 }
@@ -89,16 +92,25 @@ mod tests {
         let at = Some(Timestamp(9_000));
         let second = Some(Some(BrokerId(2)));
         let unclean = elected(ChangeReason::ElectedUncleanly, second);
-        let text = loss(&facts, &unclean, id(topic_id), at).unwrap();
+        let text = describe_possible_loss(&facts, &unclean, id(topic_id), at).unwrap();
         assert!(
             text.contains("LOST 5.0s ago: broker 2 was elected"),
             "{text}"
         );
         let other = TopicId::from_uuid(uuid::Uuid::from_u128(8));
-        assert_eq!(loss(&facts, &unclean, id(other), at), None);
+        assert_eq!(
+            describe_possible_loss(&facts, &unclean, id(other), at),
+            None
+        );
         let clean = elected(ChangeReason::Elected, second);
-        assert_eq!(loss(&facts, &clean, id(topic_id), at), None);
-        let nobody = elected(ChangeReason::ElectedUncleanly, None);
-        assert_eq!(loss(&facts, &nobody, id(topic_id), at), None);
+        assert_eq!(
+            describe_possible_loss(&facts, &clean, id(topic_id), at),
+            None
+        );
+        let no_leader = elected(ChangeReason::ElectedUncleanly, None);
+        assert_eq!(
+            describe_possible_loss(&facts, &no_leader, id(topic_id), at),
+            None
+        );
     }
 }

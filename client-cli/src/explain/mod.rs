@@ -15,11 +15,11 @@ mod reassignment;
 use clap::Subcommand;
 use trimaran_types::{BrokerId, TopicPartition};
 
-pub(crate) use broker::{broker, metadata_problem as trouble_of_broker};
+pub(crate) use broker::{explain_broker, metadata_problem as trouble_of_broker};
 pub(crate) use explanation::Explanation;
-pub(crate) use facts::Facts;
+pub(crate) use facts::ClusterFacts;
 pub(crate) use features::features;
-pub(crate) use partition::of as partition_at_hand;
+pub(crate) use partition::explain_partition as partition_at_hand;
 pub(crate) use problems::{has_disk_trouble, problem, reported_problems};
 pub(crate) use quorum::quorum;
 
@@ -28,7 +28,7 @@ use crate::failure::{Failure, Result};
 use crate::output::Printer;
 use crate::reassign::{self, partition_name};
 
-/// What to explain.
+/// The `explain` subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ExplainCommand {
     /// Explain why a partition is leaderless or under-replicated.
@@ -55,25 +55,33 @@ pub(crate) enum ExplainCommand {
 
 impl ExplainCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
-        let facts = Facts::gather(connection).await?;
+        let facts = ClusterFacts::gather(connection).await?;
         let explanation = match self {
             Self::Quorum => quorum(&facts),
-            Self::Broker { broker: id } => broker(&facts, BrokerId(id)).ok_or_else(|| {
-                Failure::failed(format!("no broker {id} is registered"))
-                    .try_next("trimaran broker list")
-            })?,
+            Self::Broker { broker: id } => {
+                explain_broker(&facts, BrokerId(id)).ok_or_else(|| {
+                    Failure::failed(format!("no broker {id} is registered"))
+                        .try_next("trimaran broker list")
+                })?
+            }
             Self::Partition { partition: name } => {
-                let found =
+                let partition_ref =
                     partition::find(&facts, &name).ok_or_else(|| unknown_partition(&name))?;
-                let mut explanation = partition::of(&facts, found);
-                losses::add(connection, &facts, found.id(), &mut explanation).await?;
+                let mut explanation = partition::explain_partition(&facts, partition_ref);
+                losses::add_possible_losses(
+                    connection,
+                    &facts,
+                    partition_ref.id(),
+                    &mut explanation,
+                )
+                .await?;
                 explanation
             }
             Self::Reassignment { partition: name } => {
-                let moves = reassign::under_way(connection).await?;
-                let progress = moves
-                    .iter()
-                    .find(|it| it.topic_name == name.topic && it.partition_id == name.partition);
+                let reassignments = reassign::under_way(connection).await?;
+                let progress = reassignments.iter().find(|candidate| {
+                    candidate.topic_name == name.topic && candidate.partition_id == name.partition
+                });
                 reassignment::reassignment(&facts, &name, progress)
                     .ok_or_else(|| unknown_partition(&name))?
             }

@@ -1,14 +1,14 @@
-//! Why a partition lacks a leader or replicas.
+//! Explains why a partition is leaderless or under-replicated.
 
 use trimaran_metadata::{ChangeReason, PartitionRef, PartitionState};
 use trimaran_types::{BrokerId, TopicPartition};
 
 use super::broker::inactive_reason;
-use super::{Explanation, Facts};
+use super::{ClusterFacts, Explanation};
 use crate::output::list;
 
-/// The partition of this name, if there is one.
-pub(super) fn find<'a>(facts: &'a Facts, name: &TopicPartition) -> Option<PartitionRef<'a>> {
+/// Looks up a partition by name.
+pub(super) fn find<'a>(facts: &'a ClusterFacts, name: &TopicPartition) -> Option<PartitionRef<'a>> {
     let topic = facts.image.topics.by_name(&name.topic)?;
     Some(PartitionRef {
         topic,
@@ -17,44 +17,49 @@ pub(super) fn find<'a>(facts: &'a Facts, name: &TopicPartition) -> Option<Partit
     })
 }
 
-/// Explains a partition.
-pub(crate) fn of(facts: &Facts, found: PartitionRef<'_>) -> Explanation {
-    let state = found.state;
-    let name = format!("{}-{}", found.topic.name, found.partition);
-    let (in_sync, all) = (state.isr.len(), state.replicas.len());
-    let led = match state.leader {
+/// Explains a partition's leader, ISR and fault tolerance.
+pub(crate) fn explain_partition(facts: &ClusterFacts, partition: PartitionRef<'_>) -> Explanation {
+    let state = partition.state;
+    let name = format!("{}-{}", partition.topic.name, partition.partition);
+    let (in_sync, replica_count) = (state.isr.len(), state.replicas.len());
+    let leader_text = match state.leader {
         Some(leader) => format!("is led by broker {leader}"),
         None => "has NO LEADER".to_owned(),
     };
-    let since = facts.ago(state.last_change.origin.at);
+    let since = facts.format_age(state.last_change.origin.at);
     let mut explanation = Explanation::new(format!(
-        "{name} {led}, {in_sync} of {all} replicas in sync; last change {since}: {}",
+        "{name} {leader_text}, {in_sync} of {replica_count} replicas in sync; last change {since}: {}",
         state.last_change.reason
     ));
-    for broker in state.replicas.iter().filter(|it| !state.isr.contains(it)) {
-        explain_out_of_sync(facts, found, *broker, &mut explanation);
+    for broker in state
+        .replicas
+        .iter()
+        .filter(|replica| !state.isr.contains(replica))
+    {
+        explain_out_of_sync(facts, partition, *broker, &mut explanation);
     }
     if state.leader.is_none() {
-        without_leader(facts, found, &mut explanation);
+        explain_leaderless(facts, partition, &mut explanation);
     } else {
-        tolerance(facts, found, &mut explanation);
+        explain_fault_tolerance(facts, partition, &mut explanation);
     }
     explanation
 }
 
-/// Why a replica is not in sync.
+/// Adds the reason why the replica on `broker` is not in the ISR.
 fn explain_out_of_sync(
-    facts: &Facts,
-    found: PartitionRef<'_>,
+    facts: &ClusterFacts,
+    partition: PartitionRef<'_>,
     broker: BrokerId,
     explanation: &mut Explanation,
 ) {
-    let state = found.state;
+    let state = partition.state;
     let Some(registration) = facts.image.brokers.get(broker) else {
         explanation.add_cause(format!(
-            "broker {broker} has left the cluster, and its replica with it"
+            "broker {broker} has left the cluster, so its replica is lost"
         ));
-        explanation.add_command("trimaran rebalance --execute   (others take its replicas)");
+        explanation
+            .add_command("trimaran rebalance --execute   (moves its replicas to other brokers)");
         return;
     };
     if !registration.is_active() {
@@ -63,80 +68,96 @@ fn explain_out_of_sync(
             inactive_reason(facts, registration)
         ));
         if registration.fenced {
-            explanation.add_command(facts.start_of_broker(broker));
+            explanation.add_command(facts.start_broker_command(broker));
         }
         return;
     }
-    let is_gone = state
+    let is_directory_lost = state
         .directory_of(broker)
         .is_some_and(|directory| !registration.directories.contains(&directory));
-    let is_about_it = state.last_change.broker == Some(broker);
+    let change_concerns_broker = state.last_change.broker == Some(broker);
     let cause = if state.adding_replicas.contains(&broker) {
-        "is being added to the partition, and copies it"
-    } else if is_gone {
-        "lost the log directory of the replica, and copies it again"
+        "is being added to the partition and is catching up"
+    } else if is_directory_lost {
+        "lost the replica's log directory and is replicating the partition again"
     } else {
         match state.last_change.reason {
-            ChangeReason::IsrShrunkByLag if is_about_it => "fell behind the leader",
-            ChangeReason::ReplicaDamaged if is_about_it => {
-                "found its replica damaged, and copies it again"
+            ChangeReason::IsrShrunkByLag if change_concerns_broker => "fell behind the leader",
+            ChangeReason::ReplicaDamaged if change_concerns_broker => {
+                "found its replica corrupt and is replicating the partition again"
             }
-            ChangeReason::DirectoryFailed if is_about_it => "reported that its directory failed",
-            _ => "is in service, and copies what it lacks",
+            ChangeReason::DirectoryFailed if change_concerns_broker => {
+                "reported that its directory failed"
+            }
+            _ => "is in service and is catching up",
         }
     };
     explanation.add_cause(format!("broker {broker} {cause}"));
     explanation.add_command(format!(
-        "curl http://{}/readyz   (what broker {broker} says of it)",
+        "curl http://{}/readyz   (shows the replica status of broker {broker})",
         registration.client_address
     ));
 }
 
 /// Explains which replicas could lead, and the cost of an unclean election.
-fn without_leader(facts: &Facts, found: PartitionRef<'_>, explanation: &mut Explanation) {
-    let state = found.state;
+fn explain_leaderless(
+    facts: &ClusterFacts,
+    partition: PartitionRef<'_>,
+    explanation: &mut Explanation,
+) {
+    let state = partition.state;
     let holders = state.isr.iter().chain(&state.eligible_leader_replicas);
     let holders: Vec<BrokerId> = holders.copied().collect();
     let last = state.last_known_eligible.first().copied();
-    explanation.add_effect("nobody can read or write it");
+    explanation.add_effect("the partition cannot be read or written");
     match (&holders[..], last) {
-        ([], None) => explanation.add_cause("no replica is known to hold every acknowledged record"),
+        ([], None) => {
+            explanation.add_cause("no replica is known to hold every acknowledged record")
+        }
         ([], Some(last)) => explanation.add_cause(format!(
-            "no replica surely holds every acknowledged record; broker {last} led last, and leads again once it \
-             is back with its log"
+            "no replica is known to have every acknowledged record; broker {last} was the last \
+             leader, and will lead again once it returns with its log"
         )),
         ([holder], _) => explanation.add_cause(format!(
-            "only broker {holder} surely holds every acknowledged record, so nobody else may lead"
+            "only broker {holder} is known to have every acknowledged record, so no other broker \
+             may lead"
         )),
         _ => explanation.add_cause(format!(
-            "only brokers {} surely hold every acknowledged record, so nobody else may lead",
+            "only brokers {} are known to have every acknowledged record, so no other broker may \
+             lead",
             list(&holders)
         )),
     }
     let missing = holders.into_iter().chain(last);
-    for holder in missing.filter(|it| !facts.image.brokers.is_active(*it)) {
-        explanation.add_command(facts.start_of_broker(holder));
+    for holder in missing.filter(|replica| !facts.image.brokers.is_active(*replica)) {
+        explanation.add_command(facts.start_broker_command(holder));
     }
     explanation.add_command(format!(
-        "trimaran elect {}-{} --unclean --dry-run   (who else could lead, and what would be LOST)",
-        found.topic.name, found.partition
+        "trimaran elect {}-{} --unclean --dry-run   (shows which other replica could lead, and \
+         what would be LOST)",
+        partition.topic.name, partition.partition
     ));
 }
 
-/// Those out of sync that hold every acknowledged record, too (KIP-966).
-fn eligible(state: &PartitionState, explanation: &mut Explanation) {
+/// Adds the eligible leader replicas, which are outside the ISR but have every acknowledged record
+/// (KIP-966).
+fn explain_eligible_replicas(state: &PartitionState, explanation: &mut Explanation) {
     let eligible = &state.eligible_leader_replicas;
     if !eligible.is_empty() {
         explanation.add_cause(format!(
-            "broker {} holds every acknowledged record, too, and may lead (eligible leader replicas)",
+            "broker {} also has every acknowledged record and may lead (eligible leader replicas)",
             list(eligible)
         ));
     }
 }
 
 /// Explains whether the partition accepts writes and how many more failures it tolerates.
-fn tolerance(facts: &Facts, found: PartitionRef<'_>, explanation: &mut Explanation) {
-    let (name, state) = (&found.topic.name, found.state);
+fn explain_fault_tolerance(
+    facts: &ClusterFacts,
+    partition: PartitionRef<'_>,
+    explanation: &mut Explanation,
+) {
+    let (name, state) = (&partition.topic.name, partition.state);
     let minimum = facts.image.min_insync_replicas(name, state);
     let in_sync = state.isr.len();
     match in_sync.checked_sub(minimum) {
@@ -144,20 +165,21 @@ fn tolerance(facts: &Facts, found: PartitionRef<'_>, explanation: &mut Explanati
             explanation.add_cause(format!(
                 "{in_sync} in sync, and min.insync.replicas is {minimum}"
             ));
-            eligible(state, explanation);
+            explain_eligible_replicas(state, explanation);
             explanation.add_effect(
-                "writes with acks=all are refused, and readers see nothing new until another replica is \
-                 in sync",
+                "writes with acks=all are rejected, and consumers see no new records until \
+                 another replica is in sync",
             );
         }
         Some(0) if state.replicas.len() > minimum => explanation.add_effect(
-            "reads and writes go on; with one more failure, writes with acks=all would be refused",
+            "reads and writes continue; with one more failure, writes with acks=all would be \
+             rejected",
         ),
         Some(0) => explanation.add_effect(format!(
-            "reads and writes go on; all {minimum} in-sync replicas are needed for writes"
+            "reads and writes continue; all {minimum} in-sync replicas are needed for writes"
         )),
         Some(spare) => explanation.add_effect(format!(
-            "reads and writes go on, and {spare} more of its brokers may fail"
+            "reads and writes continue, and {spare} more of its brokers may fail"
         )),
     }
 }

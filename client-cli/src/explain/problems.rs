@@ -1,4 +1,4 @@
-//! The problems that brokers report about themselves, as explanations.
+//! Turns the problems that brokers report about themselves into explanations.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use trimaran_api::paths;
 use trimaran_api::problems::{BrokerProblems, ClusterProblemsResponse, Problem, kinds};
 use trimaran_types::BrokerId;
 
-use super::{Explanation, Facts, trouble_of_broker};
+use super::{ClusterFacts, Explanation, trouble_of_broker};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 
 /// Requests the problems of all brokers in service.
-pub(super) async fn request(connection: &Connection) -> Result<Vec<BrokerProblems>> {
+pub(super) async fn fetch_problems(connection: &Connection) -> Result<Vec<BrokerProblems>> {
     let response = connection.read(paths::BROKER_PROBLEMS, &[], Duration::ZERO, None);
     match response.await {
         Ok(ClusterProblemsResponse { brokers }) => Ok(brokers),
@@ -23,12 +23,19 @@ pub(super) async fn request(connection: &Connection) -> Result<Vec<BrokerProblem
     }
 }
 
-/// The reported problems, without those that other facts already explain. Those facts also cover brokers of
-/// earlier releases.
-pub(crate) fn reported_problems(facts: &Facts) -> impl Iterator<Item = (BrokerId, &Problem)> {
+/// Returns the reported problems, except those that other facts already explain. Those facts are
+/// preferred because they also cover brokers of earlier releases.
+pub(crate) fn reported_problems(
+    facts: &ClusterFacts,
+) -> impl Iterator<Item = (BrokerId, &Problem)> {
     let reports = facts.problems.iter();
-    let in_service = reports.filter(|it| facts.image.brokers.is_active(it.broker_id));
-    let all = in_service.flat_map(|it| it.problems.iter().map(|problem| (it.broker_id, problem)));
+    let in_service = reports.filter(|report| facts.image.brokers.is_active(report.broker_id));
+    let all = in_service.flat_map(|report| {
+        report
+            .problems
+            .iter()
+            .map(|problem| (report.broker_id, problem))
+    });
     all.filter(|(id, problem)| match problem.kind.as_str() {
         kinds::LOG_DIRECTORY => !has_disk_trouble(facts, *id),
         kinds::METADATA_FEED => trouble_of_broker(facts, *id).is_none(),
@@ -36,11 +43,15 @@ pub(crate) fn reported_problems(facts: &Facts) -> impl Iterator<Item = (BrokerId
     })
 }
 
-/// Whether broker `id` has a full or failed disk. A broker without file descriptors rejects appends as if its
-/// disk were full, but needs a different remedy, so its own problem report explains it instead.
-pub(crate) fn has_disk_trouble(facts: &Facts, id: BrokerId) -> bool {
-    let reports = facts.problems.iter().filter(|it| it.broker_id == id);
-    let mut problems = reports.flat_map(|it| &it.problems);
+/// Returns whether broker `id` has a full or failed disk. A broker that has run out of file
+/// descriptors rejects appends as if its disk were full, but needs a different remedy, so its own
+/// problem report explains it instead.
+pub(crate) fn has_disk_trouble(facts: &ClusterFacts, id: BrokerId) -> bool {
+    let reports = facts
+        .problems
+        .iter()
+        .filter(|report| report.broker_id == id);
+    let mut problems = reports.flat_map(|report| &report.problems);
     facts
         .disks
         .get(&id)

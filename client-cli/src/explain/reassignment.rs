@@ -1,16 +1,16 @@
-//! How far a reassignment is, and what holds it up.
+//! Explains the progress of a reassignment and what delays it.
 
 use trimaran_api::rest::ReassignmentData;
 use trimaran_types::TopicPartition;
 
 use super::broker::inactive_reason;
-use super::{Explanation, Facts};
+use super::{ClusterFacts, Explanation};
 use crate::output::list;
 
-/// Explains the move of a partition; `None` when there is no such partition. `progress` is what the brokers
-/// say of it.
+/// Explains the reassignment of a partition, using the `progress` that the brokers report. Returns
+/// `None` if the partition does not exist.
 pub(crate) fn reassignment(
-    facts: &Facts,
+    facts: &ClusterFacts,
     name: &TopicPartition,
     progress: Option<&ReassignmentData>,
 ) -> Option<Explanation> {
@@ -23,7 +23,7 @@ pub(crate) fn reassignment(
         )));
     }
     let target: Vec<_> = state.target_replicas().collect();
-    let copied = progress.and_then(|it| Some((it.bytes_total?, it.bytes_left?)));
+    let copied = progress.and_then(|data| Some((data.bytes_total?, data.bytes_left?)));
     let copied = copied.map_or_else(String::new, |(total, left)| {
         let done = total.saturating_sub(left).saturating_mul(100);
         format!(", {}% copied", done.checked_div(total).unwrap_or(100))
@@ -32,17 +32,19 @@ pub(crate) fn reassignment(
         "{name} is being reassigned to brokers {}{copied}",
         list(&target)
     ));
-    for broker in target.iter().filter(|it| !state.isr.contains(it)) {
+    for broker in target.iter().filter(|replica| !state.isr.contains(replica)) {
         match facts.image.brokers.get(*broker) {
-            Some(known) if known.is_active() => {
-                explanation.add_cause(format!("broker {broker} is not in sync yet; it copies"));
+            Some(registration) if registration.is_active() => {
+                explanation.add_cause(format!(
+                    "broker {broker} is not in sync yet; it is catching up"
+                ));
             }
-            Some(known) => {
-                let cause = inactive_reason(facts, known);
+            Some(registration) => {
+                let cause = inactive_reason(facts, registration);
                 explanation.add_cause(format!(
                     "it is STUCK: broker {broker} is out of service: {cause}"
                 ));
-                explanation.add_command(facts.start_of_broker(*broker));
+                explanation.add_command(facts.start_broker_command(*broker));
             }
             None => {
                 explanation.add_cause(format!("it is STUCK: broker {broker} has left the cluster"))
@@ -50,7 +52,7 @@ pub(crate) fn reassignment(
         }
     }
     if state.leader.is_none() {
-        explanation.add_cause("it is STUCK: the partition has no leader to copy from");
+        explanation.add_cause("it is STUCK: the partition has no leader to replicate from");
         explanation.add_command(format!("trimaran explain partition {name}"));
     }
     let rate = "follower.replication.throttled.rate";
@@ -61,18 +63,18 @@ pub(crate) fn reassignment(
     });
     for (broker, bytes) in throttled {
         explanation.add_cause(format!(
-            "broker {broker} may copy {bytes} bytes a second at most ({rate})"
+            "broker {broker} is throttled to {bytes} bytes per second ({rate})"
         ));
         explanation.add_command(format!(
-            "trimaran config unset {rate}   (as fast as it goes)"
+            "trimaran config unset {rate}   (removes the throttle)"
         ));
     }
     explanation.add_effect(
-        "reads and writes go on as before; the old replicas count until the new ones are in sync",
+        "reads and writes continue; the old replicas remain until the new ones are in sync",
     );
     explanation.add_command("trimaran reassign list   (bytes and time left)");
     explanation.add_command(format!(
-        "trimaran reassign cancel {name}   (it stays where it was)"
+        "trimaran reassign cancel {name}   (keeps the original replicas)"
     ));
     Some(explanation)
 }

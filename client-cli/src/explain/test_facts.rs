@@ -1,4 +1,4 @@
-//! A small cluster for tests: three brokers and three controllers, and topics as the test wants them.
+//! Test fixtures for a cluster of three brokers, three controllers and one topic.
 
 use trimaran_metadata::record::{Partition, RegisterBroker, Topic};
 use trimaran_metadata::{ChangeReason, FenceReason, LeaderRecovery, MetadataImage, MetadataRecord};
@@ -7,7 +7,7 @@ use trimaran_types::{
     TopicName,
 };
 
-use super::Facts;
+use super::ClusterFacts;
 
 pub(crate) fn ids(ids: &[u32]) -> Vec<BrokerId> {
     ids.iter().copied().map(BrokerId).collect()
@@ -17,10 +17,11 @@ fn uuid(number: u32) -> uuid::Uuid {
     uuid::Uuid::from_u128(0xffff + u128::from(number))
 }
 
-/// Brokers 1 to 3; those with a reason are fenced for it.
+/// Returns the registrations of brokers 1 to 3. The brokers in `fenced` are fenced with the given
+/// reason.
 fn brokers(fenced: &[(u32, FenceReason)]) -> Vec<MetadataRecord> {
     let register = |id: u32| {
-        let why = fenced.iter().find(|(fenced, _)| *fenced == id);
+        let fence_entry = fenced.iter().find(|(fenced, _)| *fenced == id);
         RegisterBroker {
             broker_id: BrokerId(id),
             incarnation_id: trimaran_types::IncarnationId::from_uuid(uuid(id)),
@@ -30,9 +31,9 @@ fn brokers(fenced: &[(u32, FenceReason)]) -> Vec<MetadataRecord> {
             kafka_address: None,
             rack: None,
             directories: vec![trimaran_types::DirectoryId::from_uuid(uuid(id))],
-            fenced: why.is_some(),
+            fenced: fence_entry.is_some(),
             in_controlled_shutdown: false,
-            reason: why.map_or(FenceReason::CaughtUp, |(_, reason)| *reason),
+            reason: fence_entry.map_or(FenceReason::CaughtUp, |(_, reason)| *reason),
             origin: None,
         }
         .into()
@@ -40,7 +41,8 @@ fn brokers(fenced: &[(u32, FenceReason)]) -> Vec<MetadataRecord> {
     (1..=3).map(register).collect()
 }
 
-/// The topic `orders` with one partition on brokers 1 to 3, with this leader and these in sync.
+/// Returns the records of the topic `orders`, which has one partition on brokers 1 to 3 with the
+/// given leader and ISR.
 fn orders(leader: Option<u32>, isr: &[u32], reason: ChangeReason) -> [MetadataRecord; 2] {
     let topic_id = TopicId::from_uuid(uuid(9));
     let topic = Topic {
@@ -74,12 +76,13 @@ fn orders(leader: Option<u32>, isr: &[u32], reason: ChangeReason) -> [MetadataRe
     [topic.into(), partition.into()]
 }
 
-/// The whole cluster; `contacts` is when the leading controller 1 heard of the others.
+/// Builds the facts of the test cluster. `contacts` holds the milliseconds since the leader,
+/// controller 1, last had contact with each of the other controllers.
 pub(crate) fn facts(
     fenced: &[(u32, FenceReason)],
     (leader, isr, reason): (Option<u32>, &[u32], ChangeReason),
     contacts: [Option<u64>; 2],
-) -> Facts {
+) -> ClusterFacts {
     let mut records = brokers(fenced);
     records.extend(orders(leader, isr, reason));
     let image = MetadataImage::default().replay_pending(&records).unwrap();
@@ -100,7 +103,7 @@ pub(crate) fn facts(
         "leader_epoch": 3, "high_watermark": 7, "applied_index": 6, "snapshot_index": null,
         "log_start": 0, "voters": voters,
     });
-    Facts {
+    ClusterFacts {
         image,
         brokers: Vec::new(),
         features: None,

@@ -1,16 +1,16 @@
-//! `trimaran group describe`.
+//! `trimaran group describe`: shows a group's state, members and lag.
 
 use serde::Serialize;
 use trimaran_api::rest::{GroupData, GroupMemberData, LagData, ResourceList};
 
-use super::lag::{HEADER, NOTHING, cells};
-use super::list::word;
-use super::path;
+use super::group_path;
+use super::lag::{HEADER, NO_OFFSETS_MESSAGE, lag_cells};
+use super::list::format_enum;
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::table;
 
-/// A group with its members, and how far it is behind.
+/// A group with its members and its lag per partition.
 #[derive(Debug, Serialize)]
 pub(super) struct GroupDescription {
     group: GroupData,
@@ -20,10 +20,11 @@ pub(super) struct GroupDescription {
 
 /// Fetches a group with its members and lag.
 pub(super) async fn describe(connection: &Connection, group: &str) -> Result<GroupDescription> {
-    let path = path(connection, group).await?;
-    let below = |part: &str| format!("{path}/{part}");
-    let members: ResourceList<GroupMemberData> = connection.get(&below("consumers"), &[]).await?;
-    let lags: ResourceList<LagData> = connection.get(&below("lags"), &[]).await?;
+    let path = group_path(connection, group).await?;
+    let subresource = |part: &str| format!("{path}/{part}");
+    let members: ResourceList<GroupMemberData> =
+        connection.get(&subresource("consumers"), &[]).await?;
+    let lags: ResourceList<LagData> = connection.get(&subresource("lags"), &[]).await?;
     Ok(GroupDescription {
         group: connection.get(&path, &[]).await?,
         members: members.data,
@@ -31,22 +32,22 @@ pub(super) async fn describe(connection: &Connection, group: &str) -> Result<Gro
     })
 }
 
-/// The group as text.
-pub(super) fn text(described: &GroupDescription) -> String {
+/// Formats the group description as text.
+pub(super) fn format_description(description: &GroupDescription) -> String {
     let GroupDescription {
         group,
         members,
         lags,
-    } = described;
+    } = description;
     let total: i64 = lags.iter().filter_map(|lag| lag.lag).sum();
     let head = format!(
         "Group: {}  State: {}  Members: {}  Lag: {total} records",
         group.consumer_group_id,
-        word(&group.state),
+        format_enum(&group.state),
         members.len(),
     );
     if lags.is_empty() {
-        return format!("{head}\n\n{NOTHING}");
+        return format!("{head}\n\n{NO_OFFSETS_MESSAGE}");
     }
     let header: Vec<_> = HEADER.into_iter().chain(["CONSUMER"]).collect();
     format!(
@@ -56,7 +57,7 @@ pub(super) fn text(described: &GroupDescription) -> String {
 }
 
 fn row(lag: &LagData) -> Vec<String> {
-    let mut row = cells(lag);
+    let mut row = lag_cells(lag);
     row.push(match lag.consumer_id.as_str() {
         "" => "-".to_owned(),
         consumer => consumer.to_owned(),

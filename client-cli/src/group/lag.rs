@@ -1,4 +1,4 @@
-//! `trimaran group lag`.
+//! `trimaran group lag`: shows a group's lag per partition, once or repeatedly.
 
 use std::io::IsTerminal as _;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -8,17 +8,17 @@ use serde::Serialize;
 use trimaran_api::rest::{LagData, ResourceList};
 use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicName};
 
-use super::path;
+use super::group_path;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{OutputFormat, Printer, notice, table, timestamp};
 
-/// Pause between two tables.
+/// The refresh interval of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// The escape sequence that clears the terminal.
-const CLEAR: &[u8] = b"\x1b[H\x1b[J";
+const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[J";
 
-/// The columns of [`cells`].
+/// The column headers for [`lag_cells`].
 pub(super) const HEADER: [&str; 6] = [
     "TOPIC",
     "PARTITION",
@@ -28,7 +28,7 @@ pub(super) const HEADER: [&str; 6] = [
     "TIME-LAG",
 ];
 
-/// Whose lag to show.
+/// Arguments of `trimaran group lag`.
 #[derive(Debug, Args)]
 pub(crate) struct LagArguments {
     /// The group.
@@ -39,20 +39,20 @@ pub(crate) struct LagArguments {
     /// Only this partition of the topic.
     #[arg(short, long, requires = "topic")]
     partition: Option<u32>,
-    /// Measure every two seconds, until Ctrl-C. With --output json, each time is a line.
+    /// Refresh every two seconds until Ctrl-C. With --output json, each measurement is one line.
     #[arg(short, long)]
     watch: bool,
 }
 
-/// How far a group is behind.
+/// One measurement of a group's lag.
 #[derive(Debug, Serialize)]
 struct LagReport {
     group: String,
     /// Milliseconds since 1970, on this machine's clock.
     measured_at: Timestamp,
-    /// Records in all of these partitions.
+    /// The total lag of the listed partitions, in records.
     total_lag: i64,
-    /// The age of the oldest of them.
+    /// The age of the oldest unconsumed record, in seconds.
     max_lag_seconds: f64,
     lags: Vec<LagData>,
 }
@@ -60,17 +60,17 @@ struct LagReport {
 impl LagArguments {
     /// Prints the lag once, or repeatedly with `--watch`.
     pub(super) async fn run(&self, connection: &Connection, printer: &mut Printer) -> Result {
-        let mut measured = self.measure(connection).await?;
+        let mut report = self.measure(connection).await?;
         if !self.watch {
-            return printer.result(&measured, text);
+            return printer.result(&report, format_report);
         }
         loop {
-            show(&measured, printer)?;
-            measured = loop {
+            print_watch_update(&report, printer)?;
+            report = loop {
                 tokio::time::sleep(WATCH_INTERVAL).await;
                 match self.measure(connection).await {
-                    Ok(measured) => break measured,
-                    Err(failure) if failure.is_kafka(KafkaError::GroupIdNotFound) => {
+                    Ok(report) => break report,
+                    Err(failure) if failure.has_kafka_error(KafkaError::GroupIdNotFound) => {
                         return Err(failure);
                     }
                     // Keep watching, because the broker may recover.
@@ -81,12 +81,12 @@ impl LagArguments {
     }
 
     async fn measure(&self, connection: &Connection) -> Result<LagReport> {
-        let path = format!("{}/lags", path(connection, &self.group).await?);
+        let path = format!("{}/lags", group_path(connection, &self.group).await?);
         let all: ResourceList<LagData> = connection.get(&path, &[]).await?;
         let mut lags = all.data;
-        lags.retain(|lag| self.wants(lag));
+        lags.retain(|lag| self.matches_filter(lag));
         if let Some(topic) = self.topic.as_ref().filter(|_| lags.is_empty()) {
-            return Err(self.nothing_of(connection, topic).await);
+            return Err(self.no_offsets_error(connection, topic).await);
         }
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
         let ms = since_1970.unwrap_or_default().as_millis();
@@ -102,23 +102,26 @@ impl LagArguments {
         })
     }
 
-    fn wants(&self, lag: &LagData) -> bool {
-        let is_partition = |wanted| lag.partition_id == PartitionIndex(wanted);
-        self.topic.as_ref().is_none_or(|it| *it == lag.topic_name)
+    fn matches_filter(&self, lag: &LagData) -> bool {
+        let is_partition = |requested| lag.partition_id == PartitionIndex(requested);
+        self.topic
+            .as_ref()
+            .is_none_or(|topic| *topic == lag.topic_name)
             && self.partition.is_none_or(is_partition)
     }
 
-    /// Why there is nothing to show of a topic.
-    async fn nothing_of(&self, connection: &Connection, topic: &TopicName) -> Failure {
-        let (mut path, mut named) = (format!("topics/{topic}"), format!("topic {topic}"));
+    /// Builds the error for a topic without lag entries: either the topic or partition does not
+    /// exist, or the group does not consume it.
+    async fn no_offsets_error(&self, connection: &Connection, topic: &TopicName) -> Failure {
+        let (mut path, mut subject) = (format!("topics/{topic}"), format!("topic {topic}"));
         if let Some(partition) = self.partition {
             path.push_str(&format!("/partitions/{partition}"));
-            named = format!("{topic}-{partition}");
+            subject = format!("{topic}-{partition}");
         }
         match connection.get::<serde::de::IgnoredAny>(&path, &[]).await {
             Err(failure) => failure,
             Ok(_) => Failure::failed(format!(
-                "group '{}' does not read {named}, and has no offset there",
+                "group '{}' does not consume {subject} and has no committed offset for it",
                 self.group
             ))
             .try_next(format!("trimaran group lag {}", self.group)),
@@ -126,59 +129,60 @@ impl LagArguments {
     }
 }
 
-fn show(measured: &LagReport, printer: &mut Printer) -> Result {
+fn print_watch_update(report: &LagReport, printer: &mut Printer) -> Result {
     if printer.format() == OutputFormat::Json {
-        printer.json_line(measured)?;
+        printer.json_line(report)?;
         return printer.flush();
     }
     let is_terminal = std::io::stdout().is_terminal();
     if is_terminal {
-        printer.raw(CLEAR)?;
+        printer.raw(CLEAR_SCREEN)?;
     }
-    let at = timestamp(Some(measured.measured_at));
-    printer.line(&format!("{at}  group {}\n", measured.group))?;
-    printer.line(&text(measured))?;
+    let at = timestamp(Some(report.measured_at));
+    printer.line(&format!("{at}  group {}\n", report.group))?;
+    printer.line(&format_report(report))?;
     if !is_terminal {
         printer.line("")?;
     }
     printer.flush()
 }
 
-fn text(measured: &LagReport) -> String {
-    if measured.lags.is_empty() {
-        return NOTHING.to_owned();
+fn format_report(report: &LagReport) -> String {
+    if report.lags.is_empty() {
+        return NO_OFFSETS_MESSAGE.to_owned();
     }
-    let mut rows: Vec<_> = measured.lags.iter().map(cells).collect();
+    let mut rows: Vec<_> = report.lags.iter().map(lag_cells).collect();
     let none = String::new;
     rows.push(vec![
         "TOTAL".to_owned(),
         none(),
         none(),
         none(),
-        measured.total_lag.to_string(),
-        behind(measured.max_lag_seconds),
+        report.total_lag.to_string(),
+        format_time_lag(report.max_lag_seconds),
     ]);
     table(&HEADER, rows)
 }
 
 /// The message for a group without assignments or committed offsets.
-pub(super) const NOTHING: &str = "nothing is read, and no offset is committed";
+pub(super) const NO_OFFSETS_MESSAGE: &str =
+    "the group has no assigned partitions and no committed offsets";
 
-/// A partition as a row.
-pub(super) fn cells(lag: &LagData) -> Vec<String> {
+/// Formats a partition's lag as table cells.
+pub(super) fn lag_cells(lag: &LagData) -> Vec<String> {
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     vec![
         lag.topic_name.to_string(),
         lag.partition_id.to_string(),
-        or_dash(lag.current_offset.map(|it| it.to_string())),
-        or_dash(lag.log_end_offset.map(|it| it.to_string())),
-        or_dash(lag.lag.map(|it| it.to_string())),
-        or_dash(lag.lag_seconds.map(behind)),
+        or_dash(lag.current_offset.map(|value| value.to_string())),
+        or_dash(lag.log_end_offset.map(|value| value.to_string())),
+        or_dash(lag.lag.map(|value| value.to_string())),
+        or_dash(lag.lag_seconds.map(format_time_lag)),
     ]
 }
 
-/// How old the next record is, to the second.
-fn behind(seconds: f64) -> String {
+/// Formats the age of the next record to consume, truncated to whole seconds.
+fn format_time_lag(seconds: f64) -> String {
     let whole = Duration::try_from_secs_f64(seconds)
         .unwrap_or_default()
         .as_secs();
@@ -194,27 +198,27 @@ mod tests {
             "kind": "KafkaConsumerLag", "metadata": { "self": "x" },
             "cluster_id": "AAAAAAAAAAAAAAAAAAAAAg", "consumer_group_id": "g", "topic_name": "t",
             "partition_id": partition, "current_offset": current, "log_end_offset": 7,
-            "lag": current.map(|it| 7 - it), "lag_seconds": seconds, "consumer_id": "",
+            "lag": current.map(|value| 7 - value), "lag_seconds": seconds, "consumer_id": "",
             "instance_id": null, "client_id": "",
         }))
         .unwrap()
     }
 
     #[test]
-    fn what_is_not_known_is_a_dash_and_the_last_line_has_the_total() {
+    fn unknown_values_are_dashes_and_last_row_is_the_total() {
         let lags = vec![
             lag(0, Some(2), Some(61.7)),
             lag(1, None, None),
             lag(2, Some(4), Some(0.4)),
         ];
-        let measured = LagReport {
+        let report = LagReport {
             group: "g".to_owned(),
             measured_at: Timestamp(0),
             total_lag: 8,
             max_lag_seconds: 61.7,
             lags,
         };
-        let text = text(&measured);
+        let text = format_report(&report);
         let rows: Vec<Vec<&str>> = text
             .lines()
             .map(|line| line.split_whitespace().collect())

@@ -1,4 +1,4 @@
-//! `trimaran group list`.
+//! `trimaran group list`: lists the consumer groups.
 
 use trimaran_api::rest::{GroupData, ResourceList};
 
@@ -6,35 +6,35 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::table;
 
-/// Every group.
-pub(super) async fn all(connection: &Connection) -> Result<Vec<GroupData>> {
+/// Fetches all consumer groups.
+pub(super) async fn fetch_groups(connection: &Connection) -> Result<Vec<GroupData>> {
     let cluster_id = connection.cluster_id().await?;
     let path = format!("v3/clusters/{cluster_id}/consumer-groups");
     let list: ResourceList<GroupData> = connection.get(&path, &[]).await?;
     Ok(list.data)
 }
 
-/// The groups as a table.
-pub(super) fn text(groups: &[GroupData]) -> String {
+/// Formats the groups as a table.
+pub(super) fn format_groups(groups: &[GroupData]) -> String {
     if groups.is_empty() {
         return "no consumer groups yet; try: trimaran consume TOPIC --group NAME".to_owned();
     }
     let rows = groups.iter().map(|group| {
         vec![
             group.consumer_group_id.clone(),
-            word(&group.state),
+            format_enum(&group.state),
             group.members_count.to_string(),
             match group.is_simple {
                 true => "offsets only".to_owned(),
-                false => word(&group.group_type),
+                false => format_enum(&group.group_type),
             },
         ]
     });
     table(&["GROUP", "STATE", "MEMBERS", "TYPE"], rows.collect())
 }
 
-/// A word of the API as people read it.
-pub(super) fn word<T: serde::Serialize>(value: &T) -> String {
+/// Formats an API enum value for display, in lower case and with spaces instead of underscores.
+pub(super) fn format_enum<T: serde::Serialize>(value: &T) -> String {
     let text = serde_json::to_value(value).unwrap_or_default();
     let text = text.as_str().unwrap_or("-").replace('_', " ");
     text.to_ascii_lowercase()

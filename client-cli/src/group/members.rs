@@ -1,23 +1,26 @@
-//! `trimaran group members`.
+//! `trimaran group members`: lists a group's members and their assignments.
 
 use trimaran_api::rest::{GroupMemberData, ResourceList};
 use trimaran_types::{PartitionIndex, TopicName};
 
-use super::list::word;
-use super::path;
+use super::group_path;
+use super::list::format_enum;
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::table;
 
-/// The members of a group.
-pub(super) async fn all(connection: &Connection, group: &str) -> Result<Vec<GroupMemberData>> {
-    let path = format!("{}/consumers", path(connection, group).await?);
+/// Fetches the members of a group.
+pub(super) async fn fetch_members(
+    connection: &Connection,
+    group: &str,
+) -> Result<Vec<GroupMemberData>> {
+    let path = format!("{}/consumers", group_path(connection, group).await?);
     let members: ResourceList<GroupMemberData> = connection.get(&path, &[]).await?;
     Ok(members.data)
 }
 
-/// The members as a table.
-pub(super) fn text(members: &[GroupMemberData]) -> String {
+/// Formats the members as a table.
+pub(super) fn format_members(members: &[GroupMemberData]) -> String {
     if members.is_empty() {
         return "the group has no members now".to_owned();
     }
@@ -36,7 +39,7 @@ fn row(member: &GroupMemberData) -> Vec<String> {
     let or_dash = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
     let partitions = member.partitions.iter();
     let partitions: Vec<_> = partitions
-        .map(|(topic, read)| of_topic(topic, read))
+        .map(|(topic, assigned)| format_assignment(topic, assigned))
         .collect();
     vec![
         member.consumer_id.clone(),
@@ -46,17 +49,17 @@ fn row(member: &GroupMemberData) -> Vec<String> {
         member
             .protocol
             .as_ref()
-            .map_or_else(|| "-".to_owned(), word),
+            .map_or_else(|| "-".to_owned(), format_enum),
         or_dash(&partitions.join(" ")),
     ]
 }
 
-/// `orders:0-2,5`, from partitions in their order.
-fn of_topic(topic: &TopicName, partitions: &[PartitionIndex]) -> String {
-    let runs = partitions.chunk_by(|one, next| one.0 + 1 == next.0);
+/// Formats sorted partitions as ranges, such as `orders:0-2,5`.
+fn format_assignment(topic: &TopicName, partitions: &[PartitionIndex]) -> String {
+    let runs = partitions.chunk_by(|previous, next| previous.0 + 1 == next.0);
     let runs = runs.filter_map(|run| match run {
         [] => None,
-        [one] => Some(one.to_string()),
+        [single] => Some(single.to_string()),
         [first, .., last] => Some(format!("{first}-{last}")),
     });
     format!("{topic}:{}", runs.collect::<Vec<_>>().join(","))
@@ -67,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_says_who_it_is_and_what_it_reads() {
+    fn member_row_shows_identity_and_assignment() {
         let member = |partitions: serde_json::Value| -> GroupMemberData {
             serde_json::from_value(serde_json::json!({
                 "kind": "KafkaConsumer", "metadata": { "self": "x" },

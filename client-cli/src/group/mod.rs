@@ -16,28 +16,28 @@ use crate::connection::{Connection, escape_segment};
 use crate::failure::Result;
 use crate::output::Printer;
 
-/// What to do with consumer groups.
+/// The `group` subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
     /// List all consumer groups.
     #[command(visible_alias = "ls")]
     List,
-    /// Show how far a group is behind in each partition, and which member reads it.
+    /// Show a group's lag and the assigned member for each partition.
     Describe {
         /// The group.
         group: String,
     },
-    /// Show how far a group is behind: in records, and by the age of the next one.
+    /// Show a group's lag, in records and as the age of the next record.
     Lag(LagArguments),
-    /// Show the members of a group, and what each reads.
+    /// Show the members of a group and their assigned partitions.
     Members {
         /// The group.
         group: String,
     },
-    /// Set the offsets of a group without members.
+    /// Set the committed offsets of a group that has no members.
     #[command(visible_alias = "seek")]
     ResetOffsets(ResetArguments),
-    /// Delete a group without members, and its offsets.
+    /// Delete a group that has no members, including its offsets.
     #[command(visible_alias = "rm")]
     Delete {
         /// The group.
@@ -48,21 +48,23 @@ pub(crate) enum GroupCommand {
 impl GroupCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         match self {
-            Self::List => printer.result(&list::all(connection).await?, |all| list::text(all)),
+            Self::List => printer.result(&list::fetch_groups(connection).await?, |all| {
+                list::format_groups(all)
+            }),
             Self::Describe { group } => printer.result(
                 &describe::describe(connection, &group).await?,
-                describe::text,
+                describe::format_description,
             ),
             Self::Lag(arguments) => arguments.run(connection, &mut printer).await,
             Self::Members { group } => printer
-                .result(&members::all(connection, &group).await?, |all| {
-                    members::text(all)
+                .result(&members::fetch_members(connection, &group).await?, |all| {
+                    members::format_members(all)
                 }),
             Self::ResetOffsets(arguments) => {
-                printer.result(&arguments.reset(connection).await?, reset::text)
+                printer.result(&arguments.reset(connection).await?, reset::format_result)
             }
             Self::Delete { group } => {
-                let path = path(connection, &group).await?;
+                let path = group_path(connection, &group).await?;
                 connection
                     .send_mutation::<(), ()>(Method::DELETE, &path, None)
                     .await?;
@@ -75,7 +77,7 @@ impl GroupCommand {
 }
 
 /// Returns the REST path of a group.
-async fn path(connection: &Connection, group: &str) -> Result<String> {
+async fn group_path(connection: &Connection, group: &str) -> Result<String> {
     let cluster_id = connection.cluster_id().await?;
     Ok(format!(
         "v3/clusters/{cluster_id}/consumer-groups/{}",

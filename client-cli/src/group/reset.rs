@@ -1,4 +1,4 @@
-//! `trimaran group reset-offsets`.
+//! `trimaran group reset-offsets`: sets a group's committed offsets for one topic.
 
 use clap::Args;
 use futures_util::future::join_all;
@@ -10,13 +10,13 @@ use trimaran_api::rest::{
 };
 use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicName};
 
-use super::path;
+use super::group_path;
 use crate::connection::Connection;
-use crate::consume::{CONCURRENT_OFFSET_REQUESTS, Start, parse_time};
+use crate::consume::{CONCURRENT_OFFSET_REQUESTS, StartPosition, parse_time};
 use crate::failure::{Failure, Result};
 use crate::output::table;
 
-/// Where a group is to go on.
+/// Arguments of `trimaran group reset-offsets`.
 #[derive(Debug, Args)]
 pub(crate) struct ResetArguments {
     /// The group.
@@ -30,9 +30,9 @@ pub(crate) struct ResetArguments {
     /// The next record to read: earliest, latest, an offset, -10 for ten records before the end, or a time
     /// as for --to-time.
     #[arg(long, required_unless_present = "to_time", allow_hyphen_values = true)]
-    to: Option<Start>,
-    /// The first record of this time or later: ISO 8601, milliseconds since 1970, or how long ago:
-    /// -1h, -90s.
+    to: Option<StartPosition>,
+    /// Reset to the first record at or after this time: ISO 8601, milliseconds since 1970, or a
+    /// relative time such as -1h or -90s.
     #[arg(
         long,
         value_name = "TIME",
@@ -46,57 +46,60 @@ pub(crate) struct ResetArguments {
     dry_run: bool,
 }
 
-/// What became of the offsets, or would.
+/// The offset changes that were applied, or that a dry run would apply.
 #[derive(Debug, Serialize)]
-pub(super) struct Reset {
+pub(super) struct ResetResult {
     group: String,
     topic: TopicName,
     dry_run: bool,
-    offsets: Vec<Change>,
+    offsets: Vec<OffsetChange>,
 }
 
 #[derive(Debug, Serialize)]
-struct Change {
+struct OffsetChange {
     partition: PartitionIndex,
     before: Option<Offset>,
     after: Offset,
 }
 
 impl ResetArguments {
-    /// Sets the offsets, all or none.
-    pub(super) async fn reset(self, connection: &Connection) -> Result<Reset> {
-        let path = format!("{}/offsets", path(connection, &self.group).await?);
-        let known = match connection
+    /// Sets the offsets of all selected partitions atomically.
+    pub(super) async fn reset(self, connection: &Connection) -> Result<ResetResult> {
+        let path = format!("{}/offsets", group_path(connection, &self.group).await?);
+        let committed = match connection
             .get::<ResourceList<GroupOffsetData>>(&path, &[])
             .await
         {
             Ok(list) => list.data,
-            Err(failure) if failure.is_kafka(KafkaError::GroupIdNotFound) => Vec::new(),
+            Err(failure) if failure.has_kafka_error(KafkaError::GroupIdNotFound) => Vec::new(),
             Err(failure) => return Err(failure),
         };
         let start = self
             .to_time
-            .map(Start::Since)
+            .map(StartPosition::Since)
             .or(self.to)
-            .unwrap_or(Start::Latest);
+            .unwrap_or(StartPosition::Latest);
         let mut offsets = Vec::new();
         for partitions in self
             .partitions(connection)
             .await?
             .chunks(CONCURRENT_OFFSET_REQUESTS)
         {
-            let found = partitions.iter().map(|partition| {
+            let resolved = partitions.iter().map(|partition| {
                 start.resolve(connection, &self.topic, *partition, Isolation::default())
             });
-            for (partition, found) in partitions.iter().zip(join_all(found).await) {
-                let (bounds, after) = found?;
-                let is_own = |it: &&GroupOffsetData| {
-                    it.topic_name == self.topic && it.partition_id == *partition
+            for (partition, resolved) in partitions.iter().zip(join_all(resolved).await) {
+                let (bounds, after) = resolved?;
+                let is_this_partition = |entry: &&GroupOffsetData| {
+                    entry.topic_name == self.topic && entry.partition_id == *partition
                 };
-                offsets.push(Change {
+                offsets.push(OffsetChange {
                     partition: *partition,
-                    before: known.iter().find(is_own).map(|it| it.next_offset),
-                    // As Kafka's tool does: an offset that the log does not have is the nearest one.
+                    before: committed
+                        .iter()
+                        .find(is_this_partition)
+                        .map(|entry| entry.next_offset),
+                    // Like Kafka's tool, clamp an out-of-range offset to the bounds of the log.
                     after: after.clamp(bounds.beginning_offset, bounds.end_offset),
                 });
             }
@@ -112,9 +115,10 @@ impl ResetArguments {
                 data: data.collect(),
             };
             let set = connection.send_mutation::<_, ()>(Method::PUT, &path, Some(&body));
-            set.await.map_err(|failure| hinted(failure, &self.group))?;
+            set.await
+                .map_err(|failure| with_members_hint(failure, &self.group))?;
         }
-        Ok(Reset {
+        Ok(ResetResult {
             group: self.group,
             topic: self.topic,
             dry_run: self.dry_run,
@@ -129,22 +133,28 @@ impl ResetArguments {
         let topic: TopicV2 = connection
             .get(&format!("topics/{}", self.topic), &[])
             .await?;
-        Ok(topic.partitions.iter().map(|it| it.partition).collect())
+        Ok(topic
+            .partitions
+            .iter()
+            .map(|entry| entry.partition)
+            .collect())
     }
 }
 
 /// Adds a hint, because UNKNOWN_MEMBER_ID does not make clear that the group has active members.
-fn hinted(failure: Failure, group: &str) -> Failure {
-    if failure.is_kafka(KafkaError::UnknownMemberId) {
-        failure.try_next(format!("trimaran group members {group}   (who they are)"))
+fn with_members_hint(failure: Failure, group: &str) -> Failure {
+    if failure.has_kafka_error(KafkaError::UnknownMemberId) {
+        failure.try_next(format!(
+            "trimaran group members {group}   (lists the active members)"
+        ))
     } else {
         failure
     }
 }
 
-/// The result for people.
-pub(super) fn text(reset: &Reset) -> String {
-    let Reset { group, topic, .. } = reset;
+/// Formats the result as text.
+pub(super) fn format_result(reset: &ResetResult) -> String {
+    let ResetResult { group, topic, .. } = reset;
     let head = match reset.dry_run {
         true => format!(
             "group '{group}' would continue in '{topic}' at these offsets; nothing is changed"
@@ -156,7 +166,7 @@ pub(super) fn text(reset: &Reset) -> String {
             change.partition.to_string(),
             change
                 .before
-                .map_or_else(|| "-".to_owned(), |it| it.to_string()),
+                .map_or_else(|| "-".to_owned(), |offset| offset.to_string()),
             change.after.to_string(),
         ]
     });

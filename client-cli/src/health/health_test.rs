@@ -1,4 +1,4 @@
-//! The verdict goes by what can still be done.
+//! Tests the health verdict for various cluster failures.
 
 use trimaran_api::controller::BrokerStatus;
 use trimaran_api::problems::{BrokerProblems, Problem, Severity, kinds};
@@ -8,20 +8,20 @@ use trimaran_types::BrokerId;
 use super::*;
 use crate::explain::test_facts::facts;
 
-const HEARD: [Option<u64>; 2] = [Some(50), Some(60)];
+const RECENT_CONTACTS: [Option<u64>; 2] = [Some(50), Some(60)];
 
 #[test]
-fn each_state_has_its_cause() {
-    let all = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
-    let well = Verdict::of(&facts(&[], all, HEARD));
-    assert_eq!(well.state, State::Healthy);
+fn state_reflects_controller_broker_and_partition_failures() {
+    let full_isr = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
+    let healthy = Verdict::from_facts(&facts(&[], full_isr, RECENT_CONTACTS));
+    assert_eq!(healthy.state, HealthState::Healthy);
     assert_eq!(
-        well.text(),
+        healthy.text(),
         "HEALTHY  1 of 1 partitions can be written, 0 under-replicated; 3 brokers in service; 3 of 3 \
          controllers, 1 more may fail"
     );
-    let silent = Verdict::of(&facts(&[], all, [Some(50), None]));
-    assert_eq!(silent.state, State::Degraded);
+    let silent = Verdict::from_facts(&facts(&[], full_isr, [Some(50), None]));
+    assert_eq!(silent.state, HealthState::Degraded);
     assert!(
         silent
             .text()
@@ -29,10 +29,10 @@ fn each_state_has_its_cause() {
     );
 
     let dead = [(1, FenceReason::ConnectionRefused)];
-    let two = (Some(2), &[2, 3][..], ChangeReason::BrokerFenced);
-    let lacking = Verdict::of(&facts(&dead, two, HEARD));
-    assert_eq!(lacking.state, State::Degraded);
-    let text = lacking.text();
+    let two_in_sync = (Some(2), &[2, 3][..], ChangeReason::BrokerFenced);
+    let under_replicated = Verdict::from_facts(&facts(&dead, two_in_sync, RECENT_CONTACTS));
+    assert_eq!(under_replicated.state, HealthState::Degraded);
+    let text = under_replicated.text();
     assert!(
         text.contains("1 under-replicated; 2 brokers in service, 1 missing"),
         "{text}"
@@ -40,63 +40,64 @@ fn each_state_has_its_cause() {
     assert!(text.contains("why: its process has ended"), "{text}");
 
     let dead = [1, 2].map(|id| (id, FenceReason::ShutDown));
-    let one = (Some(3), &[3][..], ChangeReason::BrokerFenced);
-    let stuck = Verdict::of(&facts(&dead, one, HEARD));
-    assert_eq!(stuck.state, State::Critical);
+    let one_in_sync = (Some(3), &[3][..], ChangeReason::BrokerFenced);
+    let stuck = Verdict::from_facts(&facts(&dead, one_in_sync, RECENT_CONTACTS));
+    assert_eq!(stuck.state, HealthState::Critical);
     assert!(
         stuck
             .text()
             .starts_with("CRITICAL  0 of 1 partitions can be written")
     );
-    let mut lost = facts(&[], all, HEARD);
+    let mut lost = facts(&[], full_isr, RECENT_CONTACTS);
     lost.quorum.leader_id = None;
-    assert_eq!(Verdict::of(&lost).state, State::Critical);
+    assert_eq!(Verdict::from_facts(&lost).state, HealthState::Critical);
 }
 
-/// What the active controller hears of the brokers 1 to 3.
-fn heard(told: [serde_json::Value; 3]) -> Vec<BrokerStatus> {
-    let status = |(id, told): (u32, serde_json::Value)| {
+/// Returns the active controller's status of brokers 1 to 3, with the fields in `overrides`
+/// applied.
+fn broker_statuses(overrides: [serde_json::Value; 3]) -> Vec<BrokerStatus> {
+    let status = |(id, overrides): (u32, serde_json::Value)| {
         let mut status = serde_json::json!({
             "broker_id": id, "broker_epoch": id, "state": "active", "reason": "caught-up",
             "client_address": "h:1", "inter_node_address": "h:2", "rack": null, "leaders": 0,
             "replicas": 0, "in_sync": 0, "last_contact_ms": 40, "metadata_end": 1,
         });
-        let fields = told.as_object().unwrap().clone();
+        let fields = overrides.as_object().unwrap().clone();
         status.as_object_mut().unwrap().extend(fields);
         serde_json::from_value(status).unwrap()
     };
-    (1..).zip(told).map(status).collect()
+    (1..).zip(overrides).map(status).collect()
 }
 
 #[test]
-fn a_broker_that_lives_and_does_not_follow_is_named_with_what_helps() {
-    let all = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
-    let well = serde_json::json!({ "metadata_lag_ms": 100 });
-    let late = serde_json::json!({ "metadata_lag_ms": 61_000 });
-    let apart = serde_json::json!({ "metadata_problem": "another metadata history" });
-    let mut cluster = facts(&[], all, HEARD);
-    cluster.brokers = heard([well.clone(), well.clone(), well.clone()]);
-    assert_eq!(Verdict::of(&cluster).state, State::Healthy);
-    cluster.brokers = heard([well, late.clone(), apart.clone()]);
-    let verdict = Verdict::of(&cluster);
-    assert_eq!(verdict.state, State::Degraded);
+fn broker_with_stale_metadata_is_reported_with_a_remedy() {
+    let full_isr = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
+    let healthy = serde_json::json!({ "metadata_lag_ms": 100 });
+    let lagging = serde_json::json!({ "metadata_lag_ms": 61_000 });
+    let diverged = serde_json::json!({ "metadata_problem": "another metadata history" });
+    let mut cluster = facts(&[], full_isr, RECENT_CONTACTS);
+    cluster.brokers = broker_statuses([healthy.clone(), healthy.clone(), healthy.clone()]);
+    assert_eq!(Verdict::from_facts(&cluster).state, HealthState::Healthy);
+    cluster.brokers = broker_statuses([healthy, lagging.clone(), diverged.clone()]);
+    let verdict = Verdict::from_facts(&cluster);
+    assert_eq!(verdict.state, HealthState::Degraded);
     let text = verdict.text();
     for part in [
         "3 brokers in service, 2 not following the controllers",
-        "the first of them for 1m",
+        "has lagged for 1m",
         "why: it does not follow the controllers: another metadata history",
         "try: trimaran dev stop broker-3 && trimaran dev start broker-3",
     ] {
         assert!(text.contains(part), "no {part:?} in {text}");
     }
-    cluster.brokers = heard([late, apart.clone(), apart]);
-    assert_eq!(Verdict::of(&cluster).state, State::Critical);
+    cluster.brokers = broker_statuses([lagging, diverged.clone(), diverged]);
+    assert_eq!(Verdict::from_facts(&cluster).state, HealthState::Critical);
 }
 
 #[test]
-fn a_full_or_failed_disk_is_named_with_what_helps() {
-    let all = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
-    let mut cluster = facts(&[], all, HEARD);
+fn full_or_failed_disk_is_reported_with_a_remedy() {
+    let full_isr = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
+    let mut cluster = facts(&[], full_isr, RECENT_CONTACTS);
     let full = serde_json::json!({
         "warnings": ["/data is full"],
         "log_dirs": [{ "path": "/data", "state": "lacks-room", "failure": null }],
@@ -105,13 +106,13 @@ fn a_full_or_failed_disk_is_named_with_what_helps() {
         "warnings": [],
         "log_dirs": [{ "path": "/b", "state": "failed", "failure": "/b has failed" }],
     });
-    let well =
+    let healthy =
         serde_json::json!({ "log_dirs": [{ "path": "/c", "state": "ok", "failure": null }] });
-    let told = [(1, well), (2, full), (3, failed)];
-    let report = |(id, told)| (BrokerId(id), serde_json::from_value(told).unwrap());
-    cluster.disks = told.into_iter().map(report).collect();
-    let verdict = Verdict::of(&cluster);
-    assert_eq!(verdict.state, State::Degraded);
+    let reports = [(1, healthy), (2, full), (3, failed)];
+    let report = |(id, json)| (BrokerId(id), serde_json::from_value(json).unwrap());
+    cluster.disks = reports.into_iter().map(report).collect();
+    let verdict = Verdict::from_facts(&cluster);
+    assert_eq!(verdict.state, HealthState::Degraded);
     let text = verdict.text();
     for part in [
         "3 brokers in service, 2 with a full or failed disk",
@@ -124,23 +125,27 @@ fn a_full_or_failed_disk_is_named_with_what_helps() {
 }
 
 #[test]
-fn nodes_of_another_release_are_a_note_and_no_fault() {
-    let all = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
-    let node = |node: &str, known: Option<u16>| {
-        let version = known.map(|known| format!("0.{known}.0"));
-        serde_json::json!({ "node": node, "version": version, "metadata_version_max": known })
+fn mixed_releases_produce_a_note_and_stay_healthy() {
+    let full_isr = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
+    let node = |node: &str, max_version: Option<u16>| {
+        let version = max_version.map(|max_version| format!("0.{max_version}.0"));
+        serde_json::json!({ "node": node, "version": version, "metadata_version_max": max_version })
     };
-    let mut cluster = facts(&[], all, HEARD);
-    let mut told = |possible: Option<u16>, nodes: [serde_json::Value; 2]| {
+    let mut cluster = facts(&[], full_isr, RECENT_CONTACTS);
+    let mut verdict_text = |possible: Option<u16>, nodes: [serde_json::Value; 2]| {
         let features = serde_json::json!({
             "metadata_version": 1, "metadata_version_possible": possible, "nodes": nodes,
         });
         cluster.features = Some(serde_json::from_value(features).unwrap());
-        let verdict = Verdict::of(&cluster);
-        assert_eq!(verdict.state, State::Healthy, "an upgrade waits for this");
+        let verdict = Verdict::from_facts(&cluster);
+        assert_eq!(
+            verdict.state,
+            HealthState::Healthy,
+            "a rolling upgrade waits for the healthy state"
+        );
         verdict.text()
     };
-    let mixed = told(
+    let mixed = verdict_text(
         Some(1),
         [node("controller-1", Some(3)), node("broker-2", Some(1))],
     );
@@ -148,20 +153,20 @@ fn nodes_of_another_release_are_a_note_and_no_fault() {
         mixed.contains("why: broker-2 runs release 0.1.0"),
         "{mixed}"
     );
-    let ready = told(
+    let ready = verdict_text(
         Some(3),
         [node("controller-1", Some(3)), node("broker-2", Some(3))],
     );
     assert!(ready.contains("try: trimaran features upgrade"), "{ready}");
-    let mute = told(
+    let unresponsive = verdict_text(
         None,
         [node("controller-1", Some(1)), node("broker-2", None)],
     );
     assert!(
-        mute.contains("note: broker-2 sends signs of life"),
-        "{mute}"
+        unresponsive.contains("note: broker-2 is alive"),
+        "{unresponsive}"
     );
-    let dead = told(
+    let dead = verdict_text(
         None,
         [node("controller-1", Some(1)), node("broker-9", None)],
     );
@@ -169,7 +174,7 @@ fn nodes_of_another_release_are_a_note_and_no_fault() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_unknown() {
+async fn unreachable_cluster_exits_with_the_unknown_code() {
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = free.local_addr().unwrap().to_string();
     drop(free);
@@ -179,13 +184,17 @@ async fn nobody_there_is_unknown() {
         .run(&connection, printer)
         .await;
     let code = failure.unwrap_err().exit_code();
-    assert_eq!(code, std::process::ExitCode::from(UNKNOWN));
+    assert_eq!(code, std::process::ExitCode::from(EXIT_CODE_UNKNOWN));
 }
 
 #[test]
 fn the_severity_of_a_reported_problem_decides_the_state() {
     let verdict = |kind: &str, severity| {
-        let mut facts = facts(&[], (Some(1), &[1, 2, 3], ChangeReason::Created), HEARD);
+        let mut facts = facts(
+            &[],
+            (Some(1), &[1, 2, 3], ChangeReason::Created),
+            RECENT_CONTACTS,
+        );
         let problem = Problem {
             kind: kind.to_owned(),
             severity,
@@ -198,16 +207,24 @@ fn the_severity_of_a_reported_problem_decides_the_state() {
             broker_id: BrokerId(2),
             problems: vec![problem],
         }];
-        Verdict::of(&facts)
+        Verdict::from_facts(&facts)
     };
     for (kind, severity, state) in [
         (
             kinds::INTERNAL_TOPIC_REPLICAS,
             Severity::Note,
-            State::Healthy,
+            HealthState::Healthy,
         ),
-        ("of-a-later-release", Severity::Degraded, State::Degraded),
-        (kinds::DAMAGED_LOG, Severity::Critical, State::Critical),
+        (
+            "of-a-later-release",
+            Severity::Degraded,
+            HealthState::Degraded,
+        ),
+        (
+            kinds::DAMAGED_LOG,
+            Severity::Critical,
+            HealthState::Critical,
+        ),
     ] {
         let verdict = verdict(kind, severity);
         assert_eq!(verdict.state, state);

@@ -7,93 +7,94 @@ use serde::Serialize;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_types::BrokerId;
 
-use crate::explain::{self, Explanation, Facts};
+use crate::explain::{self, ClusterFacts, Explanation};
 use crate::output::{counted, grouped};
 use crate::quorum::QuorumHealth;
 
-/// Partitions that are explained one by one; the others are as many more of the same.
-const PARTITIONS_MAX: usize = 5;
+/// Maximum number of partitions to explain individually. The others are only counted.
+const EXPLAINED_PARTITIONS_MAX: usize = 5;
 
-/// How well a cluster is. The numbers are those of monitoring plugins, and exit codes.
+/// The overall health of a cluster. The values are the exit codes, and follow the convention of
+/// monitoring plugins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum State {
-    /// Nothing is missing.
+pub(super) enum HealthState {
+    /// No problems were found.
     Healthy = 0,
-    /// All of it works, with less to spare.
+    /// The cluster is fully available, but with reduced redundancy.
     Degraded = 1,
-    /// Something does not work.
+    /// The cluster is partly or fully unavailable.
     Critical = 2,
 }
 
-/// How many of the partitions lack what.
+/// The number of partitions in total and in each unhealthy state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Partitions {
+pub(super) struct PartitionCounts {
     all: usize,
-    /// Without a leader.
+    /// Partitions without a leader.
     leaderless: usize,
-    /// With a leader, and fewer in sync than `min.insync.replicas`.
+    /// Partitions with a leader, but with fewer in-sync replicas than `min.insync.replicas`.
     under_min_isr: usize,
-    /// With fewer replicas in sync than there are to be.
+    /// Partitions with fewer in-sync replicas than their replication factor.
     under_replicated: usize,
-    /// With a leader and enough in-sync replicas, but writes time out.
+    /// Partitions with a leader and enough in-sync replicas, whose writes time out.
     timing_out: usize,
 }
 
-/// Whether a cluster is well, and why not.
+/// The health of a cluster, with explanations of its problems.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Verdict {
-    pub(super) state: State,
-    /// One line.
+    pub(super) state: HealthState,
+    /// A one-line summary.
     pub(super) summary: String,
-    pub(super) partitions: Partitions,
-    /// What is wrong, the worst first.
+    pub(super) partitions: PartitionCounts,
+    /// The problems, most severe first.
     pub(super) problems: Vec<Explanation>,
-    /// What is worth knowing, and no fault.
+    /// Informational notes, which do not affect the state.
     pub(super) notes: Vec<Explanation>,
 }
 
 impl Verdict {
-    /// Judges a cluster.
-    pub(super) fn of(facts: &Facts) -> Self {
-        let strength = QuorumHealth::from_status(&facts.quorum);
+    /// Evaluates the health of a cluster.
+    pub(super) fn from_facts(facts: &ClusterFacts) -> Self {
+        let quorum_health = QuorumHealth::from_status(&facts.quorum);
         let has_leader = facts.quorum.leader_id.is_some();
-        let brokers = Brokers::of(facts);
-        let (mut partitions, unusable_partitions) = count(facts);
+        let brokers = BrokerStates::from_facts(facts);
+        let (mut partitions, unusable_partitions) = count_partitions(facts);
         let mut reported: Vec<_> = explain::reported_problems(facts).collect();
         reported.sort_by_key(|(_, problem)| Reverse(problem.severity));
         let timing_out = reported.iter().map(|(_, problem)| problem);
-        let timing_out = timing_out.filter(|it| it.kind == kinds::WRITES_TIMING_OUT);
-        partitions.timing_out = timing_out.map(|it| it.partitions).sum();
+        let timing_out = timing_out.filter(|problem| problem.kind == kinds::WRITES_TIMING_OUT);
+        partitions.timing_out = timing_out.map(|problem| problem.partitions).sum();
         let is_critical = reported
             .iter()
-            .any(|(_, it)| it.severity == Severity::Critical);
-        let (noted, reported): (Vec<_>, Vec<_>) = reported
+            .any(|(_, problem)| problem.severity == Severity::Critical);
+        let (informational, reported): (Vec<_>, Vec<_>) = reported
             .into_iter()
             .partition(|(_, problem)| problem.severity == Severity::Note);
         let explain_reported =
             |(id, problem): &(BrokerId, &Problem)| explain::problem(*id, problem);
 
         let mut problems = Vec::new();
-        if !has_leader || strength.alive < strength.voters {
+        if !has_leader || quorum_health.alive < quorum_health.voters {
             problems.push(explain::quorum(facts));
         }
         let faulty = brokers.missing.iter().chain(&brokers.stale_metadata);
         let faulty = faulty.chain(&brokers.with_disk_trouble);
-        problems.extend(faulty.filter_map(|id| explain::broker(facts, *id)));
+        problems.extend(faulty.filter_map(|id| explain::explain_broker(facts, *id)));
         problems.extend(reported.iter().map(explain_reported));
         problems.extend(unusable_partitions);
         let mut notes = explain::features(facts);
-        notes.extend(noted.iter().map(explain_reported));
+        notes.extend(informational.iter().map(explain_reported));
 
         // If no broker follows the controllers, no metadata change takes effect.
         let is_frozen = !has_leader || brokers.in_service == brokers.stale_metadata.len();
         let state = if is_frozen || is_critical || partitions.unusable() > 0 {
-            State::Critical
+            HealthState::Critical
         } else if problems.is_empty() && partitions.under_replicated == 0 {
-            State::Healthy
+            HealthState::Healthy
         } else {
-            State::Degraded
+            HealthState::Degraded
         };
         let reporting: BTreeSet<BrokerId> = reported.iter().map(|(id, _)| *id).collect();
         Self {
@@ -105,26 +106,26 @@ impl Verdict {
         }
     }
 
-    /// The verdict for people.
+    /// Formats the verdict as text.
     pub(super) fn text(&self) -> String {
-        let word = match self.state {
-            State::Healthy => "HEALTHY",
-            State::Degraded => "DEGRADED",
-            State::Critical => "CRITICAL",
+        let label = match self.state {
+            HealthState::Healthy => "HEALTHY",
+            HealthState::Degraded => "DEGRADED",
+            HealthState::Critical => "CRITICAL",
         };
-        let mut text = format!("{word}  {}", self.summary);
+        let mut text = format!("{label}  {}", self.summary);
         for problem in &self.problems {
-            text.push_str(&format!("\n\n{}", in_short(problem)));
+            text.push_str(&format!("\n\n{}", format_brief(problem)));
         }
         for note in &self.notes {
-            text.push_str(&format!("\n\nnote: {}", in_short(note)));
+            text.push_str(&format!("\n\nnote: {}", format_brief(note)));
         }
         text
     }
 }
 
 /// Formats the state, the causes and the first suggested command.
-fn in_short(explanation: &Explanation) -> String {
+fn format_brief(explanation: &Explanation) -> String {
     let mut text = explanation.state.clone();
     for cause in &explanation.causes {
         text.push_str(&format!("\n  why: {cause}"));
@@ -135,7 +136,7 @@ fn in_short(explanation: &Explanation) -> String {
     text
 }
 
-impl Partitions {
+impl PartitionCounts {
     /// The number of partitions that cannot be written.
     const fn unusable(&self) -> usize {
         self.leaderless + self.under_min_isr + self.timing_out
@@ -143,7 +144,7 @@ impl Partitions {
 }
 
 /// The brokers by their state. Each is in at most one of the lists.
-struct Brokers {
+struct BrokerStates {
     in_service: usize,
     /// Out of service while they host replicas. An empty broker that was stopped is not missing.
     missing: Vec<BrokerId>,
@@ -153,9 +154,9 @@ struct Brokers {
     with_disk_trouble: Vec<BrokerId>,
 }
 
-impl Brokers {
-    fn of(facts: &Facts) -> Self {
-        let ids = facts.image.brokers.iter().map(|it| it.broker_id);
+impl BrokerStates {
+    fn from_facts(facts: &ClusterFacts) -> Self {
+        let ids = facts.image.brokers.iter().map(|broker| broker.broker_id);
         let (active, mut missing): (Vec<_>, Vec<_>) =
             ids.partition(|id| facts.image.brokers.is_active(*id));
         missing.retain(|id| facts.image.partitions_hosted_on(*id).next().is_some());
@@ -173,8 +174,14 @@ impl Brokers {
     }
 }
 
-/// The first line of the verdict. `reporting` is the number of brokers that report problems.
-fn summary(facts: &Facts, partitions: Partitions, brokers: &Brokers, reporting: usize) -> String {
+/// Formats the first line of the verdict. `reporting` is the number of brokers that report
+/// problems.
+fn summary(
+    facts: &ClusterFacts,
+    partitions: PartitionCounts,
+    brokers: &BrokerStates,
+    reporting: usize,
+) -> String {
     let mut summary = format!(
         "{} of {} partitions can be written, {} under-replicated; {} in service",
         grouped(partitions.all.saturating_sub(partitions.unusable())),
@@ -198,36 +205,38 @@ fn summary(facts: &Facts, partitions: Partitions, brokers: &Brokers, reporting: 
             summary.push_str(&format!(", {count} {state}"));
         }
     }
-    let strength = QuorumHealth::from_status(&facts.quorum);
+    let quorum_health = QuorumHealth::from_status(&facts.quorum);
     summary.push_str(&match facts.quorum.leader_id {
         None => "; NO QUORUM".to_owned(),
         Some(_) => format!(
             "; {} of {} controllers, {} more may fail",
-            strength.alive, strength.voters, strength.spare
+            quorum_health.alive, quorum_health.voters, quorum_health.tolerated_failures
         ),
     });
     summary
 }
 
-/// Counts the partitions, and explains the first that cannot be written.
-fn count(facts: &Facts) -> (Partitions, Vec<Explanation>) {
-    let mut partitions = Partitions::default();
+/// Counts the partitions by state, and explains the first few that cannot be written.
+fn count_partitions(facts: &ClusterFacts) -> (PartitionCounts, Vec<Explanation>) {
+    let mut partitions = PartitionCounts::default();
     let mut explained = Vec::new();
-    for found in facts.image.partitions() {
-        let state = found.state;
-        let minimum = facts.image.min_insync_replicas(&found.topic.name, state);
+    for partition in facts.image.partitions() {
+        let state = partition.state;
+        let minimum = facts
+            .image
+            .min_insync_replicas(&partition.topic.name, state);
         partitions.all += 1;
         partitions.under_replicated += usize::from(state.is_under_replicated());
         let is_unusable = if state.leader.is_none() {
             partitions.leaderless += 1;
             true
         } else {
-            let is_under = state.isr.len() < minimum;
-            partitions.under_min_isr += usize::from(is_under);
-            is_under
+            let is_under_min_isr = state.isr.len() < minimum;
+            partitions.under_min_isr += usize::from(is_under_min_isr);
+            is_under_min_isr
         };
-        if is_unusable && explained.len() < PARTITIONS_MAX {
-            explained.push(explain::partition_at_hand(facts, found));
+        if is_unusable && explained.len() < EXPLAINED_PARTITIONS_MAX {
+            explained.push(explain::partition_at_hand(facts, partition));
         }
     }
     (partitions, explained)

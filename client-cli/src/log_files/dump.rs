@@ -1,4 +1,5 @@
-//! `trimaran log dump`.
+//! `trimaran log dump`: prints the batches, records and indexes in partition files, or the contents
+//! of the flush journal.
 
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -9,15 +10,15 @@ use trimaran_commit_log::{InspectEvent, JournalFiles};
 use trimaran_records::{DecompressLimits, decompress};
 use trimaran_types::Offset;
 
-use super::{Asked, journal, seen_json, seen_text, unreadable};
+use super::{Inspection, event_json, event_text, journal, read_error};
 use crate::failure::Result;
 use crate::output::{OutputFormat, Printer};
 
-/// What to show.
+/// Arguments of `trimaran log dump`.
 #[derive(Debug, Args)]
 pub(crate) struct DumpArguments {
-    /// A partition's directory, the `logs` folder, a broker's data directory, or a file of the flush
-    /// journal.
+    /// A partition directory, the `logs` directory, a broker's data directory, or a flush journal
+    /// file.
     path: PathBuf,
     /// Show each record, not only its batch.
     #[arg(long)]
@@ -25,7 +26,7 @@ pub(crate) struct DumpArguments {
     /// Show the entries of the indexes, and the producers in the snapshots.
     #[arg(long)]
     indexes: bool,
-    /// Begin with the batch that holds this offset.
+    /// Start at the batch that contains this offset.
     #[arg(long, value_name = "OFFSET")]
     from: Option<i64>,
     /// Stop after this many batches of each partition, or groups of a journal.
@@ -34,28 +35,28 @@ pub(crate) struct DumpArguments {
 }
 
 impl DumpArguments {
-    /// Shows everything under the path.
+    /// Prints the contents of every log under the path.
     pub(super) fn run(&self, printer: &mut Printer) -> Result {
         if let Some(files) = JournalFiles::from_file(&self.path) {
             journal::dump(&self.path, &files, self.limit.unwrap_or(u64::MAX), printer)?;
             return printer.flush();
         }
-        let asked = Asked::find(&self.path)?;
-        show_notes(&asked, printer)?;
-        for dir in &asked.places.partitions {
-            let mut left = self.limit.unwrap_or(u64::MAX);
+        let target = Inspection::find(&self.path)?;
+        print_directory_metadata(&target, printer)?;
+        for dir in &target.targets.partitions {
+            let mut remaining = self.limit.unwrap_or(u64::MAX);
             let mut failed = None;
-            let mut on_seen = |seen: &InspectEvent<'_>| {
-                if !self.wants(seen) {
+            let mut on_event = |event: &InspectEvent<'_>| {
+                if !self.matches_filter(event) {
                     return ControlFlow::Continue(());
                 }
-                if matches!(seen, InspectEvent::Batch { .. }) {
-                    if left == 0 {
+                if matches!(event, InspectEvent::Batch { .. }) {
+                    if remaining == 0 {
                         return ControlFlow::Break(());
                     }
-                    left -= 1;
+                    remaining -= 1;
                 }
-                match self.show(seen, printer) {
+                match self.print_event(event, printer) {
                     Ok(()) => ControlFlow::Continue(()),
                     Err(failure) => {
                         failed = Some(failure);
@@ -63,22 +64,22 @@ impl DumpArguments {
                     }
                 }
             };
-            let inspected = asked.inspect(dir, &mut on_seen);
+            let inspected = target.inspect(dir, &mut on_event);
             if let Some(failure) = failed {
                 return Err(failure);
             }
             match inspected {
                 Ok(Some(_)) => {}
-                Ok(None) => show_deleted(dir, printer)?,
-                Err(error) if error.kind() == ErrorKind::NotFound => show_deleted(dir, printer)?,
-                Err(error) => return Err(unreadable(dir, &error)),
+                Ok(None) => print_deleted(dir, printer)?,
+                Err(error) if error.kind() == ErrorKind::NotFound => print_deleted(dir, printer)?,
+                Err(error) => return Err(read_error(dir, &error)),
             }
         }
         printer.flush()
     }
 
-    fn wants(&self, seen: &InspectEvent<'_>) -> bool {
-        match seen {
+    fn matches_filter(&self, event: &InspectEvent<'_>) -> bool {
+        match event {
             InspectEvent::OffsetEntry { .. }
             | InspectEvent::TimeEntry { .. }
             | InspectEvent::Producer(_) => self.indexes,
@@ -89,12 +90,12 @@ impl DumpArguments {
         }
     }
 
-    fn show(&self, seen: &InspectEvent<'_>, printer: &mut Printer) -> Result {
+    fn print_event(&self, event: &InspectEvent<'_>, printer: &mut Printer) -> Result {
         match printer.format() {
-            OutputFormat::Table => printer.line(&seen_text::text(seen))?,
-            OutputFormat::Json => printer.json_line(&seen_json::json(seen))?,
+            OutputFormat::Table => printer.line(&event_text::format_event(event))?,
+            OutputFormat::Json => printer.json_line(&event_json::format_event(event))?,
         }
-        let InspectEvent::Batch { batch, .. } = seen else {
+        let InspectEvent::Batch { batch, .. } = event else {
             return Ok(());
         };
         if !self.records {
@@ -102,68 +103,70 @@ impl DumpArguments {
         }
         let records = match decompress(batch, &DecompressLimits::default()) {
             Ok(plain) => plain.records(),
-            Err(error) => return unreadable_records(&error.to_string(), printer),
+            Err(error) => return print_unreadable_records(&error.to_string(), printer),
         };
         for record in records {
             match (record, printer.format()) {
-                (Ok(record), OutputFormat::Table) => printer.line(&seen_text::record(&record))?,
+                (Ok(record), OutputFormat::Table) => printer.line(&event_text::record(&record))?,
                 (Ok(record), OutputFormat::Json) => {
-                    printer.json_line(&seen_json::record(&record))?;
+                    printer.json_line(&event_json::record(&record))?;
                 }
-                // The checksum is right, so this was written so.
-                (Err(error), _) => return unreadable_records(&error.to_string(), printer),
+                // The checksum is valid, so the record was already malformed when it was written.
+                (Err(error), _) => return print_unreadable_records(&error.to_string(), printer),
             }
         }
         Ok(())
     }
 }
 
-/// That a broker deleted the partition, or old files of it, while it was shown.
-fn show_deleted(dir: &Path, printer: &mut Printer) -> Result {
+/// Reports that a broker deleted the partition, or some of its old files, during the dump.
+fn print_deleted(dir: &Path, printer: &mut Printer) -> Result {
     match printer.format() {
         OutputFormat::Table => printer.line(&format!(
-            "{}: deleted meanwhile, all of it or old files; the rest is not shown",
+            "{}: the partition or some of its old files were deleted meanwhile; the rest is not \
+             shown",
             dir.display()
         )),
-        OutputFormat::Json => printer.json_line(&seen_json::deleted(dir)),
+        OutputFormat::Json => printer.json_line(&event_json::deleted(dir)),
     }
 }
 
-/// What the folder of logs has noted about all of them.
-fn show_notes(asked: &Asked, printer: &mut Printer) -> Result {
+/// Prints the state that the logs directory stores for all partitions: the clean shutdown file, the
+/// checkpoints, the flush journal summary and the flushed end offsets.
+fn print_directory_metadata(target: &Inspection, printer: &mut Printer) -> Result {
     let is_json = printer.format() == OutputFormat::Json;
-    if let Some(file) = &asked.notes.clean_shutdown {
+    if let Some(file) = &target.dir_state.clean_shutdown {
         if is_json {
-            printer.json_line(&seen_json::clean_shutdown(file))?;
+            printer.json_line(&event_json::clean_shutdown(file))?;
         } else {
-            printer.line(&seen_text::clean_shutdown(file))?;
+            printer.line(&event_text::clean_shutdown(file))?;
         }
     }
-    for file in &asked.notes.checkpoints {
+    for file in &target.dir_state.checkpoints {
         if is_json {
-            printer.json_line(&seen_json::checkpoint(file))?;
+            printer.json_line(&event_json::checkpoint(file))?;
         } else {
-            printer.line(&seen_text::checkpoint(file))?;
+            printer.line(&event_text::checkpoint(file))?;
         }
     }
-    if let Some(summary) = &asked.journal {
-        journal::show(summary, printer)?;
+    if let Some(summary) = &target.journal {
+        journal::print_summary(summary, printer)?;
     }
-    let ends = asked.notes.flushed_ends.sorted();
+    let ends = target.dir_state.flushed_ends.sorted();
     if ends.is_empty() {
         return Ok(());
     }
     if is_json {
-        printer.json_line(&seen_json::flushed_ends(&ends))
+        printer.json_line(&event_json::flushed_ends(&ends))
     } else {
-        printer.line(&seen_text::flushed_ends(&ends))
+        printer.line(&event_text::flushed_ends(&ends))
     }
 }
 
-/// Records that cannot be shown, or the rest of a batch that cannot.
-fn unreadable_records(cause: &str, printer: &mut Printer) -> Result {
+/// Reports that some or all records of a batch cannot be decoded.
+fn print_unreadable_records(cause: &str, printer: &mut Printer) -> Result {
     match printer.format() {
         OutputFormat::Table => printer.line(&format!("    records not readable: {cause}")),
-        OutputFormat::Json => printer.json_line(&seen_json::unreadable_records(cause)),
+        OutputFormat::Json => printer.json_line(&event_json::unreadable_records(cause)),
     }
 }

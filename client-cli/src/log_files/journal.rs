@@ -1,4 +1,4 @@
-//! The flush journal, for people and as JSON: what it amounts to, and its groups one by one.
+//! Formats the flush journal's summary and its groups as text or JSON.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -8,29 +8,29 @@ use trimaran_commit_log::{
     JournalEntry, JournalFiles, JournalGroup, JournalSummary, RealDisk, inspect_journal,
 };
 
-use super::unreadable;
+use super::read_error;
 use crate::failure::{Failure, Result};
 use crate::output::{OutputFormat, Printer};
 
-/// Shows the groups of one file, at most so many, and then what the journal amounts to.
+/// Prints up to `groups_max` groups of one journal file, followed by the journal's summary.
 pub(super) fn dump(
     path: &Path,
     files: &JournalFiles,
     groups_max: u64,
     printer: &mut Printer,
 ) -> Result {
-    let mut left = groups_max;
+    let mut remaining = groups_max;
     let mut failed = None;
     let mut on_group = |group: &JournalGroup| {
-        if left == 0 {
+        if remaining == 0 {
             return ControlFlow::Break(());
         }
-        left -= 1;
-        let shown = match printer.format() {
+        remaining -= 1;
+        let printed = match printer.format() {
             OutputFormat::Table => printer.line(&group_text(group)),
             OutputFormat::Json => printer.json_line(&group_json(group)),
         };
-        match shown {
+        match printed {
             Ok(()) => ControlFlow::Continue(()),
             Err(failure) => {
                 failed = Some(failure);
@@ -39,49 +39,49 @@ pub(super) fn dump(
         }
     };
     let summary = inspect_journal(&RealDisk, files, &mut on_group)
-        .map_err(|error| unreadable(path, &error))?;
+        .map_err(|error| read_error(path, &error))?;
     if let Some(failure) = failed {
         return Err(failure);
     }
     let summary = summary.filter(|summary| summary.files.iter().any(|file| file == path));
-    let gone = || Failure::failed(format!("cannot read {}: no such file", path.display()));
-    show(&summary.ok_or_else(gone)?, printer)
+    let not_found = || Failure::failed(format!("cannot read {}: no such file", path.display()));
+    print_summary(&summary.ok_or_else(not_found)?, printer)
 }
 
-/// Shows what a journal amounts to.
-pub(super) fn show(summary: &JournalSummary, printer: &mut Printer) -> Result {
+/// Prints a journal's summary.
+pub(super) fn print_summary(summary: &JournalSummary, printer: &mut Printer) -> Result {
     match printer.format() {
-        OutputFormat::Table => printer.line(&text(summary)),
-        OutputFormat::Json => printer.json_line(&json_of(summary)),
+        OutputFormat::Table => printer.line(&summary_text(summary)),
+        OutputFormat::Json => printer.json_line(&summary_json(summary)),
     }
 }
 
-pub(super) fn text(summary: &JournalSummary) -> String {
+pub(super) fn summary_text(summary: &JournalSummary) -> String {
     let mut text = match summary.newest {
         None => "flush journal: empty".to_owned(),
         Some(newest) => format!(
-            "flush journal: {} groups up to number {newest}, {} of them count",
+            "flush journal: {} groups up to number {newest}, {} of them live",
             summary.groups, summary.live_groups
         ),
     };
     for (file, position) in &summary.torn {
         text.push_str(&format!(
-            "\n{} at {position}: a group begins that is not whole, torn or damaged",
+            "\n{} at {position}: incomplete group (torn or damaged)",
             file.display()
         ));
     }
     if let Some(cause) = &summary.gap {
         let outcome = if summary.was_clean {
-            "all was closed cleanly, so that nothing is lost"
+            "the shutdown was clean, so nothing is lost"
         } else {
-            "a start takes logs for damaged that lack synced records"
+            "at the next start, logs that are missing synced records are treated as damaged"
         };
         text.push_str(&format!("\nflush journal: {cause}; {outcome}"));
     }
     text
 }
 
-pub(super) fn json_of(summary: &JournalSummary) -> Value {
+pub(super) fn summary_json(summary: &JournalSummary) -> Value {
     let torn: Vec<Value> = summary
         .torn
         .iter()
@@ -125,7 +125,7 @@ fn group_text(group: &JournalGroup) -> String {
                 "{log}: {bytes} bytes at {position} of the segment at {base}{}",
                 if *is_void { ", void" } else { "" }
             ),
-            JournalEntry::Forget { log } => format!("{log}: what came before is void"),
+            JournalEntry::Forget { log } => format!("{log}: earlier entries are void"),
         });
     }
     text

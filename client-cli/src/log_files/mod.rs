@@ -1,9 +1,9 @@
-//! `trimaran log`: the files of partitions, read offline. No broker is asked, nothing is written.
+//! `trimaran log`: inspects partition files offline. It contacts no broker and writes nothing.
 
 mod dump;
+mod event_json;
+mod event_text;
 mod journal;
-mod seen_json;
-mod seen_text;
 mod verify;
 
 use std::collections::BTreeMap;
@@ -25,18 +25,18 @@ use crate::failure::{Failure, Result};
 use crate::output::Printer;
 use dump::DumpArguments;
 
-/// How often files are looked at again that a running broker deletes meanwhile.
-const LOOKS_MAX: usize = 5;
+/// Maximum number of attempts to read files that a running broker deletes concurrently.
+const READ_ATTEMPTS_MAX: usize = 5;
 
-/// What to do with the files.
+/// The `log` subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum LogCommand {
-    /// Show batches, records, indexes and checkpoints, in the order of the files.
+    /// Show batches, records, indexes and checkpoints, in file order.
     Dump(DumpArguments),
-    /// Check every byte and say what is wrong; exit code 1 when records are damaged, but for folders that
-    /// were set aside.
+    /// Check every byte and report problems. Exits with code 1 if records are damaged, except in
+    /// directories that were set aside.
     Verify {
-        /// A partition's directory, the `logs` folder, or a broker's log directory.
+        /// A partition directory, the `logs` directory, or a broker's log directory.
         path: PathBuf,
     },
 }
@@ -50,64 +50,69 @@ impl LogCommand {
     }
 }
 
-/// A path that was asked for, and what its directory says of it.
+/// The partitions under the requested path, and the state that their logs directory stores about
+/// them.
 ///
-/// A broker may run beside: what it deletes meanwhile is no damage, and no failure.
-struct Asked {
+/// A broker may be running at the same time. Files that it deletes during the inspection count as
+/// neither corruption nor a failure.
+struct Inspection {
     disk: Arc<dyn Disk>,
-    places: InspectTargets,
-    /// Each partition's folder, to know it from one that was made anew under its name.
-    folders: BTreeMap<PathBuf, Folder>,
-    notes: DirState,
+    targets: InspectTargets,
+    /// The identity of each partition directory, used to detect one that was recreated under the
+    /// same name.
+    dir_identities: BTreeMap<PathBuf, DirIdentity>,
+    dir_state: DirState,
     journal: Option<JournalSummary>,
     is_one_partition: bool,
 }
 
-impl Asked {
+impl Inspection {
     fn find(path: &Path) -> Result<Self> {
-        let places = find_inspect_targets(&RealDisk, path).map_err(|error| {
-            unreadable(path, &error).try_next(
-                "trimaran log verify DIR   (a broker's log.dirs, its logs folder, or one topic-0 in it)",
+        let targets = find_inspect_targets(&RealDisk, path).map_err(|error| {
+            read_error(path, &error).try_next(
+                "trimaran log verify DIR   (a broker's log.dirs, its logs directory, or one \
+                 partition directory such as topic-0)",
             )
         })?;
-        let logs_dir = places.checkpoints.as_deref().unwrap_or(path).to_owned();
-        Self::read(path, places, &logs_dir).map_err(|error| unreadable(&logs_dir, &error))
+        let logs_dir = targets.checkpoints.as_deref().unwrap_or(path).to_owned();
+        Self::read(path, targets, &logs_dir).map_err(|error| read_error(&logs_dir, &error))
     }
 
-    fn read(path: &Path, places: InspectTargets, logs_dir: &Path) -> io::Result<Self> {
+    fn read(path: &Path, targets: InspectTargets, logs_dir: &Path) -> io::Result<Self> {
         let real: Arc<dyn Disk> = Arc::new(RealDisk);
         let files = JournalFiles::in_dir(logs_dir);
-        let mut go_on = |_: &JournalGroup| ControlFlow::Continue(());
-        let folders = places.partitions.iter();
-        let folders = folders.filter_map(|dir| Some((dir.clone(), folder(dir)?)));
-        let folders = folders.collect();
-        let journal = look_again(|| inspect_journal(real.as_ref(), &files, &mut go_on))?;
-        let notes = look_again(|| DirState::read(Arc::clone(&real), logs_dir))?;
+        let mut skip_group = |_: &JournalGroup| ControlFlow::Continue(());
+        let dir_identities = targets.partitions.iter();
+        let dir_identities = dir_identities.filter_map(|dir| Some((dir.clone(), identity(dir)?)));
+        let dir_identities = dir_identities.collect();
+        let journal =
+            retry_on_not_found(|| inspect_journal(real.as_ref(), &files, &mut skip_group))?;
+        let dir_state = retry_on_not_found(|| DirState::read(Arc::clone(&real), logs_dir))?;
         Ok(Self {
-            disk: notes.disk(),
-            is_one_partition: places.partitions == [path],
-            places,
-            folders,
-            notes,
+            disk: dir_state.disk(),
+            is_one_partition: targets.partitions == [path],
+            targets,
+            dir_identities,
+            dir_state,
             journal,
         })
     }
 
-    /// Looks at a partition; `None` when it was deleted meanwhile, and what was told of it is worth
-    /// nothing.
+    /// Inspects a partition. Returns `None` if it was deleted during the inspection, in which case
+    /// the reported events must be discarded.
     ///
     /// # Errors
-    /// The system refused; [`ErrorKind::NotFound`] when old files of it were deleted meanwhile, and what is
-    /// wrong may be no more than that.
+    /// Returns any I/O error. Returns [`ErrorKind::NotFound`] if old files of the partition were
+    /// deleted during the inspection, because that alone may explain the problems that were found.
     fn inspect(
         &self,
         dir: &Path,
-        on_seen: &mut OnInspectEvent<'_>,
+        on_event: &mut OnInspectEvent<'_>,
     ) -> io::Result<Option<PartitionSummary>> {
-        let known = self.notes.checkpointed(dir);
-        let files = files(dir);
-        let inspected = inspect_partition(&self.disk, dir, &known, on_seen);
-        if folder(dir).is_none_or(|folder| self.folders.get(dir) != Some(&folder)) {
+        let checkpointed = self.dir_state.checkpointed(dir);
+        let files = list_files(dir);
+        let inspected = inspect_partition(&self.disk, dir, &checkpointed, on_event);
+        if identity(dir).is_none_or(|identity| self.dir_identities.get(dir) != Some(&identity)) {
             return Ok(None);
         }
         let is_good = |summary: &PartitionSummary| summary.worst < Some(Severity::Damage);
@@ -117,63 +122,66 @@ impl Asked {
         inspected.map(Some)
     }
 
-    /// The partitions that the checkpoints know and whose folders are gone; only where more was asked
-    /// for than one partition.
-    fn lost(&self) -> Vec<(PartitionSummary, Finding)> {
-        let Some(dir) = self.places.checkpoints.as_deref() else {
+    /// Returns the partitions that are listed in the checkpoints but have no directory. The list is
+    /// empty if only one partition was requested.
+    fn find_lost_partitions(&self) -> Vec<(PartitionSummary, Finding)> {
+        let Some(dir) = self.targets.checkpoints.as_deref() else {
             return Vec::new();
         };
         if self.is_one_partition {
             return Vec::new();
         }
-        let mut lost = lost_partitions(&self.notes.checkpoints, dir, &self.places.partitions);
-        // One that is being deleted is forgotten before its folder goes, one that is new has a folder.
+        let mut lost = lost_partitions(&self.dir_state.checkpoints, dir, &self.targets.partitions);
+        // Check again to rule out races: a deleted partition leaves the checkpoints before its
+        // directory is removed, and a new partition has a directory by now.
         if !lost.is_empty()
             && let Ok(checkpoints) = inspect_checkpoints(&RealDisk, dir)
         {
-            let still = lost_partitions(&checkpoints, dir, &[]);
+            let other = lost_partitions(&checkpoints, dir, &[]);
             lost.retain(|(summary, _)| {
-                folder(&summary.dir).is_none()
-                    && still.iter().any(|(still, _)| still.dir == summary.dir)
+                identity(&summary.dir).is_none()
+                    && other.iter().any(|(other, _)| other.dir == summary.dir)
             });
         }
         lost
     }
 
-    /// Whether the folder was set aside: no broker looks at it, and people keep it for what it holds.
+    /// Returns whether the directory was set aside: brokers ignore it, and operators keep it for
+    /// its data.
     fn is_set_aside(dir: &Path) -> bool {
         let name = dir.file_name().and_then(|name| name.to_str());
         name.and_then(parse_partition_dir).is_none()
     }
 }
 
-/// Tells a folder from another one of its name: the system gives the number of one that is gone to the next.
-type Folder = (u64, Option<SystemTime>);
+/// A directory's inode number and creation time. Both are needed to distinguish directories of the
+/// same name, because the file system reuses inode numbers.
+type DirIdentity = (u64, Option<SystemTime>);
 
-/// `None` when there is none.
-fn folder(dir: &Path) -> Option<Folder> {
-    let folder = std::fs::metadata(dir).ok()?;
-    Some((folder.ino(), folder.created().ok()))
+/// Returns the identity of `dir`, or `None` if it does not exist.
+fn identity(dir: &Path) -> Option<DirIdentity> {
+    let metadata = std::fs::metadata(dir).ok()?;
+    Some((metadata.ino(), metadata.created().ok()))
 }
 
-/// What is in a folder now.
-fn files(dir: &Path) -> Vec<PathBuf> {
+/// Returns the current entries of a directory.
+fn list_files(dir: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).collect()
 }
 
-/// Looks again where a file was deleted between two looks.
-fn look_again<T>(mut look: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    for _ in 1..LOOKS_MAX {
-        match look() {
+/// Runs `operation`, and retries it if a file was deleted while it ran.
+fn retry_on_not_found<T>(mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    for _ in 1..READ_ATTEMPTS_MAX {
+        match operation() {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
-            looked => return looked,
+            result => return result,
         }
     }
-    look()
+    operation()
 }
 
-fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
+fn read_error(path: &Path, error: &std::io::Error) -> Failure {
     Failure::failed(format!("cannot read {}: {error}", path.display()))
 }
 
@@ -182,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_deleted_meanwhile_is_no_damage() {
+    fn concurrently_deleted_partition_is_not_reported_as_damaged() {
         let logs = tempfile::tempdir().unwrap();
         let dirs = ["t-0", "t-1", "t-2"].map(|name| logs.path().join(name));
         for dir in &dirs {
@@ -191,54 +199,60 @@ mod tests {
         }
         let points = logs.path().join("recovery-point-offset-checkpoint");
         std::fs::write(&points, "0\n2\nt 0 5\nt 9 5\n").unwrap();
-        let asked = Asked::find(logs.path()).unwrap();
-        let [gone, anew, kept] = &dirs;
-        std::fs::remove_dir_all(gone).unwrap();
-        // Beside the old one, as a broker renames it first: so it is another folder.
-        std::fs::rename(anew, logs.path().join("t-1.x-delete")).unwrap();
-        std::fs::create_dir(anew).unwrap();
-        let mut on_seen = |_: &trimaran_commit_log::InspectEvent<'_>| ControlFlow::Continue(());
-        assert_eq!(asked.inspect(gone, &mut on_seen).unwrap(), None);
-        assert_eq!(asked.inspect(anew, &mut on_seen).unwrap(), None);
-        assert!(asked.inspect(kept, &mut on_seen).unwrap().is_some());
-        let lost = |asked: &Asked| asked.lost().len();
-        assert_eq!(lost(&asked), 1, "t-9 has no folder");
+        let inspection = Inspection::find(logs.path()).unwrap();
+        let [deleted, recreated, unchanged] = &dirs;
+        std::fs::remove_dir_all(deleted).unwrap();
+        // Rename the old directory first, as a broker does, so that the new one gets a different
+        // inode.
+        std::fs::rename(recreated, logs.path().join("t-1.x-delete")).unwrap();
+        std::fs::create_dir(recreated).unwrap();
+        let mut on_event = |_: &trimaran_commit_log::InspectEvent<'_>| ControlFlow::Continue(());
+        assert_eq!(inspection.inspect(deleted, &mut on_event).unwrap(), None);
+        assert_eq!(inspection.inspect(recreated, &mut on_event).unwrap(), None);
+        assert!(
+            inspection
+                .inspect(unchanged, &mut on_event)
+                .unwrap()
+                .is_some()
+        );
+        let lost = |inspection: &Inspection| inspection.find_lost_partitions().len();
+        assert_eq!(lost(&inspection), 1, "t-9 has no directory");
         std::fs::write(&points, "0\n0\n").unwrap();
-        assert_eq!(lost(&asked), 0, "it was forgotten since");
+        assert_eq!(lost(&inspection), 0, "t-9 is no longer in the checkpoint");
     }
 
     #[test]
-    fn damage_counts_only_while_no_file_goes() {
+    fn damage_is_not_reported_if_a_file_is_deleted_during_inspection() {
         let logs = tempfile::tempdir().unwrap();
         let dir = logs.path().join("t-0");
         std::fs::create_dir(&dir).unwrap();
         let segment = dir.join("00000000000000000000.log");
         std::fs::write(&segment, "no batch").unwrap();
-        let asked = Asked::find(logs.path()).unwrap();
+        let inspection = Inspection::find(logs.path()).unwrap();
         let mut keep = |_: &trimaran_commit_log::InspectEvent<'_>| ControlFlow::Continue(());
-        let damaged = asked.inspect(&dir, &mut keep).unwrap().unwrap();
+        let damaged = inspection.inspect(&dir, &mut keep).unwrap().unwrap();
         assert_eq!(damaged.worst, Some(Severity::Damage));
         let mut delete = |_: &trimaran_commit_log::InspectEvent<'_>| {
             let _ = std::fs::remove_file(&segment);
             ControlFlow::Continue(())
         };
-        let refused = asked.inspect(&dir, &mut delete).unwrap_err();
-        assert_eq!(refused.kind(), ErrorKind::NotFound);
+        let error = inspection.inspect(&dir, &mut delete).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::NotFound);
     }
 
     #[test]
-    fn a_file_that_vanished_is_looked_for_again() {
-        let mut looks = 0;
-        let found = look_again(|| {
-            looks += 1;
-            if looks < 3 {
+    fn not_found_errors_are_retried_up_to_the_limit() {
+        let mut attempts = 0;
+        let result = retry_on_not_found(|| {
+            attempts += 1;
+            if attempts < 3 {
                 Err(ErrorKind::NotFound.into())
             } else {
-                Ok(looks)
+                Ok(attempts)
             }
         });
-        assert_eq!(found.unwrap(), 3);
-        let never: io::Result<()> = look_again(|| Err(ErrorKind::NotFound.into()));
+        assert_eq!(result.unwrap(), 3);
+        let never: io::Result<()> = retry_on_not_found(|| Err(ErrorKind::NotFound.into()));
         assert_eq!(never.unwrap_err().kind(), ErrorKind::NotFound);
     }
 }

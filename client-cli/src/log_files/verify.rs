@@ -1,4 +1,4 @@
-//! `trimaran log verify`.
+//! `trimaran log verify`: checks partition files for corruption and reports the findings.
 
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -8,25 +8,26 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Value, json};
 use trimaran_commit_log::{Finding, InspectEvent, PartitionSummary, Severity};
 
-use super::{Asked, LOOKS_MAX, journal, seen_json, seen_text, unreadable};
+use super::{Inspection, READ_ATTEMPTS_MAX, event_json, event_text, journal, read_error};
 use crate::failure::{Failure, Result};
 use crate::output::{OutputFormat, Printer, table};
 
-/// Findings that are kept to be shown; a broken disk has more than anyone reads.
+/// Maximum number of findings to keep for display. A failing disk can produce far more than is
+/// useful.
 const FINDINGS_MAX: usize = 10_000;
 
-/// What was found under a path.
+/// The results of verifying a path.
 #[derive(Default)]
-struct Found {
+struct VerifyReport {
     summaries: Vec<PartitionSummary>,
     findings: Vec<Finding>,
-    /// Findings beyond those that are kept.
-    more: u64,
-    /// Partitions that a broker deleted meanwhile.
+    /// The number of findings that were dropped because of the limit.
+    omitted_findings: u64,
+    /// Partitions that a broker deleted during the verification.
     deleted: Vec<PathBuf>,
 }
 
-impl Found {
+impl VerifyReport {
     fn deleted(dir: &Path) -> Self {
         Self {
             deleted: vec![dir.to_owned()],
@@ -34,48 +35,54 @@ impl Found {
         }
     }
 
-    fn tell(&mut self, finding: Finding) {
+    fn add_finding(&mut self, finding: Finding) {
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push(finding);
         } else {
-            self.more += 1;
+            self.omitted_findings += 1;
         }
     }
 
-    fn add(&mut self, other: Self) {
-        self.more += other.more;
-        other.findings.into_iter().for_each(|it| self.tell(it));
+    fn merge(&mut self, other: Self) {
+        self.omitted_findings += other.omitted_findings;
+        other
+            .findings
+            .into_iter()
+            .for_each(|finding| self.add_finding(finding));
         self.summaries.extend(other.summaries);
         self.deleted.extend(other.deleted);
     }
 }
 
-/// Judges one partition. Where only old files of it were deleted meanwhile, it is looked at again.
-fn look(asked: &Asked, dir: &Path) -> Result<Found> {
-    let mut again = None;
-    let mut looks = 0;
+/// Verifies one partition, and retries if some of its old files were deleted meanwhile.
+fn verify_partition(inspection: &Inspection, dir: &Path) -> Result<VerifyReport> {
+    let mut refreshed = None;
+    let mut attempts = 0;
     loop {
-        looks += 1;
-        let mut found = Found::default();
-        let mut on_seen = |seen: &InspectEvent<'_>| {
-            if let InspectEvent::Finding(finding) = seen {
-                found.tell((*finding).clone());
+        attempts += 1;
+        let mut report = VerifyReport::default();
+        let mut on_event = |event: &InspectEvent<'_>| {
+            if let InspectEvent::Finding(finding) = event {
+                report.add_finding((*finding).clone());
             }
             ControlFlow::Continue(())
         };
-        let inspected = again.as_ref().unwrap_or(asked).inspect(dir, &mut on_seen);
+        let inspected = refreshed
+            .as_ref()
+            .unwrap_or(inspection)
+            .inspect(dir, &mut on_event);
         match inspected {
             Ok(Some(summary)) => {
-                found.summaries.push(summary);
-                return Ok(found);
+                report.summaries.push(summary);
+                return Ok(report);
             }
-            Ok(None) => return Ok(Found::deleted(dir)),
-            Err(error) if error.kind() == ErrorKind::NotFound && looks < LOOKS_MAX => {}
-            Err(error) => return Err(unreadable(dir, &error)),
+            Ok(None) => return Ok(VerifyReport::deleted(dir)),
+            Err(error) if error.kind() == ErrorKind::NotFound && attempts < READ_ATTEMPTS_MAX => {}
+            Err(error) => return Err(read_error(dir, &error)),
         }
-        again = match Asked::find(dir) {
-            Ok(asked) => Some(asked),
-            Err(_) if !dir.exists() => return Ok(Found::deleted(dir)),
+        refreshed = match Inspection::find(dir) {
+            Ok(inspection) => Some(inspection),
+            Err(_) if !dir.exists() => return Ok(VerifyReport::deleted(dir)),
             Err(failure) => return Err(failure),
         };
     }
@@ -83,28 +90,30 @@ fn look(asked: &Asked, dir: &Path) -> Result<Found> {
 
 /// Checks everything under `path`.
 pub(super) fn run(path: &Path, printer: &mut Printer) -> Result {
-    let asked = Asked::find(path)?;
-    let mut found = Found::default();
-    let bar = progress(asked.places.partitions.len());
-    for dir in &asked.places.partitions {
+    let inspection = Inspection::find(path)?;
+    let mut report = VerifyReport::default();
+    let bar = progress_bar(inspection.targets.partitions.len());
+    for dir in &inspection.targets.partitions {
         bar.set_message(dir.display().to_string());
-        found.add(look(&asked, dir)?);
+        report.merge(verify_partition(&inspection, dir)?);
         bar.inc(1);
     }
     bar.finish_and_clear();
-    for (summary, finding) in asked.lost() {
-        found.summaries.push(summary);
-        found.tell(finding);
+    for (summary, finding) in inspection.find_lost_partitions() {
+        report.summaries.push(summary);
+        report.add_finding(finding);
     }
     match printer.format() {
-        OutputFormat::Table => printer.line(&text(&asked, &found))?,
-        OutputFormat::Json => printer.json(&json_of(&asked, &found))?,
+        OutputFormat::Table => printer.line(&format_report(&inspection, &report))?,
+        OutputFormat::Json => printer.json(&report_json(&inspection, &report))?,
     }
     printer.flush()?;
-    // Who names such a folder wants to know; among others it stays damaged for as long as it is kept.
-    let counts =
-        |summary: &&PartitionSummary| asked.is_one_partition || !Asked::is_set_aside(&summary.dir);
-    let in_use: Vec<_> = found.summaries.iter().filter(counts).collect();
+    // A directory that was set aside affects the exit code only if it was requested explicitly.
+    // Otherwise it would fail every verification for as long as it is kept.
+    let affects_exit_code = |summary: &&PartitionSummary| {
+        inspection.is_one_partition || !Inspection::is_set_aside(&summary.dir)
+    };
+    let in_use: Vec<_> = report.summaries.iter().filter(affects_exit_code).collect();
     let is_damaged = |summary: &&&PartitionSummary| summary.worst == Some(Severity::Damage);
     match in_use.iter().filter(is_damaged).count() {
         0 => Ok(()),
@@ -113,12 +122,13 @@ pub(super) fn run(path: &Path, printer: &mut Printer) -> Result {
             in_use.len()
         ))
         .try_next(
-            "start the broker: it takes a damaged replica out of service, others go on serving it",
+            "start the broker: it takes a damaged replica out of service, and the other replicas \
+             keep serving the partition",
         )),
     }
 }
 
-fn progress(partitions: usize) -> ProgressBar {
+fn progress_bar(partitions: usize) -> ProgressBar {
     let total = u64::try_from(partitions).ok();
     let bar = ProgressBar::with_draw_target(total, ProgressDrawTarget::stderr());
     if let Ok(style) = ProgressStyle::with_template("{bar:30} {pos}/{len}  {eta}  {msg}") {
@@ -128,11 +138,11 @@ fn progress(partitions: usize) -> ProgressBar {
 }
 
 fn verdict(summary: &PartitionSummary) -> &'static str {
-    summary.worst.map_or("good", seen_text::severity)
+    summary.worst.map_or("good", event_text::severity)
 }
 
-fn text(asked: &Asked, found: &Found) -> String {
-    let rows = found
+fn format_report(inspection: &Inspection, report: &VerifyReport) -> String {
+    let rows = report
         .summaries
         .iter()
         .map(|summary| {
@@ -163,39 +173,39 @@ fn text(asked: &Asked, found: &Found) -> String {
         "VERDICT",
     ];
     let mut text = table(&header, rows);
-    if let Some(summary) = &asked.journal {
+    if let Some(summary) = &inspection.journal {
         text.push_str("\n\n");
-        text.push_str(&journal::text(summary));
+        text.push_str(&journal::summary_text(summary));
     }
-    for file in asked
-        .notes
+    for file in inspection
+        .dir_state
         .checkpoints
         .iter()
         .filter(|file| file.offsets.is_none())
     {
         text.push_str(&format!(
-            "\n\n{}: damaged, the next start takes it for empty",
+            "\n\n{}: damaged, treated as empty at the next start",
             file.path.display()
         ));
     }
-    for dir in &found.deleted {
+    for dir in &report.deleted {
         text.push_str(&format!("\n\n{}: deleted meanwhile", dir.display()));
     }
-    if !found.findings.is_empty() {
+    if !report.findings.is_empty() {
         text.push('\n');
     }
-    for finding in &found.findings {
+    for finding in &report.findings {
         text.push('\n');
-        text.push_str(&seen_text::finding(finding));
+        text.push_str(&event_text::finding(finding));
     }
-    if found.more > 0 {
-        text.push_str(&format!("\nand {} more", found.more));
+    if report.omitted_findings > 0 {
+        text.push_str(&format!("\nand {} more", report.omitted_findings));
     }
     text
 }
 
-fn json_of(asked: &Asked, found: &Found) -> Value {
-    let partitions: Vec<Value> = found
+fn report_json(inspection: &Inspection, report: &VerifyReport) -> Value {
+    let partitions: Vec<Value> = report
         .summaries
         .iter()
         .map(|summary| {
@@ -208,13 +218,13 @@ fn json_of(asked: &Asked, found: &Found) -> Value {
                 "bytes": summary.bytes,
                 "start_offset": summary.start.map(|offset| offset.0),
                 "end_offset": summary.end.map(|offset| offset.0),
-                "worst": summary.worst.map(seen_json::severity),
-                "set_aside": Asked::is_set_aside(&summary.dir),
+                "worst": summary.worst.map(event_json::severity),
+                "set_aside": Inspection::is_set_aside(&summary.dir),
             })
         })
         .collect();
-    let damaged_checkpoints: Vec<_> = asked
-        .notes
+    let damaged_checkpoints: Vec<_> = inspection
+        .dir_state
         .checkpoints
         .iter()
         .filter(|file| file.offsets.is_none())
@@ -223,9 +233,9 @@ fn json_of(asked: &Asked, found: &Found) -> Value {
     json!({
         "partitions": partitions,
         "damaged_checkpoints": damaged_checkpoints,
-        "journal": asked.journal.as_ref().map(journal::json_of),
-        "deleted_meanwhile": found.deleted,
-        "findings": found.findings.iter().map(seen_json::finding).collect::<Vec<_>>(),
-        "findings_not_shown": found.more,
+        "journal": inspection.journal.as_ref().map(journal::summary_json),
+        "deleted_meanwhile": report.deleted,
+        "findings": report.findings.iter().map(event_json::finding).collect::<Vec<_>>(),
+        "findings_not_shown": report.omitted_findings,
     })
 }

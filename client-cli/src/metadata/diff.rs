@@ -1,33 +1,33 @@
-//! `trimaran metadata diff`: what differs between two states of the metadata, by its place in the tree.
+//! `trimaran metadata diff`: lists the paths at which two metadata trees differ.
 
 use serde::Serialize;
 use serde_json::Value;
 
-use super::tree_text::brief;
+use super::tree_text::summarise;
 
-/// One place that differs.
+/// A difference at one path.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Difference {
-    /// Names with slashes between them.
+    /// The slash-separated path in the tree.
     path: String,
-    /// What was there; absent, nothing.
+    /// The old value, or `None` if the path was added.
     from: Option<Value>,
-    /// What is there; absent, nothing.
+    /// The new value, or `None` if the path was removed.
     to: Option<Value>,
 }
 
-/// The places that differ, in the order of the tree.
+/// Returns the differences between two trees, in tree order.
 pub(super) fn between(old: &Value, new: &Value) -> Vec<Difference> {
-    let mut found = Vec::new();
-    compare(old, new, "", &mut found);
-    found
+    let mut differences = Vec::new();
+    compare(old, new, "", &mut differences);
+    differences
 }
 
-fn compare(old: &Value, new: &Value, path: &str, found: &mut Vec<Difference>) {
+fn compare(old: &Value, new: &Value, path: &str, differences: &mut Vec<Difference>) {
     if old == new {
         return;
     }
-    let below = |name: &str| match path {
+    let child_path = |name: &str| match path {
         "" => name.to_owned(),
         path => format!("{path}/{name}"),
     };
@@ -41,16 +41,21 @@ fn compare(old: &Value, new: &Value, path: &str, found: &mut Vec<Difference>) {
             names.sort();
             names.dedup();
             for name in names {
-                sides(old.get(name), new.get(name), below(name), found);
+                compare_optional(old.get(name), new.get(name), child_path(name), differences);
             }
         }
-        (Value::Array(one), Value::Array(other)) if is_list(old) && is_list(new) => {
-            for place in 0..one.len().max(other.len()) {
-                let path = below(&place.to_string());
-                sides(one.get(place), other.get(place), path, found);
+        (Value::Array(old_items), Value::Array(new_items)) if is_list(old) && is_list(new) => {
+            for index in 0..old_items.len().max(new_items.len()) {
+                let path = child_path(&index.to_string());
+                compare_optional(
+                    old_items.get(index),
+                    new_items.get(index),
+                    path,
+                    differences,
+                );
             }
         }
-        _ => found.push(Difference {
+        _ => differences.push(Difference {
             path: path.to_owned(),
             from: Some(old.clone()),
             to: Some(new.clone()),
@@ -58,10 +63,15 @@ fn compare(old: &Value, new: &Value, path: &str, found: &mut Vec<Difference>) {
     }
 }
 
-fn sides(old: Option<&Value>, new: Option<&Value>, path: String, found: &mut Vec<Difference>) {
+fn compare_optional(
+    old: Option<&Value>,
+    new: Option<&Value>,
+    path: String,
+    differences: &mut Vec<Difference>,
+) {
     match (old, new) {
-        (Some(old), Some(new)) => compare(old, new, &path, found),
-        (from, to) => found.push(Difference {
+        (Some(old), Some(new)) => compare(old, new, &path, differences),
+        (from, to) => differences.push(Difference {
             path,
             from: from.cloned(),
             to: to.cloned(),
@@ -69,21 +79,26 @@ fn sides(old: Option<&Value>, new: Option<&Value>, path: String, found: &mut Vec
     }
 }
 
-/// The differences, one line each: `+` came, `-` went, `~` changed.
-pub(super) fn text(found: &[Difference]) -> String {
-    if found.is_empty() {
+/// Formats one line per difference: `+` for added, `-` for removed and `~` for changed.
+pub(super) fn format_differences(differences: &[Difference]) -> String {
+    if differences.is_empty() {
         return "nothing differs".to_owned();
     }
-    let line = |it: &Difference| match (&it.from, &it.to) {
+    let line = |difference: &Difference| match (&difference.from, &difference.to) {
         (None, to) => format!(
             "+ {}: {}",
-            it.path,
-            to.as_ref().map_or_else(String::new, brief)
+            difference.path,
+            to.as_ref().map_or_else(String::new, summarise)
         ),
-        (Some(from), None) => format!("- {}: {}", it.path, brief(from)),
-        (Some(from), Some(to)) => format!("~ {}: {} → {}", it.path, brief(from), brief(to)),
+        (Some(from), None) => format!("- {}: {}", difference.path, summarise(from)),
+        (Some(from), Some(to)) => format!(
+            "~ {}: {} → {}",
+            difference.path,
+            summarise(from),
+            summarise(to)
+        ),
     };
-    found.iter().map(line).collect::<Vec<_>>().join("\n")
+    differences.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
@@ -92,16 +107,16 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn each_place_tells_what_it_was_and_is() {
+    fn diff_shows_old_and_new_value_of_each_path() {
         let old =
             json!({ "t": { "partitions": [{ "isr": [1, 2], "leader": 1 }] }, "gone": { "a": 1 } });
         let new = json!({
             "t": { "partitions": [{ "isr": [2], "leader": 1 }, { "isr": [3], "leader": 3 }] },
         });
         assert_eq!(
-            text(&between(&old, &new)),
+            format_differences(&between(&old, &new)),
             "- gone: 1 entry\n~ t/partitions/0/isr: 1,2 → 2\n+ t/partitions/1: 2 entries"
         );
-        assert_eq!(text(&between(&old, &old)), "nothing differs");
+        assert_eq!(format_differences(&between(&old, &old)), "nothing differs");
     }
 }

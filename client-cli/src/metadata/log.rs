@@ -1,4 +1,4 @@
-//! `trimaran metadata log`.
+//! `trimaran metadata log`: prints the records of the metadata log.
 
 use std::time::Duration;
 
@@ -9,38 +9,38 @@ use trimaran_api::paths;
 use trimaran_metadata::MetadataRecord;
 use trimaran_types::{MetadataOffset, Timestamp};
 
-use super::known::Known;
 use super::record_text;
+use super::replay_state::ReplayState;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{OutputFormat, Printer, timestamp};
 
-/// Soft bound of one page, in bytes.
+/// The soft size limit of one page, in bytes.
 const PAGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// How long one poll at the end waits for an entry.
+/// How long a poll at the end of the log waits for a new entry.
 const POLL_WAIT: Duration = Duration::from_secs(20);
 
-/// Which part of the log to show.
+/// Arguments of `trimaran metadata log`.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct LogArguments {
-    /// First log index; default: the oldest that is kept.
+    /// The first log index to show. Default: the oldest retained entry.
     #[arg(long)]
     pub(crate) from: Option<u64>,
-    /// Only the last entries, this many at most.
+    /// Show only the last entries, up to this many.
     #[arg(long, conflicts_with = "from")]
     pub(crate) last: Option<u64>,
     /// Stop after this many records.
     #[arg(short = 'n', long)]
     pub(crate) limit: Option<u64>,
-    /// Keep reading at the end, and wait for new entries.
+    /// Keep waiting for new entries after reaching the end.
     #[arg(short, long)]
     pub(crate) follow: bool,
 }
 
-/// One record for programs: where it lies, and the record as in the log.
+/// One line of JSON output: a record and its position in the log.
 #[derive(Debug, Serialize)]
-struct Line<'a> {
+struct JsonLine<'a> {
     index: u64,
     term: u64,
     timestamp: Option<Timestamp>,
@@ -50,23 +50,23 @@ struct Line<'a> {
 }
 
 impl LogArguments {
-    /// Writes the log.
+    /// Prints the selected part of the log.
     pub(crate) async fn run(&self, connection: &Connection, printer: &mut Printer) -> Result {
-        let mut show = Show {
-            known: Known::default(),
+        let mut entry_printer = EntryPrinter {
+            state: ReplayState::default(),
             shown_from: self.from.unwrap_or(0),
-            left: self.limit.unwrap_or(u64::MAX),
-            is_headed: false,
+            remaining: self.limit.unwrap_or(u64::MAX),
+            has_printed_header: false,
         };
-        // People read the log from its oldest entry, shown or not: so the text knows names and what
-        // was before.
+        // Text output replays the log from its oldest entry, including entries that are not shown,
+        // so that it can print topic names and previous values.
         let mut next = None;
         if printer.format() == OutputFormat::Table {
-            show.known.names(connection).await;
+            entry_printer.state.load_topic_names(connection).await;
         }
         if let Some(last) = self.last {
-            let page = page_of(connection, None, 1, Duration::ZERO).await?;
-            show.shown_from = page.applied_end.saturating_sub(last);
+            let page = fetch_page_with_limit(connection, None, 1, Duration::ZERO).await?;
+            entry_printer.shown_from = page.applied_end.saturating_sub(last);
         } else if self.from.is_some() && printer.format() == OutputFormat::Json {
             next = self.from;
         }
@@ -76,45 +76,45 @@ impl LogArguments {
             } else {
                 Duration::ZERO
             };
-            let page = page(connection, next, wait).await?;
+            let page = fetch_page(connection, next, wait).await?;
             if let Some(from) = self.from
                 && from > page.applied_end
             {
-                return Err(beyond(from, page.applied_end));
+                return Err(beyond_end_error(from, page.applied_end));
             }
             if page.snapshot.is_some() {
-                return Err(purged(next));
+                return Err(purged_error(next));
             }
             if let Some(first) = page.entries.first()
                 && self
                     .from
                     .is_some_and(|from| from.max(1) < first.index && next.is_none())
             {
-                return Err(purged(self.from));
+                return Err(purged_error(self.from));
             }
             for entry in &page.entries {
-                show.entry(entry, printer)?;
+                entry_printer.feed_entry(entry, printer)?;
             }
             printer.flush()?;
             next = Some(page.next);
             let is_at_end = page.next >= page.applied_end || page.entries.is_empty();
-            if show.left == 0 || (is_at_end && !self.follow) {
+            if entry_printer.remaining == 0 || (is_at_end && !self.follow) {
                 return Ok(());
             }
         }
     }
 }
 
-/// A page of the log, from the oldest entry that is kept or from another one.
-pub(crate) async fn page(
+/// Fetches a page of the log, starting at `from` or at the oldest retained entry.
+pub(crate) async fn fetch_page(
     connection: &Connection,
     from: Option<u64>,
     wait: Duration,
 ) -> Result<MetadataLogPage> {
-    page_of(connection, from, PAGE_BYTES_MAX, wait).await
+    fetch_page_with_limit(connection, from, PAGE_BYTES_MAX, wait).await
 }
 
-async fn page_of(
+async fn fetch_page_with_limit(
     connection: &Connection,
     from: Option<u64>,
     max_bytes: usize,
@@ -126,58 +126,61 @@ async fn page_of(
         query.push(("wait_ms", wait.as_millis().to_string()));
     }
     connection
-        .get_waiting(paths::METADATA_LOG, &query, wait)
+        .long_poll(paths::METADATA_LOG, &query, wait)
         .await
 }
 
-fn purged(from: Option<u64>) -> Failure {
+fn purged_error(from: Option<u64>) -> Failure {
     let from = from.map_or_else(|| "the start".to_owned(), |from| format!("index {from}"));
     Failure::failed(format!(
-        "the metadata log is not kept from {from} on: a snapshot took its place"
+        "the metadata log is no longer retained from {from}: a snapshot has replaced those \
+         entries"
     ))
-    .try_next("trimaran metadata log   (from the oldest kept), or trimaran metadata get")
+    .try_next(
+        "trimaran metadata log   (starts at the oldest retained entry), or trimaran metadata get",
+    )
 }
 
-fn beyond(from: u64, end: u64) -> Failure {
+fn beyond_end_error(from: u64, end: u64) -> Failure {
     Failure::failed(format!(
-        "index {from} lies beyond the end of the metadata log, {end}"
+        "index {from} is beyond the end of the metadata log, {end}"
     ))
     .try_next("trimaran metadata log --last 20")
 }
 
-/// What is being shown.
-struct Show {
-    known: Known,
+/// Prints log entries, and tracks the replayed state and the output limits.
+struct EntryPrinter {
+    state: ReplayState,
     shown_from: u64,
-    left: u64,
-    is_headed: bool,
+    remaining: u64,
+    has_printed_header: bool,
 }
 
-impl Show {
-    fn entry(&mut self, entry: &FeedEntry, printer: &mut Printer) -> Result {
-        for (record, place) in entry.records.iter().zip(0_u64..) {
-            let text = record_text::change(record, &self.known);
-            self.known.learn(record);
-            if entry.index < self.shown_from || self.left == 0 {
+impl EntryPrinter {
+    fn feed_entry(&mut self, feed_entry: &FeedEntry, printer: &mut Printer) -> Result {
+        for (record, record_index) in feed_entry.records.iter().zip(0_u64..) {
+            let text = record_text::describe_record(record, &self.state);
+            self.state.apply(record);
+            if feed_entry.index < self.shown_from || self.remaining == 0 {
                 continue;
             }
-            self.left -= 1;
+            self.remaining -= 1;
             match printer.format() {
-                OutputFormat::Json => printer.json_line(&Line {
-                    index: entry.index,
-                    term: entry.term,
-                    timestamp: entry.timestamp,
-                    offset: entry.base_offset.map(|base| base.plus(place)),
+                OutputFormat::Json => printer.json_line(&JsonLine {
+                    index: feed_entry.index,
+                    term: feed_entry.term,
+                    timestamp: feed_entry.timestamp,
+                    offset: feed_entry.base_offset.map(|base| base.plus(record_index)),
                     record,
                 })?,
                 OutputFormat::Table => {
-                    if !std::mem::replace(&mut self.is_headed, true) {
+                    if !std::mem::replace(&mut self.has_printed_header, true) {
                         printer.line(&columns("INDEX", "TERM", "WHEN", "RECORD", "CHANGE"))?;
                     }
                     printer.line(&columns(
-                        &entry.index.to_string(),
-                        &entry.term.to_string(),
-                        &timestamp(entry.timestamp),
+                        &feed_entry.index.to_string(),
+                        &feed_entry.term.to_string(),
+                        &timestamp(feed_entry.timestamp),
                         record.record_type().name(),
                         &text,
                     ))?;
@@ -188,7 +191,7 @@ impl Show {
     }
 }
 
-/// Fixed widths: lines that stream cannot wait for the widest.
+/// Formats a row with fixed column widths, because streamed output cannot be measured in advance.
 fn columns(index: &str, term: &str, when: &str, record: &str, change: &str) -> String {
     format!("{index:<8}{term:<6}{when:<26}{record:<26}{change}")
 }
@@ -198,10 +201,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_for_programs_is_flat() {
+    fn json_line_flattens_the_record() {
         let record: MetadataRecord =
             serde_json::from_str(r#"{"type":"NoOp","version":0,"data":{}}"#).unwrap();
-        let line = Line {
+        let line = JsonLine {
             index: 4,
             term: 1,
             timestamp: Some(Timestamp(9)),

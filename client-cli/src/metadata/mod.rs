@@ -1,9 +1,9 @@
-//! `trimaran metadata`: the log of every decision of the cluster, and what it adds up to, now and earlier.
+//! `trimaran metadata`: inspects the metadata log and the current or historical cluster metadata.
 
 mod diff;
-mod known;
 mod log;
 mod record_text;
+mod replay_state;
 mod source;
 mod tree_text;
 
@@ -14,7 +14,7 @@ use clap::Subcommand;
 use serde_json::json;
 use trimaran_metadata::ImageFile;
 
-pub(crate) use log::{LogArguments, page as log_page};
+pub(crate) use log::{LogArguments, fetch_page as log_page};
 pub(crate) use source::Source;
 use source::SourceArguments;
 
@@ -22,61 +22,61 @@ use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
 
-/// What to read of the metadata.
+/// The `metadata` subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum MetadataCommand {
-    /// The committed metadata log, one line a record, oldest first.
+    /// Print the committed metadata log, one line per record, oldest first.
     Log(LogArguments),
-    /// What the cluster knows now, as JSON: all of it, or the part at PATH.
+    /// Print the current metadata as JSON: the whole tree, or the subtree at PATH.
     Get {
-        /// The way into the tree, such as topics/orders or brokers/1; default: all of it.
+        /// The path in the tree, such as topics/orders or brokers/1. Default: the whole tree.
         #[arg(default_value = "")]
         path: String,
         #[command(flatten)]
         of: SourceArguments,
     },
-    /// The names at PATH, each with what it holds.
+    /// List the children of PATH, with a summary of each.
     Ls {
-        /// The way into the tree; default: the top.
+        /// The path in the tree. Default: the root.
         #[arg(default_value = "")]
         path: String,
         #[command(flatten)]
         of: SourceArguments,
     },
-    /// Everything at PATH, for people to read.
+    /// Print the subtree at PATH as indented text.
     Tree {
-        /// The way into the tree; default: the top.
+        /// The path in the tree. Default: the root.
         #[arg(default_value = "")]
         path: String,
-        /// How many levels.
+        /// The number of levels to show.
         #[arg(short, long, default_value_t = 4)]
         depth: usize,
         #[command(flatten)]
         of: SourceArguments,
     },
-    /// What differs between two states, each an index of the log, 'now', or a file.
+    /// Compare two metadata states, each given as a log index, 'now', or a file.
     Diff {
-        /// The older one.
+        /// The older state.
         #[arg(value_name = "A")]
         old: Source,
-        /// The newer one.
+        /// The newer state.
         #[arg(value_name = "B", default_value = "now")]
         new: Source,
-        /// Only what lies below this way into the tree.
+        /// Compare only the subtree at this path.
         #[arg(default_value = "")]
         path: String,
     },
-    /// What the cluster knew after an index of the log, as JSON.
+    /// Print the metadata as of a log index, as JSON.
     At {
         /// The index, as `metadata log` shows it.
         index: u64,
-        /// The way into the tree; default: all of it.
+        /// The path in the tree. Default: the whole tree.
         #[arg(default_value = "")]
         path: String,
     },
-    /// Write what the cluster knows into a file, which the commands above read.
+    /// Save the current metadata to a file that the other metadata commands can read.
     Save {
-        /// The file.
+        /// The file to write.
         file: PathBuf,
     },
 }
@@ -85,7 +85,7 @@ impl MetadataCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         match self {
             Self::Log(arguments) => arguments.run(connection, &mut printer).await,
-            // A tree has no table: both formats are JSON.
+            // A tree has no tabular form, so both output formats print JSON.
             Self::Get { path, of } => {
                 printer.json(&Source::from(of).tree(connection, &path).await?)?;
                 printer.flush()
@@ -105,7 +105,9 @@ impl MetadataCommand {
             Self::Diff { old, new, path } => {
                 let old = old.tree(connection, &path).await?;
                 let new = new.tree(connection, &path).await?;
-                printer.result(&diff::between(&old, &new), |found| diff::text(found))
+                printer.result(&diff::between(&old, &new), |differences| {
+                    diff::format_differences(differences)
+                })
             }
             Self::Save { file } => save(connection, file, &mut printer).await,
         }
@@ -113,10 +115,10 @@ impl MetadataCommand {
 }
 
 async fn save(connection: &Connection, file: PathBuf, printer: &mut Printer) -> Result {
-    let taken = source::snapshot(connection, None).await?;
-    let image = source::image_of(&taken)?;
+    let snapshot = source::fetch_snapshot(connection, None).await?;
+    let image = source::snapshot_to_image(&snapshot)?;
     let shown = file.display().to_string();
-    let written = ImageFile::encode(taken.cluster_id, &image)
+    let written = ImageFile::encode(snapshot.cluster_id, &image)
         .map_err(|error| error.to_string())
         .and_then(|bytes| fs::write(&file, bytes).map_err(|error| error.to_string()));
     written.map_err(|error| Failure::failed(format!("cannot write {shown}: {error}")))?;

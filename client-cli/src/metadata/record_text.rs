@@ -1,4 +1,4 @@
-//! A metadata record as one line for people.
+//! Formats a metadata record as one human-readable line.
 
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
@@ -7,26 +7,27 @@ use trimaran_metadata::record::{
 };
 use trimaran_types::BrokerId;
 
-use super::known::Known;
+use super::replay_state::ReplayState;
 use crate::output::list;
 
-/// What the record changes, given what was known before it. No control characters, no newline.
-pub(super) fn change(record: &MetadataRecord, known: &Known) -> String {
+/// Describes what the record changes, given the state before it. The result contains no control
+/// characters or newlines.
+pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> String {
     let text = match record {
         MetadataRecord::RegisterBroker(registered) => register_broker(registered),
-        MetadataRecord::UnregisterBroker(left) => {
+        MetadataRecord::UnregisterBroker(unregistered) => {
             format!(
                 "broker-{} left the cluster (epoch {})",
-                left.broker_id, left.broker_epoch
+                unregistered.broker_id, unregistered.broker_epoch
             )
         }
         MetadataRecord::BrokerRegistrationChange(changed) => broker_change(changed),
         MetadataRecord::Topic(topic) => format!("{} created, id {}", topic.name, topic.topic_id),
         MetadataRecord::RemoveTopic(removed) => {
-            format!("{} deleted", known.topic(removed.topic_id))
+            format!("{} deleted", state.topic_name(removed.topic_id))
         }
-        MetadataRecord::Partition(created) => partition(created, known),
-        MetadataRecord::PartitionChange(changed) => partition_change(changed, known),
+        MetadataRecord::Partition(created) => partition(created, state),
+        MetadataRecord::PartitionChange(changed) => partition_change(changed, state),
         MetadataRecord::Config(config) => setting(config),
         MetadataRecord::ProducerIds(ids) => {
             format!(
@@ -91,10 +92,10 @@ fn broker_change(changed: &BrokerRegistrationChange) -> String {
     )
 }
 
-fn partition(created: &Partition, known: &Known) -> String {
+fn partition(created: &Partition, state: &ReplayState) -> String {
     format!(
         "{}-{} leader {} replicas [{}] isr [{}]",
-        known.topic(created.topic_id),
+        state.topic_name(created.topic_id),
         created.partition,
         leader(created.leader),
         list(&created.replicas),
@@ -102,16 +103,20 @@ fn partition(created: &Partition, known: &Known) -> String {
     )
 }
 
-fn partition_change(changed: &PartitionChange, known: &Known) -> String {
-    let before = known.partition(changed.topic_id, changed.partition);
-    let mut text = format!("{}-{}", known.topic(changed.topic_id), changed.partition);
-    if let Some(now) = changed.leader {
+fn partition_change(changed: &PartitionChange, state: &ReplayState) -> String {
+    let before = state.partition(changed.topic_id, changed.partition);
+    let mut text = format!(
+        "{}-{}",
+        state.topic_name(changed.topic_id),
+        changed.partition
+    );
+    if let Some(new_leader) = changed.leader {
         match before.map(|before| before.leader) {
-            Some(old) if old != now => {
-                text.push_str(&format!(" leader {}→{}", leader(old), leader(now)));
+            Some(old) if old != new_leader => {
+                text.push_str(&format!(" leader {}→{}", leader(old), leader(new_leader)));
             }
-            Some(_) => text.push_str(&format!(" leader {} in a new epoch", leader(now))),
-            None => text.push_str(&format!(" leader →{}", leader(now))),
+            Some(_) => text.push_str(&format!(" leader {} in a new epoch", leader(new_leader))),
+            None => text.push_str(&format!(" leader →{}", leader(new_leader))),
         }
     }
     if let Some(isr) = &changed.isr {
@@ -129,26 +134,26 @@ fn partition_change(changed: &PartitionChange, known: &Known) -> String {
             text.push_str(&format!(" {name} →[{}]", list(brokers)));
         }
     }
-    let about = changed
+    let broker_suffix = changed
         .reason_broker
         .map(|broker| format!(": broker-{broker}"));
     text.push_str(&format!(
         " ({}{})",
         changed.reason,
-        about.unwrap_or_default()
+        broker_suffix.unwrap_or_default()
     ));
     text
 }
 
 fn setting(config: &Config) -> String {
-    let of = match config.resource_type {
+    let resource = match config.resource_type {
         ConfigResourceType::Topic => format!("topic {}", config.resource_name),
         ConfigResourceType::Broker if config.resource_name.is_empty() => "cluster".to_owned(),
         ConfigResourceType::Broker => format!("broker-{}", config.resource_name),
     };
     match &config.value {
-        Some(value) => format!("{of}: {}={value}", config.name),
-        None => format!("{of}: {} back to its default", config.name),
+        Some(value) => format!("{resource}: {}={value}", config.name),
+        None => format!("{resource}: {} back to its default", config.name),
     }
 }
 
@@ -163,19 +168,23 @@ mod tests {
     const ID: &str = "AAAAAAAAAAAAAAAAAAAAAw";
 
     fn record(kind: &str, data: serde_json::Value) -> MetadataRecord {
-        // As text: the envelope's fields have an order, which a JSON value would lose.
+        // Parse from text, because the order of the envelope's fields matters and a JSON value
+        // would lose it.
         serde_json::from_str(&format!(r#"{{"type":"{kind}","version":0,"data":{data}}}"#)).unwrap()
     }
 
     #[test]
-    fn a_failover_reads_as_from_and_to() {
-        let mut known = Known::default();
+    fn failover_shows_old_and_new_leader_and_isr() {
+        let mut state = ReplayState::default();
         let topic = record(
             "Topic",
             serde_json::json!({ "name": "flights", "topic_id": ID }),
         );
-        assert_eq!(change(&topic, &known), format!("flights created, id {ID}"));
-        known.learn(&topic);
+        assert_eq!(
+            describe_record(&topic, &state),
+            format!("flights created, id {ID}")
+        );
+        state.apply(&topic);
         let change_record = record(
             "PartitionChange",
             serde_json::json!({
@@ -183,12 +192,12 @@ mod tests {
                 "reason": "broker-fenced", "reason_broker": 1,
             }),
         );
-        let unseen = change(&change_record, &known);
+        let unseen = describe_record(&change_record, &state);
         assert_eq!(
             unseen,
             "flights-0 leader →2 isr →[2,3] (broker-fenced: broker-1)"
         );
-        known.learn(&change_record);
+        state.apply(&change_record);
         let next = record(
             "PartitionChange",
             serde_json::json!({
@@ -197,13 +206,13 @@ mod tests {
             }),
         );
         assert_eq!(
-            change(&next, &known),
+            describe_record(&next, &state),
             "flights-0 leader 2→none isr [2,3]→[3] (broker-fenced: broker-2)"
         );
     }
 
     #[test]
-    fn a_broker_says_why_it_is_fenced() {
+    fn fenced_broker_shows_the_reason() {
         let fenced = record(
             "BrokerRegistrationChange",
             serde_json::json!({
@@ -211,21 +220,21 @@ mod tests {
             }),
         );
         assert_eq!(
-            change(&fenced, &Known::default()),
+            describe_record(&fenced, &ReplayState::default()),
             "broker-1 fenced (connection-refused)"
         );
     }
 
     #[test]
-    fn what_a_deleted_topic_was_is_forgotten() {
-        let mut known = Known::default();
-        known.learn(&record(
+    fn deleted_topic_name_is_removed_from_the_state() {
+        let mut state = ReplayState::default();
+        state.apply(&record(
             "Topic",
             serde_json::json!({ "name": "t", "topic_id": ID }),
         ));
         let removed = record("RemoveTopic", serde_json::json!({ "topic_id": ID }));
-        assert_eq!(change(&removed, &known), "t deleted");
-        known.learn(&removed);
-        assert_eq!(change(&removed, &known), format!("{ID} deleted"));
+        assert_eq!(describe_record(&removed, &state), "t deleted");
+        state.apply(&removed);
+        assert_eq!(describe_record(&removed, &state), format!("{ID} deleted"));
     }
 }

@@ -1,4 +1,5 @@
-//! [`Source`]: where metadata is read from: the cluster as it is, as it was, or a file.
+//! [`Source`] selects where metadata is read from: the cluster's current state, an earlier index of
+//! its metadata log, or a file.
 
 use std::convert::Infallible;
 use std::fs;
@@ -14,27 +15,28 @@ use trimaran_metadata::{ImageFile, MetadataImage};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 
-/// Where a broker keeps its image, below its first log directory.
-const BROKERS_FILE: &str = "metadata/image-checkpoint";
+/// The path of a broker's metadata image checkpoint, relative to its first log directory.
+const IMAGE_CHECKPOINT_PATH: &str = "metadata/image-checkpoint";
 
 /// Where metadata is read from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// The cluster, now.
+    /// The cluster's current metadata.
     Now,
-    /// The cluster, as it was after this index of its metadata log.
+    /// The cluster's metadata up to and including this index of the metadata log.
     Index(u64),
-    /// A snapshot in a file, or a broker's directory, which has one.
+    /// A snapshot file, or a broker's log directory that contains an image checkpoint.
     File(PathBuf),
 }
 
-/// Which metadata to read; the cluster's of now, when nothing is said.
+/// Selects the metadata to read. The default is the cluster's current metadata.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct SourceArguments {
-    /// As it was after this index of the metadata log.
+    /// Read the metadata as of this index of the metadata log (inclusive).
     #[arg(long, value_name = "INDEX")]
     at: Option<u64>,
-    /// Of a file instead of a cluster: one that `metadata save` wrote, or a broker's directory.
+    /// Read from a file written by `metadata save`, or from a broker's log directory, instead of
+    /// the cluster.
     #[arg(long, value_name = "FILE", conflicts_with = "at")]
     file: Option<PathBuf>,
 }
@@ -62,47 +64,50 @@ impl From<SourceArguments> for Source {
 }
 
 impl Source {
-    /// The image that is read there.
+    /// Loads the metadata image from this source.
     pub(crate) async fn image(&self, connection: &Connection) -> Result<MetadataImage> {
         let snapshot = match self {
-            Self::File(path) => return in_file(path),
-            Self::Now => snapshot(connection, None).await?,
-            Self::Index(index) => snapshot(connection, Some(*index)).await?,
+            Self::File(path) => return read_image_file(path),
+            Self::Now => fetch_snapshot(connection, None).await?,
+            Self::Index(index) => fetch_snapshot(connection, Some(*index)).await?,
         };
-        image_of(&snapshot)
+        snapshot_to_image(&snapshot)
     }
 
-    /// The part of the tree at `path`.
+    /// Returns the subtree of the metadata at `path`.
     pub(crate) async fn tree(&self, connection: &Connection, path: &str) -> Result<Value> {
-        let tried = match self {
-            // The controllers walk there themselves, and send no more than is asked for.
+        let result = match self {
+            // The controllers resolve the path and return only the requested subtree.
             Self::Now => {
-                let whole = format!("{}/{path}", paths::METADATA_TREE);
-                connection.get(&whole, &[]).await
+                let request_path = format!("{}/{path}", paths::METADATA_TREE);
+                connection.get(&request_path, &[]).await
             }
             Self::Index(_) | Self::File(_) => {
                 let image = self.image(connection).await?;
-                subtree(tree_of(&image)?, path).map_err(Failure::failed)
+                subtree(image_to_tree(&image)?, path).map_err(Failure::failed)
             }
         };
-        tried.map_err(|failure| {
+        result.map_err(|failure| {
             if path.trim_matches('/').is_empty() {
                 failure
             } else {
-                failure.try_next("trimaran metadata ls   (the names at the top, to find the way)")
+                failure.try_next("trimaran metadata ls   (lists the top-level names)")
             }
         })
     }
 }
 
-/// An image as the tree that people walk.
-pub(super) fn tree_of(image: &MetadataImage) -> Result<Value> {
+/// Converts an image to the JSON tree that the `metadata` commands browse.
+pub(super) fn image_to_tree(image: &MetadataImage) -> Result<Value> {
     serde_json::to_value(image)
-        .map_err(|error| Failure::failed(format!("the metadata makes no tree: {error}")))
+        .map_err(|error| Failure::failed(format!("cannot convert the metadata to JSON: {error}")))
 }
 
-/// The cluster's metadata as records.
-pub(super) async fn snapshot(connection: &Connection, at: Option<u64>) -> Result<MetadataSnapshot> {
+/// Fetches a snapshot of the cluster's metadata: at log index `at` if set, otherwise the latest.
+pub(super) async fn fetch_snapshot(
+    connection: &Connection,
+    at: Option<u64>,
+) -> Result<MetadataSnapshot> {
     let query: Vec<_> = at.map(|at| ("at", at.to_string())).into_iter().collect();
     let wait = std::time::Duration::ZERO;
     let accept = Some(headers::MSGPACK);
@@ -110,38 +115,41 @@ pub(super) async fn snapshot(connection: &Connection, at: Option<u64>) -> Result
     read.await.map_err(|error| Failure::from_read_error(&error))
 }
 
-pub(super) fn image_of(snapshot: &MetadataSnapshot) -> Result<MetadataImage> {
+pub(super) fn snapshot_to_image(snapshot: &MetadataSnapshot) -> Result<MetadataImage> {
     snapshot
         .snapshot
         .image()
-        .map_err(|error| Failure::failed(format!("the snapshot makes no sense: {error}")))
+        .map_err(|error| Failure::failed(format!("invalid metadata snapshot: {error}")))
 }
 
-fn in_file(path: &Path) -> Result<MetadataImage> {
+fn read_image_file(path: &Path) -> Result<MetadataImage> {
     let path = if path.is_dir() {
-        path.join(BROKERS_FILE)
+        path.join(IMAGE_CHECKPOINT_PATH)
     } else {
         path.to_owned()
     };
-    let shown = path.display();
+    let display_path = path.display();
     let bytes = fs::read(&path)
-        .map_err(|error| Failure::failed(format!("cannot read {shown}: {error}")))?;
-    let refused = |cause: String| Failure::failed(format!("{shown} holds no metadata: {cause}"));
+        .map_err(|error| Failure::failed(format!("cannot read {display_path}: {error}")))?;
+    let invalid_file =
+        |cause: String| Failure::failed(format!("{display_path} holds no metadata: {cause}"));
     if ImageFile::has_magic(&bytes) {
-        let file = ImageFile::open(&bytes).map_err(|cause| refused(cause.to_owned()))?;
-        return file.image().map_err(|error| refused(chain(&error)));
+        let file = ImageFile::open(&bytes).map_err(|cause| invalid_file(cause.to_owned()))?;
+        return file
+            .image()
+            .map_err(|error| invalid_file(format_error_chain(&error)));
     }
     let snapshot: MetadataSnapshot = if bytes.trim_ascii_start().starts_with(b"{") {
-        serde_json::from_slice(&bytes).map_err(|error| refused(error.to_string()))?
+        serde_json::from_slice(&bytes).map_err(|error| invalid_file(error.to_string()))?
     } else {
         body::from_msgpack(&bytes)
-            .map_err(|_| refused("it is neither a snapshot nor a broker's image".to_owned()))?
+            .map_err(|_| invalid_file("it is neither a snapshot nor a broker's image".to_owned()))?
     };
-    image_of(&snapshot)
+    snapshot_to_image(&snapshot)
 }
 
-/// An error with its causes.
-fn chain(error: &dyn std::error::Error) -> String {
+/// Formats an error followed by its chain of causes.
+fn format_error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(inner) = cause {
@@ -157,7 +165,7 @@ mod tests {
     use trimaran_types::ClusterId;
 
     #[test]
-    fn a_word_is_an_index_now_or_a_file() {
+    fn source_parses_as_index_now_or_file_path() {
         let read = |text: &str| text.parse::<Source>().unwrap();
         assert_eq!(read("17"), Source::Index(17));
         assert_eq!(read("now"), Source::Now);
@@ -165,32 +173,36 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_file_is_read_and_others_say_what_is_wrong() {
-        let folder = tempfile::tempdir().unwrap();
+    fn reads_all_file_formats_and_reports_why_a_file_is_invalid() {
+        let directory = tempfile::tempdir().unwrap();
         let image = MetadataImage::default().advance(7, 2);
         let cluster_id = ClusterId::from_uuid(uuid::Uuid::from_u128(3));
         let snapshot = MetadataSnapshot {
             cluster_id,
             snapshot: trimaran_metadata::Snapshot::from_image(&image),
         };
-        let kept = folder.path().join(BROKERS_FILE);
-        fs::create_dir_all(kept.parent().unwrap()).unwrap();
-        fs::write(&kept, ImageFile::encode(cluster_id, &image).unwrap()).unwrap();
-        assert_eq!(in_file(folder.path()).unwrap(), image);
-        let file = folder.path().join("snapshot");
+        let checkpoint_path = directory.path().join(IMAGE_CHECKPOINT_PATH);
+        fs::create_dir_all(checkpoint_path.parent().unwrap()).unwrap();
+        fs::write(
+            &checkpoint_path,
+            ImageFile::encode(cluster_id, &image).unwrap(),
+        )
+        .unwrap();
+        assert_eq!(read_image_file(directory.path()).unwrap(), image);
+        let file = directory.path().join("snapshot");
         fs::write(&file, serde_json::to_vec(&snapshot).unwrap()).unwrap();
-        assert_eq!(in_file(&file).unwrap(), image);
+        assert_eq!(read_image_file(&file).unwrap(), image);
         fs::write(&file, body::to_msgpack(&snapshot).unwrap()).unwrap();
-        assert_eq!(in_file(&file).unwrap(), image);
+        assert_eq!(read_image_file(&file).unwrap(), image);
         for (content, cause) in [
             ("TRIMIMG1", "cut short"),
             ("{}", "missing field"),
             ("", "neither"),
         ] {
             fs::write(&file, content).unwrap();
-            let failure = in_file(&file).unwrap_err();
+            let failure = read_image_file(&file).unwrap_err();
             assert!(failure.message().contains(cause), "{failure:?}");
         }
-        assert!(in_file(&folder.path().join("none")).is_err());
+        assert!(read_image_file(&directory.path().join("none")).is_err());
     }
 }

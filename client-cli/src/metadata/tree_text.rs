@@ -7,10 +7,10 @@ use crate::output::table;
 /// Formats the direct children of `tree` as a table, one per row.
 pub(super) fn children_table(tree: &Value) -> String {
     let rows: Vec<Vec<String>> = children(tree)
-        .map(|(name, value)| vec![name, brief(value)])
+        .map(|(name, value)| vec![name, summarise(value)])
         .collect();
     if rows.is_empty() {
-        return brief(tree);
+        return summarise(tree);
     }
     table(&["NAME", "VALUE"], rows)
 }
@@ -18,23 +18,23 @@ pub(super) fn children_table(tree: &Value) -> String {
 /// Formats `tree` as indented text, down to `depth` levels.
 pub(super) fn indented(tree: &Value, depth: usize) -> String {
     let mut text = String::new();
-    write(tree, 0, depth, &mut text);
+    write_indented(tree, 0, depth, &mut text);
     if text.is_empty() {
-        return brief(tree);
+        return summarise(tree);
     }
     text.truncate(text.trim_end().len());
     text
 }
 
-fn write(tree: &Value, level: usize, depth: usize, text: &mut String) {
+fn write_indented(tree: &Value, level: usize, depth: usize, text: &mut String) {
     for (name, value) in children(tree) {
         let indent = "  ".repeat(level);
         let should_expand = level + 1 < depth && children(value).next().is_some();
         if should_expand {
             text.push_str(&format!("{indent}{name}\n"));
-            write(value, level + 1, depth, text);
+            write_indented(value, level + 1, depth, text);
         } else {
-            text.push_str(&format!("{indent}{name}: {}\n", brief(value)));
+            text.push_str(&format!("{indent}{name}: {}\n", summarise(value)));
         }
     }
 }
@@ -52,7 +52,7 @@ fn children(tree: &Value) -> Box<dyn Iterator<Item = (String, &Value)> + '_> {
 }
 
 /// Formats a value on one line. For a value with children, returns their count.
-pub(super) fn brief(value: &Value) -> String {
+pub(super) fn summarise(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => printable(text),
@@ -63,13 +63,13 @@ pub(super) fn brief(value: &Value) -> String {
                 .as_array()
                 .into_iter()
                 .flatten()
-                .map(brief)
+                .map(summarise)
                 .collect::<Vec<_>>()
                 .join(","),
             1 => "1 entry".to_owned(),
             count => format!("{count} entries"),
         },
-        plain => plain.to_string(),
+        scalar => scalar.to_string(),
     }
 }
 
@@ -98,10 +98,10 @@ mod tests {
             indented(&tree, 2),
             "position\n  index: 7\ntopics\n  orders: 1 entry"
         );
-        let whole = indented(&tree, 9);
+        let expanded = indented(&tree, 9);
         assert!(
-            whole.ends_with("        isr: 1,2\n        leader: -"),
-            "{whole}"
+            expanded.ends_with("        isr: 1,2\n        leader: -"),
+            "{expanded}"
         );
         assert_eq!(children_table(&json!([1, 2])), "1,2");
         assert_eq!(indented(&json!("a\nb"), 3), "a b");

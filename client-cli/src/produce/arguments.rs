@@ -1,4 +1,4 @@
-//! [`ProduceArguments`]: the command-line arguments and their conversion to an input [`InputOptions`].
+//! [`ProduceArguments`]: the arguments of `trimaran produce` and their conversion to [`InputOptions`].
 
 use std::path::PathBuf;
 
@@ -34,13 +34,13 @@ pub(crate) struct ProduceArguments {
     pub(crate) format: Option<InputFormat>,
     /// The input encoding, if there is no byte-order mark: utf-8, windows-1252, latin1, utf-16le,
     /// shift_jis, …
-    #[arg(long, value_name = "NAME", value_parser = encoding)]
+    #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     pub(crate) encoding: Option<&'static Encoding>,
     /// One key for every record.
     #[arg(long, conflicts_with = "key_separator")]
     pub(crate) key: Option<String>,
     /// The separator between key and value on each line; \t is a tab.
-    #[arg(long, value_name = "TEXT", value_parser = separator)]
+    #[arg(long, value_name = "TEXT", value_parser = parse_separator)]
     pub(crate) key_separator: Option<String>,
     /// The format of keys from --key and --key-separator. Default: text with --format text,
     /// otherwise json.
@@ -54,10 +54,10 @@ pub(crate) struct ProduceArguments {
     #[arg(long, value_name = "TEXT")]
     pub(crate) null_marker: Option<String>,
     /// A header to add to every record. Can be repeated.
-    #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
+    #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = parse_header)]
     pub(crate) headers: Vec<Header>,
     /// The field delimiter of a table. Default: detected from the header line.
-    #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
+    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
     pub(crate) delimiter: Option<u8>,
     /// The number of lines to skip before a table's header line.
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -83,19 +83,19 @@ pub(crate) struct ProduceArguments {
 }
 
 impl ProduceArguments {
-    /// Validates the arguments and builds the plan for reading the input.
-    pub(super) fn plan(&self) -> Result<InputOptions> {
+    /// Validates the arguments and builds the options for reading the input.
+    pub(super) fn input_options(&self) -> Result<InputOptions> {
         let format = self.input_format();
         let is_text = format == Some(InputFormat::Text);
         let is_table = matches!(format, Some(InputFormat::Csv | InputFormat::Tsv));
         if self.key_field.is_some() && is_text {
             return Err(Failure::usage("--key-field needs JSON lines")
-                .try_next("the same without --format text"));
+                .try_next("the same command without --format text"));
         }
         if !is_table && (self.delimiter.is_some() || self.skip_lines > 0) {
             return Err(
                 Failure::usage("--delimiter and --skip-lines are for tables")
-                    .try_next("the same with --format csv"),
+                    .try_next("the same command with --format csv"),
             );
         }
         if is_text
@@ -103,17 +103,17 @@ impl ProduceArguments {
                 .key_format
                 .is_some_and(|format| format != KeyFormat::Text)
         {
-            return Err(Failure::usage("keys of text lines are text")
-                .try_next("the same without --key-format, or with --format json"));
+            return Err(Failure::usage("--format text requires text keys")
+                .try_next("the same command without --key-format, or with --format json"));
         }
         let mut parts = LineParts::from_properties(&self.properties);
         parts.apply_overrides(self.key_separator.clone(), self.null_marker.clone());
         let is_lines = is_text || matches!(format, None | Some(InputFormat::Json));
         if parts.has_keys_or_headers() && !is_lines {
-            return Err(
-                Failure::usage("a key before each value needs lines of text or JSON")
-                    .try_next("--key-field FIELD, or another --format"),
-            );
+            return Err(Failure::usage(
+                "parsing keys or headers from each line requires text or JSON lines",
+            )
+            .try_next("--key-field FIELD, or another --format"));
         }
         parts.key_format = self.key_format(is_text);
         Ok(InputOptions {
@@ -170,39 +170,42 @@ impl ProduceArguments {
         match (&self.key_field, &self.key) {
             (Some(field), _) => Ok(KeySource::Field(field.clone())),
             (None, None) => Ok(KeySource::None),
-            (None, Some(key)) => format.key(key, 1).map(KeySource::Constant).map_err(|bad| {
-                Failure::usage(format!("the key '{key}' is not JSON")).try_next(bad.fix())
-            }),
+            (None, Some(key)) => format
+                .key(key, 1)
+                .map(KeySource::Constant)
+                .map_err(|error| {
+                    Failure::usage(format!("the key '{key}' is not JSON")).try_next(error.fix())
+                }),
         }
     }
 }
 
-fn encoding(label: &str) -> Result<&'static Encoding, String> {
+fn parse_encoding(label: &str) -> Result<&'static Encoding, String> {
     // Accept common spellings such as "Latin-1", whose standard labels have no dash.
-    let short = label.to_ascii_lowercase().replace(['-', '_', ' '], "");
+    let normalised = label.to_ascii_lowercase().replace(['-', '_', ' '], "");
     Encoding::for_label_no_replacement(label.as_bytes())
-        .or_else(|| Encoding::for_label_no_replacement(short.as_bytes()))
+        .or_else(|| Encoding::for_label_no_replacement(normalised.as_bytes()))
         .ok_or_else(|| {
             "expected a name such as utf-8, windows-1252, latin1, utf-16le or shift_jis".to_owned()
         })
 }
 
 /// Parses a separator. Expands `\t` to a tab, which is hard to type in a shell.
-pub(super) fn separator(text: &str) -> Result<String, String> {
+pub(super) fn parse_separator(text: &str) -> Result<String, String> {
     match text {
         "" => Err("expected at least one character".to_owned()),
         text => Ok(text.replace("\\t", "\t")),
     }
 }
 
-fn delimiter(text: &str) -> Result<u8, String> {
-    match separator(text)?.as_bytes() {
-        [one] if one.is_ascii() && !b"\"\r\n".contains(one) => Ok(*one),
+fn parse_delimiter(text: &str) -> Result<u8, String> {
+    match parse_separator(text)?.as_bytes() {
+        [byte] if byte.is_ascii() && !b"\"\r\n".contains(byte) => Ok(*byte),
         _ => Err("expected one character such as ; or \\t".to_owned()),
     }
 }
 
-fn header(text: &str) -> Result<Header, String> {
+fn parse_header(text: &str) -> Result<Header, String> {
     let (name, value) = text
         .split_once('=')
         .ok_or_else(|| "expected NAME=VALUE".to_owned())?;
@@ -221,14 +224,14 @@ mod tests {
     }
 
     fn parse(line: &str) -> Result<ProduceArguments, clap::Error> {
-        let words = ["produce", "t"]
+        let args = ["produce", "t"]
             .into_iter()
             .chain(line.split_terminator(' '));
-        Line::try_parse_from(words).map(|line| line.produce)
+        Line::try_parse_from(args).map(|line| line.produce)
     }
 
     fn format(line: &str) -> Option<InputFormat> {
-        parse(line).unwrap().plan().unwrap().format
+        parse(line).unwrap().input_options().unwrap().format
     }
 
     #[test]
@@ -262,9 +265,9 @@ mod tests {
             ("ISO-8859-15", "ISO-8859-15"),
             ("Shift_JIS", "Shift_JIS"),
         ] {
-            assert_eq!(encoding(name).unwrap().name(), expected);
+            assert_eq!(parse_encoding(name).unwrap().name(), expected);
         }
-        assert!(encoding("klingon").is_err());
+        assert!(parse_encoding("klingon").is_err());
     }
 
     #[test]
@@ -288,7 +291,7 @@ mod tests {
             "--key-separator : --format csv",
             "--key k1",
         ] {
-            assert!(parse(line).unwrap().plan().is_err(), "{line}");
+            assert!(parse(line).unwrap().input_options().is_err(), "{line}");
         }
     }
 

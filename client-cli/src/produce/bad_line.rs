@@ -1,12 +1,12 @@
 //! [`BadLine`]: errors in the input, each with a suggested fix.
 
 /// Maximum number of characters of a value shown in a message.
-const SHOWN_CHARS_MAX: usize = 40;
+const EXCERPT_CHARS_MAX: usize = 40;
 
 /// An input line that cannot be converted to a record. Line numbers start at 1.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum BadLine {
-    /// Not JSON.
+    /// The line is not valid JSON.
     #[error("line {line} is not JSON: {cause}: '{text}'")]
     Json {
         line: u64,
@@ -78,16 +78,16 @@ impl BadLine {
             .rsplit_once(" at line ")
             .map_or(message.as_str(), |(cause, _)| cause);
         // The parser's line numbers are relative to the start of the value.
-        let at = line + (error.line() as u64).saturating_sub(1);
-        let position = if at == line {
+        let error_line = line + (error.line() as u64).saturating_sub(1);
+        let position = if error_line == line {
             format!("column {}", error.column())
         } else {
-            format!("line {at} column {}", error.column())
+            format!("line {error_line} column {}", error.column())
         };
         Self::Json {
             line,
             cause: format!("{cause} at {position}"),
-            text: shown(text),
+            text: excerpt(text),
         }
     }
 
@@ -95,8 +95,8 @@ impl BadLine {
     pub(super) fn fix(&self) -> String {
         match self {
             Self::Json { .. } => {
-                "correct the line; if the lines are text: --format text; a table with a header: \
-                 --format csv"
+                "correct the line, or use --format text for plain text or --format csv for a \
+                 table with a header"
             }
             Self::NoKey { .. } => "add the field to the line, or leave out --key-field",
             Self::KeyNotJson { .. } => {
@@ -107,15 +107,17 @@ impl BadLine {
             Self::KeyedNull { .. } => {
                 "--null-marker null (a tombstone) or --key-format text (the value null)"
             }
-            Self::NoSeparator { .. } => "correct the line, or name the separator: --key-separator",
-            Self::NoArray { .. } => "the same without --format json-array",
+            Self::NoSeparator { .. } => {
+                "correct the line, or specify the separator with --key-separator"
+            }
+            Self::NoArray { .. } => "the same command without --format json-array",
             Self::InvalidConsumedRecord { .. } => "to send the lines as values: --format json",
             Self::TooLong { .. } => {
                 "shorten the line or raise the topic's max.message.bytes; if it is an array whose \
                  elements are records: --format json-array"
             }
             Self::NotText { .. } => {
-                "name the encoding of the file, for instance --encoding windows-1252"
+                "specify the encoding of the file, for instance --encoding windows-1252"
             }
             Self::BinaryFormat { fix, .. } | Self::Table { fix, .. } => fix,
             Self::Unreadable { .. } => "send the rest again",
@@ -125,13 +127,13 @@ impl BadLine {
 }
 
 /// Truncates `text` for use in a message.
-pub(super) fn shown(text: &str) -> String {
+pub(super) fn excerpt(text: &str) -> String {
     let mut chars = text.chars();
-    let mut shown: String = chars.by_ref().take(SHOWN_CHARS_MAX).collect();
+    let mut truncated: String = chars.by_ref().take(EXCERPT_CHARS_MAX).collect();
     if chars.next().is_some() {
-        shown.push('…');
+        truncated.push('…');
     }
-    shown
+    truncated
 }
 
 #[cfg(test)]

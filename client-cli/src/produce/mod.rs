@@ -55,7 +55,7 @@ impl ProduceArguments {
             .with_progress(RETRY_NOTICE_DELAY, &notify);
         let mut partition_mapper = PartitionMapper::new(connection, &self.topic);
         let mut summary = Summary::new(self.topic.clone());
-        let mut signals = Signals::catch()?;
+        let mut signals = Signals::install()?;
         let stop_reason = loop {
             let batch = tokio::select! {
                 biased;
@@ -71,7 +71,9 @@ impl ProduceArguments {
                         break StopReason::PartitionLookupFailed(failure);
                     }
                     let interrupt = signals.next();
-                    if !send(sender.send(&batch.records), interrupt, &batch, &mut summary).await {
+                    if !await_outcomes(sender.send(&batch.records), interrupt, &batch, &mut summary)
+                        .await
+                    {
                         break StopReason::Interrupted;
                     }
                 }
@@ -106,31 +108,31 @@ impl ProduceArguments {
     async fn batches(&self, connection: &Connection) -> Result<Batches> {
         if self.tombstone {
             let record = self.tombstone()?;
-            return Batches::start(move |take| take((1, record)));
+            return Batches::start(move |on_record| on_record((1, record)));
         }
-        let mut plan = self.plan()?;
+        let mut options = self.input_options()?;
         let input: Box<dyn Read + Send> = match &self.file {
             Some(path) if path != Path::new("-") => Box::new(open(path)?),
             _ => {
                 if std::io::stdin().is_terminal() {
-                    eprint_hint();
+                    print_terminal_hint();
                 }
                 Box::new(std::io::stdin())
             }
         };
-        plan.limit = RecordLimit::fetch_for_topic(connection, &self.topic).await;
-        Batches::start(move |take| plan.read(input, take))
+        options.limit = RecordLimit::fetch_for_topic(connection, &self.topic).await;
+        Batches::start(move |on_record| options.read(input, on_record))
     }
 }
 
 fn open(path: &Path) -> Result<File> {
-    let failed = |cause: String| {
+    let read_failure = |cause: String| {
         Failure::failed(format!("cannot read {}: {cause}", path.display()))
             .try_next("trimaran produce TOPIC FILE")
     };
-    let file = File::open(path).map_err(|error| failed(error.to_string()))?;
+    let file = File::open(path).map_err(|error| read_failure(error.to_string()))?;
     if path.is_dir() {
-        return Err(failed("it is a directory".to_owned()));
+        return Err(read_failure("it is a directory".to_owned()));
     }
     Ok(file)
 }
@@ -149,7 +151,7 @@ enum StopReason {
 
 /// Waits for a batch's outcomes and adds them to `summary`. Returns false if `interrupt` completes
 /// first, in which case the in-flight records may or may not have been written.
-async fn send(
+async fn await_outcomes(
     sending: impl Future<Output = Vec<Outcome>>,
     interrupt: impl Future<Output = ()>,
     batch: &Batch,
@@ -168,8 +170,8 @@ async fn send(
     completed
 }
 
-/// Tells an interactive user that the command is waiting for input.
-fn eprint_hint() {
+/// Prints a hint for interactive users that the command is waiting for input.
+fn print_terminal_hint() {
     use std::io::Write as _;
     let hint = "reading lines from the terminal; end with Ctrl-D";
     // Ignore the error if standard error is closed.
@@ -193,8 +195,8 @@ mod tests {
             partition: PartitionIndex(0),
             offset: Offset(7),
         };
-        assert!(send(ready(vec![acknowledged]), pending(), &batch, &mut summary).await);
-        assert!(!send(pending(), ready(()), &batch, &mut summary).await);
+        assert!(await_outcomes(ready(vec![acknowledged]), pending(), &batch, &mut summary).await);
+        assert!(!await_outcomes(pending(), ready(()), &batch, &mut summary).await);
         assert_eq!((summary.sent(), summary.acknowledged()), (2, 1));
         let text = summary.text();
         assert!(text.contains("1 UNKNOWN"), "{text}");

@@ -27,10 +27,10 @@ pub(super) enum AttemptResult {
     /// Nothing was written, and a retry may succeed.
     Retry { reason: String },
     /// The record may have been written. A retry with the same idempotency key resolves this.
-    Unsure { reason: String },
+    Indeterminate { reason: String },
     /// Nothing was written: the topic or partition does not exist, or this broker does not know it
     /// yet.
-    Missing { reason: String },
+    NotFound { reason: String },
 }
 
 impl AttemptResult {
@@ -38,7 +38,7 @@ impl AttemptResult {
     pub(super) fn cause(&self) -> Option<&str> {
         match self {
             Self::Final(_) => None,
-            Self::Retry { reason } | Self::Unsure { reason } | Self::Missing { reason } => {
+            Self::Retry { reason } | Self::Indeterminate { reason } | Self::NotFound { reason } => {
                 Some(reason)
             }
         }
@@ -71,7 +71,7 @@ pub(super) fn classify_entry(entry: &ProduceOffset) -> AttemptResult {
                 Some(WriteOutcome::NothingWritten) => {
                     AttemptResult::Final(Outcome::Rejected { reason })
                 }
-                Some(WriteOutcome::Unknown) | None => AttemptResult::Unsure { reason },
+                Some(WriteOutcome::Unknown) | None => AttemptResult::Indeterminate { reason },
             }
         }
     }
@@ -83,20 +83,20 @@ pub(super) fn classify_failure(error: &CallError) -> AttemptResult {
     match error {
         CallError::Unreachable { .. } => AttemptResult::Retry { reason },
         CallError::TimedOut { .. } | CallError::Broken { .. } | CallError::Unreadable { .. } => {
-            AttemptResult::Unsure { reason }
+            AttemptResult::Indeterminate { reason }
         }
         CallError::Refused(api_error) => match declared_outcome(&api_error.body) {
-            Some(WriteOutcome::Unknown) => AttemptResult::Unsure { reason },
+            Some(WriteOutcome::Unknown) => AttemptResult::Indeterminate { reason },
             Some(WriteOutcome::NothingWritten) => retry_or_reject(api_error, reason),
             None if is_before_any_write(api_error) => retry_or_reject(api_error, reason),
-            None => AttemptResult::Unsure { reason },
+            None => AttemptResult::Indeterminate { reason },
         },
     }
 }
 
 fn retry_or_reject(api_error: &ApiError, reason: String) -> AttemptResult {
     if api_error.status.as_u16() == 404 {
-        AttemptResult::Missing { reason }
+        AttemptResult::NotFound { reason }
     } else if api_error.body.retriable {
         AttemptResult::Retry { reason }
     } else {
@@ -125,11 +125,11 @@ mod tests {
         classify_entry(&serde_json::from_value(json).unwrap())
     }
 
-    fn kind(verdict: &AttemptResult) -> &'static str {
-        match verdict {
+    fn kind(result: &AttemptResult) -> &'static str {
+        match result {
             AttemptResult::Retry { .. } => "retry",
-            AttemptResult::Missing { .. } => "missing",
-            AttemptResult::Unsure { .. } => "unsure",
+            AttemptResult::NotFound { .. } => "missing",
+            AttemptResult::Indeterminate { .. } => "unsure",
             AttemptResult::Final(Outcome::Acknowledged { .. }) => "acknowledged",
             AttemptResult::Final(Outcome::Rejected { .. }) => "refused",
             AttemptResult::Final(Outcome::Unknown { .. }) => "unknown",

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use super::arguments::separator;
+use super::arguments::parse_separator;
 
 /// The supported property names, as in Kafka.
 const NAMES: &str = "parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, \
@@ -35,11 +35,11 @@ impl FromStr for Property {
         };
         Ok(match name {
             "parse.key" => Self::ParseKey(flag()?),
-            "key.separator" => Self::KeySeparator(separator(value)?),
+            "key.separator" => Self::KeySeparator(parse_separator(value)?),
             "parse.headers" => Self::ParseHeaders(flag()?),
-            "headers.delimiter" => Self::HeadersDelimiter(separator(value)?),
-            "headers.separator" => Self::HeadersSeparator(separator(value)?),
-            "headers.key.separator" => Self::HeadersKeySeparator(separator(value)?),
+            "headers.delimiter" => Self::HeadersDelimiter(parse_separator(value)?),
+            "headers.separator" => Self::HeadersSeparator(parse_separator(value)?),
+            "headers.key.separator" => Self::HeadersKeySeparator(parse_separator(value)?),
             "null.marker" => Self::NullMarker(value.to_owned()),
             _ => return Err(format!("unknown property; expected one of {NAMES}")),
         })

@@ -1,4 +1,4 @@
-//! [`ProduceRecord`]: a record, checked and ready to send.
+//! [`ProduceRecord`]: a validated record that is ready to send.
 
 use std::collections::HashMap;
 
@@ -13,22 +13,22 @@ use super::{BadLine, EmbeddedFormat};
 /// A key or value, tagged with its input format. A null key or value is represented by `None`.
 #[derive(Debug, Clone)]
 pub(crate) enum Datum {
-    /// Stored as it is written.
+    /// JSON, stored exactly as written.
     Json(Box<RawValue>),
-    /// Stored without quotes.
+    /// Text, stored without quotes.
     Text(String),
-    /// Stored unchanged.
+    /// Bytes, stored unchanged.
     Bytes(Vec<u8>),
 }
 
-/// A header; its value is base64, or null.
+/// A record header. Its value is base64-encoded, or null.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Header {
     key: String,
     value: Option<String>,
 }
 
-/// A record in the JSON of the REST API.
+/// A record in the JSON representation of the REST API.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct ProduceRecord {
     /// If absent, the key or the broker determines the partition.
@@ -36,7 +36,7 @@ pub(crate) struct ProduceRecord {
     partition: Option<PartitionIndex>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) key: Option<Box<RawValue>>,
-    /// JSON's null is a tombstone, in every format.
+    /// The encoded value. JSON null means a tombstone in every format.
     pub(crate) value: Box<RawValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
     timestamp: Option<Timestamp>,
@@ -119,7 +119,7 @@ impl ProduceRecord {
 
     /// Creates a record. A record without a value is a tombstone.
     pub(crate) fn new(key: Option<Datum>, value: Option<Datum>) -> Self {
-        let format = format_of(key.as_ref(), value.as_ref());
+        let format = select_format(key.as_ref(), value.as_ref());
         Self {
             partition: None,
             key: key.map(|key| key.encode_as(format)),
@@ -140,7 +140,7 @@ impl ProduceRecord {
         line: u64,
         field: &str,
     ) -> Result<Self, BadLine> {
-        let key = key(&value, field, line)?.map(Datum::Json);
+        let key = extract_key(&value, field, line)?.map(Datum::Json);
         Ok(Self::new(key, Some(Datum::Json(value))))
     }
 
@@ -183,18 +183,18 @@ impl ProduceRecord {
 
     /// Returns the approximate size of the record in a request, in bytes.
     pub(crate) fn size(&self) -> usize {
-        const ENVELOPE: usize = 24;
+        const JSON_OVERHEAD_BYTES: usize = 24;
         let key = self.key.as_ref().map_or(0, |key| key.get().len());
         let headers = self.headers.iter().map(|header| {
-            ENVELOPE + header.key.len() + header.value.as_ref().map_or(0, String::len)
+            JSON_OVERHEAD_BYTES + header.key.len() + header.value.as_ref().map_or(0, String::len)
         });
-        ENVELOPE + key + self.value.get().len() + headers.sum::<usize>()
+        JSON_OVERHEAD_BYTES + key + self.value.get().len() + headers.sum::<usize>()
     }
 }
 
 /// Returns the most readable format that can carry both key and value. Null in a request means a
 /// tombstone, so a JSON null value is sent as binary.
-fn format_of(key: Option<&Datum>, value: Option<&Datum>) -> EmbeddedFormat {
+fn select_format(key: Option<&Datum>, value: Option<&Datum>) -> EmbeddedFormat {
     let is_json = |datum: &Datum| matches!(datum, Datum::Json(_));
     let is_text = |datum: &Datum| matches!(datum, Datum::Text(_));
     if value.is_some_and(Datum::is_json_null) {
@@ -213,7 +213,11 @@ fn quoted(text: &str) -> Box<RawValue> {
 }
 
 /// Extracts `field` from the object as JSON. Returns `None` if the field is null.
-fn key(object: &RawValue, field: &str, line: u64) -> Result<Option<Box<RawValue>>, BadLine> {
+fn extract_key(
+    object: &RawValue,
+    field: &str,
+    line: u64,
+) -> Result<Option<Box<RawValue>>, BadLine> {
     let absent = || BadLine::no_key(line, field);
     let fields: HashMap<String, &RawValue> =
         serde_json::from_str(object.get()).map_err(|_| absent())?;
@@ -261,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_carries_key_and_value_as_they_are_stored() {
+    fn embedded_format_preserves_key_and_value_bytes() {
         use EmbeddedFormat as F;
         for (key, value, format, expected) in [
             (

@@ -94,7 +94,7 @@ impl<'a> Sender<'a> {
                 .map(str::to_owned);
             for (delivery, verdict) in deliveries.iter_mut().zip(verdicts) {
                 let timeout = match verdict {
-                    AttemptResult::Missing { .. } => self.timeout.min(UNKNOWN_TOPIC_TIMEOUT),
+                    AttemptResult::NotFound { .. } => self.timeout.min(UNKNOWN_TOPIC_TIMEOUT),
                     _ => self.timeout,
                 };
                 delivery.apply_verdict(verdict, elapsed < timeout);
@@ -169,7 +169,7 @@ impl Delivery {
         let Self::Pending { maybe_written } = self else {
             return;
         };
-        *maybe_written |= matches!(verdict, AttemptResult::Unsure { .. });
+        *maybe_written |= matches!(verdict, AttemptResult::Indeterminate { .. });
         let outcome = match verdict {
             // An earlier attempt may have written the record, even though this one was rejected.
             AttemptResult::Final(Outcome::Rejected { reason }) if *maybe_written => {
@@ -178,8 +178,8 @@ impl Delivery {
             AttemptResult::Final(outcome) => outcome,
             _ if can_retry => return,
             AttemptResult::Retry { reason }
-            | AttemptResult::Missing { reason }
-            | AttemptResult::Unsure { reason } => match *maybe_written {
+            | AttemptResult::NotFound { reason }
+            | AttemptResult::Indeterminate { reason } => match *maybe_written {
                 true => Outcome::Unknown { reason },
                 false => Outcome::Rejected { reason },
             },
@@ -327,7 +327,7 @@ mod tests {
         let mut delivery = Delivery::Pending {
             maybe_written: false,
         };
-        delivery.apply_verdict(AttemptResult::Unsure { reason: reason() }, true);
+        delivery.apply_verdict(AttemptResult::Indeterminate { reason: reason() }, true);
         delivery.apply_verdict(AttemptResult::Retry { reason: reason() }, true);
         assert!(matches!(delivery, Delivery::Pending { .. }));
         delivery.apply_verdict(

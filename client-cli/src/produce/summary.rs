@@ -17,7 +17,7 @@ const MAX_FAILED_RECORDS: u64 = 500;
 /// Maximum number of failed lines reported as examples.
 const EXAMPLES_MAX: usize = 5;
 
-/// Counts of one run.
+/// The record counts of one `trimaran produce` run.
 #[derive(Debug, Serialize)]
 pub(super) struct Summary {
     topic: TopicName,
@@ -59,7 +59,7 @@ impl Summary {
         }
     }
 
-    /// Counts the record of `line`.
+    /// Counts the outcome of the record read from input line `line`.
     pub(super) fn count(&mut self, line: u64, outcome: &Outcome) {
         self.sent += 1;
         let (delivery, reason) = match outcome {
@@ -154,7 +154,7 @@ impl Summary {
                  were written: sending them again may write them twice{rest}"
             ))
             .try_next(format!(
-                "trimaran consume {} --format json   (to see which are there)",
+                "trimaran consume {} --format json   (to see which records were written)",
                 self.topic
             ))),
         }

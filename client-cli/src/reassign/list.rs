@@ -1,4 +1,4 @@
-//! `trimaran reassign list`.
+//! `trimaran reassign list`: shows ongoing reassignments and their progress.
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use crate::failure::Result;
 use crate::output::{list, table};
 
 /// Fetches all ongoing reassignments.
-pub(crate) async fn all(connection: &Connection) -> Result<Vec<ReassignmentData>> {
+pub(crate) async fn fetch_all(connection: &Connection) -> Result<Vec<ReassignmentData>> {
     let cluster_id = connection.cluster_id().await?;
     let path = format!("v3/clusters/{cluster_id}/topics/-/partitions/-/reassignment");
-    let moves: ResourceList<ReassignmentData> = connection.get(&path, &[]).await?;
-    Ok(moves.data)
+    let reassignments: ResourceList<ReassignmentData> = connection.get(&path, &[]).await?;
+    Ok(reassignments.data)
 }
 
 /// Formats the reassignments as a table.
-pub(super) fn text(moves: &[ReassignmentData]) -> String {
-    if moves.is_empty() {
+pub(super) fn format_reassignments(reassignments: &[ReassignmentData]) -> String {
+    if reassignments.is_empty() {
         return "no partition is being moved".to_owned();
     }
     let row = |reassignment: &ReassignmentData| {
@@ -35,7 +35,7 @@ pub(super) fn text(moves: &[ReassignmentData]) -> String {
         ]
     };
     let header = ["PARTITION", "ADDING", "REMOVING", "COPIED", "TIME LEFT"];
-    table(&header, moves.iter().map(row).collect())
+    table(&header, reassignments.iter().map(row).collect())
 }
 
 /// Formats how many of the bytes have been replicated.
@@ -62,13 +62,16 @@ mod tests {
             "bytes_total": 4_194_304, "bytes_left": 1_048_576, "seconds_left": 7,
         }))
         .unwrap();
-        let text = text(std::slice::from_ref(&data));
+        let text = format_reassignments(std::slice::from_ref(&data));
         assert!(
             text.contains("orders-3   4       1         3.00 MiB of 4.00 MiB (75%)  7s"),
             "{text}"
         );
         data.bytes_left = None;
         assert_eq!(progress(&data), "-");
-        assert_eq!(super::text(&[]), "no partition is being moved");
+        assert_eq!(
+            super::format_reassignments(&[]),
+            "no partition is being moved"
+        );
     }
 }

@@ -12,7 +12,7 @@ use trimaran_types::{BrokerId, TopicPartition};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, list as listed};
-pub(crate) use list::all as under_way;
+pub(crate) use list::fetch_all as under_way;
 pub(crate) use partition_name::partition_name;
 
 /// Reassign a partition, or manage ongoing reassignments.
@@ -67,9 +67,10 @@ enum ReassignCommand {
 impl ReassignArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         match (self.command, self.begin) {
-            (Some(ReassignCommand::List), _) => {
-                printer.result(&list::all(connection).await?, |moves| list::text(moves))
-            }
+            (Some(ReassignCommand::List), _) => printer
+                .result(&list::fetch_all(connection).await?, |moves| {
+                    list::format_reassignments(moves)
+                }),
             (Some(ReassignCommand::Cancel { partition }), _) => {
                 cancel(connection, &partition).await?;
                 printer.result(&json!({ "cancelled": partition.to_string() }), |_| {
@@ -140,10 +141,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_of_brokers_may_have_spaces() {
+    fn broker_list_may_contain_spaces() {
         let command = ReassignArguments::augment_args(clap::Command::new("reassign"));
-        let typed = ["reassign", "t-0", "--to", "1, 2,3"];
-        let matches = command.try_get_matches_from(typed).unwrap();
+        let args = ["reassign", "t-0", "--to", "1, 2,3"];
+        let matches = command.try_get_matches_from(args).unwrap();
         let begin = ReassignArguments::from_arg_matches(&matches).unwrap().begin;
         assert_eq!(begin.unwrap().to, [1, 2, 3]);
     }

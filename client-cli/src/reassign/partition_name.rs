@@ -23,8 +23,8 @@ mod tests {
             (parsed.topic.as_str(), parsed.partition),
             ("eu-orders", PartitionIndex(12))
         );
-        for wrong in ["orders", "orders-", "-1", "orders-x", "a b-1", ""] {
-            assert!(partition_name(wrong).is_err(), "{wrong}");
+        for invalid_name in ["orders", "orders-", "-1", "orders-x", "a b-1", ""] {
+            assert!(partition_name(invalid_name).is_err(), "{invalid_name}");
         }
     }
 }

@@ -33,11 +33,11 @@ impl RebalanceArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let moved = match self.execute {
             None => {
-                let plan = plan(connection, None).await?;
-                return printer.result(&plan, plan_text::text);
+                let plan = fetch_plan(connection, None).await?;
+                return printer.result(&plan, plan_text::format_plan);
             }
             Some(Some(file)) => {
-                let planned = read(&file)?;
+                let planned = read_plan_file(&file)?;
                 execute_plan(connection, &planned.plan).await?
             }
             Some(None) => rebalance_until_balanced(connection).await?,
@@ -65,9 +65,9 @@ async fn rebalance_until_balanced(connection: &Connection) -> Result<usize> {
 /// Fetches the next plan. Fails if a replica that must move cannot be moved.
 pub(crate) async fn fetch_feasible_plan(
     connection: &Connection,
-    without: Option<BrokerId>,
+    excluded_broker: Option<BrokerId>,
 ) -> Result<RebalancePlan> {
-    let next_plan = plan(connection, without).await?;
+    let next_plan = fetch_plan(connection, excluded_broker).await?;
     let Some(stuck) = next_plan.stuck.first() else {
         return Ok(next_plan);
     };
@@ -82,20 +82,23 @@ pub(crate) async fn fetch_feasible_plan(
 }
 
 /// Fetches a rebalance plan from the controllers.
-async fn plan(connection: &Connection, without: Option<BrokerId>) -> Result<RebalancePlan> {
-    let query: Vec<(&str, String)> = without
+async fn fetch_plan(
+    connection: &Connection,
+    excluded_broker: Option<BrokerId>,
+) -> Result<RebalancePlan> {
+    let query: Vec<(&str, String)> = excluded_broker
         .iter()
         .map(|broker| ("without", broker.to_string()))
         .collect();
     connection.get(paths::REBALANCE, &query).await
 }
 
-fn read(file: &PathBuf) -> Result<RebalancePlan> {
-    let failed = |cause: String| Failure::failed(format!("{}: {cause}", file.display()));
-    let text = std::fs::read_to_string(file).map_err(|error| failed(error.to_string()))?;
+fn read_plan_file(file: &PathBuf) -> Result<RebalancePlan> {
+    let file_error = |cause: String| Failure::failed(format!("{}: {cause}", file.display()));
+    let text = std::fs::read_to_string(file).map_err(|error| file_error(error.to_string()))?;
     // Some editors start the file with a byte-order mark.
     serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
-        failed(format!("no plan: {}", describe_json_error(&error)))
+        file_error(format!("no plan: {}", describe_json_error(&error)))
             .try_next("trimaran rebalance --plan -o json > PLAN")
     })
 }
@@ -112,10 +115,15 @@ mod tests {
                     \"brokers\": [], \"stuck\": [] }\r\n";
         for mark in ["", "\u{feff}"] {
             std::fs::write(&file, format!("{mark}{text}")).unwrap();
-            let planned = read(&file).unwrap().plan.planned_for;
+            let planned = read_plan_file(&file).unwrap().plan.planned_for;
             assert_eq!(planned, Some(vec![BrokerId(1)]));
         }
         std::fs::write(&file, "NODE  RACK\n").unwrap();
-        assert!(read(&file).unwrap_err().message().contains("no plan"));
+        assert!(
+            read_plan_file(&file)
+                .unwrap_err()
+                .message()
+                .contains("no plan")
+        );
     }
 }

@@ -7,16 +7,18 @@ use trimaran_api::rest::PlannedReassignment;
 use crate::output::{grouped, list, table};
 
 /// Maximum number of reassignments listed individually.
-const SHOWN_MAX: usize = 50;
+const LISTED_REASSIGNMENTS_MAX: usize = 50;
 
-pub(super) fn text(plan: &RebalancePlan) -> String {
-    let row = |it: &BrokerLoad| {
+pub(super) fn format_plan(plan: &RebalancePlan) -> String {
+    let row = |load: &BrokerLoad| {
         vec![
-            format!("broker-{}", it.broker_id),
-            it.rack.clone().unwrap_or_else(|| "-".to_owned()),
-            format_count_change(it.replicas, it.replicas_after),
-            format_count_change(it.preferred, it.preferred_after),
-            format_change_with(it.bytes, it.bytes_after, |it| HumanBytes(it).to_string()),
+            format!("broker-{}", load.broker_id),
+            load.rack.clone().unwrap_or_else(|| "-".to_owned()),
+            format_count_change(load.replicas, load.replicas_after),
+            format_count_change(load.preferred, load.preferred_after),
+            format_change_with(load.bytes, load.bytes_after, |it| {
+                HumanBytes(it).to_string()
+            }),
         ]
     };
     let header = ["NODE", "RACK", "REPLICAS", "LEADS", "DATA"];
@@ -26,18 +28,22 @@ pub(super) fn text(plan: &RebalancePlan) -> String {
         text.push_str("\n\nThe cluster is balanced; nothing has to move.");
         return text;
     }
-    let row = |it: &PlannedReassignment| {
+    let row = |reassignment: &PlannedReassignment| {
         let brokers = |brokers: &Option<Vec<_>>| list(brokers.as_deref().unwrap_or_default());
         vec![
-            format!("{}-{}", it.topic_name, it.partition_id),
-            brokers(&it.from),
-            brokers(&it.replicas),
+            format!("{}-{}", reassignment.topic_name, reassignment.partition_id),
+            brokers(&reassignment.from),
+            brokers(&reassignment.replicas),
         ]
     };
-    let shown = moves.iter().take(SHOWN_MAX).map(row).collect();
+    let rows = moves
+        .iter()
+        .take(LISTED_REASSIGNMENTS_MAX)
+        .map(row)
+        .collect();
     text.push_str("\n\n");
-    text.push_str(&table(&["PARTITION", "FROM", "TO"], shown));
-    if let Some(more @ 1..) = moves.len().checked_sub(SHOWN_MAX) {
+    text.push_str(&table(&["PARTITION", "FROM", "TO"], rows));
+    if let Some(more @ 1..) = moves.len().checked_sub(LISTED_REASSIGNMENTS_MAX) {
         text.push_str(&format!("\nand {} more", grouped(more)));
     }
     if plan.has_more {
@@ -51,11 +57,15 @@ fn format_count_change(before: usize, after: usize) -> String {
     format_change_with(before, after, grouped)
 }
 
-fn format_change_with<T: PartialEq>(before: T, after: T, shown: impl Fn(T) -> String) -> String {
+fn format_change_with<T: PartialEq>(
+    before: T,
+    after: T,
+    format_value: impl Fn(T) -> String,
+) -> String {
     if before == after {
-        shown(before)
+        format_value(before)
     } else {
-        format!("{} -> {}", shown(before), shown(after))
+        format!("{} -> {}", format_value(before), format_value(after))
     }
 }
 
@@ -75,7 +85,7 @@ mod tests {
                           "bytes": 3221225472_u64, "bytes_after": 1073741824 }],
         }))
         .unwrap();
-        let text = text(&plan);
+        let text = format_plan(&plan);
         assert!(
             text.contains("broker-1  -     1,200 -> 1,199  2      3.00 GiB -> 1.00 GiB"),
             "{text}"

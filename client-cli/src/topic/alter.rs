@@ -1,4 +1,4 @@
-//! `trimaran topic alter`.
+//! `trimaran topic alter`: changes a topic's settings and adds partitions.
 
 use clap::{ArgGroup, Args};
 use reqwest::Method;
@@ -65,7 +65,7 @@ impl AlterArguments {
     /// fails validation.
     pub(crate) async fn alter(self, connection: &Connection) -> Result<AlterResult> {
         let before = describe(connection, &self.topic).await?.partitions.len();
-        let owner = ConfigResource::Topic(self.topic.clone());
+        let resource = ConfigResource::Topic(self.topic.clone());
         let mut entries = self.sets;
         entries.extend(reset_entries(self.unsets));
         if let Some(count) = self.partitions {
@@ -73,15 +73,15 @@ impl AlterArguments {
         }
         let settings = match entries.is_empty() {
             true => Vec::new(),
-            false => alter_settings(connection, &owner, &entries, self.dry_run).await?,
+            false => alter_settings(connection, &resource, &entries, self.dry_run).await?,
         };
         let mut partitions = None;
         if let Some(count) = self.partitions {
-            let grown = add_partitions(connection, &self.topic, count, self.dry_run).await;
-            if grown.is_err() && !settings.is_empty() && !self.dry_run {
-                notice("the settings are changed, the partitions are not:");
+            let add_result = add_partitions(connection, &self.topic, count, self.dry_run).await;
+            if add_result.is_err() && !settings.is_empty() && !self.dry_run {
+                notice("the settings were changed, but adding partitions failed:");
             }
-            let after = grown?.partitions_count;
+            let after = add_result?.partitions_count;
             notice(
                 "note: with more partitions, records with a key may go to a different partition \
                  than before; consumers that rely on key order must first read the existing \
@@ -116,7 +116,7 @@ async fn add_partitions(
 }
 
 /// Formats the result as human-readable text.
-pub(crate) fn text(altered: &AlterResult) -> String {
+pub(crate) fn format_result(altered: &AlterResult) -> String {
     let topic = &altered.topic;
     let mut text = match altered.dry_run {
         true => format!("topic '{topic}' would change; nothing is changed"),
@@ -148,11 +148,11 @@ mod tests {
                 after: 6,
             }),
         };
-        let done = text(&altered(false));
+        let output = format_result(&altered(false));
         assert_eq!(
-            done,
+            output,
             "topic 'flights' is changed\n\nPartitions: 3 before, 6 after"
         );
-        assert!(text(&altered(true)).contains("would change; nothing is changed"));
+        assert!(format_result(&altered(true)).contains("would change; nothing is changed"));
     }
 }

@@ -1,4 +1,4 @@
-//! `trimaran topic create`.
+//! `trimaran topic create`: creates a topic.
 
 use clap::Args;
 use reqwest::Method;
@@ -13,12 +13,13 @@ use crate::failure::Result;
 /// Arguments of `trimaran topic create`.
 #[derive(Debug, Args)]
 pub(crate) struct CreateArguments {
-    /// The new topic's name: letters, digits, '.', '_' and '-', at most 249.
+    /// The name of the new topic: up to 249 letters, digits, '.', '_' and '-'.
     pub(crate) topic: TopicName,
-    /// Partitions; default: the cluster's (1).
+    /// The number of partitions. Default: the cluster's default (1).
     #[arg(short, long, value_parser = clap::value_parser!(i64).range(1..=10_000))]
     pub(crate) partitions: Option<i64>,
-    /// Replicas of each partition; default: 3, or as many as there are brokers.
+    /// The number of replicas per partition. Default: 3, or the number of brokers if there are
+    /// fewer.
     #[arg(short, long, value_parser = clap::value_parser!(i64).range(1..=100))]
     pub(crate) replication_factor: Option<i64>,
     /// A setting, such as min.insync.replicas=2; may be repeated.
@@ -47,7 +48,7 @@ impl CreateArguments {
 
 /// Returns a warning if `min.insync.replicas` exceeds the replication factor. The cluster accepts
 /// this, as Kafka does, but no write with acks=all can succeed.
-pub(crate) fn warning(configs: &[ConfigEntry], created: &TopicData) -> Option<String> {
+pub(crate) fn min_isr_warning(configs: &[ConfigEntry], created: &TopicData) -> Option<String> {
     let min_isr = configs
         .iter()
         .rfind(|it| it.name == "min.insync.replicas")?;
@@ -77,9 +78,9 @@ mod tests {
         .unwrap();
         let min_isr_config =
             |value: &str| [config_entry(&format!("min.insync.replicas={value}")).unwrap()];
-        assert_eq!(warning(&[], &created), None);
-        assert_eq!(warning(&min_isr_config("3"), &created), None);
-        let text = warning(&min_isr_config("4"), &created).unwrap();
+        assert_eq!(min_isr_warning(&[], &created), None);
+        assert_eq!(min_isr_warning(&min_isr_config("3"), &created), None);
+        let text = min_isr_warning(&min_isr_config("4"), &created).unwrap();
         assert!(text.contains("has 3 replicas"), "{text}");
     }
 }

@@ -1,4 +1,5 @@
-//! `trimaran topic delete`.
+//! `trimaran topic delete`: deletes a topic, and guards internal topics against accidental
+//! deletion.
 
 use reqwest::Method;
 use trimaran_types::TopicName;
@@ -13,7 +14,7 @@ use crate::failure::{Failure, Result};
 pub(super) fn check_not_internal(topic: &TopicName) -> Result {
     let lost = match topic.as_str() {
         "__consumer_offsets" => "the committed offsets of all consumer groups",
-        "__transaction_state" => "the state of all transactions, open ones too",
+        "__transaction_state" => "the state of all transactions, including open ones",
         _ => return Ok(()),
     };
     let error = Failure::usage(format!("'{topic}' holds {lost}"));

@@ -1,4 +1,4 @@
-//! `trimaran topic delete-records`.
+//! `trimaran topic delete-records`: advances a partition's log start offset.
 
 use clap::Args;
 use reqwest::Method;
@@ -26,7 +26,7 @@ fn parse_before_offset(text: &str) -> Result<i64, String> {
     match text.parse() {
         Ok(offset) if offset >= 0 => Ok(offset),
         _ if text == "latest" => Ok(-1),
-        _ => Err("expected an offset from 0 up, or 'latest'".to_owned()),
+        _ => Err("expected a non-negative offset or 'latest'".to_owned()),
     }
 }
 
@@ -41,27 +41,27 @@ impl DeleteRecordsArguments {
             before_offset: self.before,
             timeout_ms: None,
         };
-        let done = connection
+        let result = connection
             .send_mutation(Method::POST, &path, Some(&body))
             .await;
-        done.map_err(with_delete_hint)
+        result.map_err(with_delete_hint)
     }
 }
 
 /// Replaces the default hint for an out-of-range offset, which is meant for consumers.
 fn with_delete_hint(failure: Failure) -> Failure {
-    if failure.is_kafka(KafkaError::OffsetOutOfRange) {
-        failure.try_next("--before latest   (deletes all that is committed)")
+    if failure.has_kafka_error(KafkaError::OffsetOutOfRange) {
+        failure.try_next("--before latest   (deletes all committed records)")
     } else {
         failure
     }
 }
 
 /// Formats the result as human-readable text.
-pub(crate) fn text(done: &TruncationData) -> String {
+pub(crate) fn format_result(truncation: &TruncationData) -> String {
     format!(
         "{}-{} starts at offset {} now",
-        done.topic_name, done.partition_id, done.log_start_offset
+        truncation.topic_name, truncation.partition_id, truncation.log_start_offset
     )
 }
 
@@ -72,9 +72,9 @@ mod tests {
     #[test]
     fn offset_out_of_range_suggests_before_latest() {
         let error = trimaran_api::ApiError::kafka(KafkaError::OffsetOutOfRange, "too far");
-        let shown = format!("{:?}", with_delete_hint(Failure::from_api_error(&error)));
-        assert!(shown.contains("--before latest"), "{shown}");
-        assert!(!shown.contains("--from"), "{shown}");
+        let output = format!("{:?}", with_delete_hint(Failure::from_api_error(&error)));
+        assert!(output.contains("--before latest"), "{output}");
+        assert!(!output.contains("--from"), "{output}");
     }
 
     #[test]
@@ -84,8 +84,8 @@ mod tests {
             [Ok(0), Ok(17)]
         );
         assert_eq!(parse_before_offset("latest"), Ok(-1));
-        for wrong in ["-1", "x", "", "earliest"] {
-            assert!(parse_before_offset(wrong).is_err(), "{wrong}");
+        for invalid in ["-1", "x", "", "earliest"] {
+            assert!(parse_before_offset(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `trimaran topic describe`.
+//! `trimaran topic describe`: shows a topic's settings and the state of its partitions.
 
 use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
@@ -14,14 +14,14 @@ use crate::failure::Result;
 use crate::output::{OutputFormat, Printer, grouped, list, table};
 
 /// Maximum number of partitions listed in full on a terminal without `--all`.
-const SHOWN_MAX: usize = 100;
+const LISTED_PARTITIONS_MAX: usize = 100;
 
 /// Arguments of `trimaran topic describe`.
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArguments {
     /// The topic.
     topic: TopicName,
-    /// Only partitions without a leader, or with replicas that are not in sync.
+    /// Show only partitions that have no leader or have out-of-sync replicas.
     #[arg(short, long, visible_alias = "under-replicated-partitions")]
     under_replicated: bool,
     /// Show every partition. By default, a terminal shows only unhealthy partitions if the topic
@@ -56,15 +56,15 @@ pub(crate) async fn describe_created(
     topic: &TopicName,
 ) -> Result<TopicStatus> {
     const TIMEOUT: Duration = Duration::from_secs(5);
-    const PAUSE: Duration = Duration::from_millis(10);
+    const RETRY_BACKOFF: Duration = Duration::from_millis(10);
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match describe(connection, topic).await {
             Err(failure)
-                if failure.is_kafka(KafkaError::UnknownTopicOrPartition)
+                if failure.has_kafka_error(KafkaError::UnknownTopicOrPartition)
                     && Instant::now() < deadline =>
             {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
             }
             described => return described,
         }
@@ -74,7 +74,7 @@ pub(crate) async fn describe_created(
 /// Returns whether to list all partitions by default: true if there are few, or if the output is
 /// not a terminal.
 fn shows_all_by_default(topic: &TopicStatus) -> bool {
-    topic.partitions.len() <= SHOWN_MAX || !std::io::stdout().is_terminal()
+    topic.partitions.len() <= LISTED_PARTITIONS_MAX || !std::io::stdout().is_terminal()
 }
 
 /// Formats the topic and its partitions. On a terminal, omits the healthy partitions of a large
@@ -114,15 +114,15 @@ fn format_topic(topic: &TopicStatus, shows_all: bool) -> String {
     ];
     let is_shown = |partition: &&PartitionStatus| shows_all || is_unhealthy(partition);
     let rows: Vec<_> = topic.partitions.iter().filter(is_shown).map(row).collect();
-    let left_out = topic.partitions.len() - rows.len();
+    let omitted = topic.partitions.len() - rows.len();
     if !rows.is_empty() {
         text.push_str(&table(&header, rows));
         text.push_str("\n\n");
     }
-    if left_out > 0 {
+    if omitted > 0 {
         text.push_str(&format!(
             "With a leader and all replicas in sync: {} more; --all shows them",
-            grouped(left_out)
+            grouped(omitted)
         ));
     }
     text.truncate(text.trim_end().len());
@@ -192,17 +192,17 @@ mod tests {
 
     #[test]
     fn abbreviated_output_lists_only_unhealthy_partitions() {
-        let mut one = topic(Some(2), &[2, 3]);
-        let good = topic(Some(2), &[1, 2, 3]);
-        one.partitions.extend(good.partitions.iter().cloned());
-        let text = format_topic(&one, false);
+        let mut mixed = topic(Some(2), &[2, 3]);
+        let healthy = topic(Some(2), &[1, 2, 3]);
+        mixed.partitions.extend(healthy.partitions.iter().cloned());
+        let text = format_topic(&mixed, false);
         assert!(text.contains("2,3  -         broker-fenced"), "{text}");
         assert!(
             text.ends_with("all replicas in sync: 1 more; --all shows them"),
             "{text}"
         );
-        assert!(!format_topic(&one, true).contains("--all"));
-        let text = format_topic(&good, false);
+        assert!(!format_topic(&mixed, true).contains("--all"));
+        let text = format_topic(&healthy, false);
         assert!(!text.contains("PARTITION "), "{text}");
     }
 

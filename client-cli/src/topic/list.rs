@@ -1,4 +1,4 @@
-//! `trimaran topic list`.
+//! `trimaran topic list`: lists all topics with their health.
 
 use trimaran_api::controller::{PartitionStatus, TopicStatus, TopicsResponse};
 use trimaran_api::paths;
@@ -8,12 +8,12 @@ use crate::failure::Result;
 use crate::output::table;
 
 /// Fetches all topics.
-pub(crate) async fn all(connection: &Connection) -> Result<TopicsResponse> {
+pub(crate) async fn fetch_all(connection: &Connection) -> Result<TopicsResponse> {
     connection.get(paths::TOPICS, &[]).await
 }
 
 /// Formats the topics as a table.
-pub(crate) fn text(response: &TopicsResponse) -> String {
+pub(crate) fn format_topics(response: &TopicsResponse) -> String {
     if response.topics.is_empty() {
         return "no topics yet; try: trimaran topic create orders --partitions 3".to_owned();
     }
@@ -59,7 +59,9 @@ pub(super) fn health(topic: &TopicStatus) -> String {
         .count();
     match (leaderless, under_replicated) {
         (0, 0) => "OK".to_owned(),
-        (0, under) => format!("{under} under-replicated"),
-        (none, under) => format!("{none} WITHOUT LEADER, {under} under-replicated"),
+        (0, under_replicated_count) => format!("{under_replicated_count} under-replicated"),
+        (leaderless_count, under_replicated_count) => {
+            format!("{leaderless_count} WITHOUT LEADER, {under_replicated_count} under-replicated")
+        }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) enum TopicCommand {
         yes: bool,
     },
     /// Permanently delete the oldest records of a partition on every replica.
-    // The name of the first release goes on working.
+    // The alias keeps the command name from the first release working.
     #[command(alias = "trim")]
     DeleteRecords(DeleteRecordsArguments),
 }
@@ -54,13 +54,13 @@ impl TopicCommand {
         match self {
             Self::Create(arguments) => {
                 let data = arguments.create(connection).await?;
-                if let Some(warning) = create::warning(&arguments.configs, &data) {
+                if let Some(warning) = create::min_isr_warning(&arguments.configs, &data) {
                     notice(&warning);
                 }
                 let created = describe_created(connection, &arguments.topic).await?;
                 if !arguments.configs.is_empty() {
-                    let owner = ConfigResource::Topic(arguments.topic.clone());
-                    let settings = owner.settings(connection).await?;
+                    let resource = ConfigResource::Topic(arguments.topic.clone());
+                    let settings = resource.settings(connection).await?;
                     settings
                         .iter()
                         .filter_map(beyond_bounds)
@@ -68,11 +68,11 @@ impl TopicCommand {
                 }
                 printer.result(&created, description)
             }
-            Self::List => printer.result(&list::all(connection).await?, list::text),
+            Self::List => printer.result(&list::fetch_all(connection).await?, list::format_topics),
             Self::Describe(arguments) => arguments.run(connection, &mut printer).await,
             Self::Alter(arguments) => {
                 let altered = Box::pin(arguments.alter(connection)).await?;
-                printer.result(&altered, alter::text)
+                printer.result(&altered, alter::format_result)
             }
             Self::Delete { topic, yes } => {
                 if !yes {
@@ -83,9 +83,10 @@ impl TopicCommand {
                     format!("topic '{topic}' is deleted")
                 })
             }
-            Self::DeleteRecords(arguments) => {
-                printer.result(&arguments.delete(connection).await?, delete_records::text)
-            }
+            Self::DeleteRecords(arguments) => printer.result(
+                &arguments.delete(connection).await?,
+                delete_records::format_result,
+            ),
         }
     }
 }

@@ -17,7 +17,7 @@ const FILE_BYTES_MAX: u64 = 1 << 30;
 
 pub(crate) fn run(load: Load) -> Measurement {
     let root = tempfile::tempdir().expect("a directory");
-    let bytes = batch_bytes(1).repeat(load.waiting_in_each);
+    let bytes = batch_bytes(1).repeat(load.pending_per_log);
     let start = Instant::now();
     let files: VecDeque<QueuedFile> = (0..load.logs)
         .map(|number| {
@@ -27,7 +27,7 @@ pub(crate) fn run(load: Load) -> Measurement {
         .collect();
     let threads = THREADS.min(files.len());
     let files = Mutex::new(files);
-    let end = start + load.length;
+    let end = start + load.duration;
     let waits: Vec<f64> = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..threads)
             .map(|_| scope.spawn(|| serve(&files, &bytes, end)))
@@ -37,10 +37,10 @@ pub(crate) fn run(load: Load) -> Measurement {
             .flat_map(|thread| thread.join().expect("ends"))
             .collect()
     });
-    let batches = (waits.len() * load.waiting_in_each) as f64;
+    let batches = (waits.len() * load.pending_per_log) as f64;
     Measurement {
         batches_per_second: batches / start.elapsed().as_secs_f64(),
-        batches_per_sync: load.waiting_in_each as f64,
+        batches_per_sync: load.pending_per_log as f64,
         p99_ms: p99(waits),
     }
 }

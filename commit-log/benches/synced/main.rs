@@ -35,8 +35,8 @@ const LOADS: [(usize, usize); 7] = [
 #[derive(Debug, Clone, Copy)]
 struct Load {
     logs: usize,
-    waiting_in_each: usize,
-    length: Duration,
+    pending_per_log: usize,
+    duration: Duration,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -47,11 +47,11 @@ struct Measurement {
     p99_ms: f64,
 }
 
-/// The 99th percentile.
-fn p99(mut waits: Vec<f64>) -> f64 {
-    waits.sort_by(f64::total_cmp);
-    let slow = waits.get(waits.len() * 99 / 100);
-    slow.copied().unwrap_or_default()
+/// Returns the 99th percentile of the latencies, or 0 if there are none.
+fn p99(mut latencies: Vec<f64>) -> f64 {
+    latencies.sort_by(f64::total_cmp);
+    let percentile = latencies.get(latencies.len() * 99 / 100);
+    percentile.copied().unwrap_or_default()
 }
 
 /// The strategy that a log uses to flush.
@@ -71,56 +71,58 @@ const STRATEGIES: [(&str, FlushStrategy); 3] = [
 
 fn main() {
     let is_quick = std::env::args().any(|argument| argument == "--quick");
-    let length = Duration::from_millis(if is_quick { 300 } else { 1_000 });
+    let duration = Duration::from_millis(if is_quick { 300 } else { 1_000 });
     println!(
         "{:>5} {:>8} {:<17} {:>10} {:>8} {:>13} {:>7} {:>8}",
         "logs", "waiting", "", "batches/s", "MB/s", "batches/sync", "p99 ms", "of bare"
     );
-    for (logs, waiting_in_each) in LOADS {
-        table(Load {
+    for (logs, pending_per_log) in LOADS {
+        measure_load(Load {
             logs,
-            waiting_in_each,
-            length,
+            pending_per_log,
+            duration,
         });
     }
 }
 
-fn table(load: Load) {
+fn measure_load(load: Load) {
     let mut bare = Vec::new();
-    let mut ways: Vec<Vec<Measurement>> = STRATEGIES.iter().map(|_| Vec::new()).collect();
+    let mut strategy_results: Vec<Vec<Measurement>> =
+        STRATEGIES.iter().map(|_| Vec::new()).collect();
     for round in 0..=ROUNDS {
-        let bare_now = bare::run(load);
-        let ways_now = STRATEGIES.map(|(_, strategy)| ours::run(load, strategy));
-        // The first round warms memory.
+        let round_baseline = bare::run(load);
+        let round_results = STRATEGIES.map(|(_, strategy)| ours::run(load, strategy));
+        // The first round is a warm-up and is not counted.
         if round > 0 {
-            bare.push(bare_now);
-            ways.iter_mut()
-                .zip(ways_now)
-                .for_each(|(all, one)| all.push(one));
+            bare.push(round_baseline);
+            strategy_results
+                .iter_mut()
+                .zip(round_results)
+                .for_each(|(results, result)| results.push(result));
         }
     }
     let bare = medians(&bare);
-    row(load, "bare, growing", bare, bare);
-    for ((name, _), measured) in STRATEGIES.iter().zip(&ways) {
-        row(load, name, medians(measured), bare);
+    print_row(load, "bare, growing", bare, bare);
+    for ((name, _), measured) in STRATEGIES.iter().zip(&strategy_results) {
+        print_row(load, name, medians(measured), bare);
     }
 }
 
 fn medians(measured: &[Measurement]) -> Measurement {
-    let of = |value: fn(&Measurement) -> f64| median(measured.iter().map(value).collect());
+    let median_of = |value: fn(&Measurement) -> f64| median(measured.iter().map(value).collect());
     Measurement {
-        batches_per_second: of(|it| it.batches_per_second),
-        batches_per_sync: of(|it| it.batches_per_sync),
-        p99_ms: of(|it| it.p99_ms),
+        batches_per_second: median_of(|it| it.batches_per_second),
+        batches_per_sync: median_of(|it| it.batches_per_sync),
+        p99_ms: median_of(|it| it.p99_ms),
     }
 }
 
-fn row(load: Load, name: &str, measured: Measurement, bare: Measurement) {
+fn print_row(load: Load, name: &str, measured: Measurement, bare: Measurement) {
     let batch_bytes = fixture::batch_bytes(1).len() as f64;
     println!(
         "{:>5} {:>8} {name:<17} {:>10.0} {:>8.1} {:>13.1} {:>7.1} {:>6.0} %",
         load.logs,
-        load.waiting_in_each,
+        load.pending_per_log,
         measured.batches_per_second,
         measured.batches_per_second * batch_bytes / 1e6,
         measured.batches_per_sync,

@@ -43,7 +43,7 @@ pub(crate) fn run(load: Load, strategy: FlushStrategy) -> Measurement {
     let bytes = batch_bytes(1);
     let (sender, done) = mpsc::channel();
     let submit = |number: usize, log: &mut Log| {
-        append(log, &bytes, load.waiting_in_each);
+        append(log, &bytes, load.pending_per_log);
         let request = log.begin_flush().expect("there is something");
         let (sender, token) = (sender.clone(), request.token());
         let on_done = move |result: Result<(), _>| {
@@ -69,12 +69,12 @@ pub(crate) fn run(load: Load, strategy: FlushStrategy) -> Measurement {
         waits.push((now - submitted_at[number]).as_secs_f64() * 1e3);
         submitted_at[number] = now;
         let took = now - start;
-        if took >= load.length {
+        if took >= load.duration {
             break took.as_secs_f64();
         }
         submit(number, &mut logs[number]);
     };
-    let batches = (flushes * load.waiting_in_each as u64) as f64;
+    let batches = (flushes * load.pending_per_log as u64) as f64;
     let syncs = (syncs.load(Ordering::Relaxed) - syncs_before) as f64;
     drop(flusher);
     Measurement {

@@ -36,7 +36,7 @@ pub(super) fn format(offsets: &BTreeMap<TopicPartition, Offset>) -> String {
 /// Parses a checkpoint file. Returns `None` if it is corrupt.
 pub(crate) fn parse(text: &str) -> Option<BTreeMap<TopicPartition, Offset>> {
     let (entries, checksum) = match text.rfind(CHECKSUM_TOPIC) {
-        Some(at) => (&text[..at], Some(&text[at..])),
+        Some(index) => (&text[..index], Some(&text[index..])),
         None => (text, None),
     };
     if let Some(line) = checksum {
@@ -61,8 +61,8 @@ pub(crate) fn parse(text: &str) -> Option<BTreeMap<TopicPartition, Offset>> {
         }
         offsets.insert(TopicPartition { topic, partition }, offset);
     }
-    let with_checksum = offsets.len() + usize::from(checksum.is_some());
-    (with_checksum == count).then_some(offsets)
+    let entry_count = offsets.len() + usize::from(checksum.is_some());
+    (entry_count == count).then_some(offsets)
 }
 
 /// Reads a checkpoint. As in Kafka, a corrupt one is logged and treated as empty; this is safe
@@ -86,7 +86,7 @@ pub(super) fn read(
     if parsed.is_none() {
         tracing::warn!(
             file = %path.display(),
-            "a checkpoint file is damaged and counts as empty: check the disk"
+            "a checkpoint file is damaged and is treated as empty: check the disk"
         );
     }
     Ok(parsed)
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn golden() {
+    fn format_matches_golden_text_and_malformed_files_are_rejected() {
         let text = "0\n3\na.b 0 12\nflights 11 9223372036854775807\n#crc32c 0 3298605040\n";
         let offsets = parse(text).expect("good");
         assert_eq!(format(&offsets), text);
@@ -146,11 +146,11 @@ mod tests {
     fn corruption_never_changes_the_parsed_offsets() {
         let text = "0\n2\na 0 1200\nflights 11 345\n";
         let offsets = parse(text).expect("good");
-        let good = format(&offsets).into_bytes();
-        for at in 0..good.len() {
+        let original = format(&offsets).into_bytes();
+        for index in 0..original.len() {
             for flip in 1..=u8::MAX {
-                let mut damaged = good.clone();
-                damaged[at] ^= flip;
+                let mut damaged = original.clone();
+                damaged[index] ^= flip;
                 let Ok(damaged) = String::from_utf8(damaged) else {
                     continue;
                 };
@@ -165,8 +165,8 @@ mod tests {
                 );
             }
         }
-        for end in 0..good.len() {
-            let part = std::str::from_utf8(&good[..end]).expect("ascii");
+        for end in 0..original.len() {
+            let part = std::str::from_utf8(&original[..end]).expect("ascii");
             assert_eq!(parse(part), None, "{part:?}");
         }
     }

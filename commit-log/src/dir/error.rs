@@ -13,7 +13,8 @@ use crate::disk::DirFailed;
 pub enum LogDirError {
     /// The directory is locked by another process, or elsewhere in this one.
     #[error(
-        "log directory {} is in use by another process: does this broker run already?",
+        "log directory {} is in use by another process: check whether this broker is already \
+         running",
         data_dir.display()
     )]
     InUse {
@@ -22,8 +23,8 @@ pub enum LogDirError {
     },
     /// The directory belongs to another cluster.
     #[error(
-        "log directory {} belongs to cluster {found}, this node is of cluster {expected}: correct \
-         log.dirs or controller.quorum.bootstrap.servers",
+        "log directory {} belongs to cluster {found}, this node is of cluster {expected}: \
+         correct log.dirs or controller.quorum.bootstrap.servers",
         data_dir.display()
     )]
     OtherCluster {
@@ -50,8 +51,8 @@ pub enum LogDirError {
     },
     /// The directory contains logs but no `meta.properties`.
     #[error(
-        "log directory {} holds logs but no meta.properties: bring that file back, or start with \
-         an empty directory, which is filled from other replicas",
+        "log directory {} holds logs but no meta.properties: restore that file, or start with an \
+         empty directory so that the logs are replicated from other brokers",
         data_dir.display()
     )]
     MissingMetaProperties {

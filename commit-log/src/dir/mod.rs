@@ -60,7 +60,7 @@ use crate::disk::{Disk, RemovalSteps, Remover, Reserve};
 const LOCK: &str = "LOCK";
 const LOGS: &str = "logs";
 /// The reserved space released per attempt when journal replay at startup hits a full disk.
-const REPLAYED_BYTES: usize = 256 * 1024;
+const REPLAY_RESERVE_BYTES: usize = 256 * 1024;
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 /// The checkpoint of cleaner offsets. Below its cleaner offset, a log has at most one record per
@@ -123,13 +123,13 @@ impl LogDir {
         let lock = lock.ok_or_else(|| LogDirError::InUse {
             data_dir: data_dir.to_owned(),
         })?;
-        let fresh = MetaProperties {
+        let new_meta = MetaProperties {
             cluster_id,
             node_id,
             directory_id: new_directory_id,
         };
         let is_new = MetaProperties::read(disk.as_ref(), data_dir)?.is_none();
-        let meta = ownership::verify_or_format(disk.as_ref(), data_dir, &logs_dir, fresh)?;
+        let meta = ownership::verify_or_format(disk.as_ref(), data_dir, &logs_dir, new_meta)?;
         // The previous process may have exited before its directory entries were durable.
         for dir in [logs_dir.as_path(), data_dir] {
             disk.sync_dir(dir).map_err(io_error_at(dir))?;
@@ -143,7 +143,7 @@ impl LogDir {
             clean_shutdown::exists(disk.as_ref(), &logs_dir).map_err(io_error_at(&logs_dir))?;
         // Replay may need space: a power failure may have freed the blocks that it rewrites, and
         // other writers may have filled the disk since.
-        let replayed = reserve.with_reserve(REPLAYED_BYTES, || {
+        let replayed = reserve.with_reserve(REPLAY_RESERVE_BYTES, || {
             ReplayedJournal::replay(disk.as_ref(), &logs_dir, is_marked)
         });
         let replayed = replayed.map_err(to_dir_error)?;
@@ -239,7 +239,7 @@ impl LogDir {
         &self.context
     }
 
-    /// The directory's identity (KIP-858).
+    /// Returns the directory id (KIP-858).
     pub const fn directory_id(&self) -> DirectoryId {
         self.meta.directory_id
     }
@@ -254,7 +254,7 @@ impl LogDir {
         self.clean_shutdown
     }
 
-    /// The directory of a partition's log.
+    /// Returns the directory of a partition's log.
     pub fn partition_dir(&self, partition: &TopicPartition) -> PathBuf {
         self.logs_dir.join(partition.to_string())
     }

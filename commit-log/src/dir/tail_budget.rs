@@ -25,7 +25,7 @@ pub struct TailBudget {
 }
 
 impl TailBudget {
-    /// Allows `bytes_max` for all logs together.
+    /// Creates a budget of `bytes_max` bytes, shared by all logs.
     pub const fn new(bytes_max: usize) -> Self {
         Self {
             bytes_max,
@@ -81,9 +81,9 @@ impl TailBudget {
             })
         });
         live.sort_by_key(|log| log.last_append());
-        let goal = self.bytes_max - self.bytes_max / 8;
+        let target_bytes = self.bytes_max - self.bytes_max / 8;
         for log in live {
-            if self.used_bytes() <= goal {
+            if self.used_bytes() <= target_bytes {
                 break;
             }
             log.drop_tail();

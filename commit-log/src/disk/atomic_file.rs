@@ -17,7 +17,7 @@ pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// Largest small file that is read, in bytes; checkpoints of 100,000 partitions fit.
+/// Maximum size of a file that is read as text, in bytes. A checkpoint of 100,000 partitions fits.
 const SMALL_FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Replaces the file at `path` durably.

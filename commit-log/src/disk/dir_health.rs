@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::disk::change_error::ChangeError;
 
-/// A log directory is out of service.
+/// The error returned once a log directory is out of service.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("log directory {} has failed and is out of service: {cause}", dir.display())]
 pub struct DirFailed {
@@ -46,7 +46,7 @@ impl DirHealth {
             .map_or(Ok(()), |failure| Err(failure.clone()))
     }
 
-    /// The first failure, if there was one.
+    /// Returns the first failure, if any.
     pub fn failure(&self) -> Option<&DirFailed> {
         self.failure.get()
     }

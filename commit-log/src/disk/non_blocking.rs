@@ -30,8 +30,9 @@ impl Drop for ResetModeGuard {
     }
 }
 
-/// What `read` gives when all that it needs is in memory, the page cache included; `None` when this thread would
-/// have had to wait for a device. A file system that cannot tell counts as having nothing in memory.
+/// Runs `read` without blocking on the device. Returns its result if all the data was in memory,
+/// including the page cache, and `None` if the thread would have had to wait. A file system that
+/// cannot report what is cached always counts as a cache miss.
 pub fn without_blocking<T>(read: impl FnOnce() -> T) -> Option<T> {
     BLOCKING_MODE.set(BlockingMode::Forbidden);
     let _guard = ResetModeGuard;
@@ -103,8 +104,8 @@ mod tests {
 
     #[test]
     fn blocking_is_allowed_again_after_a_panic() {
-        let broken = std::panic::catch_unwind(|| without_blocking(|| panic!("on purpose")));
-        assert!(broken.is_err());
+        let result = std::panic::catch_unwind(|| without_blocking(|| panic!("on purpose")));
+        assert!(result.is_err());
         check_blocking_allowed().unwrap();
     }
 }

@@ -108,7 +108,8 @@ impl DiskDir for RealDir {
 }
 
 impl RealFile {
-    /// Whether the file is on tmpfs, which alone supports seals. Unlike `statfs`, this call never waits for a device.
+    /// Returns whether the file is on tmpfs, detected by its support for file seals. Unlike
+    /// `statfs`, this call never waits for a device.
     fn is_in_memory(&self) -> bool {
         rustix::fs::fcntl_get_seals(&self.0).is_ok()
     }
@@ -125,8 +126,8 @@ impl RealFile {
         // `preadv2` needs initialised memory. A chunk is small enough to stay in the CPU cache
         // between being zeroed and being filled.
         into.resize(start + bytes_max.min(CHUNK_BYTES), 0);
-        let pieces = &mut [IoSliceMut::new(&mut into[start..])];
-        let read = rustix::io::preadv2(&self.0, pieces, position, ReadWriteFlags::NOWAIT);
+        let buffers = &mut [IoSliceMut::new(&mut into[start..])];
+        let read = rustix::io::preadv2(&self.0, buffers, position, ReadWriteFlags::NOWAIT);
         into.truncate(start + read.unwrap_or(0));
         read
     }
@@ -139,11 +140,12 @@ impl DiskFile for RealFile {
         let mut cache_only = is_cache_only()?;
         while bytes_read < bytes_max {
             into.reserve_exact(bytes_max - bytes_read);
-            let at = position + bytes_read as u64;
+            let read_position = position + bytes_read as u64;
             let read = match cache_only {
-                true => self.read_cached(at, bytes_max - bytes_read, into),
-                // Reads into memory that was never zeroed, and perhaps a little past `bytes_max`.
-                false => rustix::io::pread(&self.0, spare_capacity(into), at),
+                true => self.read_cached(read_position, bytes_max - bytes_read, into),
+                // This reads into uninitialised spare capacity and may read slightly past
+                // `bytes_max`. The excess is truncated below.
+                false => rustix::io::pread(&self.0, spare_capacity(into), read_position),
             };
             match read {
                 Ok(0) => break,
@@ -151,7 +153,8 @@ impl DiskFile for RealFile {
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) if cache_only => check_blocking_allowed()?,
                 Err(Errno::OPNOTSUPP) if cache_only && self.is_in_memory() => cache_only = false,
-                // The file system cannot tell what is cached. Those that cannot, such as NFS and FUSE, can hang.
+                // The file system cannot report what is cached. Such file systems, for example NFS
+                // and FUSE, can hang, so treat this as a cache miss.
                 Err(Errno::OPNOTSUPP) if cache_only => check_blocking_allowed()?,
                 Err(error) => return Err(error.into()),
             }
@@ -178,16 +181,16 @@ impl DiskFile for RealFile {
     }
 
     fn modified_at(&self) -> io::Result<Option<Timestamp>> {
-        let since = self.0.metadata()?.modified()?.duration_since(UNIX_EPOCH);
-        let ms = since
+        let since_epoch = self.0.metadata()?.modified()?.duration_since(UNIX_EPOCH);
+        let ms = since_epoch
             .ok()
-            .and_then(|since| i64::try_from(since.as_millis()).ok());
+            .and_then(|since_epoch| i64::try_from(since_epoch.as_millis()).ok());
         Ok(ms.map(Timestamp))
     }
 
     fn set_modified_at(&self, at: Timestamp) -> io::Result<()> {
-        let since = u64::try_from(at.0).ok().map(Duration::from_millis);
-        match since.and_then(|since| UNIX_EPOCH.checked_add(since)) {
+        let since_epoch = u64::try_from(at.0).ok().map(Duration::from_millis);
+        match since_epoch.and_then(|since_epoch| UNIX_EPOCH.checked_add(since_epoch)) {
             Some(time) => self.0.set_modified(time),
             None => Ok(()),
         }

@@ -83,7 +83,7 @@ impl Default for LogConfig {
 
 /// A setting is out of bounds.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{name} is {value}, it must lie between {min} and {max}")]
+#[error("{name} is {value}, but must lie between {min} and {max}")]
 pub struct InvalidLogConfig {
     /// Kafka's name of the setting.
     pub name: &'static str,

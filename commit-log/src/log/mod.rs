@@ -96,7 +96,7 @@ impl ActiveSegment {
 #[derive(Debug)]
 pub struct Log {
     shared: Arc<Shared>,
-    /// `None` when the directory is not named like a partition.
+    /// The partition, or `None` if the directory is not named like a partition.
     topic_partition: Option<TopicPartition>,
     config: LogConfig,
     epochs: EpochCache,
@@ -109,7 +109,8 @@ pub struct Log {
     log_end: Offset,
     flush: FlushState,
     flush_sizes: FlushSizes,
-    /// `None` where the directory has no journal.
+    /// The appends not yet synced, tracked for the flush journal. `None` if the directory has no
+    /// journal.
     unsynced: Option<UnsyncedAppends>,
     oldest_age: Option<CachedAge>,
     producers: ProducerStates,
@@ -117,12 +118,12 @@ pub struct Log {
 }
 
 impl Log {
-    /// The first offset that can be read.
+    /// Returns the log start offset, which is the first readable offset.
     pub const fn log_start(&self) -> Offset {
         self.log_start
     }
 
-    /// The offset that the next record gets.
+    /// Returns the log end offset, which the next appended record receives.
     pub const fn log_end(&self) -> Offset {
         self.log_end
     }
@@ -194,7 +195,7 @@ impl Log {
         Ok(())
     }
 
-    /// The log's directory.
+    /// Returns the log's directory.
     pub fn dir(&self) -> &Path {
         &self.shared.dir
     }

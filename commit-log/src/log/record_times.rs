@@ -22,13 +22,14 @@ use crate::segment::header_iter::{HeaderIter, HeaderIterError};
 use crate::segment::names::SegmentFile;
 use crate::segment::open_files::SegmentId;
 
-/// Stands for the timestamps of a batch that cannot be read. Callers replace future times with the write time.
-const UNKNOWN: Timestamp = Timestamp(i64::MAX);
+/// Placeholder for the timestamps of an unreadable batch. Callers replace a future timestamp with
+/// the segment's last write time.
+const UNKNOWN_TIMESTAMP: Timestamp = Timestamp(i64::MAX);
 
-/// The scan results of one log.
+/// The cached results of scanning one log's records for their largest timestamps.
 #[derive(Debug)]
 pub(crate) struct RecordTimes {
-    /// By the segment's base offset.
+    /// The scan results, keyed by segment base offset.
     scans: BTreeMap<Offset, Scan>,
     /// The segment that retention is waiting for.
     requested: Option<SegmentView>,
@@ -43,7 +44,8 @@ impl RecordTimes {
     }
 }
 
-/// The result for the first `bytes` of a segment. It is valid until the log is truncated.
+/// The scan result for the first `bytes` bytes of a segment. It is valid until the log is
+/// truncated.
 #[derive(Debug, Clone, Copy)]
 struct Scan {
     id: SegmentId,
@@ -53,29 +55,30 @@ struct Scan {
 }
 
 impl Scan {
-    /// Continues to `end`, or until about `budget` bytes were read or decompressed.
+    /// Continues the scan up to file position `end`, or until about `budget` bytes have been read
+    /// or decompressed.
     fn extend(&mut self, file: &dyn DiskFile, end: u64, mut budget: usize) -> io::Result<()> {
-        for placed in HeaderIter::new(file, self.bytes, end) {
-            let placed = match placed {
-                Ok(placed) => placed,
+        for positioned in HeaderIter::new(file, self.bytes, end) {
+            let positioned = match positioned {
+                Ok(positioned) => positioned,
                 Err(HeaderIterError::Io(error)) => return Err(error),
                 Err(HeaderIterError::Batch { .. }) => {
-                    (self.bytes, self.largest) = (end, UNKNOWN);
+                    (self.bytes, self.largest) = (end, UNKNOWN_TIMESTAMP);
                     break;
                 }
             };
-            let batch_bytes = placed.header.total_bytes();
+            let batch_bytes = positioned.header.total_bytes();
             if batch_bytes > budget {
                 break;
             }
-            let scanned = match placed.read(file)? {
+            let scanned = match positioned.read(file)? {
                 Ok(batch) => scan_batch(&batch, budget),
-                Err(_) => Some((UNKNOWN, 0)),
+                Err(_) => Some((UNKNOWN_TIMESTAMP, 0)),
             };
-            let Some((largest, plain_bytes)) = scanned else {
+            let Some((largest, uncompressed_bytes)) = scanned else {
                 break;
             };
-            budget = budget.saturating_sub(plain_bytes.max(batch_bytes));
+            budget = budget.saturating_sub(uncompressed_bytes.max(batch_bytes));
             self.largest = self.largest.max(largest);
             self.bytes += batch_bytes as u64;
         }
@@ -83,7 +86,8 @@ impl Scan {
     }
 }
 
-/// The batch's largest timestamp and its uncompressed size; `None` if that size exceeds `budget`.
+/// Returns the batch's largest timestamp and its uncompressed size, or `None` if that size exceeds
+/// `budget`.
 fn scan_batch(batch: &RecordBatch, budget: usize) -> Option<(Timestamp, usize)> {
     let header = batch.header();
     let mut largest = header.max_timestamp;
@@ -95,15 +99,16 @@ fn scan_batch(batch: &RecordBatch, budget: usize) -> Option<(Timestamp, usize)> 
         largest = largest.max(record.timestamp);
     });
     match scanned {
-        Ok(plain_bytes) => Some((largest, plain_bytes)),
+        Ok(uncompressed_bytes) => Some((largest, uncompressed_bytes)),
         Err(ScanError::Decompress(DecompressError::TooLarge { .. })) if bytes_max == budget => None,
-        Err(_) => Some((UNKNOWN, 0)),
+        Err(_) => Some((UNKNOWN_TIMESTAMP, 0)),
     }
 }
 
 impl Shared {
-    /// The largest timestamp of the segment's records; `None` if finding it takes more than `budget` bytes of work.
-    /// It lies in the future if a batch is unreadable, and is negative if no record has a timestamp.
+    /// Returns the largest timestamp of the segment's records, or `None` if finding it requires
+    /// reading or decompressing more than `budget` bytes. The timestamp is in the future if a batch
+    /// is unreadable, and negative if no record has one.
     pub(crate) fn largest_record_timestamp(
         &self,
         segment: &SegmentView,
@@ -134,13 +139,14 @@ impl Shared {
         scans.insert(base, scan);
     }
 
-    /// Asks for [`LogReader::scan_for_retention`] on this segment, or withdraws the request.
+    /// Requests that [`LogReader::scan_for_retention`] scan this segment. `None` cancels the
+    /// request.
     pub(crate) fn request_record_scan(&self, segment: Option<SegmentView>) {
         self.record_times.lock().requested = segment;
     }
 
-    /// The time from which the minimum compaction lag of a finished segment counts; `None` if it cannot be read now.
-    /// May read the whole segment.
+    /// Returns the time from which the minimum compaction lag of a sealed segment is measured, or
+    /// `None` if the segment cannot currently be read. This may read the whole segment.
     pub(crate) fn compaction_lag_start(
         &self,
         segment: &SegmentView,
@@ -149,30 +155,32 @@ impl Shared {
     ) -> Option<Timestamp> {
         let by_headers = largest_timestamp(self, segment).ok().flatten()?;
         let file = self.file(segment, SegmentFile::Log, OpenMode::Existing);
-        let written = file.ok()?.modified_at().ok()?;
+        let modified_at = file.ok()?.modified_at().ok()?;
         let is_recent = |time: Timestamp| time.0.saturating_add_unsigned(lag_ms) > now.0;
-        let Some(written) = written.filter(|time| is_recent(*time) && !is_recent(by_headers))
+        let Some(modified_at) =
+            modified_at.filter(|time| is_recent(*time) && !is_recent(by_headers))
         else {
             return Some(by_headers);
         };
         let by_records = self.largest_record_timestamp(segment, usize::MAX).ok()??;
         let is_usable = (0..=now.0).contains(&by_records.0);
-        Some(if is_usable { by_records } else { written })
+        Some(if is_usable { by_records } else { modified_at })
     }
 }
 
 impl LogReader {
-    /// The base offset of the segment that the last [`Log::apply_retention`](crate::Log::apply_retention) kept only because its record
+    /// Returns the base offset of the segment that the last
+    /// [`Log::apply_retention`](crate::Log::apply_retention) retained only because its record
     /// timestamps have not been read yet.
     pub fn pending_retention_scan(&self) -> Option<Offset> {
         Some(self.shared.record_times.lock().requested?.base)
     }
 
-    /// Reads the record timestamps of that segment, so that the next call of `retain` can decide. It blocks for as
-    /// long as it takes to read the segment.
+    /// Reads the record timestamps of the segment that retention is waiting for, so that the next
+    /// retention check can decide whether to delete it. Blocks until the segment has been read.
     ///
     /// # Errors
-    /// The segment cannot be read now.
+    /// Returns the I/O error if the segment cannot be read.
     pub fn scan_for_retention(&self) -> io::Result<()> {
         let requested = self.shared.record_times.lock().requested.take();
         if let Some(segment) = requested {

@@ -15,7 +15,7 @@ pub enum Damage {
     #[error(transparent)]
     Records(#[from] DecompressError),
     /// A valid batch has an unexpected base offset.
-    #[error("batch has base offset {found} where {expected} comes next")]
+    #[error("batch has base offset {found}, expected {expected}")]
     OffsetOutOfOrder {
         /// The expected base offset.
         expected: Offset,
@@ -25,9 +25,9 @@ pub enum Damage {
     /// A valid batch is not contiguous with what follows it. One of the two offsets is wrong;
     /// neither is covered by a checksum.
     #[error(
-        "batch ends before offset {end}, after it {}",
+        "batch ends before offset {end}, but {}",
         match found {
-            Some(found) => format!("comes offset {found}"),
+            Some(found) => format!("the next batch starts at offset {found}"),
             None => "the file ends too early".to_owned(),
         }
     )]
@@ -65,7 +65,7 @@ pub enum Damage {
     #[error("the index of aborted transactions is corrupt")]
     AbortedTransactions,
     /// A segment does not start where the one before it ends.
-    #[error("segment starts at offset {found} where {expected} comes next")]
+    #[error("segment starts at offset {found}, expected {expected}")]
     SegmentNotContiguous {
         /// The end offset of the preceding segment.
         expected: Offset,

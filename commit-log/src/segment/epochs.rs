@@ -48,12 +48,12 @@ impl EpochCache {
         }
     }
 
-    /// The entries, oldest first.
+    /// Returns the entries, oldest first.
     pub fn entries(&self) -> &[EpochStart] {
         &self.entries
     }
 
-    /// The latest epoch, with or without records.
+    /// Returns the latest epoch, whether or not it has records.
     pub fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|entry| entry.epoch)
     }
@@ -113,10 +113,10 @@ impl EpochCache {
         }
         let next = self.entries.partition_point(|entry| entry.epoch <= epoch);
         let end = self.entries.get(next).map_or(log_end, |entry| entry.start);
-        let floor = next
+        let floor_epoch = next
             .checked_sub(1)
-            .map_or(epoch, |at| self.entries[at].epoch);
-        Some((floor, end))
+            .map_or(epoch, |index| self.entries[index].epoch);
+        Some((floor_epoch, end))
     }
 }
 

@@ -114,10 +114,10 @@ impl<E: IndexEntry> IndexTail<E> {
     }
 }
 
-/// Reads the entry at `at` (counted in entries) from an index file.
-fn entry_at<E: IndexEntry>(file: &dyn DiskFile, at: usize) -> io::Result<Option<E>> {
+/// Reads the entry with the given zero-based index from an index file.
+fn entry_at<E: IndexEntry>(file: &dyn DiskFile, index: usize) -> io::Result<Option<E>> {
     let mut bytes = Vec::with_capacity(E::BYTES);
-    file.read_at((at * E::BYTES) as u64, E::BYTES, &mut bytes)?;
+    file.read_at((index * E::BYTES) as u64, E::BYTES, &mut bytes)?;
     Ok(E::decode(&bytes))
 }
 
@@ -158,7 +158,7 @@ pub(crate) fn floor_and_next_in_file<E: IndexEntry>(
 /// Returns the last complete entry of an index file.
 pub(crate) fn last_in_file<E: IndexEntry>(file: &dyn DiskFile) -> io::Result<Option<E>> {
     match count_in_file::<E>(file)?.checked_sub(1) {
-        Some(at) => entry_at(file, at),
+        Some(index) => entry_at(file, index),
         None => Ok(None),
     }
 }
@@ -218,10 +218,10 @@ impl Indexer {
         offsets: &mut Vec<OffsetEntry>,
         times: &mut Vec<TimeEntry>,
     ) {
-        let floor = self
+        let largest_so_far = self
             .largest
             .map_or(NO_TIMESTAMP, |(timestamp, _)| timestamp);
-        if header.max_timestamp > floor {
+        if header.max_timestamp > largest_so_far {
             self.largest = Some((header.max_timestamp, header.last_offset()));
         }
         if self.bytes_since_entry > u64::from(interval_bytes)

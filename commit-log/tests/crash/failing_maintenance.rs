@@ -15,23 +15,23 @@ use driver::{ACTIONS, Action, ActionError, MaintenanceDriver, read};
 
 /// Checks that after the directory has failed, reads still work, other operations fail and no data
 /// is written.
-fn continue_after_failure(driver: &mut MaintenanceDriver, at: usize, name: &str) {
+fn continue_after_failure(driver: &mut MaintenanceDriver, action_index: usize, name: &str) {
     // The steps after a close would run in a new process.
-    let rest = match ACTIONS[at] {
+    let remaining_actions = match ACTIONS[action_index] {
         Action::Close => &[],
-        _ => &ACTIONS[at + 1..],
+        _ => &ACTIONS[action_index + 1..],
     };
     let is_from_failed_call = |op: &Op| matches!(op, Op::SyncFailed { .. } | Op::Write { .. });
-    let since = driver.disk.ops_since_fault();
-    let others = match since.first() {
-        Some(op) if is_from_failed_call(op) => &since[1..],
-        _ => &since[..],
+    let ops_since_fault = driver.disk.ops_since_fault();
+    let later_ops = match ops_since_fault.first() {
+        Some(op) if is_from_failed_call(op) => &ops_since_fault[1..],
+        _ => &ops_since_fault[..],
     };
     assert!(
-        others.is_empty(),
-        "{name}: written after the failure: {others:.1000?}"
+        later_ops.is_empty(),
+        "{name}: written after the failure: {later_ops:.1000?}"
     );
-    for action in rest {
+    for action in remaining_actions {
         match driver.perform(*action) {
             Ok(()) | Err(ActionError::Offline) => {}
             Err(ActionError::Rejected { .. }) if *action == Action::Remove => {}
@@ -44,23 +44,27 @@ fn continue_after_failure(driver: &mut MaintenanceDriver, at: usize, name: &str)
             read(log).unwrap();
         }
     }
-    let after = driver.disk.ops_since_fault().len();
-    assert_eq!(after, since.len(), "{name}: written long after the failure");
+    let final_op_count = driver.disk.ops_since_fault().len();
+    assert_eq!(
+        final_op_count,
+        ops_since_fault.len(),
+        "{name}: written long after the failure"
+    );
 }
 
 fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut FaultStats) -> bool {
     let disk = SimDisk::empty();
     disk.fail_at(call, fault);
     let mut driver = MaintenanceDriver::new(disk.clone(), has_journal);
-    for (at, action) in ACTIONS.iter().enumerate() {
+    for (action_index, action) in ACTIONS.iter().enumerate() {
         let state_before = driver.summary();
-        let was_hit = disk.failed_call().is_some();
+        let was_injected = disk.failed_call().is_some();
         let result = driver.perform(*action);
         let failed = disk.failed_call();
         let name =
             format!("call {call}, {fault:?} ({failed:?}), journal: {has_journal}, {action:?}");
-        let is_hit = !was_hit && disk.failed_call().is_some();
-        stats.faults += usize::from(is_hit);
+        let is_injected = !was_injected && disk.failed_call().is_some();
+        stats.faults += usize::from(is_injected);
         if failed.is_some_and(|failed| fault.is_plain_for(failed)) && !crate::is_long() {
             stats.redundant += 1;
             return true;
@@ -68,29 +72,29 @@ fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut Fault
         match result {
             Ok(()) => {
                 let is_sync = matches!(disk.failed_call(), Some("sync_data" | "sync_dir"));
-                let must_fail_dir = is_hit && is_sync && fault == Fault::Errno(EIO);
+                let must_fail_dir = is_injected && is_sync && fault == Fault::Errno(EIO);
                 assert!(
                     !must_fail_dir || driver.has_failed(),
                     "{name}: a failed sync was ignored"
                 );
-                if is_hit && driver.has_failed() {
+                if is_injected && driver.has_failed() {
                     stats.offline += 1;
-                    continue_after_failure(&mut driver, at, &name);
+                    continue_after_failure(&mut driver, action_index, &name);
                     break;
                 }
-                stats.tolerated += usize::from(is_hit);
+                stats.tolerated += usize::from(is_injected);
             }
             Err(ActionError::Offline) => {
-                assert!(is_hit, "{name}: failed on a healthy disk");
+                assert!(is_injected, "{name}: failed on a healthy disk");
                 stats.offline += 1;
-                continue_after_failure(&mut driver, at, &name);
+                continue_after_failure(&mut driver, action_index, &name);
                 break;
             }
             Err(ActionError::Rejected {
                 error,
                 is_unchanged,
             }) => {
-                assert!(is_hit && !driver.has_failed(), "{name}: {error}");
+                assert!(is_injected && !driver.has_failed(), "{name}: {error}");
                 stats.rejected += 1;
                 if is_unchanged && driver.log.is_some() {
                     assert_eq!(driver.summary(), state_before, "{name}: {error}");
@@ -99,7 +103,7 @@ fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut Fault
                 assert!(retried.is_ok(), "{name}: {error}, then {retried:?}");
             }
         }
-        if is_hit && let Some(log) = &driver.log {
+        if is_injected && let Some(log) = &driver.log {
             check(log, &driver.written, &driver.expected)
                 .unwrap_or_else(|error| panic!("{name}: {error}"));
         }
@@ -113,21 +117,24 @@ fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut Fault
             .unwrap_or_else(|error| panic!("{name}, at the end: {error}"));
         visible(log).unwrap();
     }
-    stats.replays += recover_everywhere(&disk, driver, call, &name);
+    stats.replays += recover_all_restart_states(&disk, driver, call, &name);
     true
 }
 
 /// Recovers from the state that the process left, with and without a subsequent power cut.
-fn recover_everywhere(disk: &SimDisk, driver: MaintenanceDriver, call: usize, name: &str) -> usize {
+fn recover_all_restart_states(
+    disk: &SimDisk,
+    driver: MaintenanceDriver,
+    call: usize,
+    name: &str,
+) -> usize {
     let MaintenanceDriver {
-        written,
-        expected: now,
-        ..
+        written, expected, ..
     } = driver;
     let mut replays = 0;
     for (surviving, tree) in restart_states(disk, call as u64) {
-        replays += recover(&SimDisk::from_tree(tree), &written, &now, false)
-            .unwrap_or_else(|error| panic!("{name}, {surviving:?}: {error}\n{now:?}"));
+        replays += recover(&SimDisk::from_tree(tree), &written, &expected, false)
+            .unwrap_or_else(|error| panic!("{name}, {surviving:?}: {error}\n{expected:?}"));
     }
     replays
 }
@@ -148,8 +155,8 @@ fn fail_every_call(fault: Fault) {
         println!("{fault:?}, journal: {has_journal}: {stats:?}");
         let failed = stats.offline + stats.rejected + stats.redundant;
         assert!(calls > 500 && failed > 100, "{stats:?}");
-        let least = if stats.redundant > 0 { 0 } else { 200 };
-        assert_eq!(stats.replays > least, has_journal, "{stats:?}");
+        let replays_min = if stats.redundant > 0 { 0 } else { 200 };
+        assert_eq!(stats.replays > replays_min, has_journal, "{stats:?}");
     }
 }
 

@@ -13,7 +13,7 @@ use trimaran_sim_disk::logs;
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::expectations::{partition, read_all, topic_id};
-use crate::real_faults::{CHILD_DIR, CHILD_JOURNAL, on_file_system_of, run_test};
+use crate::real_faults::{CHILD_DIR, CHILD_JOURNAL, command_with_tmpfs, run_test};
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 const FILE_SYSTEM: &str = "1m";
@@ -226,7 +226,7 @@ fn child() {
 
 fn run_on_full_disk(has_journal: bool) {
     let root = tempfile::tempdir().unwrap();
-    let Some(mut command) = on_file_system_of(FILE_SYSTEM, root.path()) else {
+    let Some(mut command) = command_with_tmpfs(FILE_SYSTEM, root.path()) else {
         return;
     };
     if has_journal {

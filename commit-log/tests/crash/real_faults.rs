@@ -22,7 +22,7 @@ pub(crate) const CHILD_DIR: &str = "TRIMARAN_FAULT_TEST_DIR";
 pub(crate) const CHILD_JOURNAL: &str = "TRIMARAN_FAULT_TEST_JOURNAL";
 const ROUNDS: usize = 8;
 
-/// Three flushes fill a half.
+/// Journal limits at which three flushes fill one half of the journal.
 const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 11 * 4096,
     flush_bytes_limit: 20_000,
@@ -33,7 +33,7 @@ const JOURNAL: JournalLimits = JournalLimits {
 
 /// Reports a skipped test, or fails it if `TRIMARAN_REQUIRE_FAULTS=1`.
 fn skip(reason: &str) {
-    let is_required = std::env::var_os("TRIMARAN_REQUIRE_FAULTS").is_some_and(|it| it == "1");
+    let is_required = std::env::var_os("TRIMARAN_REQUIRE_FAULTS").is_some_and(|value| value == "1");
     assert!(!is_required, "TRIMARAN_REQUIRE_FAULTS=1, but {reason}");
     println!("skipped: {reason}");
 }
@@ -132,7 +132,7 @@ fn run_workload(dir: &LogDir, log: &mut Log, rounds: usize) {
 }
 
 /// Exercises renames and unlinks by deleting a second log's oldest segments and then the whole log.
-fn delete(dir: &LogDir) -> Result<(), Box<dyn std::error::Error>> {
+fn delete_segments_and_log(dir: &LogDir) -> Result<(), Box<dyn std::error::Error>> {
     let partition = parse_partition_dir("t-1").unwrap();
     let mut log = open_log(dir, "t-1", 7000)?;
     log.assign_epoch(LeaderEpoch(0), Offset::ZERO)?;
@@ -143,10 +143,10 @@ fn delete(dir: &LogDir) -> Result<(), Box<dyn std::error::Error>> {
     // If an index cannot be written, it is dropped and the append still succeeds.
     let names = std::fs::read_dir(dir.partition_dir(&partition))?;
     let names: Vec<_> = names.map(|entry| entry.unwrap().path()).collect();
-    let count = |kind: &str| {
+    let count = |extension: &str| {
         names
             .iter()
-            .filter(|it| it.extension() == Some(kind.as_ref()))
+            .filter(|path| path.extension() == Some(extension.as_ref()))
             .count()
     };
     if count("index") + 1 < count("log") || count("timeindex") + 1 < count("log") {
@@ -178,7 +178,7 @@ fn child() {
     match open(Path::new(&root)) {
         Ok((dir, mut log)) => {
             run_workload(&dir, &mut log, ROUNDS);
-            if let Err(error) = delete(&dir) {
+            if let Err(error) = delete_segments_and_log(&dir) {
                 println!("failed {error}");
             }
             let (failed, end) = (dir.context().health.failure().is_some(), log.log_end());
@@ -270,21 +270,21 @@ fn sweep(calls: &[&str], errno: &str, calls_min: usize) {
         } else {
             calls_min
         };
-        sweep_all(calls, errno, calls_min, has_journal);
+        sweep_syscalls(calls, errno, calls_min, has_journal);
     }
 }
 
-fn sweep_all(calls: &[&str], errno: &str, calls_min: usize, has_journal: bool) {
+fn sweep_syscalls(calls: &[&str], errno: &str, calls_min: usize, has_journal: bool) {
     if let Err(reason) = strace_works() {
         return skip(&format!("strace cannot attach: {reason}"));
     }
-    let sweep_call = |call: &&str| sweep_one(call, errno, has_journal);
+    let sweep_call = |call: &&str| sweep_syscall(call, errno, has_journal);
     let injected: usize = calls.iter().map(sweep_call).sum();
     println!("{calls:?} = {errno}, journal: {has_journal}: {injected} calls failed in turn");
     assert!(injected >= calls_min, "{calls:?}");
 }
 
-fn sweep_one(call: &str, errno: &str, has_journal: bool) -> usize {
+fn sweep_syscall(call: &str, errno: &str, has_journal: bool) -> usize {
     let mut injected = 0;
     for number in 1.. {
         let root = tempfile::tempdir().unwrap();
@@ -367,7 +367,7 @@ fn durable_records_survive_any_failed_unlink() {
 
 /// Returns a command that runs this test binary with a private file system of `size` mounted at
 /// `root`, or `None` if the system does not allow that.
-pub(crate) fn on_file_system_of(size: &str, root: &Path) -> Option<Command> {
+pub(crate) fn command_with_tmpfs(size: &str, root: &Path) -> Option<Command> {
     let mount = format!(r#"mount -t tmpfs -o size={size} none "${CHILD_DIR}""#);
     let isolated = || {
         let mut command = Command::new("unshare");
@@ -403,7 +403,7 @@ fn full_file_system_rejects_appends_without_losing_records() {
 
 fn fill_a_file_system(has_journal: bool) {
     let root = tempfile::tempdir().unwrap();
-    let Some(mut command) = on_file_system_of("96k", root.path()) else {
+    let Some(mut command) = command_with_tmpfs("96k", root.path()) else {
         return;
     };
     if has_journal {

@@ -115,22 +115,22 @@ fn truncation_below_the_recovery_point_is_reported_and_not_repaired() {
 }
 
 #[test]
-fn a_flipped_bit_in_the_middle_is_corruption_even_beyond_the_recovery_point() {
+fn bit_flip_before_the_last_batch_is_corruption_even_above_the_recovery_point() {
     let (rig, path, original) = five_batches();
     let positions = batch_positions(&original);
-    for at in 0..positions[4] {
-        let mut bad = original.clone();
-        bad[at] ^= 1 << (at % 8);
-        fs::write(&path, &bad).unwrap();
+    for position in 0..positions[4] {
+        let mut corrupted = original.clone();
+        corrupted[position] ^= 1 << (position % 8);
+        fs::write(&path, &corrupted).unwrap();
         match rig.open(0, false) {
-            Err(OpenError::Corrupt { .. }) => assert_eq!(fs::read(&path).unwrap(), bad),
-            other => panic!("byte {at}: {other:?}"),
+            Err(OpenError::Corrupt { .. }) => assert_eq!(fs::read(&path).unwrap(), corrupted),
+            other => panic!("byte {position}: {other:?}"),
         }
     }
 }
 
 #[test]
-fn after_a_clean_stop_every_bad_byte_is_corruption() {
+fn torn_tail_after_a_clean_shutdown_is_corruption() {
     let (rig, path, original) = five_batches();
     let (log, _) = rig.open(0, false).unwrap();
     let end = log.close().unwrap();
@@ -144,7 +144,7 @@ fn after_a_clean_stop_every_bad_byte_is_corruption() {
 }
 
 #[test]
-fn a_later_segment_with_good_batches_makes_an_earlier_torn_one_corrupt() {
+fn torn_segment_followed_by_valid_batches_is_corruption() {
     let (rig, log) = Rig::filled(30, 60);
     drop(log);
     let segments: Vec<_> = rig.segments().into_iter().collect();
@@ -179,7 +179,7 @@ fn a_later_segment_with_good_batches_makes_an_earlier_torn_one_corrupt() {
 }
 
 #[test]
-fn indexes_are_only_hints() {
+fn corrupt_or_missing_indexes_do_not_affect_reads() {
     let (rig, log) = Rig::filled(100, 60);
     let expected = read_all(&log.reader(), 400);
     let end = log.close().unwrap().0;

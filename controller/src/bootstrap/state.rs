@@ -22,7 +22,7 @@ pub enum AdoptError {
     OtherCluster {
         /// This controller.
         node: ControllerId,
-        /// Its cluster.
+        /// The cluster that this controller belongs to.
         own: ClusterId,
         /// The cluster in the bootstrap record.
         other: ClusterId,

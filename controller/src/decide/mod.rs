@@ -28,7 +28,7 @@ use trimaran_types::KafkaError;
 /// The records to commit atomically, and the response to send after the commit.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision<R> {
-    /// The records, in order; none when nothing has to change.
+    /// The records, in order. Empty if nothing has to change.
     pub records: Vec<MetadataRecord>,
     /// The response to the caller. It must not be sent before the records are committed.
     pub response: R,

@@ -1,4 +1,4 @@
-//! [`App`]: what every route starts from: the running node, or the reason why there is none yet.
+//! [`App`]: the state shared by all HTTP handlers. It provides the running node, or the reason why the node is still starting.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,7 +13,8 @@ use crate::node::Node;
 /// the candidate a full election timeout.
 const START_WAIT: Duration = Duration::from_millis(500);
 
-/// The listener's state. The listener serves before the node runs: bootstrap needs it.
+/// The state of the HTTP listener. The listener starts before the node, because bootstrapping uses
+/// it.
 pub(crate) struct App {
     name: String,
     bootstrap: Arc<BootstrapState>,
@@ -22,7 +23,7 @@ pub(crate) struct App {
 }
 
 impl App {
-    /// A listener of `controller-{id}` whose node is not running yet.
+    /// Creates the state for a controller whose node is not running yet.
     pub(crate) fn new(bootstrap: Arc<BootstrapState>) -> Self {
         let name = format!("controller-{}", bootstrap.controller_id());
         Self {
@@ -33,7 +34,7 @@ impl App {
         }
     }
 
-    /// `controller-{id}`.
+    /// Returns the node's name, `controller-{id}`.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
@@ -42,7 +43,7 @@ impl App {
         &self.bootstrap
     }
 
-    /// From now on the node serves.
+    /// Makes the started node available to handlers, and wakes those waiting for it.
     pub(crate) fn set_node(&self, node: Arc<Node>) {
         if self.node.set(node).is_err() {
             tracing::error!("the node was started twice");
@@ -65,7 +66,7 @@ impl App {
         })
     }
 
-    /// The running node, after a short wait when there is none yet.
+    /// Returns the running node, waiting up to `START_WAIT` if it is still starting.
     pub(crate) async fn wait_for_node(&self) -> Result<Arc<Node>, ApiError> {
         // Register before checking, so that a start in between is not missed.
         let started = self.started.notified();

@@ -1,4 +1,4 @@
-//! `/v1/bootstrap`: the first start of the quorum.
+//! Handlers for `/v1/bootstrap`, which the voters use to form a new quorum.
 
 use std::sync::Arc;
 
@@ -15,7 +15,8 @@ pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> H
     encode_response(&headers, &app.bootstrap().status())
 }
 
-/// Adopts the lowest voter's bootstrap record, and responds once it is durable.
+/// Adopts the bootstrap record sent by the voter with the lowest id, and responds once it is
+/// durable.
 pub(super) async fn adopt(
     State(app): State<Arc<App>>,
     headers: HeaderMap,

@@ -1,4 +1,4 @@
-//! `/v1/brokers`: registration, heartbeats, and the list with reasons.
+//! Handlers for `/v1/brokers`: registration, removal, heartbeats and the status of all brokers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,15 +14,15 @@ use trimaran_metadata::{BrokerRegistration, MetadataImage};
 use trimaran_types::KafkaError;
 
 use super::codec::encode_response;
-use super::forward::{ADMIN_WAIT, HEARTBEAT_WAIT, on_leader, on_leader_or_here};
+use super::forward::{ADMIN_WAIT, HEARTBEAT_WAIT, on_leader, on_leader_or_locally};
 use super::{App, HandlerResult};
 use crate::decide::brokers::{self, HeartbeatContext, HeartbeatOutcome, RegisterContext};
 use crate::decide::{Decision, FollowUp};
 use crate::node::Node;
 use crate::proposer::Confirm;
 
-/// The longest lease (ADR 0015). Several heartbeats fit into it, and a controller of an earlier
-/// build, whose sessions are as short unless told otherwise, keeps to it, too.
+/// The maximum lease duration (ADR 0015). It spans several heartbeats. Controllers of earlier
+/// builds also honour it, because their default session timeout is equally long.
 const LEASE_MAX: Duration = Duration::from_millis(1_500);
 
 /// Registers a broker, and responds after the commit.
@@ -33,18 +33,18 @@ pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> H
         let request = Arc::new(request);
         loop {
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
-            let decided = call.propose(Confirm::Quorum, move |view| {
+            let proposal = call.propose(Confirm::Quorum, move |view| {
                 let now = node.clock().now();
                 let context = RegisterContext {
                     cluster_id: node.identity().cluster_id,
-                    session_is_valid: node.sessions().lock().is_held(broker, now),
+                    session_is_valid: node.sessions().lock().blocks_registration(broker, now),
                 };
                 brokers::register(view, &request, context)
             });
-            let outcome = decided.await?;
+            let outcome = proposal.await?;
             if let (Some(response), FollowUp::Nothing) = (outcome.response, outcome.follow_up) {
                 let now = call.node.clock().now();
-                call.node.sessions().lock().registered(broker, now);
+                call.node.sessions().lock().record_registration(broker, now);
                 tracing::info!(%broker, epoch = %response.broker_epoch, "a broker registered");
                 return call.respond(&response);
             }
@@ -58,15 +58,15 @@ pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> Han
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: RemoveBrokerRequest = call.message()?;
         let broker = request.broker_id;
-        let decided = call.propose(Confirm::Quorum, move |view| {
+        let proposal = call.propose(Confirm::Quorum, move |view| {
             brokers::unregister(view, broker)
         });
-        decided.await?;
+        proposal.await?;
         tracing::info!(%broker, "a broker has left the cluster");
         let image = call.node.published().image();
-        let left = image.brokers.iter().map(|broker| broker.broker_id);
+        let remaining = image.brokers.iter().map(|broker| broker.broker_id);
         call.respond(&RemoveBrokerResponse {
-            brokers: left.collect(),
+            brokers: remaining.collect(),
         })
     })
     .await
@@ -76,7 +76,7 @@ pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> Han
 pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     // Fail immediately, so that the broker tries another controller.
     if app.node()?.has_lost_quorum() {
-        let message = "no majority of the controllers answers this one";
+        let message = "this controller cannot reach a majority of the controllers";
         return Err(ApiError::kafka(KafkaError::NotController, message).into());
     }
     on_leader(&app, request, HEARTBEAT_WAIT, |call| async move {
@@ -84,18 +84,18 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
         clamp_metadata_end(&call.node, &mut request);
         record_heartbeat(&call.node, &request);
         let request = Arc::new(request);
-        let beat = Arc::clone(&request);
+        let logged_request = Arc::clone(&request);
         loop {
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
-            let (at_once, settled) = oneshot::channel();
-            let decided = call.propose(Confirm::Nothing, move |view| {
+            let (early_response_tx, early_response_rx) = oneshot::channel();
+            let proposal = call.propose(Confirm::Nothing, move |view| {
                 let sessions = node.sessions().lock();
                 let context = HeartbeatContext {
                     lowest_active_metadata_end: sessions.lowest_active_metadata_end(view),
                     full_replicas: sessions.full_replicas(),
                     connectivity: sessions.connectivity(),
                     written_partitions: if request.want_shutdown {
-                        sessions.written()
+                        sessions.written_partitions()
                     } else {
                         Vec::new()
                     },
@@ -106,21 +106,21 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
                 if decision.response.follow_up == FollowUp::ElectLeaderless {
                     node.sessions().request_elections();
                 }
-                if is_settled(&decision, &request, view, &node.published().image()) {
+                if can_respond_before_commit(&decision, &request, view, &node.published().image()) {
                     let response = with_lease(&node, decision.response.response.clone(), view);
                     // The caller may have disconnected.
-                    drop(at_once.send(response));
+                    drop(early_response_tx.send(response));
                 }
                 Ok(decision)
             });
             let outcome = tokio::select! {
                 biased;
-                Ok(response) = settled => return call.respond(&response),
-                outcome = decided => outcome?,
+                Ok(response) = early_response_rx => return call.respond(&response),
+                outcome = proposal => outcome?,
             };
             if outcome.follow_up == FollowUp::DecideAgain {
-                log_damaged_replicas(&beat);
-                log_full_replicas(&beat);
+                log_damaged_replicas(&logged_request);
+                log_full_replicas(&logged_request);
                 continue;
             }
             let image = call.node.published().image();
@@ -153,14 +153,15 @@ fn log_full_replicas(request: &HeartbeatRequest) {
     if let Some(first) = request.replicas_lacking_space.first() {
         tracing::warn!(
             broker = %request.broker_id, replicas = request.replicas_lacking_space.len(), %first,
-            "a broker has no free space for replicas; others in sync lead where it led"
+            "a broker has no free space for replicas; moving their leadership to other ISR \
+             members"
         );
     }
 }
 
 /// Returns whether the response is valid regardless of uncommitted changes: it needs no records,
 /// and no pending change affects the broker. It can then be sent without waiting for a commit.
-fn is_settled(
+fn can_respond_before_commit(
     decision: &Decision<HeartbeatOutcome>,
     request: &HeartbeatRequest,
     pending: &MetadataImage,
@@ -184,8 +185,8 @@ fn with_lease(
     mut response: HeartbeatResponse,
     image: &MetadataImage,
 ) -> HeartbeatResponse {
-    let may_rely = !response.is_fenced && !response.should_shut_down;
-    let quorum_age = node.quorum_age().filter(|_| may_rely);
+    let grants_lease = !response.is_fenced && !response.should_shut_down;
+    let quorum_age = node.quorum_age().filter(|_| grants_lease);
     response.lease = quorum_age.map(|quorum_age| SessionLease {
         session_ms: milliseconds(node.config().broker_session_timeout.min(LEASE_MAX)),
         quorum_age_ms: milliseconds(quorum_age),
@@ -212,31 +213,32 @@ fn record_heartbeat(node: &Node, request: &HeartbeatRequest) {
         sessions.record_heartbeat(request.broker_id, request.metadata_end, now);
         let (log_end, problem) = (image.position.next_offset, &request.metadata_problem);
         sessions.record_metadata_progress(request.broker_id, log_end, problem.as_deref(), now);
-        sessions.reported_without_space(request.broker_id, &request.replicas_lacking_space);
-        sessions.reported_peers(request.broker_id, &request.peers);
-        sessions.reported_writes(request.broker_id, &request.written_partitions);
+        sessions.record_full_replicas(request.broker_id, &request.replicas_lacking_space);
+        sessions.record_peer_reachability(request.broker_id, &request.peers);
+        sessions.record_written_partitions(request.broker_id, &request.written_partitions);
     }
 }
 
-/// Every registered broker, as the active controller sees it where there is one.
+/// Lists all registered brokers, using the active controller's state if there is an active
+/// controller.
 pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
-    on_leader_or_here(&app, request, |node, headers| {
-        encode_response(headers, &brokers_of(node))
+    on_leader_or_locally(&app, request, |node, headers| {
+        encode_response(headers, &list_brokers(node))
     })
     .await
 }
 
-fn brokers_of(node: &Node) -> BrokersResponse {
+fn list_brokers(node: &Node) -> BrokersResponse {
     let image = node.published().image();
     let brokers = image
         .brokers
         .iter()
-        .map(|broker| status(node, &image, broker))
+        .map(|broker| broker_status(node, &image, broker))
         .collect();
     BrokersResponse { brokers }
 }
 
-fn status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration) -> BrokerStatus {
+fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration) -> BrokerStatus {
     let id = broker.broker_id;
     let contact = node
         .proposer()
@@ -272,8 +274,8 @@ fn status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration) -> Br
     }
 }
 
-/// The broker id in a path.
-pub(super) fn broker_id(text: &str) -> Result<trimaran_types::BrokerId, ApiError> {
+/// Parses a broker id from a path segment.
+pub(super) fn parse_broker_id(text: &str) -> Result<trimaran_types::BrokerId, ApiError> {
     text.parse().map(trimaran_types::BrokerId).map_err(|_| {
         ApiError::kafka(
             KafkaError::InvalidRequest,

@@ -9,7 +9,8 @@ use serde::de::DeserializeOwned;
 use trimaran_api::{ApiError, body, describe_json_error, headers};
 use trimaran_types::KafkaError;
 
-/// Largest body of a request that is not raft: a registration, a topic, a list of ISR changes.
+/// The maximum body size of non-Raft requests, such as a registration, a topic creation or a list
+/// of ISR changes.
 pub(super) const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The result of an HTTP handler.
@@ -38,12 +39,12 @@ impl IntoResponse for HttpError {
     }
 }
 
-fn response(status: StatusCode, kind: &'static str, bytes: Vec<u8>) -> Response {
+fn response(status: StatusCode, content_type: &'static str, bytes: Vec<u8>) -> Response {
     let mut response = Response::new(Body::from(bytes));
     *response.status_mut() = status;
     response
         .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
 
@@ -54,8 +55,11 @@ pub(crate) fn msgpack_response<T: Serialize>(value: &T) -> HandlerResult {
 }
 
 /// Builds a success response in the format that the caller accepts.
-pub(super) fn encode_response<T: Serialize>(map: &HeaderMap, value: &T) -> HandlerResult {
-    let accepts_msgpack = map
+pub(super) fn encode_response<T: Serialize>(
+    request_headers: &HeaderMap,
+    value: &T,
+) -> HandlerResult {
+    let accepts_msgpack = request_headers
         .get_all(header::ACCEPT)
         .iter()
         .filter_map(|value| value.to_str().ok())
@@ -72,7 +76,7 @@ fn encoding_error(error: &dyn std::error::Error) -> HttpError {
     ApiError::kafka(KafkaError::UnknownServerError, error.to_string()).into()
 }
 
-/// The whole body, within the bound.
+/// Reads the whole request body, up to `REQUEST_BYTES_MAX` bytes.
 pub(super) async fn read_body(body: Body) -> Result<Bytes, HttpError> {
     axum::body::to_bytes(body, REQUEST_BYTES_MAX)
         .await
@@ -85,12 +89,16 @@ pub(super) async fn read_body(body: Body) -> Result<Bytes, HttpError> {
 
 /// Decodes a request body as JSON, or as MessagePack if the content type specifies it.
 pub(super) fn decode_body<T: DeserializeOwned>(
-    map: &HeaderMap,
+    request_headers: &HeaderMap,
     bytes: &[u8],
 ) -> Result<T, HttpError> {
-    let is_msgpack = map
+    let is_msgpack = request_headers
         .get(header::CONTENT_TYPE)
-        .is_some_and(|kind| kind.as_bytes().starts_with(headers::MSGPACK.as_bytes()));
+        .is_some_and(|content_type| {
+            content_type
+                .as_bytes()
+                .starts_with(headers::MSGPACK.as_bytes())
+        });
     let invalid = |cause: String| {
         HttpError::from(
             ApiError::kafka(

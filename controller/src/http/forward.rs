@@ -24,9 +24,10 @@ pub(super) const ADMIN_WAIT: Duration = Duration::from_secs(2);
 /// it.
 pub(super) const HEARTBEAT_WAIT: Duration = Duration::from_millis(500);
 
-/// Delays between attempts to reach the active controller. The maximum is short, because a failover waits for it.
+/// The delays between attempts to reach the active controller. The maximum is short because it adds
+/// to the failover time.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 50);
-/// Added to the time that the active controller itself may take.
+/// A margin added to the active controller's own request timeout.
 const FORWARD_MARGIN: Duration = Duration::from_secs(1);
 /// The part of the caller's timeout reserved for the forwarding round trip.
 const FORWARD_SLACK: Duration = Duration::from_millis(20);
@@ -49,26 +50,26 @@ where
     let node = app.node()?;
     let (parts, body) = request.into_parts();
     let is_forwarded = parts.headers.contains_key(headers::FORWARDED);
-    let longest = node.config().request_timeout + wait + FORWARD_MARGIN;
-    let timeout =
-        requested_timeout(&parts.headers).map_or(longest, |timeout_hint| timeout_hint.min(longest));
+    let timeout_max = node.config().request_timeout + wait + FORWARD_MARGIN;
+    let timeout = requested_timeout(&parts.headers)
+        .map_or(timeout_max, |timeout_hint| timeout_hint.min(timeout_max));
     let deadline = Instant::now() + timeout;
     // Reserve time for the reachability probes in the error message.
     let retry_until = Instant::now() + wait.min(timeout.saturating_sub(PROBE_TIMEOUT));
     let body = read_body(body).await?;
     let mut backoff = RETRY_BACKOFF;
     loop {
-        let left = deadline.saturating_duration_since(Instant::now());
+        let remaining = deadline.saturating_duration_since(Instant::now());
         let outcome = if node.is_leader() && !node.has_lost_quorum() {
-            let call = LeaderCall::new(&node, &parts.headers, &body, left);
+            let call = LeaderCall::new(&node, &parts.headers, &body, remaining);
             handle(call).await
         } else if let Some((_, address)) = node.leader().filter(|_| !is_forwarded) {
             let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
             let request = node
                 .http()
                 .request(parts.method.clone(), format!("http://{address}{path}"))
-                .headers(forwarded_headers(&parts.headers, left))
-                .timeout(left)
+                .headers(forwarded_headers(&parts.headers, remaining))
+                .timeout(remaining)
                 .body(body.clone());
             forward(request, &address).await
         } else {
@@ -83,7 +84,7 @@ where
             outcome => return outcome,
         }
         if Instant::now() >= retry_until {
-            return Err(no_leader(&node).await.into());
+            return Err(no_leader_error(&node).await.into());
         }
         tokio::time::sleep(backoff.next_delay()).await;
     }
@@ -91,24 +92,25 @@ where
 
 /// Serves a read on the active controller or, if there is none, from this controller's applied
 /// state.
-pub(super) async fn on_leader_or_here<H>(app: &App, request: Request, handle: H) -> HandlerResult
+pub(super) async fn on_leader_or_locally<H>(app: &App, request: Request, handle: H) -> HandlerResult
 where
     H: Fn(&Node, &HeaderMap) -> HandlerResult,
 {
-    let lead = |call: LeaderCall| {
+    let leader_handler = |call: LeaderCall| {
         std::future::ready(
             ensure_active(&call.node).and_then(|()| handle(&call.node, &call.headers)),
         )
     };
-    on_leader_or(app, request, lead, &handle).await
+    on_leader_or(app, request, leader_handler, &handle).await
 }
 
-/// Runs `lead` on the active controller, or `here` locally if there is none.
+/// Runs `leader_handler` on the active controller, or `local_handler` on this controller if none is
+/// active.
 pub(super) async fn on_leader_or<H, F>(
     app: &App,
     request: Request,
-    lead: H,
-    here: impl Fn(&Node, &HeaderMap) -> HandlerResult,
+    leader_handler: H,
+    local_handler: impl Fn(&Node, &HeaderMap) -> HandlerResult,
 ) -> HandlerResult
 where
     H: Fn(LeaderCall) -> F,
@@ -117,19 +119,20 @@ where
     let node = app.node()?;
     let headers = request.headers().clone();
     if node.leader().is_some() {
-        match on_leader(app, request, ADMIN_WAIT, lead).await {
+        match on_leader(app, request, ADMIN_WAIT, leader_handler).await {
             Err(error) if is_not_controller(&error.0.body) => {}
-            passed => return passed,
+            result => return result,
         }
     }
-    here(&node, &headers)
+    local_handler(&node, &headers)
 }
 
-/// Whether this controller has all that its predecessors committed: one that was just elected may
-/// not have applied it yet.
+/// Checks that this controller has applied everything that previous leaders committed, which a
+/// newly elected leader may not have done yet.
 ///
 /// # Errors
-/// `NOT_CONTROLLER`: it has not; a moment later it has.
+/// Returns `NOT_CONTROLLER` while the controller is catching up. A retry shortly afterwards should
+/// succeed.
 pub(super) fn ensure_active(node: &Node) -> Result<(), HttpError> {
     if node.proposer().active_term().is_some() {
         return Ok(());
@@ -148,37 +151,39 @@ fn is_not_controller(body: &ErrorBody) -> bool {
     body.kafka_error == Some(KafkaError::NotController)
 }
 
-/// The headers that matter to the active controller, with the mark against a second hop.
-fn forwarded_headers(received: &HeaderMap, left: Duration) -> HeaderMap {
-    let mut passed = HeaderMap::with_capacity(4);
+/// Returns the headers to forward to the active controller, including the remaining timeout and the
+/// marker that prevents a second hop.
+fn forwarded_headers(received: &HeaderMap, remaining: Duration) -> HeaderMap {
+    let mut forwarded = HeaderMap::with_capacity(4);
     let cluster = HeaderName::from_static(headers::CLUSTER_ID);
     for name in [header::CONTENT_TYPE, header::ACCEPT, cluster] {
         if let Some(value) = received.get(&name) {
-            passed.insert(name, value.clone());
+            forwarded.insert(name, value.clone());
         }
     }
-    passed.insert(headers::FORWARDED, HeaderValue::from_static("1"));
-    let timeout_hint = left.saturating_sub(FORWARD_SLACK).as_millis();
+    forwarded.insert(headers::FORWARDED, HeaderValue::from_static("1"));
+    let timeout_hint = remaining.saturating_sub(FORWARD_SLACK).as_millis();
     let timeout_hint = HeaderValue::from(u64::try_from(timeout_hint).unwrap_or(u64::MAX));
-    passed.insert(headers::TIMEOUT_MS, timeout_hint);
-    passed
+    forwarded.insert(headers::TIMEOUT_MS, timeout_hint);
+    forwarded
 }
 
 async fn forward(request: reqwest::RequestBuilder, address: &str) -> HandlerResult {
     let response = request.send().await.map_err(|error| {
         if error.is_connect() {
-            // It has not seen the call: another controller may be active in a moment.
+            // The request was never sent, so it is safe to retry once another controller is active.
             let message = format!("cannot reach the active controller at {address}: {error}");
             ApiError::kafka(KafkaError::NotController, message)
         } else {
             let message = format!(
-                "the active controller at {address} did not answer; the change may still take effect"
+                "the active controller at {address} did not respond; the change may still take \
+                 effect"
             );
             ApiError::kafka(KafkaError::RequestTimedOut, message)
         }
     })?;
     let status = response.status();
-    let kind = response.headers().get(header::CONTENT_TYPE).cloned();
+    let content_type = response.headers().get(header::CONTENT_TYPE).cloned();
     let leader = response.headers().get(headers::CONTROLLER_LEADER).cloned();
     let bytes = trimaran_api::client::read_body(response, address)
         .await
@@ -193,21 +198,23 @@ async fn forward(request: reqwest::RequestBuilder, address: &str) -> HandlerResu
         }
         .into());
     }
-    let mut passed = Response::new(Body::from(bytes));
-    *passed.status_mut() = status;
-    if let Some(kind) = kind {
-        passed.headers_mut().insert(header::CONTENT_TYPE, kind);
+    let mut relayed = Response::new(Body::from(bytes));
+    *relayed.status_mut() = status;
+    if let Some(content_type) = content_type {
+        relayed
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, content_type);
     }
     if let Some(leader) = leader {
-        passed
+        relayed
             .headers_mut()
             .insert(headers::CONTROLLER_LEADER, leader);
     }
-    Ok(passed)
+    Ok(relayed)
 }
 
 /// Builds the error for a missing leader, listing the reachable and unreachable voters.
-async fn no_leader(node: &Node) -> ApiError {
+async fn no_leader_error(node: &Node) -> ApiError {
     let (reachable, unreachable) = node.reachable_voters().await;
     let list = |ids: &[u64]| {
         if ids.is_empty() {

@@ -16,9 +16,10 @@ use trimaran_types::KafkaError;
 use super::{App, HttpError};
 
 /// The maximum number of header characters echoed in an error.
-const SHOWN_MAX: usize = 64;
+const ECHOED_CHARS_MAX: usize = 64;
 
-/// Around every route but those of raft, which check more.
+/// Middleware that validates the identity headers on every route except the Raft routes, which have
+/// stricter checks.
 pub(super) async fn check(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
     match validate(&app, request.headers(), false) {
         Ok(()) => next.run(request).await,
@@ -26,7 +27,7 @@ pub(super) async fn check(State(app): State<Arc<App>>, request: Request, next: N
     }
 }
 
-/// Around the routes that only a registered broker calls.
+/// Middleware that requires the cluster id header on the routes that only registered brokers call.
 pub(super) async fn require_cluster_id(
     State(app): State<Arc<App>>,
     request: Request,
@@ -54,8 +55,8 @@ fn validate(app: &App, map: &HeaderMap, is_required: bool) -> Result<(), ApiErro
 fn rejection_response(error: ApiError) -> Response {
     tracing::warn!(
         error = %error,
-        "refused a call from another cluster or for another controller: check the addresses in the \
-         caller's configuration"
+        "rejected a request from another cluster or for another controller: check the addresses \
+         in the caller's configuration"
     );
     HttpError(error).into_response()
 }
@@ -67,20 +68,24 @@ fn check_headers(
     map: &HeaderMap,
     is_required: bool,
 ) -> Result<(), ApiError> {
-    match sent(map, headers::CLUSTER_ID) {
-        Some(theirs) if theirs == cluster => {}
-        Some(theirs) => {
-            let message =
-                format!("this controller belongs to cluster {cluster}, the caller to {theirs}");
+    match header_value(map, headers::CLUSTER_ID) {
+        Some(caller_cluster) if caller_cluster == cluster => {}
+        Some(caller_cluster) => {
+            let message = format!(
+                "this controller belongs to cluster {cluster}, the caller to {caller_cluster}"
+            );
             return Err(ApiError::kafka(KafkaError::InconsistentClusterId, message).with_code(409));
         }
         None if is_required => {
-            let message = format!("the caller does not say that it belongs to cluster {cluster}");
+            let message = format!(
+                "the request has no cluster id header; this controller belongs to cluster \
+                 {cluster}"
+            );
             return Err(ApiError::kafka(KafkaError::InconsistentClusterId, message).with_code(409));
         }
         None => {}
     }
-    match sent(map, headers::TARGET_NODE) {
+    match header_value(map, headers::TARGET_NODE) {
         Some(target) if target != name => {
             let message = format!("this is {name}, the call is meant for {target}");
             Err(ApiError::kafka(KafkaError::InvalidRequest, message).with_code(409))
@@ -90,16 +95,16 @@ fn check_headers(
 }
 
 /// Returns a header value, truncated for display.
-fn sent(map: &HeaderMap, name: &str) -> Option<String> {
+fn header_value(map: &HeaderMap, name: &str) -> Option<String> {
     let value = String::from_utf8_lossy(map.get(name)?.as_bytes()).into_owned();
-    Some(value.chars().take(SHOWN_MAX).collect())
+    Some(value.chars().take(ECHOED_CHARS_MAX).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn calls(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
+    fn header_map(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
         pairs
             .iter()
             .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
@@ -109,7 +114,7 @@ mod tests {
     #[test]
     fn request_for_another_cluster_or_controller_is_rejected() {
         let validate = |pairs: &[(&'static str, &'static str)], is_required| {
-            check_headers("own", "controller-1", &calls(pairs), is_required)
+            check_headers("own", "controller-1", &header_map(pairs), is_required)
                 .map_err(|error| error.status.as_u16())
         };
         let (cluster, target) = (headers::CLUSTER_ID, headers::TARGET_NODE);

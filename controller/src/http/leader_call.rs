@@ -1,4 +1,4 @@
-//! [`LeaderCall`]: a call as the active controller sees it.
+//! [`LeaderCall`]: an HTTP request that the active controller handles.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::decide::{self, Decision, FollowUp};
 use crate::node::Node;
 use crate::proposer::{Confirm, ProposeError};
 
-/// One call, its body read whole.
+/// A request to the active controller, with its body fully read.
 pub(super) struct LeaderCall {
     /// The active controller.
     pub(super) node: Arc<Node>,
@@ -40,18 +40,18 @@ impl LeaderCall {
         }
     }
 
-    /// The message in the body.
+    /// Decodes the request body.
     ///
     /// # Errors
-    /// 400: it is not that message.
+    /// Returns status 400 if the body is not a valid `T`.
     pub(super) fn message<T: DeserializeOwned>(&self) -> Result<T, HttpError> {
         codec::decode_body(&self.headers, &self.body)
     }
 
-    /// Decides and commits, as long as the caller waits.
+    /// Runs `decide` and commits its records, within the request's timeout.
     ///
     /// # Errors
-    /// As of a proposal.
+    /// Fails if the decision rejects the request or the commit is not confirmed.
     pub(super) async fn propose<R: Send + 'static>(
         &self,
         confirm: Confirm,
@@ -76,7 +76,7 @@ impl LeaderCall {
         follow_up: impl FnOnce(&R) -> FollowUp + Send + 'static,
     ) -> Result<R, ProposeError> {
         let node = Arc::clone(&self.node);
-        let decided = self.propose(Confirm::Quorum, move |view| {
+        let proposal = self.propose(Confirm::Quorum, move |view| {
             let decision = decide(view)?;
             // Do this before the commit, because a disconnect would cancel this handler.
             if follow_up(&decision.response) != FollowUp::Nothing {
@@ -84,13 +84,13 @@ impl LeaderCall {
             }
             Ok(decision)
         });
-        decided.await
+        proposal.await
     }
 
-    /// A success, in the form that the caller accepts.
+    /// Encodes a successful response in the format that the caller accepts.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// Fails if `value` cannot be serialised.
     pub(super) fn respond<T: Serialize>(&self, value: &T) -> HandlerResult {
         codec::encode_response(&self.headers, value)
     }

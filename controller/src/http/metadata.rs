@@ -22,7 +22,7 @@ use super::{App, HandlerResult};
 use crate::feed;
 use crate::history::image_at;
 
-/// A page of the committed log, after a wait when there is none yet.
+/// Returns a page of the committed log, waiting for new entries if there are none yet.
 pub(super) async fn log(
     State(app): State<Arc<App>>,
     headers: HeaderMap,
@@ -33,8 +33,8 @@ pub(super) async fn log(
     encode_response(&headers, &feed::read_page(&node, &query).await?)
 }
 
-/// The image as records, in one piece or, where the caller accepts it, as a stream: the applied one, or that
-/// of an earlier index.
+/// Returns a snapshot of the applied image, or of the image at an earlier index. The snapshot is
+/// streamed if the caller accepts a stream, and is sent as one message otherwise.
 pub(super) async fn snapshot(
     State(app): State<Arc<App>>,
     headers: HeaderMap,
@@ -48,9 +48,9 @@ pub(super) async fn snapshot(
     };
     let cluster_id = node.identity().cluster_id;
     if accepts_stream(&headers) {
-        return Ok(frames_of(cluster_id, image));
+        return Ok(stream_snapshot(cluster_id, image));
     }
-    // A large image takes a while to write down; not on the threads that serve heartbeats.
+    // Encoding a large image is slow, so keep it off the threads that serve heartbeats.
     tokio::task::spawn_blocking(move || {
         let snapshot = MetadataSnapshot {
             cluster_id,
@@ -78,38 +78,40 @@ fn accepts_stream(headers: &HeaderMap) -> bool {
 }
 
 /// Streams the image as frames, encoding each when the connection is ready for it.
-fn frames_of(cluster_id: ClusterId, image: Arc<MetadataImage>) -> Response {
-    let begin = move || {
+fn stream_snapshot(cluster_id: ClusterId, image: Arc<MetadataImage>) -> Response {
+    let create_frames = move || {
         SnapshotFrames::new(
             cluster_id,
             Snapshot::from_image(&image),
             SNAPSHOT_PART_BYTES,
         )
     };
-    let frames = stream::once(tokio::task::spawn_blocking(begin)).flat_map(|begun| {
-        stream::unfold(begun.ok(), |frames| async {
+    let frames = stream::once(tokio::task::spawn_blocking(create_frames)).flat_map(|created| {
+        stream::unfold(created.ok(), |frames| async {
             let mut frames = frames?;
-            // Not on the threads that serve heartbeats.
+            // Keep encoding off the threads that serve heartbeats.
             let next = tokio::task::spawn_blocking(move || (frames.next(), frames));
             match next.await {
                 Ok((frame, frames)) => frame.map(|frame| (frame, Some(frames))),
-                // The stream ends early, which the reader takes for what it is.
+                // End the stream early. The client detects that the snapshot is truncated.
                 Err(_) => None,
             }
         })
     });
     let mut response = Response::new(Body::from_stream(frames));
-    let kind = HeaderValue::from_static(SNAPSHOT_STREAM);
-    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    let content_type = HeaderValue::from_static(SNAPSHOT_STREAM);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, content_type);
     response
 }
 
-/// The whole image as a tree.
+/// Returns the whole image as a tree.
 pub(super) async fn tree(state: State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
     subtree(state, Path(String::new()), headers).await
 }
 
-/// A part of the tree: `topics/flights/partitions/0`.
+/// Returns the subtree at a path such as `topics/flights/partitions/0`.
 pub(super) async fn subtree(
     State(app): State<Arc<App>>,
     Path(path): Path<String>,

@@ -1,4 +1,4 @@
-//! `/metrics`: as Prometheus text or OpenMetrics.
+//! `/metrics`: serves the controller's metrics in Prometheus text or OpenMetrics format.
 
 use std::sync::Arc;
 
@@ -10,9 +10,9 @@ use trimaran_api::exposition;
 use super::{App, HandlerResult};
 use crate::metrics;
 
-/// Read at the moment of the call; nothing is counted in between but what the node counts.
+/// Returns the metrics. They are computed from the node's state at scrape time.
 pub(super) async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
     let text = metrics::render(app.node()?.as_ref());
-    let (kind, text) = exposition(&headers, text);
-    Ok(([(header::CONTENT_TYPE, kind)], text).into_response())
+    let (content_type, text) = exposition(&headers, text);
+    Ok(([(header::CONTENT_TYPE, content_type)], text).into_response())
 }

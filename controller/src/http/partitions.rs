@@ -15,11 +15,11 @@ pub(super) async fn alter(State(app): State<Arc<App>>, request: Request) -> Hand
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: AlterPartitionsRequest = call.message()?;
         let node = Arc::clone(&call.node);
-        let decided = call.propose(Confirm::Quorum, move |view| {
+        let proposal = call.propose(Confirm::Quorum, move |view| {
             let unresponsive = node.sessions().lock().expired(node.clock().now());
             alter_partitions(view, &unresponsive, &request)
         });
-        call.respond(&decided.await?)
+        call.respond(&proposal.await?)
     })
     .await
 }

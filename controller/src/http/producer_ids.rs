@@ -14,10 +14,10 @@ use crate::proposer::Confirm;
 pub(super) async fn allocate(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: ProducerIdsRequest = call.message()?;
-        let decided = call.propose(Confirm::Quorum, move |view| {
+        let proposal = call.propose(Confirm::Quorum, move |view| {
             allocate_producer_ids(view, &request)
         });
-        call.respond(&decided.await?)
+        call.respond(&proposal.await?)
     })
     .await
 }

@@ -1,4 +1,4 @@
-//! `/v1/quorum`: the voters, as this controller sees them, and changes of them.
+//! `/v1/quorum`: reports the quorum status, transfers leadership, and adds and removes voters.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ use super::{App, HandlerResult};
 use crate::handover::{LeadershipTransferError, transfer_leadership};
 use crate::{membership, quorum};
 
-/// This controller's view; only the leader knows the others' positions.
+/// Returns this controller's view of the quorum. Only the leader knows the log positions of the
+/// other controllers.
 pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
     encode_response(&headers, &quorum::status(app.node()?.as_ref()))
 }
@@ -48,7 +49,7 @@ fn transfer_error(error: LeadershipTransferError) -> ApiError {
     ApiError::kafka(kind, error.to_string())
 }
 
-/// Makes a controller a voter.
+/// Adds a controller to the quorum as a voter.
 pub(super) async fn add(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         ensure_active(&call.node)?;
@@ -58,7 +59,7 @@ pub(super) async fn add(State(app): State<Arc<App>>, request: Request) -> Handle
     .await
 }
 
-/// Takes a voter out of the quorum.
+/// Removes a voter from the quorum.
 pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         ensure_active(&call.node)?;

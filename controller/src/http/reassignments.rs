@@ -1,4 +1,4 @@
-//! `/v1/reassignments`: replicas move to other brokers.
+//! `/v1/reassignments`: plans, starts and cancels moves of replicas between brokers.
 
 use std::sync::Arc;
 
@@ -15,29 +15,31 @@ use crate::proposer::Confirm;
 pub(super) async fn reassign(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: ReassignRequest = call.message()?;
-        let lacking = call.node.sessions().lock().full_replicas();
-        let decided = call.propose(Confirm::Quorum, move |view| {
-            partitions::reassign(view, &lacking, &request)
+        let full_replicas = call.node.sessions().lock().full_replicas();
+        let proposal = call.propose(Confirm::Quorum, move |view| {
+            partitions::reassign(view, &full_replicas, &request)
         });
-        call.respond(&decided.await?)
+        call.respond(&proposal.await?)
     })
     .await
 }
 
-/// Plans how partitions would best be shared out; nothing is changed.
+/// Computes a plan that balances partitions across brokers, without applying it.
 pub(super) async fn plan(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: RebalanceRequest = call.message()?;
         ensure_active(&call.node)?;
         let image = call.node.published().image();
-        // It walks all partitions many times: seconds, where there are a hundred thousand.
-        let lacking = call.node.sessions().lock().full_replicas();
+        // Planning iterates over all partitions many times, which takes seconds for 100,000
+        // partitions, so it runs on a blocking thread.
+        let full_replicas = call.node.sessions().lock().full_replicas();
         let planned =
-            tokio::task::spawn_blocking(move || rebalance::plan(&image, &lacking, &request));
+            tokio::task::spawn_blocking(move || rebalance::plan(&image, &full_replicas, &request));
         let planned = planned
             .await
-            .map_err(|error| ApiError::new(500, format!("planning broke off: {error}")))?;
-        let plan = planned.map_err(|it| ApiError::kafka(it.error, it.message))?;
+            .map_err(|error| ApiError::new(500, format!("the planning task failed: {error}")))?;
+        let plan =
+            planned.map_err(|rejection| ApiError::kafka(rejection.error, rejection.message))?;
         call.respond(&plan)
     })
     .await

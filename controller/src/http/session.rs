@@ -13,7 +13,7 @@ use serde::Deserialize;
 use trimaran_api::ApiError;
 use trimaran_types::{BrokerEpoch, KafkaError};
 
-use super::brokers::broker_id;
+use super::brokers::parse_broker_id;
 use super::{App, HandlerResult};
 use crate::sessions::SessionGuard;
 
@@ -25,15 +25,16 @@ pub(super) struct SessionQuery {
     broker_epoch: u64,
 }
 
-/// Opens a broker's session connection. Only the active controller does; it ends the connection
-/// itself when it is active no more, or no majority follows it, so that the broker goes to the next one.
+/// Opens a broker's session connection. Only the active controller accepts it. The controller
+/// closes the connection when it stops being active or loses its quorum, so that the broker
+/// connects to the next active controller.
 pub(super) async fn open(
     State(app): State<Arc<App>>,
     Path(broker): Path<String>,
     query: Result<Query<SessionQuery>, axum::extract::rejection::QueryRejection>,
 ) -> HandlerResult {
     let node = app.node()?;
-    let broker = broker_id(&broker)?;
+    let broker = parse_broker_id(&broker)?;
     let Query(query) = query.map_err(|error| {
         ApiError::kafka(KafkaError::InvalidRequest, error.body_text()).with_code(400)
     })?;
@@ -70,7 +71,7 @@ pub(super) async fn open(
                             return None;
                         }
                     }
-                    _ = active.wait_for(|now| *now != Some(term)) => {
+                    _ = active.wait_for(|current_term| *current_term != Some(term)) => {
                         guard.disarm();
                         return None;
                     }
@@ -84,6 +85,6 @@ pub(super) async fn open(
             Some((line, (guard, active, stop, false)))
         }
     });
-    let kind = [(header::CONTENT_TYPE, "text/plain")];
-    Ok((kind, Body::from_stream(lines)).into_response())
+    let content_type = [(header::CONTENT_TYPE, "text/plain")];
+    Ok((content_type, Body::from_stream(lines)).into_response())
 }

@@ -14,11 +14,11 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName};
 use uuid::Uuid;
 
 use super::codec::encode_response;
-use super::forward::{ADMIN_WAIT, ensure_active, on_leader, on_leader_or, on_leader_or_here};
+use super::forward::{ADMIN_WAIT, ensure_active, on_leader, on_leader_or, on_leader_or_locally};
 use super::{App, HandlerResult, LeaderCall};
 use crate::decide::topics::{
     add_partitions as decide_partitions, alter_topic_configs, create_topic, delete_topic,
-    topic_status, topic_status_with,
+    single_partition_topic_status, topic_status,
 };
 use crate::decide::{self, Decision};
 use crate::proposer::Confirm;
@@ -29,16 +29,16 @@ pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> Han
         let request: CreateTopicRequest = call.message()?;
         let topic_id = TopicId::from_uuid(Uuid::new_v4());
         let seed: u64 = rand::random();
-        let decided = call.propose(Confirm::Quorum, move |view| {
+        let proposal = call.propose(Confirm::Quorum, move |view| {
             create_topic(view, &request, topic_id, seed)
         });
-        call.respond(&decided.await?)
+        call.respond(&proposal.await?)
     })
     .await
 }
 
 /// Runs `handle` on the active controller for the topic in the path.
-async fn about_topic<F: Future<Output = HandlerResult>>(
+async fn on_leader_for_topic<F: Future<Output = HandlerResult>>(
     app: &App,
     topic: &str,
     request: Request,
@@ -48,7 +48,7 @@ async fn about_topic<F: Future<Output = HandlerResult>>(
     on_leader(app, request, ADMIN_WAIT, |call| handle(call, name.clone())).await
 }
 
-/// The query of a deletion.
+/// The query parameters of a delete request.
 #[derive(Debug, Deserialize)]
 pub(super) struct DeleteQuery {
     /// The topic is deleted only if it has this id.
@@ -69,16 +69,16 @@ pub(super) async fn delete(
         )
         .with_code(400)
     })?;
-    about_topic(&app, &topic, request, |call, name| async move {
+    on_leader_for_topic(&app, &topic, request, |call, name| async move {
         if !call.node.config().delete_topic_enabled {
             let message = "topic deletion is disabled: delete.topic.enable is false in the \
                            configuration file of the active controller";
             return Err(ApiError::kafka(KafkaError::TopicDeletionDisabled, message).into());
         }
-        let decided = call.propose(Confirm::Quorum, move |view| {
+        let proposal = call.propose(Confirm::Quorum, move |view| {
             delete_topic(view, &name, topic_id)
         });
-        let topic_id = decided.await?;
+        let topic_id = proposal.await?;
         call.respond(&serde_json::json!({"topic_id": topic_id}))
     })
     .await
@@ -90,13 +90,13 @@ pub(super) async fn alter_configs(
     Path(topic): Path<String>,
     request: Request,
 ) -> HandlerResult {
-    about_topic(&app, &topic, request, |call, name| async move {
+    on_leader_for_topic(&app, &topic, request, |call, name| async move {
         let request: AlterTopicConfigsRequest = call.message()?;
-        let decided = call.propose_with_follow_up(
+        let proposal = call.propose_with_follow_up(
             move |view| alter_topic_configs(view, &name, &request),
             |altered| altered.follow_up,
         );
-        call.respond(&decided.await?.topic)
+        call.respond(&proposal.await?.topic)
     })
     .await
 }
@@ -107,20 +107,21 @@ pub(super) async fn add_partitions(
     Path(topic): Path<String>,
     request: Request,
 ) -> HandlerResult {
-    about_topic(&app, &topic, request, |call, name| async move {
+    on_leader_for_topic(&app, &topic, request, |call, name| async move {
         let request: AddPartitionsRequest = call.message()?;
         let seed: u64 = rand::random();
-        let decided = call.propose(Confirm::Quorum, move |view| {
+        let proposal = call.propose(Confirm::Quorum, move |view| {
             decide_partitions(view, &name, &request, seed)
         });
-        call.respond(&decided.await?)
+        call.respond(&proposal.await?)
     })
     .await
 }
 
-/// Every topic, as the active controller sees it where there is one.
+/// Lists all topics from the active controller's image, or from the local image if no controller is
+/// active.
 pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
-    on_leader_or_here(&app, request, |node, headers| {
+    on_leader_or_locally(&app, request, |node, headers| {
         let image = node.published().image();
         let topics = image
             .topics
@@ -135,7 +136,7 @@ pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> Handl
 /// The query of a describe request.
 #[derive(Debug, Deserialize)]
 pub(super) struct DescribeQuery {
-    /// One partition alone; all, where it is absent.
+    /// The partition to describe. If absent, all partitions are described.
     partition: Option<u32>,
 }
 
@@ -146,38 +147,42 @@ pub(super) struct DescribeQuery {
 pub(super) async fn describe(
     State(app): State<Arc<App>>,
     Path(topic): Path<String>,
-    part: Result<Query<DescribeQuery>, QueryRejection>,
+    query: Result<Query<DescribeQuery>, QueryRejection>,
     request: Request,
 ) -> HandlerResult {
     let name = topic_name(&topic)?;
-    let Query(part) = part.map_err(|error| {
+    let Query(query) = query.map_err(|error| {
         ApiError::kafka(
             KafkaError::InvalidRequest,
             describe_query_error(&error.body_text()),
         )
         .with_code(400)
     })?;
-    let only = part.partition.map(PartitionIndex);
+    let partition_filter = query.partition.map(PartitionIndex);
     let is_linearizable = request.headers().contains_key(headers::LINEARIZABLE);
-    let lead = |call: LeaderCall| {
+    let handle_on_leader = |call: LeaderCall| {
         let name = name.clone();
         async move {
             if !is_linearizable {
                 ensure_active(&call.node)?;
-                let applied_status = find_topic_status(&call.node.published().image(), &name, only);
+                let applied_status =
+                    find_topic_status(&call.node.published().image(), &name, partition_filter);
                 if let Some(topic) = applied_status {
                     return call.respond(&topic);
                 }
             }
-            let decided = call.propose(Confirm::Quorum, move |view| described(view, &name, only));
-            call.respond(&decided.await?)
+            let proposal = call.propose(Confirm::Quorum, move |view| {
+                describe_decision(view, &name, partition_filter)
+            });
+            call.respond(&proposal.await?)
         }
     };
     if is_linearizable {
-        return on_leader(&app, request, ADMIN_WAIT, lead).await;
+        return on_leader(&app, request, ADMIN_WAIT, handle_on_leader).await;
     }
-    on_leader_or(&app, request, lead, |node, headers| {
-        let Some(topic) = find_topic_status(&node.published().image(), &name, only) else {
+    on_leader_or(&app, request, handle_on_leader, |node, headers| {
+        let Some(topic) = find_topic_status(&node.published().image(), &name, partition_filter)
+        else {
             let message = format!("no active controller, and this one knows no topic '{name}'");
             return Err(ApiError::kafka(KafkaError::NotController, message).into());
         };
@@ -189,21 +194,21 @@ pub(super) async fn describe(
 fn find_topic_status(
     image: &MetadataImage,
     name: &TopicName,
-    only: Option<PartitionIndex>,
+    partition_filter: Option<PartitionIndex>,
 ) -> Option<TopicStatus> {
     let topic = image.topics.by_name(name)?;
-    Some(match only {
-        Some(partition) => topic_status_with(image, topic, partition),
+    Some(match partition_filter {
+        Some(partition) => single_partition_topic_status(image, topic, partition),
         None => topic_status(image, topic),
     })
 }
 
-fn described(
+fn describe_decision(
     view: &MetadataImage,
     name: &TopicName,
-    only: Option<PartitionIndex>,
+    partition_filter: Option<PartitionIndex>,
 ) -> Result<Decision<TopicStatus>, decide::DecisionError> {
-    let response = find_topic_status(view, name, only).ok_or_else(|| {
+    let response = find_topic_status(view, name, partition_filter).ok_or_else(|| {
         let message = format!("topic '{name}' does not exist");
         decide::DecisionError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;

@@ -1,4 +1,4 @@
-//! [`ProposeError`].
+//! [`ProposeError`] and its conversion to an API error.
 
 use trimaran_api::ApiError;
 use trimaran_types::KafkaError;
@@ -17,10 +17,10 @@ pub enum ProposeError {
     /// The commit timed out or leadership was lost; the change may still take effect.
     #[error("the change was not confirmed in time; it may still take effect")]
     Unknown,
-    /// Too many changes wait.
+    /// The queue of pending changes is full.
     #[error("too many changes wait for the active controller; try again in a moment")]
     Busy,
-    /// The change cannot be written: too large, or a decision that contradicts the image.
+    /// The change cannot be written because it is too large or contradicts the metadata image.
     #[error("the change cannot be written: {0}")]
     Unwritable(String),
 }

@@ -20,18 +20,18 @@ use crate::running::{RunningNode, open_store};
 use crate::sync_times::SyncTimes;
 use crate::type_config::{EntryOutcome, LogData};
 
-pub(super) async fn start(folder: &std::path::Path) -> RunningNode {
-    start_at(folder, MetadataVersion::V1).await
+pub(super) async fn start(data_dir: &std::path::Path) -> RunningNode {
+    start_at(data_dir, MetadataVersion::V1).await
 }
 
 /// Starts a single controller at metadata version `level`.
-pub(super) async fn start_at(folder: &std::path::Path, level: MetadataVersion) -> RunningNode {
+pub(super) async fn start_at(data_dir: &std::path::Path, level: MetadataVersion) -> RunningNode {
     let text = format!(
         "node.id = 1\nmetadata.log.dir = '{}'\ncontroller.quorum.voters = '1@127.0.0.1:1'\n",
-        folder.display()
+        data_dir.display()
     );
     let config = ControllerConfig::from_settings(Settings::parse(&text, &[]).unwrap()).unwrap();
-    let directory = MetadataDirectory::open(folder, ControllerId(1), None).unwrap();
+    let directory = MetadataDirectory::open(data_dir, ControllerId(1), None).unwrap();
     let bootstrap = Arc::new(BootstrapState::new(&config, directory));
     let voter = BootstrapVoter {
         controller_id: ControllerId(1),
@@ -61,14 +61,14 @@ pub(super) async fn start_at(folder: &std::path::Path, level: MetadataVersion) -
     )
     .await
     .unwrap();
-    active(&running.node()).await;
+    wait_until_active(&running.node()).await;
     running
 }
 
-pub(super) async fn active(node: &Node) -> u64 {
+pub(super) async fn wait_until_active(node: &Node) -> u64 {
     let mut term = node.proposer().watch_active_term();
-    let found = tokio::time::timeout(Duration::from_secs(10), term.wait_for(Option::is_some));
-    found.await.unwrap().unwrap().unwrap()
+    let activation = tokio::time::timeout(Duration::from_secs(10), term.wait_for(Option::is_some));
+    activation.await.unwrap().unwrap().unwrap()
 }
 
 /// Proposes `count` records and returns the offset of the first.
@@ -76,20 +76,20 @@ pub(super) async fn propose(
     proposer: &Proposer,
     count: usize,
 ) -> Result<MetadataOffset, ProposeError> {
-    let decided = proposer.propose(Confirm::Quorum, move |view| {
+    let proposal = proposer.propose(Confirm::Quorum, move |view| {
         let records: Vec<MetadataRecord> = vec![NoOp {}.into(); count];
         Ok(Decision {
             records,
             response: view.position.next_offset,
         })
     });
-    decided.await
+    proposal.await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_in_flight_build_on_each_other() {
-    let folder = tempfile::tempdir().unwrap();
-    let running = start(folder.path()).await;
+    let data_dir = tempfile::tempdir().unwrap();
+    let running = start(data_dir.path()).await;
     let node = running.node();
     let proposals = (0..300).map(|_| propose(node.proposer(), 2));
     let mut offsets: Vec<u64> = join_all(proposals)
@@ -109,21 +109,21 @@ async fn changes_in_flight_build_on_each_other() {
         "packed into {} entries",
         image.position.index
     );
-    // Nothing to change, nothing pending: the quorum confirms it.
+    // With no records and no pending changes, a quorum check confirms the proposal.
     assert_eq!(propose(node.proposer(), 0).await, Ok(MetadataOffset(600)));
     running.stop(true).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guard_rejects_stale_entries_and_the_proposer_restarts() {
-    let folder = tempfile::tempdir().unwrap();
-    let running = start(folder.path()).await;
+    let data_dir = tempfile::tempdir().unwrap();
+    let running = start(data_dir.path()).await;
     let node = running.node();
-    let term = active(&node).await;
+    let term = wait_until_active(&node).await;
     assert_eq!(propose(node.proposer(), 1).await, Ok(MetadataOffset(0)));
 
-    // An entry that the proposer does not know of takes the place of its next one.
-    let foreign = |term, offset| {
+    // Write an entry that bypasses the proposer and takes the offset of the proposer's next entry.
+    let write_directly = |term, offset| {
         let entry = MetadataEntry {
             term,
             base_offset: MetadataOffset(offset),
@@ -132,14 +132,17 @@ async fn guard_rejects_stale_entries_and_the_proposer_restarts() {
         };
         node.raft().client_write(LogData::new(entry).unwrap())
     };
-    assert_eq!(foreign(term, 1).await.unwrap().data, EntryOutcome::Applied);
-    let lost = join_all((0..3).map(|_| propose(node.proposer(), 1))).await;
     assert_eq!(
-        lost[0],
-        Err(ProposeError::NotController),
-        "surely without effect"
+        write_directly(term, 1).await.unwrap().data,
+        EntryOutcome::Applied
     );
-    active(&node).await;
+    let results = join_all((0..3).map(|_| propose(node.proposer(), 1))).await;
+    assert_eq!(
+        results[0],
+        Err(ProposeError::NotController),
+        "the change must be reported as not applied"
+    );
+    wait_until_active(&node).await;
     assert_eq!(
         propose(node.proposer(), 1)
             .await
@@ -147,10 +150,10 @@ async fn guard_rejects_stale_entries_and_the_proposer_restarts() {
         Ok(true)
     );
 
-    // Of another term, or on another position: refused, and nothing but the index moves.
+    // An entry with the wrong term or base offset is rejected, and advances only the log index.
     let before = node.published().image();
     for (term, offset) in [(term + 1, before.position.next_offset.0), (term, 0)] {
-        let outcome = foreign(term, offset).await.unwrap().data;
+        let outcome = write_directly(term, offset).await.unwrap().data;
         assert!(
             matches!(outcome, EntryOutcome::Rejected { .. }),
             "{outcome}"
@@ -163,9 +166,9 @@ async fn guard_rejects_stale_entries_and_the_proposer_restarts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_cannot_be_written_fails_alone() {
-    let folder = tempfile::tempdir().unwrap();
-    let running = start(folder.path()).await;
+async fn unwritable_change_does_not_affect_later_changes() {
+    let data_dir = tempfile::tempdir().unwrap();
+    let running = start(data_dir.path()).await;
     let node = running.node();
     let too_many = trimaran_types::limits::METADATA_ENTRY_RECORDS_MAX + 1;
     let result = propose(node.proposer(), too_many).await;
@@ -173,7 +176,7 @@ async fn a_change_that_cannot_be_written_fails_alone() {
         matches!(result, Err(ProposeError::Unwritable(_))),
         "{result:?}"
     );
-    active(&node).await;
+    wait_until_active(&node).await;
     assert_eq!(propose(node.proposer(), 1).await, Ok(MetadataOffset(0)));
     running.stop(true).await.unwrap();
     assert_eq!(
@@ -183,9 +186,9 @@ async fn a_change_that_cannot_be_written_fails_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_of_a_new_cluster_begins_with_its_level() {
-    let folder = tempfile::tempdir().unwrap();
-    let running = start_at(folder.path(), MetadataVersion::LATEST).await;
+async fn new_cluster_log_starts_with_metadata_version_record() {
+    let data_dir = tempfile::tempdir().unwrap();
+    let running = start_at(data_dir.path(), MetadataVersion::LATEST).await;
     let node = running.node();
     let first = propose(node.proposer(), 1).await.unwrap();
     assert_eq!(first, MetadataOffset(1));

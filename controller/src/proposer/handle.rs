@@ -1,4 +1,4 @@
-//! [`Proposer`]: the handle of the proposer's task.
+//! [`Proposer`]: the handle that submits changes to the proposer task.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::ProposeError;
 use super::caller::Caller;
 use crate::decide::{Decision, DecisionError};
 
-/// Changes that may wait for the task.
+/// The maximum number of changes queued for the proposer task.
 pub(super) const MAILBOX_LENGTH: usize = 1_024;
 
 /// How to confirm a decision without records while nothing is in flight.
@@ -115,13 +115,13 @@ impl Proposer {
         }
     }
 
-    /// The term in which this controller is active: leader, and its own term's first entry
-    /// applied. `None` while it is not.
+    /// Returns the term in which this controller is active, or `None` if it is not active. A
+    /// controller is active once it is the leader and has applied the first entry of its term.
     pub(crate) fn active_term(&self) -> Option<u64> {
         *self.active_term.borrow()
     }
 
-    /// Follows [`Self::active_term`].
+    /// Subscribes to changes of [`Self::active_term`].
     pub(crate) fn watch_active_term(&self) -> watch::Receiver<Option<u64>> {
         self.active_term.clone()
     }

@@ -9,7 +9,7 @@ use trimaran_types::MetadataOffset;
 
 /// The batch size limit; a single decision may exceed it. Small batches let leader changes
 /// replicate while the next decision is made.
-const PACKED_RECORDS_MAX: usize = 500;
+const BATCH_RECORDS_MAX: usize = 500;
 
 /// The records of one entry to be proposed.
 #[derive(Debug)]
@@ -22,11 +22,11 @@ pub(super) struct Batch<W> {
 /// The result of adding a decision.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum EnqueueOutcome<W> {
-    /// Into the batch that is being packed.
+    /// The decision joined the open batch.
     InBatch,
-    /// Behind the last entry in flight: it changes nothing itself.
-    BehindInFlight,
-    /// Nowhere: it changes nothing and nothing is pending.
+    /// The decision has no records, and waits for the last in-flight entry.
+    AfterInFlight,
+    /// The decision has no records and nothing is pending, so the waiter is returned to the caller.
     NothingPending(W),
     /// The records conflict with the view, which is a bug in the decision.
     Contradiction(W, String),
@@ -40,7 +40,7 @@ pub(super) struct Pending<W> {
 }
 
 impl<W> Pending<W> {
-    /// Begins on the applied image, with nothing in flight.
+    /// Creates an empty pending state on top of the applied image.
     pub(super) fn begin(term: u64, image: MetadataImage) -> Self {
         Self {
             term,
@@ -50,26 +50,26 @@ impl<W> Pending<W> {
         }
     }
 
-    /// The image as it will be when all that is pending is committed.
+    /// Returns the image with all pending records applied.
     pub(super) fn view(&self) -> &MetadataImage {
         &self.view
     }
 
-    /// Whether the batch must be taken before a further decision may join.
+    /// Returns whether the batch is full and must be proposed before another decision is added.
     pub(super) fn is_batch_full(&self) -> bool {
         self.batch
             .as_ref()
-            .is_some_and(|batch| batch.records.len() >= PACKED_RECORDS_MAX)
+            .is_some_and(|batch| batch.records.len() >= BATCH_RECORDS_MAX)
     }
 
-    /// Whether so many more records may join the batch that is being packed.
+    /// Returns whether the open batch has capacity for `records` more records.
     pub(super) fn fits(&self, records: usize) -> bool {
         self.batch
             .as_ref()
-            .is_none_or(|batch| batch.records.len().saturating_add(records) <= PACKED_RECORDS_MAX)
+            .is_none_or(|batch| batch.records.len().saturating_add(records) <= BATCH_RECORDS_MAX)
     }
 
-    /// Places a decision that was made on [`Self::view`].
+    /// Enqueues a decision that was made on [`Self::view`].
     pub(super) fn enqueue(&mut self, records: Vec<MetadataRecord>, waiter: W) -> EnqueueOutcome<W> {
         if records.is_empty() {
             if let Some(batch) = &mut self.batch {
@@ -79,7 +79,7 @@ impl<W> Pending<W> {
             return match self.in_flight.back_mut() {
                 Some(waiters) => {
                     waiters.push(waiter);
-                    EnqueueOutcome::BehindInFlight
+                    EnqueueOutcome::AfterInFlight
                 }
                 None => EnqueueOutcome::NothingPending(waiter),
             };
@@ -89,7 +89,7 @@ impl<W> Pending<W> {
             Ok(view) => view,
             Err(error) => return EnqueueOutcome::Contradiction(waiter, error.to_string()),
         };
-        if let Some(cause) = too_new(&records, view.metadata_version()) {
+        if let Some(cause) = describe_unsupported_record(&records, view.metadata_version()) {
             return EnqueueOutcome::Contradiction(waiter, cause);
         }
         self.view = view;
@@ -103,22 +103,23 @@ impl<W> Pending<W> {
         EnqueueOutcome::InBatch
     }
 
-    /// The packed batch, to be proposed; its waiters stay with the caller until [`Self::sent`].
+    /// Removes the open batch so that it can be proposed. The caller holds its waiters until it
+    /// calls [`Self::mark_in_flight`].
     pub(super) fn take_batch(&mut self) -> Option<Batch<W>> {
         self.batch.take()
     }
 
-    /// Notes that an entry was handed to raft.
-    pub(super) fn sent(&mut self, waiters: Vec<W>) {
+    /// Records that an entry was submitted to Raft.
+    pub(super) fn mark_in_flight(&mut self, waiters: Vec<W>) {
         self.in_flight.push_back(waiters);
     }
 
     /// Removes the oldest in-flight entry and returns its waiters.
-    pub(super) fn resolved(&mut self) -> Vec<W> {
+    pub(super) fn pop_in_flight(&mut self) -> Vec<W> {
         self.in_flight.pop_front().unwrap_or_default()
     }
 
-    /// Entries in flight.
+    /// Returns the number of in-flight entries.
     pub(super) fn in_flight(&self) -> usize {
         self.in_flight.len()
     }
@@ -126,12 +127,15 @@ impl<W> Pending<W> {
 
 /// Describes the first record that is newer than `level`, if any. It must never enter the log,
 /// because nodes of earlier releases would exit.
-fn too_new(records: &[MetadataRecord], level: MetadataVersion) -> Option<String> {
+fn describe_unsupported_record(
+    records: &[MetadataRecord],
+    level: MetadataVersion,
+) -> Option<String> {
     let record = records
         .iter()
         .find(|record| record.metadata_version() > level)?;
     let (name, needed) = (record.record_type().name(), record.metadata_version());
     Some(format!(
-        "a record {name} of metadata.version {needed} in a cluster that is at {level}"
+        "record {name} requires metadata.version {needed}, but the cluster is at {level}"
     ))
 }

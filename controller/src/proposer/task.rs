@@ -21,26 +21,27 @@ use crate::published::Published;
 use crate::type_config::{EntryOutcome, LogData, Raft, TypeConfig};
 use crate::unclean_elections::UncleanElections;
 
-/// Entries in flight; while there are so many, changes wait in the mailbox.
+/// The maximum number of in-flight entries. At this limit, changes wait in the mailbox.
 const IN_FLIGHT_MAX: usize = 256;
 /// The maximum number of changes decided between checks of leadership and receipts.
-const JOBS_A_ROUND_MAX: usize = 1_024;
+const JOBS_PER_ROUND_MAX: usize = 1_024;
 
 type Receipt = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
 
-/// What the task may do now.
+/// The state of the proposer task.
 enum Phase {
-    /// Not the leader: changes are rejected.
+    /// This controller is not the leader, so changes are rejected.
     NotLeader,
-    /// Leader, but the image does not have the own term's first entry yet: changes wait.
+    /// This controller is the leader but has not applied the first entry of its term. Changes wait.
     Activating { term: u64 },
-    /// Deciding.
+    /// The task decides and proposes changes.
     Active(Box<Pending<Waiter>>),
-    /// A chain of proposals has ended: changes wait until nothing of it is in flight.
+    /// The pending state was abandoned. Changes wait until all of its in-flight entries are
+    /// resolved.
     Draining { term: u64 },
 }
 
-/// The proposer's task and what it owns.
+/// The task that decides changes and proposes them to Raft.
 pub(crate) struct ProposerTask {
     raft: Raft,
     published: Arc<Published>,
@@ -55,13 +56,13 @@ pub(crate) struct ProposerTask {
     /// The metadata version to write if the log is still empty.
     initial_version: MetadataVersion,
     unclean_elections: UncleanElections,
-    /// In the order of the log. The waiters of the current phase's entries are in `Pending`; those
-    /// of an abandoned one are here.
+    /// The receipts of in-flight entries, in log order. Waiters of the current phase are stored in
+    /// `Pending`, and waiters of an abandoned phase are stored here.
     in_flight: VecDeque<(Receipt, Option<Vec<Waiter>>)>,
 }
 
 impl ProposerTask {
-    /// The task, to be run, and its handle.
+    /// Creates the task and its handle. The caller must run the task.
     pub(crate) fn new(
         raft: Raft,
         published: Arc<Published>,
@@ -110,8 +111,8 @@ impl ProposerTask {
         loop {
             // Propose any record that activation has queued.
             self.flush().await;
-            let arriving = matches!(self.phase, Phase::Activating { .. });
-            let takes_jobs = match &self.phase {
+            let is_activating = matches!(self.phase, Phase::Activating { .. });
+            let accepts_jobs = match &self.phase {
                 Phase::NotLeader => true,
                 Phase::Active(pending) => pending.in_flight() < IN_FLIGHT_MAX,
                 Phase::Activating { .. } | Phase::Draining { .. } => false,
@@ -126,13 +127,13 @@ impl ProposerTask {
                     self.follow_leadership();
                 }
                 result = next_receipt(&mut self.in_flight) => self.on_receipt(result),
-                changed = self.applied.changed(), if arriving => {
+                changed = self.applied.changed(), if is_activating => {
                     if changed.is_err() {
                         break;
                     }
                     self.try_activate();
                 }
-                job = self.jobs.recv(), if takes_jobs => match job {
+                job = self.jobs.recv(), if accepts_jobs => match job {
                     Some(job) => self.on_jobs(job).await,
                     None => break,
                 },
@@ -142,7 +143,7 @@ impl ProposerTask {
         self.active_term.send_replace(None);
     }
 
-    /// Leadership came, went, or changed its term.
+    /// Updates the phase after this controller gains or loses leadership, or its term changes.
     fn follow_leadership(&mut self) {
         let leadership = *self.leadership.borrow_and_update();
         let own_term = match &self.phase {
@@ -150,20 +151,20 @@ impl ProposerTask {
             Phase::Activating { term } | Phase::Draining { term } => Some(*term),
             Phase::Active(pending) => Some(pending.term),
         };
-        let leading = leadership.is_leader.then_some(leadership.term);
-        if leading == own_term {
+        let leader_term = leadership.is_leader.then_some(leadership.term);
+        if leader_term == own_term {
             return;
         }
         self.abandon(&ProposeError::NotController);
         self.active_term.send_replace(None);
-        if let Some(term) = leading {
-            self.begin_when_drained(term);
+        if let Some(term) = leader_term {
+            self.activate_when_drained(term);
         }
     }
 
     /// Activates only after all earlier proposals are resolved, because one of them could occupy
     /// the position that new proposals assume (ADR 0002).
-    fn begin_when_drained(&mut self, term: u64) {
+    fn activate_when_drained(&mut self, term: u64) {
         if self.in_flight.is_empty() {
             self.phase = Phase::Activating { term };
             self.try_activate();
@@ -172,8 +173,8 @@ impl ProposerTask {
         }
     }
 
-    /// Begins to decide once the image has an entry of the own term: it then has every entry of
-    /// the terms before, so nothing of an earlier leader can still come in between.
+    /// Activates once the image includes an entry of this leader's term. The image then includes
+    /// all entries of earlier terms, so no entry from a previous leader can precede new proposals.
     fn try_activate(&mut self) {
         self.applied.borrow_and_update();
         let Phase::Activating { term } = self.phase else {
@@ -199,44 +200,44 @@ impl ProposerTask {
         }
     }
 
-    /// Decides this change and those that wait with it, and proposes them.
+    /// Decides `first` and any other queued changes, and proposes their records.
     async fn on_jobs(&mut self, first: Job) {
         let mut next = Some(first);
-        let mut taken = 0_usize;
+        let mut job_count = 0_usize;
         while let Some(job) = next {
-            taken = taken.saturating_add(1);
+            job_count = job_count.saturating_add(1);
             let Phase::Active(pending) = &mut self.phase else {
                 (job.reject)(Err(ProposeError::NotController));
                 break;
             };
-            let beginning = self.activations;
+            let activations_before = self.activations;
             let (records, waiter) = (job.decide)(pending.view());
             if !pending.fits(records.len()) {
                 self.flush().await;
             }
-            // When the flush failed, the decision rests on what failed.
+            // If the flush failed, this decision was based on abandoned records and must fail too.
             let Phase::Active(pending) = &mut self.phase else {
                 waiter(Err(ProposeError::NotController));
                 break;
             };
-            if beginning != self.activations {
+            if activations_before != self.activations {
                 waiter(Err(ProposeError::NotController));
                 break;
             }
             self.unclean_elections.observe(pending.view(), &records);
             match pending.enqueue(records, waiter) {
-                EnqueueOutcome::InBatch | EnqueueOutcome::BehindInFlight => {}
+                EnqueueOutcome::InBatch | EnqueueOutcome::AfterInFlight => {}
                 EnqueueOutcome::NothingPending(waiter) => self.confirm(job.confirm, waiter),
                 EnqueueOutcome::Contradiction(waiter, cause) => {
                     tracing::error!(%cause, "a change contradicts the metadata: please report");
                     waiter(Err(ProposeError::Unwritable(cause)));
                 }
             }
-            let may_go_on = match &self.phase {
+            let has_capacity = match &self.phase {
                 Phase::Active(pending) => !pending.is_batch_full(),
                 _ => false,
             };
-            next = if may_go_on && taken < JOBS_A_ROUND_MAX {
+            next = if has_capacity && job_count < JOBS_PER_ROUND_MAX {
                 self.jobs.try_recv().ok()
             } else {
                 None
@@ -262,7 +263,7 @@ impl ProposerTask {
         });
     }
 
-    /// Proposes the packed batch, if there is any.
+    /// Proposes the open batch, if there is one.
     async fn flush(&mut self) {
         let Phase::Active(pending) = &mut self.phase else {
             return;
@@ -304,29 +305,29 @@ impl ProposerTask {
             self.fail(term);
             return;
         }
-        pending.sent(waiters);
+        pending.mark_in_flight(waiters);
         self.in_flight.push_back((receipt, None));
     }
 
-    /// The oldest entry in flight was applied here, or will not be.
+    /// Handles the outcome of the oldest in-flight entry and notifies its waiters.
     fn on_receipt(&mut self, result: Option<ClientWriteResult<TypeConfig>>) {
         let Some((_, abandoned)) = self.in_flight.pop_front() else {
             return;
         };
         let (waiters, term) = match (abandoned, &mut self.phase) {
             (Some(waiters), _) => (waiters, None),
-            (None, Phase::Active(pending)) => (pending.resolved(), Some(pending.term)),
+            (None, Phase::Active(pending)) => (pending.pop_in_flight(), Some(pending.term)),
             (None, _) => (Vec::new(), None),
         };
         let failure = match result {
             Some(Ok(response)) => match response.data {
                 EntryOutcome::Applied | EntryOutcome::NoRecords => None,
                 EntryOutcome::Rejected { cause } => {
-                    tracing::warn!(%cause, "another change came first, so one was not made");
+                    tracing::warn!(%cause, "a change was not applied because another change came first");
                     Some(ProposeError::NotController)
                 }
             },
-            // It may be in the log of the next leader.
+            // The entry may still be committed by the next leader.
             Some(Err(_)) | None => Some(ProposeError::Unknown),
         };
         match &failure {
@@ -339,15 +340,16 @@ impl ProposerTask {
         if self.in_flight.is_empty()
             && let Phase::Draining { term } = self.phase
         {
-            self.begin_when_drained(term);
+            self.activate_when_drained(term);
         }
     }
 
-    /// Drops what is pending after a failure within a term; the rest in flight is waited for.
+    /// Discards the pending state after a failure, and reactivates in the same term once the
+    /// in-flight entries are resolved.
     fn fail(&mut self, term: u64) {
         self.abandon(&ProposeError::NotController);
         self.active_term.send_replace(None);
-        self.begin_when_drained(term);
+        self.activate_when_drained(term);
     }
 
     /// Leaves the active phase. The unsent batch fails with `error`; waiters of in-flight entries
@@ -365,7 +367,7 @@ impl ProposerTask {
             .iter_mut()
             .filter(|(_, waiters)| waiters.is_none())
         {
-            *waiters = Some(pending.resolved());
+            *waiters = Some(pending.pop_in_flight());
         }
         self.phase = Phase::NotLeader;
     }
@@ -385,7 +387,7 @@ fn fail_waiters(waiters: Vec<Waiter>, error: &ProposeError) {
     }
 }
 
-/// Waits for the oldest receipt; for ever while there is none.
+/// Waits for the oldest receipt. Never completes if nothing is in flight.
 async fn next_receipt(
     in_flight: &mut VecDeque<(Receipt, Option<Vec<Waiter>>)>,
 ) -> Option<ClientWriteResult<TypeConfig>> {

@@ -10,14 +10,15 @@ use openraft::raft::{
 use openraft::type_config::alias::{LogIdOf, VoteOf};
 use trimaran_raft_store::{INDEX_MAX, TERM_MAX};
 
-use super::snapshot_frame::SnapshotHead;
+use super::snapshot_frame::SnapshotHeader;
 use crate::type_config::TypeConfig;
 
-/// How many elections a controller can have missed: one a second for 136 years.
-pub(crate) const TERM_LEAP_MAX: u64 = 1 << 32;
+/// The maximum number of elections that a controller can have missed: one per second for 136 years.
+pub(crate) const TERM_JUMP_MAX: u64 = 1 << 32;
 
-/// How many entries a controller can have missed: 10,000 a second for three years.
-pub(crate) const INDEX_LEAP_MAX: u64 = 1 << 40;
+/// The maximum number of entries that a controller can have missed: 10,000 per second for three
+/// years.
+pub(crate) const INDEX_JUMP_MAX: u64 = 1 << 40;
 
 type C = TypeConfig;
 
@@ -28,9 +29,9 @@ pub(crate) enum BoundsError {
     Term { found: u64, own: u64 },
     #[error("index {found} is too far above {own}, the last entry known here")]
     Index { found: u64, own: u64 },
-    #[error("an entry of term {term} comes with a vote of term {vote}")]
+    #[error("an entry has term {term}, which is above the leader's term {vote}")]
     TermAboveVote { term: u64, vote: u64 },
-    #[error("entry {found} comes where entry {expected} was to come")]
+    #[error("entries are not consecutive: expected index {expected}, got {found}")]
     NotConsecutive { found: u64, expected: u64 },
 }
 
@@ -42,8 +43,8 @@ pub(crate) struct MessageBounds {
 }
 
 impl MessageBounds {
-    /// Of a node that knows `term`, and whose log ends with `index`.
-    pub(crate) fn of(term: u64, index: Option<u64>) -> Self {
+    /// Creates the bounds for a node whose term is `term` and whose last log index is `index`.
+    pub(crate) fn new(term: u64, index: Option<u64>) -> Self {
         Self {
             term,
             index: index.unwrap_or(0),
@@ -51,12 +52,12 @@ impl MessageBounds {
     }
 
     /// Returns the bounds for the response to a request with this vote.
-    pub(crate) fn of_call(vote: &VoteOf<C>, last: Option<&LogIdOf<C>>) -> Self {
-        Self::of(vote.leader_id.term, last.map(|last| last.index))
+    pub(crate) fn for_request(vote: &VoteOf<C>, last: Option<&LogIdOf<C>>) -> Self {
+        Self::new(vote.leader_id.term, last.map(|last| last.index))
     }
 
-    fn term(self, found: u64) -> Result<(), BoundsError> {
-        if found > self.term.saturating_add(TERM_LEAP_MAX).min(TERM_MAX) {
+    fn check_term(self, found: u64) -> Result<(), BoundsError> {
+        if found > self.term.saturating_add(TERM_JUMP_MAX).min(TERM_MAX) {
             return Err(BoundsError::Term {
                 found,
                 own: self.term,
@@ -65,12 +66,12 @@ impl MessageBounds {
         Ok(())
     }
 
-    fn log_id(self, log_id: Option<&LogIdOf<C>>) -> Result<(), BoundsError> {
-        let Some(log_id) = log_id else {
+    fn check_log_id(self, check_log_id: Option<&LogIdOf<C>>) -> Result<(), BoundsError> {
+        let Some(log_id) = check_log_id else {
             return Ok(());
         };
-        self.term(log_id.leader_id.term)?;
-        if log_id.index > self.index.saturating_add(INDEX_LEAP_MAX).min(INDEX_MAX) {
+        self.check_term(log_id.leader_id.term)?;
+        if log_id.index > self.index.saturating_add(INDEX_JUMP_MAX).min(INDEX_MAX) {
             return Err(BoundsError::Index {
                 found: log_id.index,
                 own: self.index,
@@ -79,13 +80,13 @@ impl MessageBounds {
         Ok(())
     }
 
-    /// A log id that a leader of `vote` can have.
-    fn log_id_under(
+    /// Checks that a log id is within bounds and that its term does not exceed the leader's `vote`.
+    fn check_leader_log_id(
         self,
         vote: &VoteOf<C>,
         log_id: Option<&LogIdOf<C>>,
     ) -> Result<(), BoundsError> {
-        self.log_id(log_id)?;
+        self.check_log_id(log_id)?;
         match log_id.map(|log_id| log_id.leader_id.term) {
             Some(term) if term > vote.leader_id.term => Err(BoundsError::TermAboveVote {
                 term,
@@ -95,25 +96,33 @@ impl MessageBounds {
         }
     }
 
+    /// Validates a vote request.
+    ///
     /// # Errors
-    /// When the candidate's term or log is out of reach.
-    pub(crate) fn vote(self, rpc: &VoteRequest<C>) -> Result<(), BoundsError> {
-        self.term(rpc.vote.leader_id.term)?;
-        self.log_id(rpc.last_log_id.as_ref())
+    /// Fails if the candidate's term or last log id is out of bounds.
+    pub(crate) fn check_vote_request(self, rpc: &VoteRequest<C>) -> Result<(), BoundsError> {
+        self.check_term(rpc.vote.leader_id.term)?;
+        self.check_log_id(rpc.last_log_id.as_ref())
     }
 
+    /// Validates an append request.
+    ///
     /// # Errors
-    /// When the leader's term or an entry is out of reach, or the entries do not follow each other.
-    pub(crate) fn append(self, rpc: &AppendEntriesRequest<C>) -> Result<(), BoundsError> {
-        self.term(rpc.vote.leader_id.term)?;
-        self.log_id_under(&rpc.vote, rpc.prev_log_id.as_ref())?;
-        self.log_id_under(&rpc.vote, rpc.leader_commit.as_ref())?;
+    /// Fails if the leader's term or a log id is out of bounds, or if the entries are not
+    /// consecutive.
+    pub(crate) fn check_append_request(
+        self,
+        rpc: &AppendEntriesRequest<C>,
+    ) -> Result<(), BoundsError> {
+        self.check_term(rpc.vote.leader_id.term)?;
+        self.check_leader_log_id(&rpc.vote, rpc.prev_log_id.as_ref())?;
+        self.check_leader_log_id(&rpc.vote, rpc.leader_commit.as_ref())?;
         let mut expected = rpc
             .prev_log_id
             .as_ref()
             .map_or(0, |prev| prev.index.saturating_add(1));
         for entry in &rpc.entries {
-            self.log_id_under(&rpc.vote, Some(&entry.log_id))?;
+            self.check_leader_log_id(&rpc.vote, Some(&entry.log_id))?;
             let found = entry.log_id.index;
             if found != expected {
                 return Err(BoundsError::NotConsecutive { found, expected });
@@ -123,48 +132,61 @@ impl MessageBounds {
         Ok(())
     }
 
+    /// Validates a snapshot header.
+    ///
     /// # Errors
-    /// When the leader's term, or what the snapshot covers, is out of reach.
-    pub(crate) fn snapshot(self, head: &SnapshotHead) -> Result<(), BoundsError> {
-        self.term(head.vote.leader_id.term)?;
-        self.log_id_under(&head.vote, head.meta.last_log_id.as_ref())?;
+    /// Fails if the leader's term or a log id of the snapshot is out of bounds.
+    pub(crate) fn check_snapshot_request(self, head: &SnapshotHeader) -> Result<(), BoundsError> {
+        self.check_term(head.vote.leader_id.term)?;
+        self.check_leader_log_id(&head.vote, head.meta.last_log_id.as_ref())?;
         let membership = head.meta.last_membership.log_id().as_ref();
-        self.log_id_under(&head.vote, membership)
+        self.check_leader_log_id(&head.vote, membership)
     }
 
+    /// Validates a leadership transfer request.
+    ///
     /// # Errors
-    /// When the leader's term or log is out of reach.
-    pub(crate) fn transfer(self, rpc: &TransferLeaderRequest<C>) -> Result<(), BoundsError> {
-        self.term(rpc.from_leader().leader_id.term)?;
-        self.log_id(rpc.last_log_id())
+    /// Fails if the leader's term or last log id is out of bounds.
+    pub(crate) fn check_transfer_request(
+        self,
+        rpc: &TransferLeaderRequest<C>,
+    ) -> Result<(), BoundsError> {
+        self.check_term(rpc.from_leader().leader_id.term)?;
+        self.check_log_id(rpc.last_log_id())
     }
 
+    /// Validates a vote response.
+    ///
     /// # Errors
-    /// When the voter's term or log is out of reach.
+    /// Fails if the voter's term or last log id is out of bounds.
     pub(crate) fn check_vote_response(self, response: &VoteResponse<C>) -> Result<(), BoundsError> {
-        self.term(response.vote.leader_id.term)?;
-        self.log_id(response.last_log_id.as_ref())
+        self.check_term(response.vote.leader_id.term)?;
+        self.check_log_id(response.last_log_id.as_ref())
     }
 
+    /// Validates an append response.
+    ///
     /// # Errors
-    /// When the term that the follower names is out of reach.
+    /// Fails if the follower's term is out of bounds.
     pub(crate) fn check_append_response(
         self,
         response: &AppendEntriesResponse<C>,
     ) -> Result<(), BoundsError> {
         match response {
-            AppendEntriesResponse::HigherVote(vote) => self.term(vote.leader_id.term),
+            AppendEntriesResponse::HigherVote(vote) => self.check_term(vote.leader_id.term),
             _ => Ok(()),
         }
     }
 
+    /// Validates a snapshot response.
+    ///
     /// # Errors
-    /// When the term that the follower names is out of reach.
+    /// Fails if the follower's term is out of bounds.
     pub(crate) fn check_snapshot_response(
         self,
         response: &SnapshotResponse<C>,
     ) -> Result<(), BoundsError> {
-        self.term(response.vote.leader_id.term)
+        self.check_term(response.vote.leader_id.term)
     }
 }
 

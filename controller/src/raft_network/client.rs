@@ -1,4 +1,4 @@
-//! [`Peers`] and [`RaftClient`]: this node's calls to the other controllers.
+//! [`Peers`] and [`RaftClient`]: send Raft requests to the other controllers.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -21,7 +21,7 @@ use trimaran_types::DirectoryId;
 
 use super::bounds::{BoundsError, MessageBounds};
 use super::envelope::{Identity, mark_heartbeat};
-use super::snapshot_frame::{SnapshotHead, outgoing};
+use super::snapshot_frame::{SnapshotHeader, encode_snapshot};
 use super::{APPEND, PRE_VOTE, SNAPSHOT, TRANSFER_LEADER, VOTE};
 use crate::state_machine::ImageSnapshot;
 use crate::type_config::{ControllerNode, TypeConfig};
@@ -30,15 +30,16 @@ use crate::type_config::{ControllerNode, TypeConfig};
 /// write-back. A shorter timeout would only cause resends; heartbeats check liveness.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Added for each KiB of a message. An entry may have 8 MiB, the creation of many partitions; a peer that
-/// needs longer for it than the time of a small one would be sent it again for ever.
-const TIMEOUT_OF_KIB: Duration = Duration::from_millis(4);
+/// The additional timeout per KiB of a message. An entry that creates many partitions can reach 8
+/// MiB. With a fixed timeout, the leader would resend it to a slow peer indefinitely.
+const TIMEOUT_PER_KIB: Duration = Duration::from_millis(4);
 
-/// Longest time for one whole snapshot.
+/// The timeout for transferring a whole snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A peer that cannot be reached is mentioned this often, not with every heartbeat.
-const COMPLAINT_INTERVAL: Duration = Duration::from_secs(10);
+/// The minimum interval between log messages about a failing peer, so that not every heartbeat logs
+/// one.
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 type C = TypeConfig;
 
@@ -47,13 +48,14 @@ type C = TypeConfig;
 pub(crate) struct Peers {
     http: reqwest::Client,
     identity: Identity,
-    /// Addresses from the configuration; they win over those in the membership, so that a voter
-    /// may move.
+    /// The configured addresses. They override those in the Raft membership, so that a voter can
+    /// change its address.
     addresses: Arc<BTreeMap<u64, String>>,
 }
 
 impl Peers {
-    /// Calls as `identity`, to the addresses given or, for others, those in the membership.
+    /// Creates a factory whose clients identify as `identity`. Peers that are not in `addresses`
+    /// are reached at their address in the Raft membership.
     pub(crate) fn new(
         http: reqwest::Client,
         identity: Identity,
@@ -89,7 +91,7 @@ impl Peers {
             address,
             directory_id: node.directory_id,
             purpose,
-            last_complaint: Mutex::new(None),
+            last_failure_log: Mutex::new(None),
         }
     }
 }
@@ -103,7 +105,7 @@ enum Purpose {
     Heartbeat,
 }
 
-/// Calls to one controller.
+/// The Raft client for one peer controller.
 pub(crate) struct RaftClient {
     http: reqwest::Client,
     identity: Identity,
@@ -111,7 +113,7 @@ pub(crate) struct RaftClient {
     address: String,
     directory_id: DirectoryId,
     purpose: Purpose,
-    last_complaint: Mutex<Option<Instant>>,
+    last_failure_log: Mutex<Option<Instant>>,
 }
 
 impl RaftClient {
@@ -123,7 +125,7 @@ impl RaftClient {
     ) -> Result<A, RPCError<C>> {
         let body = to_msgpack(message)
             .map_err(|error| RPCError::Network(NetworkError::from_string(error)))?;
-        let timeout = timeout.saturating_add(time_for(body.len()));
+        let timeout = timeout.saturating_add(extra_timeout(body.len()));
         let request = self.request(path, timeout).body(body);
         call(request, &self.address)
             .await
@@ -184,15 +186,15 @@ impl RaftClient {
     }
 
     fn log_failure(&self, error: &CallError) {
-        let mut last = self.last_complaint.lock();
-        if last.is_some_and(|last| last.elapsed() < COMPLAINT_INTERVAL) {
+        let mut last = self.last_failure_log.lock();
+        if last.is_some_and(|last| last.elapsed() < FAILURE_LOG_INTERVAL) {
             return;
         }
         *last = Some(Instant::now());
         let controller = self.target;
         match error {
             CallError::Refused(rejection) if rejection.body.retriable => {
-                tracing::info!(controller, %error, "a controller takes no raft calls now");
+                tracing::info!(controller, %error, "a controller is temporarily not accepting raft requests");
             }
             CallError::Refused(_) => {
                 tracing::error!(
@@ -201,14 +203,14 @@ impl RaftClient {
                     "another controller rejected this controller's request"
                 );
             }
-            _ => tracing::warn!(controller, %error, "a controller does not answer"),
+            _ => tracing::warn!(controller, %error, "a controller is not responding"),
         }
     }
 }
 
 /// Returns the additional timeout for a message of this size.
-fn time_for(bytes: usize) -> Duration {
-    TIMEOUT_OF_KIB.saturating_mul(u32::try_from(bytes / 1024).unwrap_or(u32::MAX))
+fn extra_timeout(bytes: usize) -> Duration {
+    TIMEOUT_PER_KIB.saturating_mul(u32::try_from(bytes / 1024).unwrap_or(u32::MAX))
 }
 
 impl RaftNetworkV2<C> for RaftClient {
@@ -224,7 +226,7 @@ impl RaftNetworkV2<C> for RaftClient {
             Purpose::Replication => APPEND_TIMEOUT,
         };
         let response = self.post(APPEND, &rpc, timeout).await?;
-        let validation = MessageBounds::of_call(&rpc.vote, rpc.prev_log_id.as_ref())
+        let validation = MessageBounds::for_request(&rpc.vote, rpc.prev_log_id.as_ref())
             .check_append_response(&response);
         self.accept_if_valid(response, validation)
     }
@@ -235,7 +237,7 @@ impl RaftNetworkV2<C> for RaftClient {
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let response = self.post(VOTE, &rpc, option.hard_ttl()).await?;
-        let validation = MessageBounds::of_call(&rpc.vote, rpc.last_log_id.as_ref())
+        let validation = MessageBounds::for_request(&rpc.vote, rpc.last_log_id.as_ref())
             .check_vote_response(&response);
         self.accept_if_valid(response, validation)
     }
@@ -246,7 +248,7 @@ impl RaftNetworkV2<C> for RaftClient {
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let response = self.post(PRE_VOTE, &rpc, option.hard_ttl()).await?;
-        let validation = MessageBounds::of_call(&rpc.vote, rpc.last_log_id.as_ref())
+        let validation = MessageBounds::for_request(&rpc.vote, rpc.last_log_id.as_ref())
             .check_vote_response(&response);
         self.accept_if_valid(response, validation)
     }
@@ -259,14 +261,14 @@ impl RaftNetworkV2<C> for RaftClient {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
         let body = snapshot.snapshot.body;
-        let reach = MessageBounds::of_call(&vote, snapshot.meta.last_log_id.as_ref());
-        let head = SnapshotHead {
+        let bounds = MessageBounds::for_request(&vote, snapshot.meta.last_log_id.as_ref());
+        let head = SnapshotHeader {
             vote,
             meta: snapshot.meta,
             length: body.length(),
             checksum: body.checksum(),
         };
-        let stream = outgoing(&head, body)
+        let stream = encode_snapshot(&head, body)
             .map_err(|error| StreamingError::Network(NetworkError::from_string(error)))?;
         let request = self
             .request(SNAPSHOT, SNAPSHOT_TIMEOUT)
@@ -282,7 +284,7 @@ impl RaftNetworkV2<C> for RaftClient {
             closed = cancel => Err(StreamingError::Closed(closed)),
             response = response => {
                 let response = response.map_err(|error| self.rpc_error(&error))?;
-                let validation = reach.check_snapshot_response(&response);
+                let validation = bounds.check_snapshot_response(&response);
                 Ok(self.accept_if_valid(response, validation)?)
             }
         }
@@ -302,10 +304,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_message_gets_more_time() {
-        assert_eq!(time_for(1_000), Duration::ZERO);
-        let largest = time_for(8 * 1024 * 1024);
+    fn timeout_grows_with_message_size() {
+        assert_eq!(extra_timeout(1_000), Duration::ZERO);
+        let largest = extra_timeout(8 * 1024 * 1024);
         assert!(largest > Duration::from_secs(30), "{largest:?}");
-        assert!(time_for(usize::MAX) > largest);
+        assert!(extra_timeout(usize::MAX) > largest);
     }
 }

@@ -1,4 +1,4 @@
-//! [`Identity`]: what each call says about its two ends, and the check of it.
+//! [`Identity`]: builds and validates the headers that identify the sender and target of a Raft request.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use trimaran_api::{ApiError, headers};
@@ -11,7 +11,8 @@ const RAFT_FORMAT: &str = "trimaran-raft-format";
 /// syncing.
 const HEARTBEAT_HEADER: &str = "trimaran-sign-of-life";
 
-/// Version of the bodies. Nodes of different versions do not talk raft to each other.
+/// The format version of request and response bodies. Nodes reject Raft requests with a different
+/// version.
 const FORMAT: &str = "1";
 
 /// Marks a request as a heartbeat.
@@ -27,19 +28,19 @@ pub(super) fn is_heartbeat(map: &HeaderMap) -> bool {
     map.contains_key(HEARTBEAT_HEADER)
 }
 
-/// Who a controller is, for its calls and for the calls to it.
+/// The identity of a controller, sent with its requests and checked against incoming ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Identity {
     /// The cluster.
     pub cluster_id: ClusterId,
     /// The controller.
     pub controller_id: ControllerId,
-    /// The directory that it votes from.
+    /// The id of the metadata directory that stores the controller's votes.
     pub directory_id: DirectoryId,
 }
 
 impl Identity {
-    /// The headers of a call to the `target` node with `directory`.
+    /// Builds the headers for a request to controller `target` with the directory id `directory`.
     pub(crate) fn headers_to(&self, target: u64, directory: DirectoryId) -> HeaderMap {
         let mut map = HeaderMap::with_capacity(6);
         let mut put = |name: &'static str, value: String| {
@@ -60,10 +61,10 @@ impl Identity {
         map
     }
 
-    /// Checks that a call is meant for this node.
+    /// Checks that a request is addressed to this node.
     ///
     /// # Errors
-    /// A refusal that names what is expected and what came.
+    /// Returns status 409 with the expected and the received header value.
     pub(crate) fn check(&self, map: &HeaderMap) -> Result<(), ApiError> {
         let value = |name: &str| {
             map.get(name)

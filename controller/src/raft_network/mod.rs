@@ -16,15 +16,15 @@ pub(crate) use client::Peers;
 pub(crate) use envelope::Identity;
 pub(crate) use routes::router;
 
-/// Appends entries; also the heartbeat.
+/// The route for appends and heartbeats.
 pub(crate) const APPEND: &str = "/raft/append";
-/// Asks for a vote.
+/// The route for vote requests.
 pub(crate) const VOTE: &str = "/raft/vote";
-/// Asks whether a vote would be given (KIP-996).
+/// The route for pre-vote requests (KIP-996).
 pub(crate) const PRE_VOTE: &str = "/raft/pre-vote";
-/// Sends a whole snapshot.
+/// The route for transferring a full snapshot.
 pub(crate) const SNAPSHOT: &str = "/raft/snapshot";
-/// Hands leadership over.
+/// The route for leadership transfers.
 pub(crate) const TRANSFER_LEADER: &str = "/raft/transfer-leader";
-/// A response that never ends while the node runs.
+/// The route whose streaming response stays open while the node runs.
 pub(crate) const PRESENCE: &str = "/raft/presence";

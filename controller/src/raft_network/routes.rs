@@ -1,4 +1,4 @@
-//! The other controllers' calls to this node.
+//! HTTP handlers for the Raft requests that other controllers send to this node.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -24,25 +24,26 @@ use trimaran_types::KafkaError;
 use super::bounds::BoundsError;
 use super::envelope::is_heartbeat;
 use super::heartbeat;
-use super::snapshot_frame::{TransferError, incoming};
+use super::snapshot_frame::{TransferError, receive_snapshot};
 use super::{APPEND, PRE_VOTE, PRESENCE, SNAPSHOT, TRANSFER_LEADER, VOTE};
 use crate::http::{App, HandlerResult, HttpError, msgpack_response};
 use crate::node::Node;
 use crate::state_machine::{ImageSnapshot, read_image};
 use crate::type_config::TypeConfig;
 
-/// One append carries at most what one read of the log gives, 4 MiB, or one entry of 8 MiB.
+/// The size limit of an append. An append carries one log read of up to 4 MiB, or one entry of up
+/// to 8 MiB.
 const APPEND_BYTES_MAX: usize = 16 * 1024 * 1024;
 const VOTE_BYTES_MAX: usize = 64 * 1024;
 /// Larger bodies are decoded on a blocking thread, so that a huge entry does not delay heartbeats
 /// and depose its leader.
-const READ_HERE_BYTES_MAX: usize = 64 * 1024;
+const INLINE_DECODE_BYTES_MAX: usize = 64 * 1024;
 /// Interval between keep-alive line feeds, which let both sides detect a dead peer.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 type C = TypeConfig;
 
-/// The raft routes of a controller.
+/// Builds the router for the Raft routes.
 pub(crate) fn router() -> Router<Arc<App>> {
     Router::new()
         .route(APPEND, post(append))
@@ -53,33 +54,34 @@ pub(crate) fn router() -> Router<Arc<App>> {
         .route(PRESENCE, get(presence))
 }
 
-/// The running node, once the call is known to be meant for it.
+/// Returns the running node after checking that the request is addressed to it.
 async fn checked_node(app: &App, headers: &HeaderMap) -> Result<Arc<Node>, HttpError> {
     let node = app.wait_for_node().await?;
     node.identity().check(headers)?;
     if node.stopping().is_cancelled() {
-        return Err(stopped("it is stopping"));
+        return Err(raft_stopped_error("it is stopping"));
     }
     Ok(node)
 }
 
-async fn message<T: DeserializeOwned + Send + 'static>(
+async fn decode_request<T: DeserializeOwned + Send + 'static>(
     request: Body,
     bytes_max: usize,
 ) -> Result<T, HttpError> {
     let bytes = axum::body::to_bytes(request, bytes_max)
         .await
         .map_err(|error| ApiError::new(413, format!("cannot read the body: {error}")))?;
-    let read = if bytes.len() <= READ_HERE_BYTES_MAX {
+    let decoded = if bytes.len() <= INLINE_DECODE_BYTES_MAX {
         body::from_msgpack(&bytes)
     } else {
-        let reading = tokio::task::spawn_blocking(move || body::from_msgpack(&bytes));
-        reading.await.map_err(stopped)?
+        let decode_task = tokio::task::spawn_blocking(move || body::from_msgpack(&bytes));
+        decode_task.await.map_err(raft_stopped_error)?
     };
-    read.map_err(|error| {
+    decoded.map_err(|error| {
         tracing::error!(
             ?error,
-            "cannot read what another controller sent: do all controllers have the same release?"
+            "cannot decode a request from another controller: check that all controllers run the \
+             same release"
         );
         HttpError::from(ApiError::kafka(
             KafkaError::InvalidRequest,
@@ -88,7 +90,7 @@ async fn message<T: DeserializeOwned + Send + 'static>(
     })
 }
 
-/// A message that raft must not see.
+/// Logs an out-of-bounds message, which must not reach Raft, and returns the error response.
 fn bounds_error(error: BoundsError) -> HttpError {
     tracing::error!(
         %error,
@@ -100,7 +102,7 @@ fn bounds_error(error: BoundsError) -> HttpError {
         .into()
 }
 
-fn stopped(error: impl std::fmt::Display) -> HttpError {
+fn raft_stopped_error(error: impl std::fmt::Display) -> HttpError {
     ApiError::new(503, format!("this controller's raft has stopped: {error}"))
         .retriable()
         .into()
@@ -108,19 +110,21 @@ fn stopped(error: impl std::fmt::Display) -> HttpError {
 
 async fn append(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
-    let rpc: AppendEntriesRequest<C> = message(request, APPEND_BYTES_MAX).await?;
-    node.message_bounds().append(&rpc).map_err(bounds_error)?;
+    let rpc: AppendEntriesRequest<C> = decode_request(request, APPEND_BYTES_MAX).await?;
+    node.message_bounds()
+        .check_append_request(&rpc)
+        .map_err(bounds_error)?;
     let log_ids = rpc.entries.iter().map(|entry| entry.log_id);
     node.log_reader()
         .check_history(&rpc.vote, rpc.prev_log_id.into_iter().chain(log_ids))
         .await
-        .map_err(stopped)?;
+        .map_err(raft_stopped_error)?;
     let response = if rpc.entries.is_empty() && is_heartbeat(&headers) {
         heartbeat::handle_heartbeat(node.raft(), rpc).await
     } else {
         node.raft().append_entries(rpc).await
     };
-    let response = response.map_err(stopped)?;
+    let response = response.map_err(raft_stopped_error)?;
     if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
         node.record_leader_contact();
     }
@@ -129,17 +133,25 @@ async fn append(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) 
 
 async fn vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
-    let rpc: VoteRequest<C> = message(request, VOTE_BYTES_MAX).await?;
-    node.message_bounds().vote(&rpc).map_err(bounds_error)?;
-    let response = node.raft().vote(rpc).await.map_err(stopped)?;
+    let rpc: VoteRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    node.message_bounds()
+        .check_vote_request(&rpc)
+        .map_err(bounds_error)?;
+    let response = node.raft().vote(rpc).await.map_err(raft_stopped_error)?;
     msgpack_response(&response)
 }
 
 async fn pre_vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
-    let rpc: VoteRequest<C> = message(request, VOTE_BYTES_MAX).await?;
-    node.message_bounds().vote(&rpc).map_err(bounds_error)?;
-    let response = node.raft().pre_vote(rpc).await.map_err(stopped)?;
+    let rpc: VoteRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    node.message_bounds()
+        .check_vote_request(&rpc)
+        .map_err(bounds_error)?;
+    let response = node
+        .raft()
+        .pre_vote(rpc)
+        .await
+        .map_err(raft_stopped_error)?;
     msgpack_response(&response)
 }
 
@@ -149,13 +161,15 @@ async fn transfer_leader(
     request: Body,
 ) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
-    let rpc: TransferLeaderRequest<C> = message(request, VOTE_BYTES_MAX).await?;
-    node.message_bounds().transfer(&rpc).map_err(bounds_error)?;
+    let rpc: TransferLeaderRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    node.message_bounds()
+        .check_transfer_request(&rpc)
+        .map_err(bounds_error)?;
     let response = node
         .raft()
         .handle_transfer_leader(rpc)
         .await
-        .map_err(stopped)?;
+        .map_err(raft_stopped_error)?;
     msgpack_response(&response)
 }
 
@@ -164,26 +178,26 @@ async fn transfer_leader(
 async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
     let stream = request.into_data_stream();
-    let (head, body) = incoming(stream, node.snapshots()).await.map_err(|error| {
+    let (head, body) = receive_snapshot(stream, node.snapshots()).await.map_err(|error| {
         tracing::error!(
             %error,
-            "a metadata snapshot did not arrive whole; the active controller sends it again"
+            "failed to receive a complete metadata snapshot; the active controller will resend it"
         );
         match error {
-            TransferError::Store(error) => stopped(error),
+            TransferError::Store(error) => raft_stopped_error(error),
             other => ApiError::kafka(KafkaError::CorruptMessage, other.to_string()).into(),
         }
     })?;
     node.message_bounds()
-        .snapshot(&head)
+        .check_snapshot_request(&head)
         .map_err(bounds_error)?;
     node.snapshots()
         .check_history(&head.meta)
-        .map_err(stopped)?;
+        .map_err(raft_stopped_error)?;
     let image = read_image(&body).await.map_err(|error| {
         tracing::error!(
             %error,
-            "cannot read a metadata snapshot of the active controller; it sends it again"
+            "cannot read a metadata snapshot from the active controller, which will resend it"
         );
         HttpError::from(ApiError::kafka(
             KafkaError::CorruptMessage,
@@ -203,7 +217,7 @@ async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
         .raft()
         .install_full_snapshot(head.vote, snapshot)
         .await
-        .map_err(stopped)?;
+        .map_err(raft_stopped_error)?;
     msgpack_response(&response)
 }
 

@@ -1,7 +1,8 @@
-//! The body of a snapshot call: a framed head, then the snapshot's bytes.
+//! Encodes and decodes the body of a snapshot request: a length-prefixed header followed by the
+//! snapshot bytes.
 //!
 //! ```text
-//! head length u32, big-endian | head, MessagePack | bytes
+//! header length u32, big-endian | header, MessagePack | bytes
 //! ```
 
 use bytes::{Bytes, BytesMut};
@@ -14,48 +15,52 @@ use trimaran_raft_store::{SnapshotBody, SnapshotReadError, SnapshotStore};
 use crate::stored_codec::StoredCodec;
 use crate::type_config::TypeConfig;
 
-/// A head is a vote, two log ids and a membership.
-const HEAD_BYTES_MAX: usize = 1024 * 1024;
+/// The size limit of a header, which holds a vote, two log ids and a membership.
+const HEADER_BYTES_MAX: usize = 1024 * 1024;
 
-/// Largest snapshot that is taken, 4 GiB: more would never fit the image into memory.
+/// The largest accepted snapshot, 4 GiB. The image of a larger one would not fit in memory.
 const SNAPSHOT_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 
-/// What the bytes are and who sends them.
+/// The sender's vote and the snapshot's metadata, length and checksum.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
-pub(crate) struct SnapshotHead {
+pub(crate) struct SnapshotHeader {
     pub(crate) vote: VoteOf<TypeConfig>,
     pub(crate) meta: SnapshotMetaOf<TypeConfig>,
     pub(crate) length: u64,
     pub(crate) checksum: u32,
 }
 
-/// Why a snapshot did not come through.
+/// The reason why a snapshot transfer failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TransferError {
     #[error(transparent)]
-    Head(#[from] BodyError),
-    #[error("the head has {0} bytes")]
-    HeadLength(usize),
+    Header(#[from] BodyError),
+    #[error("invalid snapshot header length {0}")]
+    HeaderLength(usize),
     #[error("the snapshot has {0} bytes, the limit is {SNAPSHOT_BYTES_MAX}")]
     TooLarge(u64),
-    #[error("the transfer broke off: {0}")]
-    BrokenOff(String),
-    #[error("{length} bytes came, with checksum {checksum:08x}, not those that were announced")]
+    #[error("the transfer was interrupted: {0}")]
+    Interrupted(String),
+    #[error(
+        "received {length} bytes with checksum {checksum:08x}, which does not match the snapshot \
+         header"
+    )]
     Mismatch { length: u64, checksum: u32 },
     #[error(transparent)]
     Store(#[from] trimaran_raft_store::WriteError),
 }
 
-/// The framed head, then one chunk after the other, read as they are sent.
-pub(crate) fn outgoing(
-    head: &SnapshotHead,
+/// Returns a stream of the framed header followed by the snapshot chunks, which are read on demand.
+pub(crate) fn encode_snapshot(
+    header: &SnapshotHeader,
     body: SnapshotBody,
 ) -> Result<impl Stream<Item = Result<Bytes, SnapshotReadError>> + Send + use<>, TransferError> {
-    let head = to_msgpack(head)?;
-    let length = u32::try_from(head.len()).map_err(|_| TransferError::HeadLength(head.len()))?;
+    let header = to_msgpack(header)?;
+    let length =
+        u32::try_from(header.len()).map_err(|_| TransferError::HeaderLength(header.len()))?;
     let mut framed = length.to_be_bytes().to_vec();
-    framed.extend_from_slice(&head);
+    framed.extend_from_slice(&header);
     let first = futures_util::stream::iter([Ok(Bytes::from(framed))]);
     let chunks = futures_util::stream::iter(0..body.chunks()).then(move |number| {
         let body = body.clone();
@@ -64,46 +69,47 @@ pub(crate) fn outgoing(
     Ok(first.chain(chunks))
 }
 
-/// Takes a snapshot in beside the current one and checks it against its head.
-pub(crate) async fn incoming<S, E>(
+/// Stages an incoming snapshot without replacing the current one, and verifies its length and
+/// checksum against the header.
+pub(crate) async fn receive_snapshot<S, E>(
     mut body: S,
     snapshots: &SnapshotStore<TypeConfig, StoredCodec>,
-) -> Result<(SnapshotHead, SnapshotBody), TransferError>
+) -> Result<(SnapshotHeader, SnapshotBody), TransferError>
 where
     S: Stream<Item = Result<Bytes, E>> + Unpin,
     E: std::fmt::Display,
 {
     let mut buffer = BytesMut::new();
-    let head: SnapshotHead = {
-        fill(&mut body, &mut buffer, 4).await?;
+    let header: SnapshotHeader = {
+        fill_buffer(&mut body, &mut buffer, 4).await?;
         let prefix: [u8; 4] = buffer.split_to(4)[..].try_into().unwrap_or_default();
         let length = usize::try_from(u32::from_be_bytes(prefix)).unwrap_or(usize::MAX);
-        if length > HEAD_BYTES_MAX {
-            return Err(TransferError::HeadLength(length));
+        if length > HEADER_BYTES_MAX {
+            return Err(TransferError::HeaderLength(length));
         }
-        fill(&mut body, &mut buffer, length).await?;
+        fill_buffer(&mut body, &mut buffer, length).await?;
         from_msgpack(&buffer.split_to(length))?
     };
-    if head.length > SNAPSHOT_BYTES_MAX {
-        return Err(TransferError::TooLarge(head.length));
+    if header.length > SNAPSHOT_BYTES_MAX {
+        return Err(TransferError::TooLarge(header.length));
     }
     let mut writer = snapshots.writer();
     writer.write(&buffer).await?;
-    while let Some(piece) = next(&mut body).await? {
-        if writer.length() > head.length {
+    while let Some(chunk) = next_chunk(&mut body).await? {
+        if writer.length() > header.length {
             break;
         }
-        writer.write(&piece).await?;
+        writer.write(&chunk).await?;
     }
     let staged = writer.finish().await?;
     let (length, checksum) = (staged.length(), staged.checksum());
-    if length != head.length || checksum != head.checksum {
+    if length != header.length || checksum != header.checksum {
         return Err(TransferError::Mismatch { length, checksum });
     }
-    Ok((head, staged))
+    Ok((header, staged))
 }
 
-async fn fill<S, E>(
+async fn fill_buffer<S, E>(
     body: &mut S,
     buffer: &mut BytesMut,
     required: usize,
@@ -113,24 +119,24 @@ where
     E: std::fmt::Display,
 {
     while buffer.len() < required {
-        let Some(piece) = next(body).await? else {
-            return Err(TransferError::BrokenOff(
-                "it ends within the head".to_owned(),
+        let Some(chunk) = next_chunk(body).await? else {
+            return Err(TransferError::Interrupted(
+                "the body ends within the header".to_owned(),
             ));
         };
-        buffer.extend_from_slice(&piece);
+        buffer.extend_from_slice(&chunk);
     }
     Ok(())
 }
 
-async fn next<S, E>(body: &mut S) -> Result<Option<Bytes>, TransferError>
+async fn next_chunk<S, E>(body: &mut S) -> Result<Option<Bytes>, TransferError>
 where
     S: Stream<Item = Result<Bytes, E>> + Unpin,
     E: std::fmt::Display,
 {
     match body.next().await {
-        Some(Ok(piece)) => Ok(Some(piece)),
-        Some(Err(error)) => Err(TransferError::BrokenOff(error.to_string())),
+        Some(Ok(chunk)) => Ok(Some(chunk)),
+        Some(Err(error)) => Err(TransferError::Interrupted(error.to_string())),
         None => Ok(None),
     }
 }

@@ -15,7 +15,8 @@ pub struct RecoverArguments {
     /// The metadata.log.dir of the surviving controller, which must be stopped.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// A log directory of a broker, stopped before, whose metadata is used where it is newer; may be repeated.
+    /// The log directory of a stopped broker, whose metadata is used if it is newer. May be
+    /// repeated.
     #[arg(long = "image", value_name = "LOG_DIR")]
     images: Vec<PathBuf>,
     /// Do not ask for confirmation.
@@ -29,7 +30,7 @@ pub struct RecoverArguments {
     json: bool,
 }
 
-/// Makes a stopped controller the whole quorum, once that is confirmed.
+/// Makes a stopped controller the only voter, after the operator confirms.
 pub fn recover(runtime: &Runtime, arguments: RecoverArguments) -> ExitCode {
     match runtime.block_on(run(arguments)) {
         Ok(true) => ExitCode::SUCCESS,
@@ -56,19 +57,19 @@ async fn run(arguments: RecoverArguments) -> Result<bool, RecoveryError> {
         return Ok(true);
     }
     if !arguments.yes && !is_confirmed()? {
-        eprintln!("nothing is changed");
+        eprintln!("recovery cancelled; nothing was changed");
         return Ok(false);
     }
     recovery.execute().await?;
     eprintln!(
-        "Controller {id} is the whole quorum. Start it, then add others, each with an empty folder: trimaran \
-         quorum add N@HOST:PORT"
+        "Controller {id} is now the only voter. Start it, then add other controllers, each with \
+         an empty directory: trimaran quorum add N@HOST:PORT"
     );
     Ok(true)
 }
 
 fn is_confirmed() -> Result<bool, io::Error> {
-    eprint!("\nGo on? Type yes: ");
+    eprint!("\nContinue? Type yes: ");
     io::stderr().flush()?;
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;

@@ -1,4 +1,4 @@
-//! [`RecoveryError`]: why a quorum is not recovered.
+//! [`RecoveryError`]: the errors of an offline quorum recovery.
 
 use std::io;
 
@@ -8,33 +8,33 @@ use trimaran_types::{ClusterId, ControllerId};
 
 use crate::directory::DirectoryError;
 
-/// Why a quorum is not recovered.
+/// The reason why a quorum recovery failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// The folder cannot be used.
+    /// The metadata directory cannot be used.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     /// The controller has not taken part in a quorum yet.
     #[error("controller {0} has never been part of a quorum; there is nothing to recover from")]
-    NeverBegun(ControllerId),
-    /// Its metadata log cannot be opened.
+    NeverInitialised(ControllerId),
+    /// The metadata log cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The controller had no vote.
+    /// The controller is not a voter.
     #[error(
         "controller {node} is not a voter; the voters are controllers {voters}: recover with one of those"
     )]
-    NoVoter {
-        /// Whose folder it is.
+    NotVoter {
+        /// The controller that owns the directory.
         node: ControllerId,
-        /// Who votes.
+        /// The ids of the voters, separated by commas.
         voters: String,
     },
-    /// There are no others that could be missing.
-    #[error("controller {0} is the whole quorum already; start it")]
-    NothingLost(ControllerId),
-    /// A file given as metadata is none, or is not this cluster's.
-    #[error("{path} has no metadata for this: {cause}")]
+    /// The controller is already the only voter, so there is nothing to recover.
+    #[error("controller {0} is already the only voter; start it")]
+    AlreadyOnlyVoter(ControllerId),
+    /// A broker's image file is unreadable or belongs to another cluster.
+    #[error("cannot use {path} as a metadata image: {cause}")]
     Image {
         /// The file.
         path: String,
@@ -44,13 +44,13 @@ pub enum RecoveryError {
     /// The metadata log cannot be read or written.
     #[error("cannot use the metadata log: {0}")]
     Log(#[from] io::Error),
-    /// The same, when it was closed.
+    /// The metadata log cannot be closed.
     #[error("cannot close the metadata log: {0}")]
     Close(#[from] WriteError),
-    /// The metadata makes no snapshot.
+    /// A metadata snapshot cannot be encoded or decoded.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// The work was interrupted.
+    /// The recovery was interrupted.
     #[error("the recovery was interrupted; run it again")]
     Interrupted,
 }
@@ -63,7 +63,7 @@ impl RecoveryError {
         }
     }
 
-    pub(super) fn other_cluster(path: &std::path::Path, theirs: ClusterId) -> Self {
-        Self::image(path, format!("it belongs to cluster {theirs}"))
+    pub(super) fn other_cluster(path: &std::path::Path, cluster_id: ClusterId) -> Self {
+        Self::image(path, format!("it belongs to cluster {cluster_id}"))
     }
 }

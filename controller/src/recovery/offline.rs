@@ -22,42 +22,43 @@ use crate::running::Store;
 use crate::state_machine::read_image;
 use crate::type_config::{ControllerNode, TypeConfig};
 
-/// Blank entries in the place of those that are lost. Few enough to stay in the log for a while.
-const BLANKS: u64 = 1_000;
+/// The number of blank entries written in place of the lost ones. It is small enough that they stay
+/// in the log for a while.
+const BLANK_ENTRIES: u64 = 1_000;
 
-/// Where a broker keeps its image, below a log directory.
-const BROKERS_FILE: &str = "metadata/image-checkpoint";
+/// The path of a broker's image file, relative to its log directory.
+const BROKER_IMAGE_PATH: &str = "metadata/image-checkpoint";
 
 /// The state read from the directory.
 struct StoredState {
     image: MetadataImage,
     voters: StoredMembership<TypeConfig>,
     last: StoredLogId,
-    /// What the snapshot covers that is there.
-    covered: Option<StoredLogId>,
+    /// The last log id that the current snapshot includes.
+    snapshot_log_id: Option<StoredLogId>,
     /// The highest term that this controller has seen.
     term: u64,
     last_change: Option<Timestamp>,
     source: String,
 }
 
-/// A recovery that can be carried out.
+/// A validated recovery that is ready to execute.
 pub(super) struct Recovery {
     directory: MetadataDirectory,
     store: Store,
     image: MetadataImage,
     /// The surviving controller, with its new directory id.
     node: ControllerNode,
-    /// The last entry of the log, as it will be before the blank ones.
+    /// The last log id of the recovery snapshot. The blank entries follow it.
     last: StoredLogId,
-    /// An earlier run was broken off after it had replaced the metadata.
-    is_begun: bool,
+    /// Whether an earlier run was interrupted after it replaced the metadata.
+    is_resuming: bool,
     report: RecoveryReport,
 }
 
 impl Recovery {
-    /// Looks at the folder `path` of a stopped controller, and at the images that brokers have kept in the
-    /// folders `images`. Nothing is changed.
+    /// Inspects the directory `path` of a stopped controller, and the broker images in the log
+    /// directories `images`, without changing them.
     pub(super) async fn open(path: PathBuf, images: &[PathBuf]) -> Result<Self, RecoveryError> {
         let opening = tokio::task::spawn_blocking(move || {
             let directory = MetadataDirectory::open_existing(&path)?;
@@ -66,7 +67,7 @@ impl Recovery {
                 .cluster_id
                 .filter(|_| properties.is_raft_initialized)
             else {
-                return Err(RecoveryError::NeverBegun(properties.node_id));
+                return Err(RecoveryError::NeverInitialised(properties.node_id));
             };
             let store = Store::open(&directory.raft_path(), StoreOptions::default())?;
             Ok((directory, store, cluster_id))
@@ -74,40 +75,44 @@ impl Recovery {
         let opened = opening.await.map_err(|_| RecoveryError::Interrupted)?;
         let (directory, store, cluster_id) = opened?;
         let mut stored = read_stored_state(&store, &directory).await?;
-        for folder in images {
-            take_newer(&mut stored, cluster_id, folder)?;
+        for log_dir in images {
+            use_broker_image_if_newer(&mut stored, cluster_id, log_dir)?;
         }
-        let own = directory.properties().node_id;
+        let own_id = directory.properties().node_id;
         let voters: BTreeSet<u64> = stored.voters.voter_ids().collect();
-        let known = stored
+        let member = stored
             .voters
-            .get_node(&own.0)
-            .filter(|_| voters.contains(&own.0));
-        let Some(known) = known.cloned() else {
+            .get_node(&own_id.0)
+            .filter(|_| voters.contains(&own_id.0));
+        let Some(member) = member.cloned() else {
             let voters: Vec<String> = voters.iter().map(u64::to_string).collect();
             let voters = voters.join(", ");
-            return Err(RecoveryError::NoVoter { node: own, voters });
+            return Err(RecoveryError::NotVoter {
+                node: own_id,
+                voters,
+            });
         };
-        let is_begun = voters.len() == 1;
-        if is_begun && known.directory_id == directory.properties().directory_id {
-            return Err(RecoveryError::NothingLost(own));
+        let is_resuming = voters.len() == 1;
+        if is_resuming && member.directory_id == directory.properties().directory_id {
+            return Err(RecoveryError::AlreadyOnlyVoter(own_id));
         }
-        let report = report(&stored, cluster_id, own.0);
+        let report = report(&stored, cluster_id, own_id.0);
         let term = stored
             .term
             .max(stored.image.position.term)
             .saturating_add(1);
-        // Behind all that was gone on with: brokers that know so much, or less, load this as any snapshot.
+        // Use an index after all retained metadata, so that brokers at or below that position load
+        // the result like any other snapshot.
         let index = stored.last.index.max(stored.image.position.index) + 1;
-        let (node, last) = if is_begun {
-            // The log may go on already behind the new snapshot, and has to.
-            (known, stored.covered.unwrap_or(stored.last))
+        let (node, last) = if is_resuming {
+            // The log may already have entries after the new snapshot, and they must be preserved.
+            (member, stored.snapshot_log_id.unwrap_or(stored.last))
         } else {
             let directory_id = DirectoryId::from_uuid(Uuid::new_v4());
             let leader_id = CommittedLeaderId::new(term);
             let node = ControllerNode {
                 directory_id,
-                ..known
+                ..member
             };
             (node, LogId { leader_id, index })
         };
@@ -117,7 +122,7 @@ impl Recovery {
             image: stored.image,
             node,
             last,
-            is_begun,
+            is_resuming,
             report,
         })
     }
@@ -128,17 +133,17 @@ impl Recovery {
 
     /// Makes the controller the only voter. Safe to run again after an interruption.
     pub(super) async fn execute(mut self) -> Result<(), RecoveryError> {
-        let own = self.directory.properties().node_id;
+        let own_id = self.directory.properties().node_id;
         let mut log = self.store.log();
-        if !self.is_begun {
-            log.save_vote(&Vote::new(self.last.leader_id.term, own.0))
+        if !self.is_resuming {
+            log.save_vote(&Vote::new(self.last.leader_id.term, own_id.0))
                 .await?;
             self.replace_metadata().await?;
         }
         log.purge(self.last).await?;
-        // Behind what an earlier run has written.
+        // Append after any entries that an earlier run wrote.
         let last = log.get_log_state().await?.last_log_id.unwrap_or(self.last);
-        let blanks = (last.index + 1..=last.index + BLANKS).map(|index| Entry {
+        let blanks = (last.index + 1..=last.index + BLANK_ENTRIES).map(|index| Entry {
             log_id: LogId { index, ..last },
             payload: EntryPayload::Blank,
         });
@@ -151,7 +156,7 @@ impl Recovery {
         properties.directory_id = self.node.directory_id;
         properties.metadata_version = self.image.metadata_version();
         properties.voters = vec![BootstrapVoter {
-            controller_id: own,
+            controller_id: own_id,
             address: self.node.address.clone(),
             directory_id: self.node.directory_id,
         }];
@@ -161,10 +166,10 @@ impl Recovery {
     }
 
     async fn replace_metadata(&self) -> Result<(), RecoveryError> {
-        let own = self.directory.properties().node_id.0;
-        let nodes = BTreeMap::from([(own, self.node.clone())]);
-        let membership =
-            Membership::new(vec![BTreeSet::from([own])], nodes).map_err(std::io::Error::other)?;
+        let own_id = self.directory.properties().node_id.0;
+        let nodes = BTreeMap::from([(own_id, self.node.clone())]);
+        let membership = Membership::new(vec![BTreeSet::from([own_id])], nodes)
+            .map_err(std::io::Error::other)?;
         let meta = StoredMeta::<TypeConfig> {
             last_log_id: Some(self.last),
             last_membership: StoredMembership::<TypeConfig>::new(Some(self.last), membership),
@@ -196,14 +201,16 @@ async fn read_stored_state(
             MetadataImage::default(),
         ),
     };
-    let covered = current.and_then(|current| current.meta.last_log_id);
-    // An earlier run may have replaced the metadata, and not yet what was before it in the log.
-    let last = log.get_log_state().await?.last_log_id.max(covered);
+    let snapshot_log_id = current.and_then(|current| current.meta.last_log_id);
+    // An earlier run may have replaced the snapshot without yet purging the log entries before it.
+    let last = log.get_log_state().await?.last_log_id.max(snapshot_log_id);
     let Some(last) = last else {
-        return Err(RecoveryError::NeverBegun(directory.properties().node_id));
+        return Err(RecoveryError::NeverInitialised(
+            directory.properties().node_id,
+        ));
     };
     let mut last_change = None;
-    if Some(last) > covered {
+    if Some(last) > snapshot_log_id {
         image = replay_to(&reader, image, last.index, |entry| match &entry.payload {
             EntryPayload::Membership(membership) => {
                 voters =
@@ -219,7 +226,7 @@ async fn read_stored_state(
         image,
         voters,
         last,
-        covered,
+        snapshot_log_id,
         term: term.max(last.leader_id.term),
         last_change,
         source: "its own log".to_owned(),
@@ -228,15 +235,15 @@ async fn read_stored_state(
 
 /// Uses a broker's image if it is newer by term and then index. A broker's image holds only
 /// committed entries.
-fn take_newer(
+fn use_broker_image_if_newer(
     stored: &mut StoredState,
     cluster_id: ClusterId,
-    folder: &Path,
+    log_dir: &Path,
 ) -> Result<(), RecoveryError> {
-    let path = if folder.is_dir() {
-        folder.join(BROKERS_FILE)
+    let path = if log_dir.is_dir() {
+        log_dir.join(BROKER_IMAGE_PATH)
     } else {
-        folder.to_owned()
+        log_dir.to_owned()
     };
     let bytes = fs::read(&path).map_err(|cause| RecoveryError::image(&path, cause))?;
     let file = ImageFile::open(&bytes).map_err(|cause| RecoveryError::image(&path, cause))?;
@@ -244,8 +251,8 @@ fn take_newer(
         return Err(RecoveryError::other_cluster(&path, file.cluster_id));
     }
     let image = file.image()?;
-    let reach = |image: &MetadataImage| (image.position.term, image.position.index);
-    if reach(&image) > reach(&stored.image) {
+    let position = |image: &MetadataImage| (image.position.term, image.position.index);
+    if position(&image) > position(&stored.image) {
         stored.source = path.display().to_string();
         stored.last_change = None;
         stored.image = image;
@@ -253,8 +260,8 @@ fn take_newer(
     Ok(())
 }
 
-fn report(stored: &StoredState, cluster_id: ClusterId, own: u64) -> RecoveryReport {
-    let lost = stored.voters.voter_ids().filter(|id| *id != own);
+fn report(stored: &StoredState, cluster_id: ClusterId, own_id: u64) -> RecoveryReport {
+    let lost = stored.voters.voter_ids().filter(|id| *id != own_id);
     let lost = lost.map(|id| match stored.voters.get_node(&id) {
         Some(node) => format!("{id}@{}", node.address),
         None => id.to_string(),
@@ -262,7 +269,7 @@ fn report(stored: &StoredState, cluster_id: ClusterId, own: u64) -> RecoveryRepo
     let image = &stored.image;
     RecoveryReport {
         cluster_id,
-        controller_id: trimaran_types::ControllerId(own),
+        controller_id: trimaran_types::ControllerId(own_id),
         lost_voters: lost.collect(),
         source: stored.source.clone(),
         last_index: image.position.index,

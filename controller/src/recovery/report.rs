@@ -10,17 +10,17 @@ use trimaran_types::{ClusterId, ControllerId, Timestamp};
 pub(super) struct RecoveryReport {
     /// The cluster.
     pub(super) cluster_id: ClusterId,
-    /// Who will be the whole quorum.
+    /// The controller that becomes the only voter.
     pub(super) controller_id: ControllerId,
-    /// Voters that are given up, as `id@host:port`.
+    /// The voters that the recovery removes, as `id@host:port`.
     pub(super) lost_voters: Vec<String>,
     /// The source of the retained metadata.
     pub(super) source: String,
-    /// Its last entry.
+    /// The index of the last retained entry.
     pub(super) last_index: u64,
-    /// The term of that.
+    /// The term of the last retained entry.
     pub(super) last_term: u64,
-    /// When the last change was made that is there.
+    /// The time of the last retained change.
     pub(super) last_change: Option<Timestamp>,
     pub(super) topics: usize,
     pub(super) partitions: usize,
@@ -28,7 +28,7 @@ pub(super) struct RecoveryReport {
 }
 
 impl RecoveryReport {
-    /// The report for people.
+    /// Formats the report for the operator.
     pub(super) fn text(&self) -> String {
         let Self {
             cluster_id,
@@ -41,7 +41,7 @@ impl RecoveryReport {
             brokers,
             ..
         } = self;
-        // Nobody, when an earlier run was broken off.
+        // The list is empty if an earlier run was interrupted.
         let lost = match &self.lost_voters[..] {
             [] => String::new(),
             lost => format!(", without {}", lost.join(", ")),
@@ -49,16 +49,18 @@ impl RecoveryReport {
         let when = self.last_change.and_then(|at| u64::try_from(at.0).ok());
         let when = when.and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
         let when = when.map_or_else(String::new, |when| {
-            format!(", of {}", humantime::format_rfc3339_seconds(when))
+            format!(", written at {}", humantime::format_rfc3339_seconds(when))
         });
         format!(
-            "Controller {controller_id} becomes the whole quorum of cluster {cluster_id}{lost}.\n\n\
-             It goes on with the metadata in {source}: entry {last_index} of term {last_term}{when}; \
-             {topics} topics, {partitions} partitions, {brokers} brokers.\n\n\
-             LOST is every later change that only the others had: topics, settings and brokers that came or \
-             went, and who leads. Where another replica leads since, acknowledged records can be lost, too.\n\
-             A broker may know more: stop one, and give its log directory by --image.\n\n\
-             Never start the others with their old folders again: they would go on with the old quorum."
+            "Controller {controller_id} will become the only voter of cluster \
+             {cluster_id}{lost}.\n\nIt will continue from the metadata in {source}: entry \
+             {last_index} of term {last_term}{when}; {topics} topics, {partitions} partitions, \
+             {brokers} brokers.\n\nLater changes that only the other controllers had will be \
+             LOST: changes to topics, settings, brokers and partition leaders. If a partition's \
+             leader has changed since, acknowledged records can be lost too.\nA broker may have \
+             newer metadata: stop one, and pass its log directory with --image.\n\nNever restart \
+             the other controllers with their old directories: they would continue the old \
+             quorum."
         )
     }
 }

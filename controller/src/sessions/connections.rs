@@ -20,35 +20,37 @@ use super::fencing::{Cause, fence};
 use crate::node::Node;
 use crate::probe::is_refused;
 
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
-/// A process with thousands of open files takes a while to end, and its listener takes connections until then.
-const ENDING_MAX: Duration = Duration::from_secs(2);
-/// A fencing that fails for a moment is tried again, while it is still due.
-const FENCE_TRIES_MAX: usize = 5;
+const RETRY_DELAY: Duration = Duration::from_millis(10);
+/// The maximum wait for a broker process to exit. A process with thousands of open files exits
+/// slowly, and its listener accepts connections until then.
+const PROCESS_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum number of attempts to fence a broker after transient failures.
+const FENCE_ATTEMPTS_MAX: usize = 5;
 
-type Key = (BrokerId, BrokerEpoch);
+type RegistrationKey = (BrokerId, BrokerEpoch);
 
-/// How many session connections each registration has.
+/// The number of open session connections for each broker registration.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
-    open: Mutex<BTreeMap<Key, usize>>,
+    open: Mutex<BTreeMap<RegistrationKey, usize>>,
 }
 
 impl Connections {
-    fn add(&self, key: Key) {
+    fn add(&self, key: RegistrationKey) {
         let mut open = self.open.lock();
         let count = open.entry(key).or_insert(0);
         *count = count.saturating_add(1);
     }
 
-    /// Whether the registration has a connection, so that its end would be seen.
-    pub(super) fn has(&self, key: Key) -> bool {
+    /// Returns whether the registration has an open connection, whose loss would reveal that the
+    /// broker died.
+    pub(super) fn is_connected(&self, key: RegistrationKey) -> bool {
         let open = self.open.lock();
         open.contains_key(&key)
     }
 
-    /// Takes one away; true when it was the last.
-    fn remove(&self, key: Key) -> bool {
+    /// Removes one connection. Returns true if none remain.
+    fn remove(&self, key: RegistrationKey) -> bool {
         let mut open = self.open.lock();
         match open.get_mut(&key) {
             Some(count) if *count > 1 => {
@@ -63,15 +65,15 @@ impl Connections {
     }
 }
 
-/// One open session connection. Dropping it is how its end is noticed.
+/// A guard for one open session connection. Dropping it reports that the connection has closed.
 pub(crate) struct SessionGuard {
     node: Weak<Node>,
-    key: Key,
+    key: RegistrationKey,
     is_armed: bool,
 }
 
 impl SessionGuard {
-    /// Notes a new connection of a registered broker.
+    /// Records a new connection from a registered broker.
     pub(crate) fn open(node: &Arc<Node>, broker: BrokerId, epoch: BrokerEpoch) -> Self {
         node.connections().add((broker, epoch));
         Self {
@@ -103,7 +105,7 @@ impl Drop for SessionGuard {
             .get(broker)
             .is_some_and(|registered| registered.broker_epoch == epoch);
         if is_current {
-            node.sessions().lock().lost_connection(broker);
+            node.sessions().lock().record_lost_connection(broker);
         }
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(probe_and_fence(node, self.key));
@@ -111,11 +113,12 @@ impl Drop for SessionGuard {
     }
 }
 
-/// Fences the broker if its process is gone: its connection broke, or it never had one here.
-pub(super) async fn probe_and_fence(node: Arc<Node>, (broker, epoch): Key) {
-    let began = Instant::now();
-    let mut tries = 0;
-    while tries < FENCE_TRIES_MAX {
+/// Probes a broker whose session connection broke or was never opened, and fences it if its process
+/// has died.
+pub(super) async fn probe_and_fence(node: Arc<Node>, (broker, epoch): RegistrationKey) {
+    let started_at = Instant::now();
+    let mut attempts = 0;
+    while attempts < FENCE_ATTEMPTS_MAX {
         let image = node.published().image();
         let Some(registration) = image.brokers.get(broker) else {
             return;
@@ -127,16 +130,16 @@ pub(super) async fn probe_and_fence(node: Arc<Node>, (broker, epoch): Key) {
             // A live broker soon sends a heartbeat or reconnects.
             let has_lost_connection = node.sessions().lock().has_lost_connection(broker);
             if has_lost_connection
-                && !node.connections().has((broker, epoch))
-                && began.elapsed() < ENDING_MAX
+                && !node.connections().is_connected((broker, epoch))
+                && started_at.elapsed() < PROCESS_EXIT_TIMEOUT
             {
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
             tracing::debug!(%broker, "a broker without a session connection still listens");
             return;
         }
-        tries += 1;
+        attempts += 1;
         tracing::warn!(
             %broker,
             "a broker's process has ended: its connection broke, and it refuses new ones"
@@ -152,7 +155,7 @@ pub(super) async fn probe_and_fence(node: Arc<Node>, (broker, epoch): Key) {
         if node.proposer().active_term().is_none() {
             return;
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -161,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_connection_counts() {
+    fn remove_reports_only_the_last_connection() {
         let connections = Connections::default();
         let key = (BrokerId(1), BrokerEpoch(2));
         connections.add(key);
@@ -170,7 +173,7 @@ mod tests {
         assert!(connections.remove(key));
         assert!(
             connections.remove(key),
-            "an unknown one is no reason to keep silent"
+            "an unknown connection must count as the last one"
         );
     }
 }

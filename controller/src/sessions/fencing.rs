@@ -1,4 +1,5 @@
-//! Fencing one broker, to its end: what does not fit into one entry is decided again at once.
+//! Fences a broker. If the changes do not fit into one entry, further decisions follow immediately
+//! until the fencing is complete.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::proposer::{Confirm, ProposeError};
 
 /// The delay after moving actively written partitions, so that brokers apply those changes before
 /// the bulk of the rest.
-const AFTER_URGENT: Duration = Duration::from_millis(50);
+const DELAY_AFTER_URGENT: Duration = Duration::from_millis(50);
 
 /// Why a broker is to be fenced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,32 +45,37 @@ pub(super) async fn fence(
     cause: Cause,
 ) -> Result<(), ProposeError> {
     let registered = (broker, epoch);
-    let replace = |only: Option<Vec<TopicIdPartition>>| {
+    let move_urgent_partitions = |partition_filter: Option<Vec<TopicIdPartition>>| {
         propose_step(
             node,
             registered,
             cause,
             Confirm::Nothing,
             move |view, reason| {
-                brokers::fence_urgent_partitions(view, registered, reason, only.as_deref())
+                brokers::fence_urgent_partitions(
+                    view,
+                    registered,
+                    reason,
+                    partition_filter.as_deref(),
+                )
             },
         )
     };
     // Commit the written partitions separately, so that brokers see them first.
-    let written = node.sessions().lock().written();
-    if matches!(replace(Some(written)).await, Ok((_, true))) {
-        tokio::time::sleep(AFTER_URGENT).await;
+    let written = node.sessions().lock().written_partitions();
+    if matches!(move_urgent_partitions(Some(written)).await, Ok((_, true))) {
+        tokio::time::sleep(DELAY_AFTER_URGENT).await;
     }
-    while matches!(replace(None).await, Ok((_, true))) {}
+    while matches!(move_urgent_partitions(None).await, Ok((_, true))) {}
     loop {
-        let decided = propose_step(
+        let proposal = propose_step(
             node,
             registered,
             cause,
             Confirm::Quorum,
             move |view, reason| brokers::fence(view, broker, epoch, reason),
         );
-        match decided.await {
+        match proposal.await {
             Ok((FollowUp::DecideAgain, _)) => {}
             Ok((follow_up, has_records)) => {
                 // Otherwise a late heartbeat arrived, or the broker was already fenced.
@@ -101,10 +107,10 @@ async fn propose_step(
     + 'static,
 ) -> Result<(FollowUp, bool), ProposeError> {
     let (sessions, clock) = (node.sessions().clone(), node.clock());
-    let decided = node.proposer().propose(confirm, move |view| {
-        let is_saved =
+    let proposal = node.proposer().propose(confirm, move |view| {
+        let is_renewed =
             cause == Cause::SessionTimeout && sessions.lock().is_valid(broker, clock.now());
-        if is_saved {
+        if is_renewed {
             return Ok(Decision {
                 records: Vec::new(),
                 response: (FollowUp::Nothing, false),
@@ -117,7 +123,7 @@ async fn propose_step(
             response: (decision.response, has_records),
         })
     });
-    decided.await
+    proposal.await
 }
 
 fn is_stale_registration(rejection: &DecisionError) -> bool {
@@ -133,15 +139,16 @@ fn is_stale_registration(rejection: &DecisionError) -> bool {
 /// # Errors
 /// Fails if the elections were not committed; they are then requested again.
 pub(super) async fn elect_leaderless(node: &Node) -> Result<(), ProposeError> {
-    let decided = node
+    let proposal = node
         .proposer()
         .propose(Confirm::Nothing, |view| {
             Ok(partitions::elect_leaderless(view))
         })
         .await;
-    if !matches!(decided, Ok(FollowUp::Nothing)) {
-        // Without a call: the session monitor itself knows, and waits after a failure.
+    if !matches!(proposal, Ok(FollowUp::Nothing)) {
+        // Set the flag without a notification. The caller is the session monitor, which checks the
+        // flag itself and backs off after a failure.
         node.sessions().lock().request_elections();
     }
-    decided.map(|_| ())
+    proposal.map(|_| ())
 }

@@ -10,7 +10,7 @@
 
 mod connections;
 mod fencing;
-mod following;
+mod metadata_progress;
 mod monitor;
 mod preferred_leaders;
 mod shared;

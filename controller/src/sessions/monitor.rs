@@ -9,16 +9,18 @@ use super::connections::probe_and_fence;
 use super::fencing::{Cause, elect_leaderless, fence};
 use crate::node::Node;
 
-/// How often the sessions are looked at, as a part of their length.
+/// The number of checks per session timeout.
 const CHECKS_PER_SESSION: u32 = 20;
-/// And at least so often, for the sake of brokers that may be gone.
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// The maximum interval between checks, so that brokers that may have died are probed promptly.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(250);
 
-/// Looks at the sessions while this controller is active, until `stop`.
+/// Checks the broker sessions periodically while this controller is active, until `stop` is
+/// cancelled.
 pub(crate) async fn watch_sessions(node: Arc<Node>, stop: CancellationToken) {
-    let session = node.config().broker_session_timeout;
-    let pause = (session / CHECKS_PER_SESSION).clamp(Duration::from_millis(5), PAUSE_MAX);
-    let mut wait = pause;
+    let session_timeout = node.config().broker_session_timeout;
+    let check_interval =
+        (session_timeout / CHECKS_PER_SESSION).clamp(Duration::from_millis(5), CHECK_INTERVAL_MAX);
+    let mut wait = check_interval;
     let mut active_term = node.proposer().watch_active_term();
     loop {
         let before = node.clock().now();
@@ -28,47 +30,51 @@ pub(crate) async fn watch_sessions(node: Arc<Node>, stop: CancellationToken) {
             () = node.sessions().elections_requested() => {}
             () = tokio::time::sleep(wait) => {}
         }
-        wait = pause;
+        wait = check_interval;
         let Some(term) = *active_term.borrow_and_update() else {
             continue;
         };
         let now = node.clock().now();
         let image = node.published().image();
-        let (overdue, absent) = {
+        let (overdue, to_probe) = {
             let mut sessions = node.sessions().lock();
             sessions.begin_term(term, &image, now);
             // If this process was paused, it may have missed heartbeats.
             let slept_ms = now.ms_since(before);
-            let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
-            let session_ms = u64::try_from(session.as_millis()).unwrap_or(u64::MAX);
-            if slept_ms > pause_ms.saturating_add(session_ms / 3) {
+            let check_interval_ms = u64::try_from(check_interval.as_millis()).unwrap_or(u64::MAX);
+            let session_ms = u64::try_from(session_timeout.as_millis()).unwrap_or(u64::MAX);
+            if slept_ms > check_interval_ms.saturating_add(session_ms / 3) {
                 tracing::warn!(
                     slept_ms,
-                    "this controller did not run for a while; every broker gets a new session"
+                    "this controller was paused and may have missed heartbeats; renewing all \
+                     broker sessions"
                 );
                 sessions.renew_all(now);
             }
-            let is_connected = |broker, epoch| node.connections().has((broker, epoch));
-            let absent = sessions.brokers_to_probe(&image, now, is_connected);
-            (sessions.overdue(&image, now), absent)
+            let is_connected = |broker, epoch| node.connections().is_connected((broker, epoch));
+            let to_probe = sessions.brokers_to_probe(&image, now, is_connected);
+            (sessions.oldest_expired(&image, now), to_probe)
         };
-        for broker in absent {
+        for broker in to_probe {
             tokio::spawn(probe_and_fence(Arc::clone(&node), broker));
         }
         if let Some((broker, epoch)) = overdue {
             match fence(&node, broker, epoch, Cause::SessionTimeout).await {
-                // The next one at once, but by a decision of its own.
+                // Check for the next expired broker immediately. Each one is fenced by a separate
+                // decision.
                 Ok(()) => wait = Duration::ZERO,
                 Err(error) => {
-                    tracing::warn!(%broker, %error, "cannot fence a silent broker; trying again");
-                    // The proposer begins afresh after a failure, which wakes this loop at once.
-                    tokio::time::sleep(pause).await;
+                    tracing::warn!(%broker, %error, "cannot fence a broker whose session expired; trying again");
+                    // A failure restarts the proposer, which would wake this loop immediately, so
+                    // back off here.
+                    tokio::time::sleep(check_interval).await;
                 }
             }
         }
         if node.sessions().lock().take_requested_elections() {
             match elect_leaderless(&node).await {
-                // The rest at once, but not before the silent were looked at again.
+                // Run the remaining elections immediately after checking for expired sessions
+                // again.
                 Ok(()) if node.sessions().lock().are_elections_due() => wait = Duration::ZERO,
                 Ok(()) => {}
                 Err(error) => {
@@ -77,7 +83,7 @@ pub(crate) async fn watch_sessions(node: Arc<Node>, stop: CancellationToken) {
                         "cannot elect leaders for partitions without one; trying again"
                     );
                     // A failure restarts the proposer, which wakes this loop at once.
-                    tokio::time::sleep(pause).await;
+                    tokio::time::sleep(check_interval).await;
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! [`restore_leaders`]: the task that brings leaderships back to the preferred replicas.
+//! [`restore_leaders`]: the task that moves partition leadership back to the preferred replicas.
 
 use std::sync::Arc;
 
@@ -11,33 +11,33 @@ use crate::proposer::Confirm;
 /// Runs preferred leader elections at the configured interval while this controller is active,
 /// until `stop`.
 pub(crate) async fn restore_leaders(node: Arc<Node>, stop: CancellationToken) {
-    let Some(pause) = node.config().leader_check_interval else {
+    let Some(interval) = node.config().leader_check_interval else {
         return;
     };
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(interval) => {}
         }
-        // What does not fit into one decision follows at once.
+        // Repeat immediately if the elections do not fit into one decision.
         while node.proposer().active_term().is_some() {
-            let lacking = node.sessions().lock().full_replicas();
+            let full_replicas = node.sessions().lock().full_replicas();
             let connectivity = node.sessions().lock().connectivity();
-            let decided = node.proposer().propose(Confirm::Nothing, move |view| {
+            let proposal = node.proposer().propose(Confirm::Nothing, move |view| {
                 Ok(partitions::elect_preferred(
                     view,
-                    &lacking,
+                    &full_replicas,
                     &connectivity,
                     None,
                 ))
             });
-            match decided.await {
+            match proposal.await {
                 Ok(FollowUp::DecideAgain) => {}
                 Ok(_) => break,
                 Err(error) => {
                     tracing::warn!(
                         %error,
-                        "cannot give leaderships back to the preferred leaders; trying again"
+                        "cannot elect the preferred leaders; trying again"
                     );
                     break;
                 }

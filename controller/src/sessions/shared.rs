@@ -1,4 +1,4 @@
-//! [`SharedSessions`]: the sessions behind a lock that is held for moments only.
+//! [`SharedSessions`]: the session table, protected by a briefly held mutex.
 
 use std::sync::Arc;
 
@@ -7,7 +7,8 @@ use tokio::sync::Notify;
 
 use super::Sessions;
 
-/// The sessions, for heartbeats, decisions and the session monitor alike. Cheap to clone.
+/// The session table shared by heartbeat handlers, decisions and the session monitor. Cheap to
+/// clone.
 #[derive(Debug, Clone)]
 pub(crate) struct SharedSessions {
     sessions: Arc<Mutex<Sessions>>,
@@ -15,7 +16,7 @@ pub(crate) struct SharedSessions {
 }
 
 impl SharedSessions {
-    /// Shares `sessions`.
+    /// Wraps `sessions` for shared access.
     pub(crate) fn new(sessions: Sessions) -> Self {
         Self {
             sessions: Arc::new(Mutex::new(sessions)),
@@ -23,12 +24,12 @@ impl SharedSessions {
         }
     }
 
-    /// Exclusive access; never held across an await.
+    /// Locks the session table. The guard must not be held across an await.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Sessions> {
         self.sessions.lock()
     }
 
-    /// Elections are to be made; the session monitor makes them at once.
+    /// Requests leader elections and wakes the session monitor to run them.
     pub(crate) fn request_elections(&self) {
         self.lock().request_elections();
         self.elections_requested.notify_one();

@@ -9,7 +9,7 @@ use trimaran_types::{
     BrokerEpoch, BrokerId, MetadataOffset, MonotonicTime, PartitionIndex, TopicId, TopicIdPartition,
 };
 
-use super::following::MetadataProgress;
+use super::metadata_progress::MetadataProgress;
 use crate::decide::partitions::{Connectivity, FullReplicas};
 
 /// The time for which a broker without a heartbeat since the term began, or since it registered,
@@ -23,13 +23,14 @@ const PROBE_AFTER_MS: u64 = 500;
 struct Session {
     last_contact: MonotonicTime,
     last_probe: Option<MonotonicTime>,
-    /// What it reported last; `None` before its first heartbeat here.
+    /// The metadata end offset that the broker last reported, or `None` before its first heartbeat
+    /// to this controller.
     metadata_end: Option<MetadataOffset>,
-    /// Its last session connection broke, and no heartbeat came since.
+    /// Whether the broker's last session connection broke and no heartbeat has arrived since.
     has_lost_connection: bool,
-    following: MetadataProgress,
+    metadata_progress: MetadataProgress,
     /// The actively written partitions that the broker leads, as last reported.
-    written: Vec<TopicIdPartition>,
+    written_partitions: Vec<TopicIdPartition>,
 }
 
 impl Session {
@@ -39,8 +40,8 @@ impl Session {
             last_probe: None,
             metadata_end: None,
             has_lost_connection: false,
-            following: MetadataProgress::default(),
-            written: Vec::new(),
+            metadata_progress: MetadataProgress::default(),
+            written_partitions: Vec::new(),
         }
     }
 }
@@ -58,7 +59,7 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// No sessions; each will last `timeout_ms` after the last contact.
+    /// Creates an empty table. A session expires `timeout_ms` after the last contact.
     #[must_use]
     pub(crate) fn new(timeout_ms: u64) -> Self {
         Self {
@@ -71,8 +72,9 @@ impl Sessions {
         }
     }
 
-    /// Begins a term: every registered broker gets a fresh session, and elections that the last
-    /// active controller left undone are due. A term that has begun already is left alone.
+    /// Starts a term: gives every registered broker a fresh session, and requests any elections
+    /// that the previous active controller left unfinished. Does nothing if the term has already
+    /// started.
     pub(crate) fn begin_term(&mut self, term: u64, image: &MetadataImage, now: MonotonicTime) {
         if self.term == Some(term) {
             return;
@@ -88,24 +90,26 @@ impl Sessions {
             .collect();
     }
 
-    /// A broker registered: nothing that it reported before counts any more.
-    pub(crate) fn registered(&mut self, broker: BrokerId, now: MonotonicTime) {
+    /// Starts a fresh session for a newly registered broker, and discards what it reported earlier.
+    pub(crate) fn record_registration(&mut self, broker: BrokerId, now: MonotonicTime) {
         self.by_broker.insert(broker, Session::fresh(now));
         self.full_replicas.update(broker, &[]);
-        self.reported_peers(broker, &PeerReachability::default());
+        self.record_peer_reachability(broker, &PeerReachability::default());
     }
 
-    /// A heartbeat came, however late.
+    /// Renews the broker's session, even if it has already expired.
     pub(crate) fn record_heartbeat(
         &mut self,
         broker: BrokerId,
         metadata_end: MetadataOffset,
         now: MonotonicTime,
     ) {
-        let known = self.by_broker.remove(&broker);
+        let previous = self.by_broker.remove(&broker);
         let session = Session {
             metadata_end: Some(metadata_end),
-            following: known.map_or_else(MetadataProgress::default, |known| known.following),
+            metadata_progress: previous.map_or_else(MetadataProgress::default, |previous| {
+                previous.metadata_progress
+            }),
             ..Session::fresh(now)
         };
         self.by_broker.insert(broker, session);
@@ -121,12 +125,14 @@ impl Sessions {
     ) {
         if let Some(session) = self.by_broker.get_mut(&broker) {
             let reached = session.metadata_end.unwrap_or(MetadataOffset::ZERO);
-            session.following.update(reached, log_end, problem, now);
+            session
+                .metadata_progress
+                .update(reached, log_end, problem, now);
         }
     }
 
     /// Stores the broker's replicas that are out of disk space.
-    pub(crate) fn reported_without_space(
+    pub(crate) fn record_full_replicas(
         &mut self,
         broker: BrokerId,
         partitions: &[TopicIdPartition],
@@ -135,23 +141,24 @@ impl Sessions {
     }
 
     /// Stores which other brokers the sender of a heartbeat can reach.
-    pub(crate) fn reported_peers(&mut self, broker: BrokerId, peers: &PeerReachability) {
+    pub(crate) fn record_peer_reachability(&mut self, broker: BrokerId, peers: &PeerReachability) {
         self.connectivity.report(broker, peers);
     }
 
-    /// Which brokers cannot reach each other, according to their last heartbeats in this term.
+    /// Returns which brokers cannot reach each other, according to their last heartbeats in this
+    /// term.
     #[must_use]
     pub(crate) fn connectivity(&self) -> Connectivity {
         self.connectivity.clone()
     }
 
     /// Stores the actively written partitions that the broker leads.
-    pub(crate) fn reported_writes(
+    pub(crate) fn record_written_partitions(
         &mut self,
         broker: BrokerId,
         written: &BTreeMap<TopicId, Vec<PartitionIndex>>,
     ) {
-        let of_topic = |(topic_id, partitions): (&TopicId, &Vec<PartitionIndex>)| {
+        let topic_partition_ids = |(topic_id, partitions): (&TopicId, &Vec<PartitionIndex>)| {
             let topic_id = *topic_id;
             let id = move |partition| TopicIdPartition {
                 topic_id,
@@ -160,16 +167,18 @@ impl Sessions {
             partitions.clone().into_iter().map(id)
         };
         if let Some(session) = self.by_broker.get_mut(&broker) {
-            let written = written.iter().flat_map(of_topic);
-            session.written = written.take(WRITTEN_REPORTED_MAX).collect();
+            let written = written.iter().flat_map(topic_partition_ids);
+            session.written_partitions = written.take(WRITTEN_REPORTED_MAX).collect();
         }
     }
 
     /// Returns the actively written partitions that all brokers last reported.
     #[must_use]
-    pub(crate) fn written(&self) -> Vec<TopicIdPartition> {
+    pub(crate) fn written_partitions(&self) -> Vec<TopicIdPartition> {
         let sessions = self.by_broker.values();
-        sessions.flat_map(|it| it.written.iter().copied()).collect()
+        sessions
+            .flat_map(|session| session.written_partitions.iter().copied())
+            .collect()
     }
 
     /// Returns the replicas that are out of disk space, as last reported in this term.
@@ -180,13 +189,14 @@ impl Sessions {
 
     /// Records that the broker's last session connection broke. This does not fence it, but a new
     /// incarnation may register immediately.
-    pub(crate) fn lost_connection(&mut self, broker: BrokerId) {
+    pub(crate) fn record_lost_connection(&mut self, broker: BrokerId) {
         if let Some(session) = self.by_broker.get_mut(&broker) {
             session.has_lost_connection = true;
         }
     }
 
-    /// Whether its last session connection broke, and no heartbeat came since.
+    /// Returns whether the broker's last session connection broke and no heartbeat has arrived
+    /// since.
     #[must_use]
     pub(crate) fn has_lost_connection(&self, broker: BrokerId) -> bool {
         let session = self.by_broker.get(&broker);
@@ -195,7 +205,7 @@ impl Sessions {
 
     /// Returns whether the broker's session blocks the registration of a new incarnation.
     #[must_use]
-    pub(crate) fn is_held(&self, broker: BrokerId, now: MonotonicTime) -> bool {
+    pub(crate) fn blocks_registration(&self, broker: BrokerId, now: MonotonicTime) -> bool {
         let Some(session) = self
             .by_broker
             .get(&broker)
@@ -219,7 +229,7 @@ impl Sessions {
         now: MonotonicTime,
         is_connected: impl Fn(BrokerId, BrokerEpoch) -> bool,
     ) -> Vec<(BrokerId, BrokerEpoch)> {
-        let mut found = Vec::new();
+        let mut to_probe = Vec::new();
         for broker in image.brokers.iter().filter(|broker| !broker.fenced) {
             let Some(session) = self.by_broker.get_mut(&broker.broker_id) else {
                 continue;
@@ -229,13 +239,13 @@ impl Sessions {
                 && !is_connected(broker.broker_id, broker.broker_epoch)
             {
                 session.last_probe = Some(now);
-                found.push((broker.broker_id, broker.broker_epoch));
+                to_probe.push((broker.broker_id, broker.broker_epoch));
             }
         }
-        found
+        to_probe
     }
 
-    /// Elections are to be made, soon and by the session monitor: some did not fit into a decision.
+    /// Requests that the session monitor run the elections that did not fit into a decision.
     pub(crate) fn request_elections(&mut self) {
         self.elections_due = true;
     }
@@ -264,12 +274,14 @@ impl Sessions {
     #[must_use]
     pub(crate) fn expired(&self, now: MonotonicTime) -> BTreeSet<BrokerId> {
         let brokers = self.by_broker.keys().copied();
-        brokers.filter(|it| !self.is_valid(*it, now)).collect()
+        brokers
+            .filter(|broker| !self.is_valid(*broker, now))
+            .collect()
     }
 
-    /// Of the brokers in service, the one that has been silent longest, if that is too long.
+    /// Returns the unfenced broker with the oldest last contact, if its session has expired.
     #[must_use]
-    pub(crate) fn overdue(
+    pub(crate) fn oldest_expired(
         &mut self,
         image: &MetadataImage,
         now: MonotonicTime,
@@ -294,7 +306,8 @@ impl Sessions {
         }
     }
 
-    /// The lowest end that any active broker reported; one that has not reported counts as 0.
+    /// Returns the lowest metadata end offset reported by any active broker. A broker that has not
+    /// reported counts as 0.
     #[must_use]
     pub(crate) fn lowest_active_metadata_end(
         &self,
@@ -313,29 +326,29 @@ impl Sessions {
             .min()
     }
 
-    /// Milliseconds since the last contact of the broker in service that is silent longest.
+    /// Returns the longest time since the last contact of any unfenced broker, in milliseconds.
     #[must_use]
     pub(crate) fn longest_silence_ms(
         &self,
         image: &MetadataImage,
         now: MonotonicTime,
     ) -> Option<u64> {
-        let in_service = image.brokers.iter().filter(|broker| !broker.fenced);
-        in_service
+        let unfenced = image.brokers.iter().filter(|broker| !broker.fenced);
+        unfenced
             .filter_map(|broker| self.by_broker.get(&broker.broker_id))
             .map(|session| now.ms_since(session.last_contact))
             .max()
     }
 
-    /// What is known of the broker's heartbeats in this term.
+    /// Returns the time and contents of the broker's last heartbeat in this term.
     #[must_use]
     pub(crate) fn last_contact(&self, broker: BrokerId, now: MonotonicTime) -> Option<LastContact> {
         let session = self.by_broker.get(&broker)?;
         Some(LastContact {
             ms: now.ms_since(session.last_contact),
             metadata_end: session.metadata_end,
-            metadata_lag_ms: session.following.lag_ms(now),
-            metadata_problem: session.following.problem().map(str::to_owned),
+            metadata_lag_ms: session.metadata_progress.lag_ms(now),
+            metadata_problem: session.metadata_progress.problem().map(str::to_owned),
         })
     }
 }
@@ -343,13 +356,13 @@ impl Sessions {
 /// The time and contents of a broker's last heartbeat.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LastContact {
-    /// Milliseconds since then.
+    /// Milliseconds since the last contact.
     pub(crate) ms: u64,
-    /// `None` before its first heartbeat.
+    /// The reported metadata end offset, or `None` before the broker's first heartbeat.
     pub(crate) metadata_end: Option<MetadataOffset>,
-    /// For how long at least it has lacked a committed record.
+    /// A lower bound on how long the broker has been missing a committed record.
     pub(crate) metadata_lag_ms: Option<u64>,
-    /// Why it does not follow the log.
+    /// The reported reason why the broker cannot follow the metadata log.
     pub(crate) metadata_problem: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Tables for the sessions.
+//! Tests session expiry, probing and heartbeat reports in the session table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,28 +50,28 @@ fn new_term_renews_all_sessions() {
     let image = image(&[(1, false), (2, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     sessions.begin_term(5, &image, at(10_000));
-    assert_eq!(sessions.overdue(&image, at(10_999)), None);
+    assert_eq!(sessions.oldest_expired(&image, at(10_999)), None);
     sessions.record_heartbeat(BrokerId(2), MetadataOffset(7), at(10_500));
     // The same term again changes nothing.
     sessions.begin_term(5, &image, at(10_900));
     assert_eq!(
-        sessions.overdue(&image, at(11_000)),
+        sessions.oldest_expired(&image, at(11_000)),
         Some((BrokerId(1), BrokerEpoch(1)))
     );
     sessions.begin_term(6, &image, at(11_000));
-    assert_eq!(sessions.overdue(&image, at(11_999)), None);
+    assert_eq!(sessions.oldest_expired(&image, at(11_999)), None);
     let fresh = Some(LastContact::default());
     assert_eq!(sessions.last_contact(BrokerId(2), at(11_000)), fresh);
 }
 
 #[test]
-fn the_longest_silent_one_in_service_is_overdue() {
+fn oldest_expired_returns_unfenced_broker_with_oldest_contact() {
     let image = image(&[(1, true), (2, false), (3, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     sessions.begin_term(1, &image, at(0));
     sessions.record_heartbeat(BrokerId(3), MetadataOffset(1), at(100));
     assert_eq!(
-        sessions.overdue(&image, at(5_000)),
+        sessions.oldest_expired(&image, at(5_000)),
         Some((BrokerId(2), BrokerEpoch(2)))
     );
     assert!(sessions.expired(at(999)).is_empty());
@@ -79,21 +79,24 @@ fn the_longest_silent_one_in_service_is_overdue() {
         sessions.expired(at(1_000)),
         BTreeSet::from([1, 2].map(BrokerId))
     );
-    // A late heartbeat counts all the same.
+    // A late heartbeat still renews the session.
     sessions.record_heartbeat(BrokerId(2), MetadataOffset(1), at(5_000));
     assert_eq!(
-        sessions.overdue(&image, at(5_000)),
+        sessions.oldest_expired(&image, at(5_000)),
         Some((BrokerId(3), BrokerEpoch(3)))
     );
     sessions.renew_all(at(5_000));
-    assert_eq!(sessions.overdue(&image, at(5_999)), None);
+    assert_eq!(sessions.oldest_expired(&image, at(5_999)), None);
     assert!(sessions.is_valid(BrokerId(3), at(5_999)));
     assert!(!sessions.is_valid(BrokerId(3), at(6_000)));
-    assert!(!sessions.is_valid(BrokerId(9), at(0)), "never heard of");
+    assert!(
+        !sessions.is_valid(BrokerId(9), at(0)),
+        "an unknown broker has no session"
+    );
 }
 
 #[test]
-fn the_lowest_end_counts_active_brokers_only() {
+fn lowest_metadata_end_counts_only_active_brokers() {
     let image = image(&[(1, true), (2, false), (3, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
     sessions.begin_term(1, &image, at(0));
@@ -108,7 +111,7 @@ fn the_lowest_end_counts_active_brokers_only() {
         sessions.lowest_active_metadata_end(&image),
         Some(MetadataOffset(8))
     );
-    sessions.registered(BrokerId(3), at(0));
+    sessions.record_registration(BrokerId(3), at(0));
     assert_eq!(
         sessions.lowest_active_metadata_end(&image),
         Some(MetadataOffset(0))
@@ -123,21 +126,27 @@ fn the_lowest_end_counts_active_brokers_only() {
 fn lost_connection_releases_the_id_until_the_next_heartbeat() {
     let image = image(&[(1, false)]);
     let mut sessions = Sessions::new(TIMEOUT_MS);
-    sessions.lost_connection(BrokerId(1));
+    sessions.record_lost_connection(BrokerId(1));
     sessions.begin_term(1, &image, at(0));
-    assert!(sessions.is_held(BrokerId(1), at(0)));
-    sessions.lost_connection(BrokerId(1));
-    assert!(!sessions.is_held(BrokerId(1), at(1)) && sessions.has_lost_connection(BrokerId(1)));
-    // It keeps its place in service: it may be the connection alone that is gone.
+    assert!(sessions.blocks_registration(BrokerId(1), at(0)));
+    sessions.record_lost_connection(BrokerId(1));
+    assert!(
+        !sessions.blocks_registration(BrokerId(1), at(1))
+            && sessions.has_lost_connection(BrokerId(1))
+    );
+    // The session stays valid, because only the connection may have failed.
     assert!(sessions.is_valid(BrokerId(1), at(1)));
     sessions.renew_all(at(2));
-    assert!(!sessions.is_held(BrokerId(1), at(2)));
+    assert!(!sessions.blocks_registration(BrokerId(1), at(2)));
     sessions.record_heartbeat(BrokerId(1), MetadataOffset(1), at(3));
-    assert!(sessions.is_held(BrokerId(1), at(3)) && !sessions.has_lost_connection(BrokerId(1)));
-    sessions.lost_connection(BrokerId(1));
-    sessions.registered(BrokerId(1), at(4));
-    assert!(sessions.is_held(BrokerId(1), at(4)));
-    assert!(!sessions.is_held(BrokerId(1), at(4 + TIMEOUT_MS)));
+    assert!(
+        sessions.blocks_registration(BrokerId(1), at(3))
+            && !sessions.has_lost_connection(BrokerId(1))
+    );
+    sessions.record_lost_connection(BrokerId(1));
+    sessions.record_registration(BrokerId(1), at(4));
+    assert!(sessions.blocks_registration(BrokerId(1), at(4)));
+    assert!(!sessions.blocks_registration(BrokerId(1), at(4 + TIMEOUT_MS)));
 }
 
 #[test]
@@ -166,18 +175,18 @@ fn full_replicas_reset_on_report_registration_or_new_term() {
         partition: PartitionIndex(0),
     };
     let empty = sessions.full_replicas();
-    sessions.reported_without_space(BrokerId(1), &[partition]);
-    let one = sessions.full_replicas();
-    assert_ne!(one, empty);
+    sessions.record_full_replicas(BrokerId(1), &[partition]);
+    let with_full_replica = sessions.full_replicas();
+    assert_ne!(with_full_replica, empty);
     sessions.begin_term(5, &image, at(1));
     sessions.record_heartbeat(BrokerId(1), MetadataOffset(1), at(1));
-    assert_eq!(sessions.full_replicas(), one, "the same term");
-    sessions.reported_without_space(BrokerId(1), &[]);
+    assert_eq!(sessions.full_replicas(), with_full_replica, "the same term");
+    sessions.record_full_replicas(BrokerId(1), &[]);
     assert_eq!(sessions.full_replicas(), empty);
-    for ends in [0, 1] {
-        sessions.reported_without_space(BrokerId(1), &[partition]);
-        if ends == 0 {
-            sessions.registered(BrokerId(1), at(2));
+    for reset_case in [0, 1] {
+        sessions.record_full_replicas(BrokerId(1), &[partition]);
+        if reset_case == 0 {
+            sessions.record_registration(BrokerId(1), at(2));
         } else {
             sessions.begin_term(6, &image, at(2));
         }
@@ -194,8 +203,8 @@ fn written_partitions_follow_last_heartbeat_and_are_bounded() {
     let mut report = |numbers: std::ops::Range<u32>| {
         sessions.record_heartbeat(BrokerId(1), MetadataOffset(1), at(1));
         let partitions = numbers.map(PartitionIndex).collect();
-        sessions.reported_writes(BrokerId(1), &BTreeMap::from([(topic_id, partitions)]));
-        let written = sessions.written();
+        sessions.record_written_partitions(BrokerId(1), &BTreeMap::from([(topic_id, partitions)]));
+        let written = sessions.written_partitions();
         written.iter().map(|id| id.partition.0).collect::<Vec<_>>()
     };
     assert_eq!(report(3..5), [3, 4]);
@@ -210,7 +219,11 @@ fn broker_without_heartbeat_holds_its_id_briefly() {
     sessions.begin_term(1, &image, at(0));
     sessions.record_heartbeat(BrokerId(2), MetadataOffset(1), at(0));
     for (broker, ms, is_held) in [(1, 1_499, true), (1, 1_500, false), (2, 8_999, true)] {
-        assert_eq!(sessions.is_held(BrokerId(broker), at(ms)), is_held, "{ms}");
+        assert_eq!(
+            sessions.blocks_registration(BrokerId(broker), at(ms)),
+            is_held,
+            "{ms}"
+        );
     }
     assert!(
         sessions.is_valid(BrokerId(1), at(8_999)),

@@ -10,18 +10,18 @@ use crate::support::{Cluster, broker_addresses, eventually, registration, send_r
 
 async fn broker_state(cluster: &Cluster, index: usize, broker: u32) -> Option<(String, String)> {
     let (_, body) = cluster.get(index, "/v1/brokers").await;
-    let found = body["brokers"]
+    let entry = body["brokers"]
         .as_array()?
         .iter()
-        .find(|found| found["broker_id"] == broker)?;
+        .find(|entry| entry["broker_id"] == broker)?;
     Some((
-        found["state"].as_str()?.to_owned(),
-        found["reason"].as_str()?.to_owned(),
+        entry["state"].as_str()?.to_owned(),
+        entry["reason"].as_str()?.to_owned(),
     ))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_silent_broker_is_fenced_and_comes_back() {
+async fn silent_broker_is_fenced_and_unfenced_by_next_heartbeat() {
     let cluster = Cluster::start(3, "broker.session.timeout.ms = 400").await;
     let broker_addresses = broker_addresses(2).await;
     let leader = cluster.leader().await;
@@ -29,7 +29,7 @@ async fn a_silent_broker_is_fenced_and_comes_back() {
     let second = cluster.join(leader, 2, broker_addresses[1]).await;
     let body = json!({"name": "t", "partitions": 4, "replication_factor": 2});
     assert_eq!(cluster.post(leader, "/v1/topics", &body).await.0, 200);
-    eventually("the silent one is fenced", || async {
+    eventually("the silent broker is fenced", || async {
         assert_eq!(cluster.heartbeat(leader, 1, first).await.0, 200);
         let state = broker_state(&cluster, leader, 2).await?;
         (state == ("fenced".to_owned(), "session-timeout".to_owned())).then_some(())
@@ -42,12 +42,12 @@ async fn a_silent_broker_is_fenced_and_comes_back() {
         assert_eq!(partition["leader"], json!(1), "{partition}");
         assert_eq!(partition["isr"], json!([1]), "{partition}");
     }
-    // The same registration comes back with a heartbeat.
-    let (status, beaten) = cluster.heartbeat(leader, 2, second).await;
+    // A heartbeat unfences the broker under the same registration.
+    let (status, heartbeat_response) = cluster.heartbeat(leader, 2, second).await;
     assert_eq!(
-        (status, &beaten["is_fenced"]),
+        (status, &heartbeat_response["is_fenced"]),
         (200, &json!(false)),
-        "{beaten}"
+        "{heartbeat_response}"
     );
     let (status, stale) = cluster.heartbeat(leader, 2, second - 1).await;
     assert_eq!(
@@ -67,7 +67,7 @@ async fn dead_broker_process_is_fenced_immediately() {
     let path = format!("/v1/brokers/7/session?broker_epoch={epoch}");
     let url = format!("http://{}{path}", cluster.addresses[leader]);
 
-    // A follower sends the broker to the active controller.
+    // A follower rejects the session, so that the broker tries the active controller.
     let follower = cluster.follower().await;
     let (status, body) = cluster.get(follower, &path).await;
     assert_eq!(
@@ -76,7 +76,7 @@ async fn dead_broker_process_is_fenced_immediately() {
         "{body}"
     );
 
-    // A connection that breaks while the broker still listens proves nothing.
+    // A broken connection does not fence a broker that is still listening.
     let session = cluster
         .with_cluster_id(crate::support::http().get(&url))
         .send()
@@ -98,17 +98,17 @@ async fn dead_broker_process_is_fenced_immediately() {
         .bytes_stream();
     assert_eq!(lines.next().await.unwrap().unwrap(), "\n");
     drop(listener);
-    let began = Instant::now();
+    let started_at = Instant::now();
     drop(lines);
-    eventually("it is fenced at once", || async {
+    eventually("the dead broker is fenced", || async {
         let state = broker_state(&cluster, leader, 7).await?;
         (state == ("fenced".to_owned(), "connection-refused".to_owned())).then_some(())
     })
     .await;
     assert!(
-        began.elapsed() < Duration::from_secs(5),
+        started_at.elapsed() < Duration::from_secs(5),
         "{:?}",
-        began.elapsed()
+        started_at.elapsed()
     );
 }
 
@@ -118,8 +118,8 @@ async fn restarted_broker_registers_before_old_session_expires() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let epoch = cluster.join(0, 1, address).await;
-    let mut other_run = registration(1, address);
-    other_run["incarnation_id"] = json!("AAAAAAAAAAAAAAAAAAAACQ");
+    let mut new_incarnation = registration(1, address);
+    new_incarnation["incarnation_id"] = json!("AAAAAAAAAAAAAAAAAAAACQ");
     let open = || async {
         let path = format!("/v1/brokers/1/session?broker_epoch={epoch}");
         let url = format!("http://{}{path}", cluster.addresses[0]);
@@ -131,19 +131,19 @@ async fn restarted_broker_registers_before_old_session_expires() {
         lines
     };
     let lines = open().await;
-    let (status, body) = cluster.post(0, "/v1/brokers", &other_run).await;
-    assert_eq!(status, 409, "it lives: {body}");
+    let (status, body) = cluster.post(0, "/v1/brokers", &new_incarnation).await;
+    assert_eq!(status, 409, "the old incarnation is still alive: {body}");
 
-    // The listener stays, as that of the next process would: nobody is fenced.
+    // The listener stays open, as that of a restarted process would, so the broker is not fenced.
     drop(lines);
-    let registered = eventually("another run takes its place", || async {
-        let (status, body) = cluster.post(0, "/v1/brokers", &other_run).await;
+    let registered = eventually("the new incarnation registers", || async {
+        let (status, body) = cluster.post(0, "/v1/brokers", &new_incarnation).await;
         (status == 200).then_some(body)
     })
     .await;
     assert!(registered["broker_epoch"].as_u64().unwrap() > epoch);
     let (status, body) = cluster.heartbeat(0, 1, epoch).await;
-    assert_eq!(status, 409, "the run before is no more: {body}");
+    assert_eq!(status, 409, "the old epoch must be stale: {body}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -155,23 +155,23 @@ async fn new_active_controller_renews_all_sessions() {
     cluster.kill(leader).await;
     let next = cluster.leader().await;
     assert_eq!(broker_state(&cluster, next, 1).await.unwrap().0, "active");
-    let (status, beaten) = cluster.heartbeat(next, 1, epoch).await;
+    let (status, heartbeat_response) = cluster.heartbeat(next, 1, epoch).await;
     assert_eq!(
-        (status, &beaten["is_fenced"]),
+        (status, &heartbeat_response["is_fenced"]),
         (200, &json!(false)),
-        "{beaten}"
+        "{heartbeat_response}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn registrations_and_isr_changes_are_judged() {
+async fn duplicate_registration_and_stale_isr_change_are_rejected() {
     let cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(2).await;
     let epoch = cluster.join(0, 1, broker_addresses[0]).await;
     cluster.join(0, 2, broker_addresses[1]).await;
-    let mut other_run = registration(1, broker_addresses[0]);
-    other_run["incarnation_id"] = json!("AAAAAAAAAAAAAAAAAAAACQ");
-    let (status, body) = cluster.post(0, "/v1/brokers", &other_run).await;
+    let mut new_incarnation = registration(1, broker_addresses[0]);
+    new_incarnation["incarnation_id"] = json!("AAAAAAAAAAAAAAAAAAAACQ");
+    let (status, body) = cluster.post(0, "/v1/brokers", &new_incarnation).await;
     assert_eq!(status, 409, "{body}");
     assert_eq!(body["kafka_error"], json!("DUPLICATE_BROKER_REGISTRATION"));
 
@@ -191,7 +191,7 @@ async fn registrations_and_isr_changes_are_judged() {
     let (status, altered) = cluster.post(0, "/v1/partitions/alter", &body).await;
     assert_eq!(status, 200, "{altered}");
     assert_eq!(altered["partitions"][0]["isr"], json!([1]), "{altered}");
-    // Based on what is no more.
+    // Repeating the request uses a stale partition epoch.
     let (_, altered) = cluster.post(0, "/v1/partitions/alter", &body).await;
     assert_eq!(
         altered["partitions"][0]["error"],
@@ -220,8 +220,8 @@ async fn bad_requests_return_descriptive_errors() {
         ("/v1/nothing", json!({}), 404, "no such path"),
         ("/v1/quorum", json!({}), 405, "not possible"),
     ] {
-        let (found, response) = cluster.post(0, path, &body).await;
-        assert_eq!(found, status, "{path}: {response}");
+        let (actual_status, response) = cluster.post(0, path, &body).await;
+        assert_eq!(actual_status, status, "{path}: {response}");
         assert!(
             response["message"].as_str().unwrap().contains(text),
             "{path}: {response}"
@@ -266,23 +266,25 @@ async fn unclean_election_runs_even_if_the_config_request_times_out() {
     });
     let (_, topic) = cluster.post(0, "/v1/topics", &create).await;
     let partition = &topic["partitions"][0];
-    let alone = json!({"broker_id": 1, "broker_epoch": epoch, "partitions": [{
+    let shrink_isr = json!({"broker_id": 1, "broker_epoch": epoch, "partitions": [{
         "partition": {"topic_id": topic["topic_id"], "partition": 0},
         "leader_epoch": partition["leader_epoch"], "partition_epoch": partition["partition_epoch"],
         "new_isr": [{"broker_id": 1, "broker_epoch": epoch}],
     }]});
-    let (status, altered) = cluster.post(0, "/v1/partitions/alter", &alone).await;
+    let (status, altered) = cluster.post(0, "/v1/partitions/alter", &shrink_isr).await;
     assert_eq!(status, 200, "{altered}");
-    let leaves = json!({
+    let fence_request = json!({
         "broker_id": 1, "broker_epoch": epoch, "metadata_end": 0, "want_fence": true,
         "want_shutdown": false,
     });
-    cluster.post(0, "/v1/brokers/heartbeat", &leaves).await;
+    cluster
+        .post(0, "/v1/brokers/heartbeat", &fence_request)
+        .await;
     let leader = || async {
         let (_, topic) = cluster.get(0, "/v1/topics/t").await;
         topic["partitions"][0]["leader"].clone()
     };
-    eventually("nobody leads", || async {
+    eventually("the partition has no leader", || async {
         leader().await.is_null().then_some(())
     })
     .await;
@@ -291,20 +293,20 @@ async fn unclean_election_runs_even_if_the_config_request_times_out() {
     eventually("the change is decided", || async {
         let url = format!("http://{}/v1/topics/t/configs", cluster.addresses[0]);
         let request = cluster.http.post(url).json(&unclean);
-        // Gone before it is on the disk.
+        // The request times out before the change is flushed.
         let request = request.header("trimaran-timeout-ms", "1");
         let (_, body) = send_request(cluster.with_cluster_id(request)).await;
         (body["kafka_error"] != json!("NOT_CONTROLLER")).then_some(())
     })
     .await;
-    eventually("the other one leads", || async {
+    eventually("broker 2 is the leader", || async {
         (leader().await == json!(2)).then_some(())
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cordoned_broker_is_drained_once_it_holds_nothing() {
+async fn cordoned_broker_is_drained_once_it_has_no_replicas() {
     let cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(1).await;
     cluster.join(0, 1, broker_addresses[0]).await;

@@ -1,4 +1,4 @@
-//! Changes survive the loss of controllers.
+//! Tests how the controllers behave after losing their quorum.
 
 use serde_json::json;
 
@@ -8,32 +8,35 @@ use crate::support::{Cluster, broker_addresses, eventually};
 async fn no_quorum_error_lists_reachable_controllers() {
     let mut cluster = Cluster::start(3, "controller.request.timeout.ms = 1000").await;
     let leader = cluster.leader().await;
-    let rest: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
+    let followers: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     cluster.kill(leader).await;
-    cluster.kill(rest[0]).await;
-    let last = rest[1];
-    eventually("it has lost its leader", || async {
-        (cluster.get(last, "/readyz").await.0 == 503).then_some(())
+    cluster.kill(followers[0]).await;
+    let survivor = followers[1];
+    eventually("the surviving controller has no leader", || async {
+        (cluster.get(survivor, "/readyz").await.0 == 503).then_some(())
     })
     .await;
-    let (status, body) = cluster.create_topic(last, "never").await;
+    let (status, body) = cluster.create_topic(survivor, "never").await;
     assert_eq!(status, 503, "{body}");
     assert_eq!(body["kafka_error"], json!("NOT_CONTROLLER"));
     assert_eq!(body["retriable"], json!(true));
-    assert_eq!(body["details"]["reachable"], json!([last + 1]));
+    assert_eq!(body["details"]["reachable"], json!([survivor + 1]));
     assert_eq!(body["details"]["unreachable"].as_array().unwrap().len(), 2);
-    // What it knows it still tells.
-    assert_eq!(cluster.get(last, "/v1/topics").await.0, 200);
-    assert_eq!(cluster.get(last, "/v1/metadata/get/brokers").await.0, 200);
+    // The controller still serves reads from its applied state.
+    assert_eq!(cluster.get(survivor, "/v1/topics").await.0, 200);
+    assert_eq!(
+        cluster.get(survivor, "/v1/metadata/get/brokers").await.0,
+        200
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_cut_off_from_the_others_confirms_nothing() {
+async fn isolated_leader_commits_nothing_and_rejects_brokers() {
     let mut cluster = Cluster::start(3, "controller.request.timeout.ms = 1000").await;
     let leader = cluster.leader().await;
     let broker_addresses = broker_addresses(2).await;
     let epoch = cluster.join(leader, 2, broker_addresses[0]).await;
-    let known = cluster.get(leader, "/v1/metadata/get/brokers").await.1;
+    let brokers_before = cluster.get(leader, "/v1/metadata/get/brokers").await.1;
     for index in (0..3).filter(|index| *index != leader) {
         cluster.kill(index).await;
     }
@@ -42,10 +45,13 @@ async fn a_leader_cut_off_from_the_others_confirms_nothing() {
     assert!(status >= 500, "{status} {body}");
     assert_eq!(body["retriable"], json!(true), "{body}");
     let applied = cluster.get(leader, "/v1/metadata/get/brokers").await.1;
-    assert_eq!(applied, known, "nothing unconfirmed is visible");
+    assert_eq!(
+        applied, brokers_before,
+        "uncommitted changes must not be visible"
+    );
 
-    // It notices, and sends its brokers away.
-    eventually("it leads in vain", || async {
+    // The leader detects that it has lost its quorum, and rejects heartbeats and sessions.
+    eventually("the isolated controller reports no leader", || async {
         let (status, quorum) = cluster.get(leader, "/v1/quorum").await;
         (status == 200 && quorum["leader_id"].is_null()).then_some(())
     })

@@ -1,4 +1,5 @@
-//! The feed: without a gap, by long poll, from any controller.
+//! Tests the metadata feed: gap-free paging from any controller, long polling and snapshot
+//! streaming.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use trimaran_types::{MetadataOffset, Timestamp};
 
 use crate::support::{Cluster, broker_addresses};
 
-async fn page(cluster: &Cluster, index: usize, query: &str) -> MetadataLogPage {
+async fn fetch_page(cluster: &Cluster, index: usize, query: &str) -> MetadataLogPage {
     let url = format!(
         "http://{}/v1/metadata/log?{query}",
         cluster.addresses[index]
@@ -24,7 +25,7 @@ async fn page(cluster: &Cluster, index: usize, query: &str) -> MetadataLogPage {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_of_the_feed_builds_the_same_image() {
+async fn replaying_the_feed_builds_the_same_image() {
     let cluster = Cluster::start(3, "broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(3).await;
     let leader = cluster.leader().await;
@@ -41,8 +42,8 @@ async fn a_follower_of_the_feed_builds_the_same_image() {
     let mut image = MetadataImage::default();
     let mut next = 0;
     while next < end {
-        // Small pages, so that there are several.
-        let page = page(
+        // Use a small page size to force several pages.
+        let page = fetch_page(
             &cluster,
             follower,
             &format!("from={next}&max_bytes=300&wait_ms=5000"),
@@ -68,37 +69,41 @@ async fn a_follower_of_the_feed_builds_the_same_image() {
         assert_eq!(page.next, next);
     }
     let (_, tree) = cluster.get(leader, "/v1/metadata/get").await;
-    let ours = serde_json::to_value(&image).unwrap();
-    assert_eq!(ours["topics"], tree["topics"]);
-    assert_eq!(ours["brokers"], tree["brokers"]);
+    let rebuilt = serde_json::to_value(&image).unwrap();
+    assert_eq!(rebuilt["topics"], tree["topics"]);
+    assert_eq!(rebuilt["brokers"], tree["brokers"]);
     assert!(image.position.next_offset > MetadataOffset(0));
     assert!(image.topics.len() == 2 && Timestamp(0) < Timestamp(1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_poll_ends_with_the_next_change_or_with_its_time() {
+async fn long_poll_returns_on_next_change_or_timeout() {
     let cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(2).await;
-    // A new cluster writes its feature level by itself; behind an answered change the log is at rest.
+    // A new cluster writes its feature level on its own. Once this registration is acknowledged, no
+    // further entries are pending.
     cluster.join(0, 1, broker_addresses[0]).await;
     let end = cluster.applied_end(0).await;
-    let began = Instant::now();
-    let empty = page(&cluster, 0, &format!("from={end}&wait_ms=100")).await;
+    let started_at = Instant::now();
+    let empty = fetch_page(&cluster, 0, &format!("from={end}&wait_ms=100")).await;
     assert!(empty.entries.is_empty() && empty.next == end && empty.snapshot.is_none());
-    assert!(began.elapsed() >= Duration::from_millis(100));
+    assert!(started_at.elapsed() >= Duration::from_millis(100));
 
     let query = format!("from={end}&wait_ms=30000");
-    let waiting = page(&cluster, 0, &query);
+    let waiting = fetch_page(&cluster, 0, &query);
     let joining = cluster.join(0, 2, broker_addresses[1]);
-    let (found, _) = tokio::join!(waiting, joining);
-    assert_eq!(found.entries[0].index, end);
+    let (next_page, _) = tokio::join!(waiting, joining);
+    assert_eq!(next_page.entries[0].index, end);
     assert!(
-        began.elapsed() < Duration::from_secs(20),
-        "it did not wait for its time"
+        started_at.elapsed() < Duration::from_secs(20),
+        "the poll must return before its timeout"
     );
 
-    let ahead = page(&cluster, 0, &format!("from={}&wait_ms=10", end + 1_000)).await;
-    assert_eq!((ahead.entries.len(), ahead.next), (0, end + 1_000));
+    let beyond_end = fetch_page(&cluster, 0, &format!("from={}&wait_ms=10", end + 1_000)).await;
+    assert_eq!(
+        (beyond_end.entries.len(), beyond_end.next),
+        (0, end + 1_000)
+    );
     let (status, body) = cluster.get(0, "/v1/metadata/log?from=x").await;
     assert_eq!(
         (status, &body["kafka_error"]),
@@ -110,7 +115,7 @@ async fn a_long_poll_ends_with_the_next_change_or_with_its_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_comes_as_a_stream_of_the_same_image() {
+async fn streamed_snapshot_builds_the_same_image() {
     let cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(1).await;
     cluster.join(0, 1, broker_addresses[0]).await;
@@ -125,8 +130,8 @@ async fn a_snapshot_comes_as_a_stream_of_the_same_image() {
     let mut replay = None;
     while let Some(bytes) = response.chunk().await.unwrap() {
         reader.fill(&bytes);
-        while let Some(piece) = reader.next_frame().unwrap() {
-            match piece {
+        while let Some(frame) = reader.next_frame().unwrap() {
+            match frame {
                 SnapshotFrame::Header(head) => replay = Some(SnapshotReplay::begin(head.position)),
                 SnapshotFrame::Records(records) => {
                     replay.as_mut().unwrap().replay(&records).unwrap();
@@ -135,8 +140,8 @@ async fn a_snapshot_comes_as_a_stream_of_the_same_image() {
         }
     }
     reader.finish().unwrap();
-    let ours = serde_json::to_value(replay.unwrap().finish()).unwrap();
+    let rebuilt = serde_json::to_value(replay.unwrap().finish()).unwrap();
     let (_, tree) = cluster.get(0, "/v1/metadata/get").await;
-    assert_eq!(ours["topics"], tree["topics"]);
-    assert_eq!(ours["brokers"], tree["brokers"]);
+    assert_eq!(rebuilt["topics"], tree["topics"]);
+    assert_eq!(rebuilt["brokers"], tree["brokers"]);
 }

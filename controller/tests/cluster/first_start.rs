@@ -15,7 +15,7 @@ async fn three_empty_directories_become_one_cluster() {
         assert_eq!(body["node"], json!(format!("controller-{}", index + 1)));
         ids.push(body["cluster_id"].as_str().unwrap().to_owned());
         assert_eq!(cluster.get(index, "/healthz").await.0, 200);
-        eventually("it knows the voters", || async {
+        eventually("the controller reports all three voters", || async {
             let (_, quorum) = cluster.get(index, "/v1/quorum").await;
             (quorum["voters"].as_array()?.len() == 3).then_some(())
         })
@@ -25,7 +25,7 @@ async fn three_empty_directories_become_one_cluster() {
     let leader = cluster.leader().await;
     let (_, quorum) = cluster.get(leader, "/v1/quorum").await;
     let lag = |voter: &serde_json::Value| voter["lag"].as_u64();
-    eventually("the leader knows where the others are", || async {
+    eventually("the leader reports no lag for any voter", || async {
         let (_, quorum) = cluster.get(leader, "/v1/quorum").await;
         quorum["voters"]
             .as_array()?
@@ -43,26 +43,29 @@ async fn three_empty_directories_become_one_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_voter_is_a_quorum_and_a_lone_one_of_two_waits() {
+async fn single_voter_bootstraps_but_one_of_two_voters_waits() {
     let cluster = Cluster::start(1, "cluster.id = 'AAAAAAAAAAAAAAAAAAAABQ'").await;
     let (_, body) = cluster.get(0, "/v1/cluster").await;
     assert_eq!(body["cluster_id"], json!("AAAAAAAAAAAAAAAAAAAABQ"));
 
     let listeners = listeners(2).await;
     let addresses = addresses(&listeners);
-    let folder = tempfile::tempdir().unwrap();
-    let lone = config(0, &addresses, folder.path(), "");
+    let data_dir = tempfile::tempdir().unwrap();
+    let lone = config(0, &addresses, data_dir.path(), "");
     let listener = listeners.into_iter().next().unwrap();
     let lone = Controller::start_on(lone, listener).await.unwrap();
     let expected = format!(
         "it is waiting for controllers 2 at {} to respond",
         addresses[1]
     );
-    eventually("it says what it waits for", || async {
-        let url = format!("http://{}/readyz", addresses[0]);
-        let (status, body) = send_request(http().get(url)).await;
-        (status == 503 && body.to_string().contains(&expected)).then_some(())
-    })
+    eventually(
+        "the readiness response names the missing controller",
+        || async {
+            let url = format!("http://{}/readyz", addresses[0]);
+            let (status, body) = send_request(http().get(url)).await;
+            (status == 503 && body.to_string().contains(&expected)).then_some(())
+        },
+    )
     .await;
     let (status, body) =
         send_request(http().get(format!("http://{}/v1/quorum", addresses[0]))).await;
@@ -92,7 +95,7 @@ async fn replaced_disk_is_rejected() {
     assert!(error.to_string().contains(&expected), "{error}");
     cluster.controllers[victim] = None;
 
-    // A vanished log under a known identity is no better.
+    // A directory that keeps its identity but has lost its log is rejected too.
     let other = (0..3).find(|index| *index != victim).unwrap();
     cluster.kill(other).await;
     std::fs::remove_dir_all(cluster.directory(other).join("raft")).unwrap();

@@ -1,4 +1,4 @@
-//! Raft calls that no controller can have sent.
+//! Tests that controllers reject implausible Raft messages and misaddressed requests.
 
 use serde_json::{Value, json};
 use trimaran_api::body::to_msgpack;
@@ -6,8 +6,8 @@ use trimaran_api::body::to_msgpack;
 use crate::support::{Cluster, JsonResponse, broker_addresses, send_request};
 
 impl Cluster {
-    /// A raft call that names its target rightly.
-    async fn raft(&self, index: usize, path: &str, body: &Value) -> JsonResponse {
+    /// Sends a Raft request with valid identity headers for controller `index`.
+    async fn send_raft_request(&self, index: usize, path: &str, body: &Value) -> JsonResponse {
         let property = |name: &str| self.property(index, name).unwrap();
         let request = self
             .http
@@ -49,16 +49,16 @@ async fn a_forged_term_or_index_never_reaches_raft() {
         ),
     ];
     for (path, body) in calls {
-        let (status, rejection) = cluster.raft(follower, path, &body).await;
+        let (status, rejection) = cluster.send_raft_request(follower, path, &body).await;
         assert_eq!(status, 400, "{path} {body}: {rejection}");
         let message = rejection["message"].as_str().unwrap();
         assert!(message.contains("too far above"), "{message}");
     }
-    // A vote within reach is judged by raft, so the calls above were well-formed.
-    let (status, judged) = cluster
-        .raft(follower, "/raft/vote", &candidate(1, Value::Null))
+    // Raft handles a vote within the bounds, which shows that the requests above were well-formed.
+    let (status, vote_response) = cluster
+        .send_raft_request(follower, "/raft/vote", &candidate(1, Value::Null))
         .await;
-    assert_eq!(status, 200, "{judged}");
+    assert_eq!(status, 200, "{vote_response}");
     let leader = cluster.leader().await;
     let address = broker_addresses(1).await[0];
     cluster.join(leader, 1, address).await;
@@ -83,7 +83,7 @@ async fn wrong_cluster_or_target_is_rejected_on_every_route() {
         ("DELETE", "/v1/topics/a"),
         ("GET", "/v1/metadata/log"),
     ];
-    let own = cluster.property(leader, "cluster.id").unwrap();
+    let cluster_id = cluster.property(leader, "cluster.id").unwrap();
     for (method, path) in routes {
         let foreign =
             call(leader, method, path).header("trimaran-cluster-id", "AAAAAAAAAAAAAAAAAAAAAA");
@@ -95,7 +95,7 @@ async fn wrong_cluster_or_target_is_rejected_on_every_route() {
             "{path}"
         );
         let other = call(leader, method, path)
-            .header("trimaran-cluster-id", &own)
+            .header("trimaran-cluster-id", &cluster_id)
             .header("trimaran-target-node", "controller-9");
         let (status, rejection) = send_request(other).await;
         assert_eq!(status, 409, "{path}: {rejection}");
@@ -109,13 +109,13 @@ async fn wrong_cluster_or_target_is_rejected_on_every_route() {
         );
     }
     assert_eq!(send_request(call(leader, "GET", "/v1/topics")).await.0, 200);
-    // By way of a follower the cluster is still named.
+    // A request that a follower forwards still carries the cluster id.
     let address = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let epoch = cluster.join(leader, 1, address.local_addr().unwrap()).await;
     let follower = cluster.follower().await;
-    let (status, beaten) = cluster.heartbeat(follower, 1, epoch).await;
-    assert_eq!(status, 200, "{beaten}");
-    // More than the controllers have is not believed.
+    let (status, heartbeat_response) = cluster.heartbeat(follower, 1, epoch).await;
+    assert_eq!(status, 200, "{heartbeat_response}");
+    // A reported metadata end offset is capped at the controller's own.
     let (_, position) = cluster.get(leader, "/v1/metadata/get/position").await;
     let (_, brokers) = cluster.get(leader, "/v1/brokers").await;
     let claimed = brokers["brokers"][0]["metadata_end"].as_u64().unwrap();

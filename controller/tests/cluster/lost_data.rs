@@ -10,16 +10,16 @@ use trimaran_controller::Fatal;
 
 use crate::support::{Cluster, broker_addresses};
 
-/// The broker that topics need never beats again.
-const SESSION: &str = "broker.session.timeout.ms = 60000";
+/// A long session timeout, because the broker that hosts the test topics sends only one heartbeat.
+const LONG_SESSION_TIMEOUT: &str = "broker.session.timeout.ms = 60000";
 
-fn copy(from: &Path, to: &Path) {
+fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for item in fs::read_dir(from).unwrap() {
         let item = item.unwrap();
         let target = to.join(item.file_name());
         if item.file_type().unwrap().is_dir() {
-            copy(&item.path(), &target);
+            copy_directory(&item.path(), &target);
         } else {
             fs::copy(item.path(), target).unwrap();
         }
@@ -30,44 +30,44 @@ fn copy(from: &Path, to: &Path) {
 /// one whose `part` of the directory was restored to before that topic, and one that was down.
 async fn restore_old_backup(part: &str) -> (Cluster, [usize; 3]) {
     for _ in 0..10 {
-        let mut cluster = Cluster::start(3, SESSION).await;
-        if let Some(places) = try_restore_old_backup(&mut cluster, part).await {
-            return (cluster, places);
+        let mut cluster = Cluster::start(3, LONG_SESSION_TIMEOUT).await;
+        if let Some(indexes) = try_restore_old_backup(&mut cluster, part).await {
+            return (cluster, indexes);
         }
     }
-    panic!("the leadership moves all the time");
+    panic!("leadership changed during every attempt");
 }
 
-/// `None` when the leadership moved meanwhile. Only what was lost without it is told by log ids alone:
-/// a vote that was lost may bring the same term to life twice.
+/// Returns `None` if leadership changed during the setup. Log ids reveal the loss only if it did
+/// not, because a lost vote can cause the same term to be used twice.
 async fn try_restore_old_backup(cluster: &mut Cluster, part: &str) -> Option<[usize; 3]> {
-    let holder = cluster.leader().await;
-    let term = term(cluster, holder).await;
+    let old_leader = cluster.leader().await;
+    let term = term(cluster, old_leader).await;
     let [restored, down]: [usize; 2] = (0..3)
-        .filter(|index| *index != holder)
+        .filter(|index| *index != old_leader)
         .collect::<Vec<_>>()
         .try_into()
         .unwrap();
     let address = broker_addresses(1).await[0];
-    cluster.join(holder, 1, address).await;
-    assert_eq!(cluster.create_topic(holder, "base").await.0, 200);
+    cluster.join(old_leader, 1, address).await;
+    assert_eq!(cluster.create_topic(old_leader, "base").await.0, 200);
     let directory = cluster.directory(restored);
     let backup = directory.with_extension("backup");
     cluster.kill(restored).await;
-    copy(&directory.join(part), &backup);
+    copy_directory(&directory.join(part), &backup);
     cluster.restart(restored).await;
     cluster.leader().await;
     cluster.kill(down).await;
-    let (status, created) = cluster.create_topic(holder, "acknowledged").await;
+    let (status, created) = cluster.create_topic(old_leader, "acknowledged").await;
     assert_eq!(status, 200, "{created}");
-    if cluster.leader().await != holder || self::term(cluster, holder).await != term {
+    if cluster.leader().await != old_leader || self::term(cluster, old_leader).await != term {
         return None;
     }
-    cluster.kill(holder).await;
+    cluster.kill(old_leader).await;
     cluster.kill(restored).await;
     fs::remove_dir_all(directory.join(part)).unwrap();
-    copy(&backup, &directory.join(part));
-    Some([holder, restored, down])
+    copy_directory(&backup, &directory.join(part));
+    Some([old_leader, restored, down])
 }
 
 async fn term(cluster: &Cluster, index: usize) -> Option<u64> {
@@ -76,23 +76,23 @@ async fn term(cluster: &Cluster, index: usize) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_that_is_older_than_what_was_synced_is_not_started() {
-    let (mut cluster, [holder, restored, down]) = restore_old_backup("raft").await;
+async fn controller_that_lost_synced_entries_does_not_start() {
+    let (mut cluster, [old_leader, restored, down]) = restore_old_backup("raft").await;
     cluster.restart(restored).await;
-    let ended = cluster.controllers[restored]
+    let exit_result = cluster.controllers[restored]
         .as_mut()
         .unwrap()
         .wait_for_exit()
         .await;
-    let error = ended.unwrap_err();
+    let error = exit_result.unwrap_err();
     assert_eq!(error.exit_status(), 2, "{error}");
     assert!(
         error.to_string().contains("has lost what it had synced"),
         "{error}"
     );
     cluster.controllers[restored] = None;
-    // The others have it all.
-    cluster.restart(holder).await;
+    // The other two controllers still have all the data.
+    cluster.restart(old_leader).await;
     cluster.restart(down).await;
     let active = cluster.leader().await;
     let (status, topic) = cluster.get(active, "/v1/topics/acknowledged").await;
@@ -100,20 +100,21 @@ async fn a_log_that_is_older_than_what_was_synced_is_not_started() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_history_that_contradicts_what_was_applied_ends_a_controller() {
-    // The whole directory of one controller is an older copy: nothing in it can tell.
-    let (mut cluster, [holder, restored, down]) = restore_old_backup("").await;
+async fn controller_exits_if_leader_log_contradicts_applied_entries() {
+    // One controller's whole directory is restored from an older backup, so that controller cannot
+    // detect the loss.
+    let (mut cluster, [old_leader, restored, down]) = restore_old_backup("").await;
     cluster.restart(restored).await;
     cluster.restart(down).await;
     let active = cluster.leader().await;
     assert_eq!(cluster.create_topic(active, "after").await.0, 200);
-    cluster.restart(holder).await;
-    let ended = cluster.controllers[holder]
+    cluster.restart(old_leader).await;
+    let exit_result = cluster.controllers[old_leader]
         .as_mut()
         .unwrap()
         .wait_for_exit()
         .await;
-    let error = ended.unwrap_err();
+    let error = exit_result.unwrap_err();
     assert!(matches!(error, Fatal::Diverged(_)), "{error}");
     assert_eq!(error.exit_status(), 2);
     let message = error.to_string();
@@ -122,23 +123,27 @@ async fn a_history_that_contradicts_what_was_applied_ends_a_controller() {
         "{message}"
     );
     assert!(message.contains("keep its directory"), "{message}");
-    // Nor does it begin to follow at the next start. One that gives up leaves its store to the end of
-    // its process, which is this one: it may take a moment to close.
-    let mut ended = Ok(());
+    // The controller also exits on the next start. After a fatal error it relies on process exit to
+    // close its store. Here it shares the test process, so retry until the store's lock is
+    // released.
+    let mut exit_result = Ok(());
     for _ in 0..500 {
-        cluster.controllers[holder] = None;
-        cluster.restart(holder).await;
-        ended = cluster.controllers[holder]
+        cluster.controllers[old_leader] = None;
+        cluster.restart(old_leader).await;
+        exit_result = cluster.controllers[old_leader]
             .as_mut()
             .unwrap()
             .wait_for_exit()
             .await;
-        if !format!("{ended:?}").contains("lock hold by current process") {
+        if !format!("{exit_result:?}").contains("lock hold by current process") {
             break;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    assert!(matches!(ended, Err(Fatal::Diverged(_))), "{ended:?}");
+    assert!(
+        matches!(exit_result, Err(Fatal::Diverged(_))),
+        "{exit_result:?}"
+    );
     assert_eq!(
         json!(cluster.applied_topics(active).await),
         json!(["after", "base"])

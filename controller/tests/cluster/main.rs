@@ -1,5 +1,5 @@
-//! Controllers in one process, over real sockets and real directories; one binary, because each
-//! links RocksDB.
+//! Integration tests that run several controllers in one process, with real sockets and
+//! directories. They share one test binary because every binary has to link RocksDB.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

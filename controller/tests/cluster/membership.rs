@@ -1,4 +1,5 @@
-//! Controllers hand over, join and leave while the quorum works, and the cluster changes its level.
+//! Tests leadership transfer, adding and removing voters, `metadata.version` downgrades and
+//! historical snapshots.
 
 use serde_json::{Value, json};
 use trimaran_controller::Controller;
@@ -8,30 +9,32 @@ use super::support::{
     send_request,
 };
 
-fn ids(quorum: &Value) -> Vec<u64> {
+fn voter_ids(quorum: &Value) -> Vec<u64> {
     let voters = quorum["voters"].as_array().unwrap();
     voters.iter().map(|id| id.as_u64().unwrap()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_goes_where_it_is_sent() {
+async fn leadership_transfers_to_the_requested_controller() {
     let cluster = Cluster::start(3, "").await;
     let leader = cluster.leader().await;
     let other = cluster.follower().await;
     let to = json!({ "to": other + 1 });
-    // Any controller takes the wish.
+    // Any controller accepts the request.
     let (status, changed) = cluster.post(other, "/v1/quorum/transfer", &to).await;
     assert_eq!(status, 200, "{changed}");
     assert_eq!(cluster.leader().await, other);
     let (status, changed) = cluster.post(leader, "/v1/quorum/transfer", &to).await;
-    assert_eq!(status, 200, "it leads already: {changed}");
-    let nobody = json!({ "to": 9 });
-    let (status, rejection) = cluster.post(leader, "/v1/quorum/transfer", &nobody).await;
+    assert_eq!(status, 200, "the target is already the leader: {changed}");
+    let unknown_target = json!({ "to": 9 });
+    let (status, rejection) = cluster
+        .post(leader, "/v1/quorum/transfer", &unknown_target)
+        .await;
     assert_eq!(status, 400, "{rejection}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_disk_comes_back_as_another_voter() {
+async fn controller_with_lost_disk_rejoins_as_a_new_voter() {
     let mut cluster = Cluster::start(3, "").await;
     let victim = cluster.follower().await;
     let id = victim + 1;
@@ -43,37 +46,42 @@ async fn a_lost_disk_comes_back_as_another_voter() {
     let remove = json!({ "controller_id": id });
     let (status, changed) = cluster.post(leader, "/v1/quorum/remove", &remove).await;
     assert_eq!(status, 200, "{changed}");
-    assert_eq!(ids(&changed).len(), 2);
-    assert!(!ids(&changed).contains(&(id as u64)));
+    assert_eq!(voter_ids(&changed).len(), 2);
+    assert!(!voter_ids(&changed).contains(&(id as u64)));
 
-    // Without the removal it would refuse to start.
+    // The controller would fail to start if it had not been removed first.
     cluster.restart(victim).await;
-    let waits = || async {
+    let is_waiting = || async {
         let (status, ready) = cluster.get(victim, "/readyz").await;
         let readiness = ready.to_string();
         (status == 503 && readiness.contains("trimaran quorum add")).then_some(())
     };
-    eventually("it waits to be added", waits).await;
+    eventually("the controller waits to be added", is_waiting).await;
     let (status, changed) = cluster.post(leader, "/v1/quorum/add", &add).await;
     assert_eq!(status, 200, "{changed}");
-    assert_eq!(ids(&changed), [1, 2, 3]);
+    assert_eq!(voter_ids(&changed), [1, 2, 3]);
     cluster.join(leader, 1, broker_addresses(1).await[0]).await;
     let (status, response) = cluster.create_topic(leader, "after").await;
     assert_eq!(status, 200, "{response}");
-    let has_it = || async {
+    let has_topic = || async {
         let topics = cluster.applied_topics(victim).await;
         topics.contains(&"after".to_owned()).then_some(())
     };
-    eventually("the new voter has the log", has_it).await;
+    eventually("the new voter has the log", has_topic).await;
 
-    // Its vote counts: with it, the others do without one of theirs.
-    let third = (0..3).find(|it| ![leader, victim].contains(it)).unwrap();
+    // The new voter counts towards the majority, so the quorum survives the loss of another voter.
+    let third = (0..3)
+        .find(|index| ![leader, victim].contains(index))
+        .unwrap();
     cluster.kill(third).await;
     let (status, response) = cluster.create_topic(leader, "with-its-vote").await;
     assert_eq!(status, 200, "{response}");
     let remove = json!({ "controller_id": victim + 1 });
     let (status, rejection) = cluster.post(leader, "/v1/quorum/remove", &remove).await;
-    assert_eq!(status, 400, "only one of two would answer: {rejection}");
+    assert_eq!(
+        status, 400,
+        "only one of the two remaining voters is reachable: {rejection}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,17 +90,17 @@ async fn a_fourth_controller_joins_and_the_leader_can_leave() {
     let fourth = listeners(1).await;
     let mut all = cluster.addresses.clone();
     all.extend(addresses(&fourth));
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let data_dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let listener = fourth.into_iter().next().unwrap();
-    let joining = config(3, &all, folder.path(), "");
+    let joining = config(3, &all, data_dir.path(), "");
     let joined = Controller::start_on(joining, listener).await.unwrap();
     let leader = cluster.leader().await;
     let add = json!({ "controller_id": 4, "address": all[3].to_string() });
-    let added = eventually("it is there to be added", || async {
+    let added = eventually("the new controller is added", || async {
         let (status, changed) = cluster.post(leader, "/v1/quorum/add", &add).await;
         (status == 200).then_some(changed)
     });
-    assert_eq!(ids(&added.await), [1, 2, 3, 4]);
+    assert_eq!(voter_ids(&added.await), [1, 2, 3, 4]);
     let wrong = json!({ "controller_id": 5, "address": all[3].to_string() });
     let (status, rejection) = cluster.post(leader, "/v1/quorum/add", &wrong).await;
     assert!(
@@ -104,18 +112,21 @@ async fn a_fourth_controller_joins_and_the_leader_can_leave() {
     let remove = json!({ "controller_id": leader + 1 });
     let (status, changed) = cluster.post(follower, "/v1/quorum/remove", &remove).await;
     assert_eq!(status, 200, "{changed}");
-    assert!(!ids(&changed).contains(&(leader as u64 + 1)), "{changed}");
+    assert!(
+        !voter_ids(&changed).contains(&(leader as u64 + 1)),
+        "{changed}"
+    );
     let url = format!("http://{}/v1/quorum", all[3]);
-    let leads = eventually("another one leads", || async {
+    let new_leader = eventually("another controller is the leader", || async {
         let (_, quorum) = send_request(http().get(&url)).await;
         quorum["leader_id"].as_u64()
     });
-    assert_ne!(leads.await, leader as u64 + 1);
+    assert_ne!(new_leader.await, leader as u64 + 1);
     joined.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_changes_at_once_none_is_half_done() {
+async fn concurrent_membership_changes_are_each_atomic() {
     let cluster = Cluster::start(5, "").await;
     let leader = cluster.leader().await;
     let others: Vec<usize> = (0..5).filter(|index| *index != leader).collect();
@@ -127,12 +138,16 @@ async fn of_two_changes_at_once_none_is_half_done() {
     );
     let (_, quorum) = cluster.get(leader, "/v1/quorum").await;
     let voters = quorum["voters"].as_array().unwrap();
-    let votes = |index: usize| voters.iter().any(|it| it["controller_id"] == index + 1);
+    let is_voter = |index: usize| {
+        voters
+            .iter()
+            .any(|voter| voter["controller_id"] == index + 1)
+    };
     for ((status, response), index) in [(&responses.0, others[0]), (&responses.1, others[1])] {
         match status {
-            200 => assert!(!votes(index), "{quorum}"),
+            200 => assert!(!is_voter(index), "{quorum}"),
             _ => assert!(
-                votes(index) && response.to_string().contains("cannot change now"),
+                is_voter(index) && response.to_string().contains("cannot change now"),
                 "{response} {quorum}"
             ),
         }
@@ -144,7 +159,7 @@ async fn of_two_changes_at_once_none_is_half_done() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_downgrade_leaves_nothing_that_the_first_release_cannot_read() {
+async fn downgrade_removes_records_that_the_first_release_cannot_read() {
     let cluster = Cluster::start(3, "").await;
     let leader = cluster.leader().await;
     let address = broker_addresses(1).await[0];
@@ -154,11 +169,11 @@ async fn a_downgrade_leaves_nothing_that_the_first_release_cannot_read() {
     assert_eq!(status, 200, "{registered}");
     let (_, brokers) = cluster.get(leader, "/v1/brokers").await;
     assert_eq!(brokers["brokers"][0]["kafka_address"], "127.0.0.1:9092");
-    let down = json!({ "metadata_version": 1 });
-    let (status, rejection) = cluster.post(leader, "/v1/features", &down).await;
+    let downgrade = json!({ "metadata_version": 1 });
+    let (status, rejection) = cluster.post(leader, "/v1/features", &downgrade).await;
     assert_eq!(status, 409, "{rejection}");
-    let down = json!({ "metadata_version": 1, "allow_downgrade": true });
-    let (status, changed) = cluster.post(leader, "/v1/features", &down).await;
+    let downgrade = json!({ "metadata_version": 1, "allow_downgrade": true });
+    let (status, changed) = cluster.post(leader, "/v1/features", &downgrade).await;
     assert_eq!(
         (status, &changed["from"], &changed["to"]),
         (200, &json!(3), &json!(1))
@@ -171,9 +186,9 @@ async fn a_downgrade_leaves_nothing_that_the_first_release_cannot_read() {
             let is_old = text.contains("RegisterBroker") && !text.contains("kafka_address");
             (page["snapshot"].is_object() && is_old).then_some(())
         };
-        eventually("a snapshot took the place of the log", clean).await;
+        eventually("a snapshot has replaced the log", clean).await;
     }
-    // What the first release sends is taken again.
+    // A registration in the format of the first release is accepted again.
     let old = registration(2, address);
     let mut old: Value = old;
     old.as_object_mut().unwrap().remove("metadata_version_max");
@@ -182,7 +197,7 @@ async fn a_downgrade_leaves_nothing_that_the_first_release_cannot_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_metadata_is_shown_as_it_was() {
+async fn snapshot_at_an_earlier_index_shows_historical_metadata() {
     let cluster = Cluster::start(1, "").await;
     cluster.join(0, 1, broker_addresses(1).await[0]).await;
     let (_, before) = cluster.get(0, "/v1/metadata/get/position/index").await;

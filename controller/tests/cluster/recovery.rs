@@ -19,7 +19,7 @@ fn text(output: &Output) -> String {
     parts.map(|part| String::from_utf8_lossy(part)).concat()
 }
 
-/// What a controller knows, as a broker keeps it in a log directory.
+/// Writes a controller's metadata image to `log_dir` in a broker's checkpoint format.
 async fn write_broker_image(cluster: &Cluster, index: usize, log_dir: &Path) {
     let url = format!("http://{}/v1/metadata/snapshot", cluster.addresses[index]);
     let response = cluster
@@ -38,61 +38,68 @@ async fn write_broker_image(cluster: &Cluster, index: usize, log_dir: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 async fn stale_controller_recovers_from_a_broker_image() {
     let mut cluster = Cluster::start(3, "").await;
-    let (leader, left) = (cluster.leader().await, cluster.follower().await);
+    let (leader, survivor) = (cluster.leader().await, cluster.follower().await);
     let broker = broker_addresses(1).await[0];
     cluster.join(leader, 1, broker).await;
     assert_eq!(cluster.create_topic(leader, "early").await.0, 200);
-    let has_it = || async {
-        let topics = cluster.applied_topics(left).await;
+    let has_topic = || async {
+        let topics = cluster.applied_topics(survivor).await;
         topics.contains(&"early".to_owned()).then_some(())
     };
-    eventually("the follower has the first topic", has_it).await;
-    let directory = cluster.directory(left);
+    eventually("the follower has the first topic", has_topic).await;
+    let directory = cluster.directory(survivor);
     assert!(
         text(&recover(&directory, &["--yes"])).contains("use"),
-        "it runs"
+        "the directory of a running controller must be rejected"
     );
-    cluster.stop(left).await;
+    cluster.stop(survivor).await;
     assert_eq!(cluster.create_topic(leader, "late").await.0, 200);
     let log_dir = tempfile::tempdir().unwrap();
     write_broker_image(&cluster, leader, log_dir.path()).await;
-    for lost in (0..3).filter(|index| *index != left) {
+    for lost in (0..3).filter(|index| *index != survivor) {
         cluster.kill(lost).await;
     }
 
-    let alone = recover(&directory, &["--dry-run"]);
+    let dry_run = recover(&directory, &["--dry-run"]);
     assert!(
-        alone.status.success() && text(&alone).contains("1 topics"),
+        dry_run.status.success() && text(&dry_run).contains("1 topics"),
         "{}",
-        text(&alone)
+        text(&dry_run)
     );
     let image = log_dir.path().to_str().unwrap();
     let rejected = recover(&directory, &["--image", image]);
-    assert_eq!(rejected.status.code(), Some(1), "nobody said yes");
-    let old_directory = cluster.property(left, "directory.id");
+    assert_eq!(
+        rejected.status.code(),
+        Some(1),
+        "an unconfirmed recovery must fail"
+    );
+    let old_directory = cluster.property(survivor, "directory.id");
     let identity = directory.join("meta.properties");
     let before = std::fs::read(&identity).unwrap();
     for flags in [&["--image", image, "--yes"][..], &["--yes"]] {
-        // The second time as if the first had been broken off right before its end.
+        // Restoring the old file makes the second run behave as if the first was interrupted just
+        // before it finished.
         std::fs::write(&identity, &before).unwrap();
-        let done = recover(&directory, flags);
+        let output = recover(&directory, flags);
         assert!(
-            done.status.success() && text(&done).contains("2 topics"),
+            output.status.success() && text(&output).contains("2 topics"),
             "{}",
-            text(&done)
+            text(&output)
         );
     }
-    assert_ne!(cluster.property(left, "directory.id"), old_directory);
+    assert_ne!(cluster.property(survivor, "directory.id"), old_directory);
 
-    cluster.restart(left).await;
-    assert_eq!(cluster.leader().await, left);
-    let mut topics = cluster.applied_topics(left).await;
+    cluster.restart(survivor).await;
+    assert_eq!(cluster.leader().await, survivor);
+    let mut topics = cluster.applied_topics(survivor).await;
     topics.sort();
     assert_eq!(topics, ["early", "late"]);
-    cluster.join(left, 2, broker_addresses(1).await[0]).await;
-    let (status, created) = cluster.create_topic(left, "new").await;
+    cluster
+        .join(survivor, 2, broker_addresses(1).await[0])
+        .await;
+    let (status, created) = cluster.create_topic(survivor, "new").await;
     assert_eq!(status, 200, "{created}");
-    let (_, quorum) = cluster.get(left, "/v1/quorum").await;
+    let (_, quorum) = cluster.get(survivor, "/v1/quorum").await;
     assert_eq!(
         quorum["voters"].as_array().map(Vec::len),
         Some(1),
@@ -108,14 +115,14 @@ async fn recover_rejects_empty_directory_and_single_voter() {
     assert_eq!(
         std::fs::read_dir(empty.path()).unwrap().count(),
         0,
-        "nothing is made there"
+        "no files must be created in the directory"
     );
     let mut single = Cluster::start(1, "").await;
     single.stop(0).await;
     let rejected = recover(&single.directory(0), &["--yes"]);
     assert!(
         !rejected.status.success(),
-        "it is the whole quorum: {}",
+        "the controller is already the only voter: {}",
         text(&rejected)
     );
     single.restart(0).await;

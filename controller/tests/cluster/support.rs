@@ -25,7 +25,7 @@ pub(crate) struct Cluster {
 /// The status and JSON body of a response.
 pub(crate) type JsonResponse = (u16, Value);
 
-/// Free ports, held open.
+/// Binds `count` listeners on free ports.
 pub(crate) async fn listeners(count: usize) -> Vec<TcpListener> {
     let mut listeners = Vec::new();
     for _ in 0..count {
@@ -75,7 +75,7 @@ pub(crate) fn http() -> reqwest::Client {
     trimaran_api::client::http_client(Duration::from_secs(1)).unwrap()
 }
 
-pub(crate) fn log() {
+pub(crate) fn init_logging() {
     let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_default();
     drop(
         tracing_subscriber::fmt()
@@ -87,7 +87,7 @@ pub(crate) fn log() {
 
 impl Cluster {
     pub(crate) async fn start(count: usize, settings: &str) -> Self {
-        log();
+        init_logging();
         let listeners = listeners(count).await;
         let addresses = addresses(&listeners);
         let temp_dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
@@ -174,7 +174,7 @@ impl Cluster {
         }
     }
 
-    /// A line of a controller's `meta.properties`.
+    /// Returns a value from a controller's `meta.properties`.
     pub(crate) fn property(&self, index: usize, name: &str) -> Option<String> {
         let text = std::fs::read_to_string(self.directory(index).join("meta.properties")).ok()?;
         let mut lines = text.lines();
@@ -195,8 +195,8 @@ impl Cluster {
             let mut leader = None;
             for index in self.running() {
                 let (status, quorum) = self.get(index, "/v1/quorum").await;
-                let found = quorum["leader_id"].as_u64().filter(|_| status == 200)?;
-                if *leader.get_or_insert(found) != found
+                let reported_leader = quorum["leader_id"].as_u64().filter(|_| status == 200)?;
+                if *leader.get_or_insert(reported_leader) != reported_leader
                     || self.get(index, "/readyz").await.0 != 200
                 {
                     return None;
@@ -216,7 +216,7 @@ impl Cluster {
             .unwrap()
     }
 
-    /// Registers a broker and takes it into service; returns its epoch.
+    /// Registers and unfences a broker, and returns its epoch.
     pub(crate) async fn join(&self, index: usize, broker: u32, inter_node: SocketAddr) -> u64 {
         let (status, registered) = self
             .post(index, "/v1/brokers", &registration(broker, inter_node))
@@ -246,7 +246,7 @@ impl Cluster {
             .await
     }
 
-    /// Names of the topics that a controller has applied itself.
+    /// Returns the names of the topics in a controller's own applied image.
     pub(crate) async fn applied_topics(&self, index: usize) -> Vec<String> {
         let (_, topics) = self.get(index, "/v1/metadata/get/topics").await;
         topics
@@ -262,16 +262,16 @@ impl Cluster {
 }
 
 pub(crate) fn registration(broker: u32, inter_node: SocketAddr) -> Value {
-    let text = |high: u128| {
+    let id_string = |high: u128| {
         trimaran_types::DirectoryId::from_uuid(uuid::Uuid::from_u128(
             (high << 64) + u128::from(broker),
         ))
         .to_string()
     };
     json!({
-        "cluster_id": null, "broker_id": broker, "incarnation_id": text(1),
+        "cluster_id": null, "broker_id": broker, "incarnation_id": id_string(1),
         "client_address": "127.0.0.1:1", "inter_node_address": inter_node.to_string(),
-        "directories": [text(2)], "metadata_version_max": 3,
+        "directories": [id_string(2)], "metadata_version_max": 3,
     })
 }
 
@@ -287,18 +287,18 @@ pub(crate) async fn send_request(request: reqwest::RequestBuilder) -> JsonRespon
 
 /// Polls until `poll` returns a value.
 pub(crate) async fn eventually<T, F: Future<Output = Option<T>>>(
-    what: &str,
+    description: &str,
     poll: impl Fn() -> F,
 ) -> T {
     let polling = async {
         loop {
-            if let Some(found) = poll().await {
-                return found;
+            if let Some(value) = poll().await {
+                return value;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     tokio::time::timeout(TIMEOUT, polling)
         .await
-        .unwrap_or_else(|_| panic!("in time: {what}"))
+        .unwrap_or_else(|_| panic!("timed out waiting until {description}"))
 }

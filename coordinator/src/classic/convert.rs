@@ -11,8 +11,9 @@ use crate::records::{
 };
 use crate::{MemberEpoch, Subscription};
 
-/// What the log has to say of a classic group's members, for the group to go on with an assignment that is
-/// computed here. `None` if they are not consumers, or if their assignor adds data that would be lost.
+/// Builds the records that convert a classic group into a consumer group with server-side
+/// assignment. Returns `None` if the members are not consumers, or if their assignments carry user
+/// data that would be lost.
 pub(crate) fn upgrade_to_consumer(
     group: &ClassicGroup,
     image: &MetadataImage,

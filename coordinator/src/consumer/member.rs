@@ -48,7 +48,8 @@ pub(crate) struct CurrentAssignment {
     pub(crate) assigned: Partitions,
     /// The partitions that the member must release and may still be consuming.
     pub(crate) releasing: Partitions,
-    /// Covers `assigned` and `releasing`. Records of older releases leave it empty.
+    /// The assignment epoch of each partition in `assigned` and `releasing`. Records from older
+    /// releases leave it empty.
     pub(crate) assignment_epochs: AssignmentEpochs,
 }
 
@@ -81,8 +82,9 @@ impl CurrentAssignment {
         self.assigned.contains(partition) || self.releasing.contains(partition)
     }
 
-    /// The epoch since which the member has held the partition without interruption (KIP-1251), or `None`
-    /// if it does not hold it. If the log does not say, the current epoch is the safe assumption.
+    /// Returns the epoch since which the member has continuously held the partition (KIP-1251), or
+    /// `None` if it does not hold it. Falls back to the current epoch, the safe choice, if no epoch
+    /// was recorded.
     pub(crate) fn assignment_epoch(&self, partition: &TopicIdPartition) -> Option<MemberEpoch> {
         let recorded = self.assignment_epochs.get(partition).copied();
         self.holds(partition)

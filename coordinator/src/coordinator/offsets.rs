@@ -18,7 +18,7 @@ impl Coordinator {
     /// Commits offsets. The reply lists those that were rejected individually.
     ///
     /// # Errors
-    /// The sender may not commit; no offset is stored.
+    /// Fails without storing any offset if the sender is not allowed to commit.
     pub fn commit(
         &mut self,
         context: Context<'_>,
@@ -27,10 +27,10 @@ impl Coordinator {
         self.commit_with(context, request, CommitOptions::default())
     }
 
-    /// [`Self::commit`] with the options of an old request version.
+    /// Commits offsets like [`Self::commit`], with the options of an old request version.
     ///
     /// # Errors
-    /// The sender may not commit; no offset is stored.
+    /// Fails without storing any offset if the sender is not allowed to commit.
     pub fn commit_with(
         &mut self,
         context: Context<'_>,
@@ -86,9 +86,10 @@ impl Coordinator {
         changes.into_decision(())
     }
 
-    /// The positions that a group has committed, in the order of topics and partitions.
+    /// Returns a group's committed offsets, sorted by topic and partition.
     ///
-    /// Negative offsets are left out: clients commit them to say that they have no position.
+    /// Negative offsets are omitted, because clients commit them to indicate that they have no
+    /// position.
     pub fn offsets<'a>(
         &'a self,
         image: &'a MetadataImage,
@@ -98,9 +99,10 @@ impl Coordinator {
         stored.filter(|(_, offset)| offset.next_offset >= Offset::ZERO)
     }
 
-    /// Every committed offset of a group, negative ones included; none if there is no such group.
+    /// Returns all committed offsets of a group, including negative ones, or none if the group does
+    /// not exist.
     ///
-    /// An offset of an earlier topic of the same name is left out.
+    /// Offsets committed for a deleted topic with the same name are omitted.
     pub fn stored_offsets<'a>(
         &'a self,
         image: &'a MetadataImage,
@@ -119,10 +121,11 @@ impl Coordinator {
             .filter(move |(partition, offset)| !is_for_old_topic(partition, offset))
     }
 
-    /// Forgets offsets. The reply lists those of topics that the group reads, which stay.
+    /// Deletes committed offsets. Offsets of topics that the group subscribes to are retained and
+    /// listed in the reply.
     ///
     /// # Errors
-    /// The group does not exist, or it has members that are not consumers.
+    /// Fails if the group does not exist or has members that are not consumers.
     pub fn delete_offsets(
         &mut self,
         group: &GroupId,
@@ -137,10 +140,11 @@ impl Coordinator {
             let group = group.clone();
             return Err(GroupError::NonEmptyGroup { group, members });
         }
-        // The log does not have the members of a generation whose assignment is still missing.
+        // Use the in-memory group, because a generation's members are written to the log only once
+        // it has an assignment.
         let topics = classic.map(ClassicGroup::subscribed_topics);
         let is_subscribed =
-            |topic: &TopicName| topics.as_ref().is_some_and(|it| it.contains(topic));
+            |topic: &TopicName| topics.as_ref().is_some_and(|topics| topics.contains(topic));
         let mut changes = Changes::new(&mut self.groups);
         let reply = offsets::delete_offsets(&mut changes, group, partitions, is_subscribed);
         Ok(changes.into_decision(reply))

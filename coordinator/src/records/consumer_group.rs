@@ -1,18 +1,20 @@
-//! A group whose assignment is computed by the coordinator: `ConsumerGroup*Value`, all of version 0
-//! and flexible.
+//! Encodes and decodes the records of a consumer group with server-side assignment: Kafka's
+//! `ConsumerGroup*Value` records, all flexible and of version 0.
 //!
 //! ```text
 //! 3 epoch           epoch i32; tagged: 1000 empty since i64
 //! 4 topics          topic id, name, partitions i32, racks (always empty here)
 //! 5 member          instance id?, rack?, client id, client host, topic names, pattern?,
-//!                   rebalance timeout i32, assignor?; tagged: 0 of who speaks the classic protocol,
-//!                   1000 session timeout i32, 1001 the pattern of a Kafka client
+//!                   rebalance timeout i32, assignor?; tagged: 0 classic member metadata,
+//!                   1000 session timeout i32, 1001 pattern from a Kafka client's heartbeat
 //! 6 target epoch    epoch i32
 //! 7 target          topic id, partitions i32
-//! 8 assignment      epoch i32, previous epoch i32, state i8, held, to be released;
+//! 8 assignment      epoch i32, previous epoch i32, state i8, assigned, pending release;
 //!                   tagged in each topic: 0 the assignment epochs of its partitions
 //! ```
-//! Tags from 1000 on are our own; Kafka skips them. Every structure ends with its tagged fields.
+//!
+//! Tags from 1000 up are specific to Trimaran, and Kafka skips them. Every structure ends with its
+//! tagged fields.
 
 use trimaran_types::{PartitionIndex, Timestamp, TopicIdPartition, TopicName};
 
@@ -25,8 +27,8 @@ use crate::{AssignorName, Client, InstanceId, MemberEpoch, Pattern, Subscription
 const EMPTY_SINCE_TAG: u32 = 1000;
 const CLASSIC_TAG: u32 = 0;
 const SESSION_TIMEOUT_TAG: u32 = 1000;
-const HEARTBEAT_PATTERN: u32 = 1001;
-const ASSIGNMENT_EPOCHS: u32 = 0;
+const HEARTBEAT_PATTERN_TAG: u32 = 1001;
+const ASSIGNMENT_EPOCHS_TAG: u32 = 0;
 
 /// The stored code of each member state. These values must not change.
 const STATES: [(MemberState, i8); 3] = [
@@ -133,7 +135,7 @@ pub(super) fn encode_member(member: &MemberMetadata) -> Vec<u8> {
     let heartbeat_pattern = heartbeat_pattern.map(|pattern| {
         let mut field = Writer::default();
         field.compact_string(pattern.as_str());
-        (HEARTBEAT_PATTERN, field.finish())
+        (HEARTBEAT_PATTERN_TAG, field.finish())
     });
     let tags: Vec<_> = session_timeout
         .into_iter()
@@ -205,7 +207,7 @@ pub(super) fn decode_member(
     value.tagged_fields(|tag, mut field| {
         if tag == SESSION_TIMEOUT_TAG {
             session_timeout_ms = u32::try_from(field.i32()?).ok();
-        } else if tag == HEARTBEAT_PATTERN {
+        } else if tag == HEARTBEAT_PATTERN_TAG {
             heartbeat_pattern = Some(field.compact_string()?);
         } else if tag == CLASSIC_TAG
             && let Some((ms, classic_protocols)) = decode_classic(field)?
@@ -216,7 +218,9 @@ pub(super) fn decode_member(
     })?;
     let pattern = match heartbeat_pattern {
         Some(text) => Some(TopicPattern::from_heartbeat(text)),
-        None => pattern.filter(|it| !it.is_empty()).map(TopicPattern::new),
+        None => pattern
+            .filter(|text| !text.is_empty())
+            .map(TopicPattern::new),
     };
     subscription.pattern = pattern
         .transpose()
@@ -260,7 +264,7 @@ pub(super) fn decode_target(
     value: &mut Reader<'_>,
 ) -> Result<Partitions, DecodeError> {
     expect_version_zero(version)?;
-    partitions(value, &mut AssignmentEpochs::new())
+    read_partitions(value, &mut AssignmentEpochs::new())
 }
 
 pub(super) fn encode_current(current: &CurrentAssignment) -> Vec<u8> {
@@ -289,8 +293,8 @@ pub(super) fn decode_current(
         epoch,
         previous_epoch,
         state: state.ok_or(DecodeError::Field("state"))?.0,
-        assigned: partitions(value, &mut assignment_epochs)?,
-        releasing: partitions(value, &mut assignment_epochs)?,
+        assigned: read_partitions(value, &mut assignment_epochs)?,
+        releasing: read_partitions(value, &mut assignment_epochs)?,
         assignment_epochs,
     })
 }
@@ -299,7 +303,7 @@ fn write_partitions(writer: &mut Writer, partitions: &Partitions, epochs: &Assig
     let topics: Vec<_> = partitions
         .iter()
         .collect::<Vec<_>>()
-        .chunk_by(|one, next| one.topic_id == next.topic_id)
+        .chunk_by(|left, right| left.topic_id == right.topic_id)
         .map(<[_]>::to_vec)
         .collect();
     writer.compact_length(topics.len());
@@ -309,46 +313,50 @@ fn write_partitions(writer: &mut Writer, partitions: &Partitions, epochs: &Assig
         for partition in &topic {
             writer.u32(partition.partition.0);
         }
-        let epochs: Option<Vec<_>> = topic.iter().map(|it| epochs.get(it)).collect();
+        let epochs: Option<Vec<_>> = topic
+            .iter()
+            .map(|partition| epochs.get(partition))
+            .collect();
         let field = epochs.map(|epochs| {
             let mut field = Writer::default();
             field.compact_length(epochs.len());
             for epoch in epochs {
                 field.i32(epoch.0);
             }
-            (ASSIGNMENT_EPOCHS, field.finish())
+            (ASSIGNMENT_EPOCHS_TAG, field.finish())
         });
         writer.tagged_fields(field.as_slice());
     }
 }
 
 /// Reads partitions, and adds their assignment epochs to `epochs` if the record has them.
-fn partitions(
+fn read_partitions(
     value: &mut Reader<'_>,
     epochs: &mut AssignmentEpochs,
 ) -> Result<Partitions, DecodeError> {
     let mut partitions = Partitions::new();
     for _ in 0..value.compact_length()? {
         let topic_id = value.topic_id()?.ok_or(DecodeError::Field("topic id"))?;
-        let mut of_topic = Vec::new();
+        let mut topic_partitions = Vec::new();
         for _ in 0..value.compact_length()? {
             let number = value.i32()?;
             let number = u32::try_from(number).map_err(|_| DecodeError::Field("partition"))?;
-            of_topic.push(TopicIdPartition {
+            topic_partitions.push(TopicIdPartition {
                 topic_id,
                 partition: PartitionIndex(number),
             });
         }
         value.tagged_fields(|tag, mut field| {
-            if tag == ASSIGNMENT_EPOCHS && field.compact_nullable_length()? == Some(of_topic.len())
+            if tag == ASSIGNMENT_EPOCHS_TAG
+                && field.compact_nullable_length()? == Some(topic_partitions.len())
             {
-                for partition in &of_topic {
+                for partition in &topic_partitions {
                     epochs.insert(*partition, MemberEpoch(field.i32()?));
                 }
             }
             Ok(())
         })?;
-        partitions.extend(of_topic);
+        partitions.extend(topic_partitions);
     }
     Ok(partitions)
 }

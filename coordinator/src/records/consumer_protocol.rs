@@ -37,7 +37,8 @@ impl MemberSubscription {
         let version = reader.i16()?;
         let mut subscription = Self::default();
         for _ in 0..reader.array_length()? {
-            // An illegal name is a topic that does not exist, and does not invalidate the subscription.
+            // An invalid name is treated as a missing topic, and does not invalidate the
+            // subscription.
             subscription
                 .topics
                 .extend(TopicName::new(reader.string()?).ok());
@@ -64,7 +65,7 @@ pub(crate) fn decode_assignment(bytes: &[u8]) -> Option<Vec<TopicPartition>> {
     read_partitions(&mut reader).ok()
 }
 
-/// Whether an assignment carries data of its assignor in addition to the partitions.
+/// Returns whether an assignment carries assignor user data in addition to the partitions.
 pub(crate) fn has_user_data(assignment: &[u8]) -> bool {
     let user_data = || {
         let mut reader = Reader::new(assignment);
@@ -75,7 +76,8 @@ pub(crate) fn has_user_data(assignment: &[u8]) -> bool {
     user_data().is_ok_and(|data| data.is_some_and(|data| !data.is_empty()))
 }
 
-/// An assignment in the version of the member's subscription. All versions have the same fields.
+/// Encodes an assignment with the version of the member's subscription. All versions have the same
+/// fields.
 pub(crate) fn assignment_for(subscription: &[u8], partitions: &[TopicPartition]) -> Vec<u8> {
     let version = Reader::new(subscription).i16().unwrap_or_default();
     let mut bytes = encode_assignment(partitions);
@@ -83,18 +85,18 @@ pub(crate) fn assignment_for(subscription: &[u8], partitions: &[TopicPartition])
     bytes
 }
 
-/// Encodes an assignment. `read_partitions` must be grouped by topic.
+/// Encodes an assignment. The partitions must be grouped by topic.
 pub(crate) fn encode_assignment(partitions: &[TopicPartition]) -> Vec<u8> {
     let topics: Vec<_> = partitions
-        .chunk_by(|one, next| one.topic == next.topic)
-        .filter_map(|of_topic| Some((&of_topic.first()?.topic, of_topic)))
+        .chunk_by(|left, right| left.topic == right.topic)
+        .filter_map(|topic_partitions| Some((&topic_partitions.first()?.topic, topic_partitions)))
         .collect();
     let mut writer = Writer::version(0);
     writer.array_length(topics.len());
-    for (topic, of_topic) in topics {
+    for (topic, topic_partitions) in topics {
         writer.string(topic.as_str());
-        writer.array_length(of_topic.len());
-        for partition in of_topic {
+        writer.array_length(topic_partitions.len());
+        for partition in topic_partitions {
             writer.u32(partition.partition.0);
         }
     }
@@ -130,15 +132,16 @@ mod tests {
 
     #[test]
     fn subscriptions_of_every_version_are_read() {
-        // Version 3 as Kafka's clients write it: topic "x", no user data, x-1 held, generation 7, rack "r".
-        let whole = [
+        // Version 3 as Kafka's clients write it: topic "x", no user data, owned partition x-1,
+        // generation 7, rack "r".
+        let sections = [
             &[0, 3, 0, 0, 0, 1, 0, 1, b'x', 255, 255, 255, 255][..],
             &[0, 0, 0, 1, 0, 1, b'x', 0, 0, 0, 1, 0, 0, 0, 1],
             &[0, 0, 0, 7],
             &[0, 1, b'r'],
         ];
         for (version, parts) in [(0_u8, 1), (1, 2), (2, 3), (3, 4)] {
-            let mut bytes = whole[..parts].concat();
+            let mut bytes = sections[..parts].concat();
             bytes[1] = version;
             let expected = MemberSubscription {
                 topics: BTreeSet::from([topic("x")]),

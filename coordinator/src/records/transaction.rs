@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! key 0    transactional id string
-//! value 1  producer id i64, epoch i16, timeout i32, state i8, partitions (absent: none) of topic compact
-//!          string and numbers i32, updated at i64, started at i64,
-//!          tagged: 0 previous producer id i64, 1 next producer id i64, 2 the client's protocol i16,
-//!          1000 last epoch i16 (Trimaran's own; Kafka and earlier releases skip it)
+//! value 1  producer id i64, epoch i16, timeout i32, state i8,
+//!          nullable array of (topic compact string, partitions i32), updated at i64, started at i64,
+//!          tagged: 0 previous producer id i64, 1 next producer id i64, 2 client transaction version i16,
+//!          1000 last epoch i16 (specific to Trimaran; Kafka and earlier releases skip it)
 //! ```
-//! Value 0, which has no tagged fields, is read too.
+//!
+//! Value version 0, which has no tagged fields, can also be read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,11 +24,11 @@ use crate::{
     TransactionalId,
 };
 
-const PREVIOUS_PRODUCER: u32 = 0;
-const NEXT_PRODUCER: u32 = 1;
-const PROTOCOL: u32 = 2;
-/// Far above the tags that Kafka assigns, which count up from 0.
-const LAST_EPOCH: u32 = 1_000;
+const PREVIOUS_PRODUCER_TAG: u32 = 0;
+const NEXT_PRODUCER_TAG: u32 = 1;
+const PROTOCOL_TAG: u32 = 2;
+/// This tag is far above those that Kafka assigns, which count up from 0.
+const LAST_EPOCH_TAG: u32 = 1_000;
 
 /// Encodes the state of a transactional id, or a tombstone for `None`.
 pub(crate) fn encode(id: &TransactionalId, transaction: Option<&Transaction>) -> EncodedRecord {
@@ -50,12 +51,12 @@ fn encode_value(transaction: &Transaction) -> Vec<u8> {
     value.i64(transaction.started_at.map_or(-1, |at| at.0));
     let id = |tag, id: Option<ProducerId>| id.map(|id| (tag, id.0.to_be_bytes().to_vec()));
     let protocol = (transaction.protocol != TransactionVersion::default())
-        .then(|| (PROTOCOL, transaction.protocol.0.to_be_bytes().to_vec()));
+        .then(|| (PROTOCOL_TAG, transaction.protocol.0.to_be_bytes().to_vec()));
     let tagged = [
-        id(PREVIOUS_PRODUCER, transaction.previous_producer),
-        id(NEXT_PRODUCER, transaction.next_producer),
+        id(PREVIOUS_PRODUCER_TAG, transaction.previous_producer),
+        id(NEXT_PRODUCER_TAG, transaction.next_producer),
         protocol,
-        (transaction.last_epoch).map(|epoch| (LAST_EPOCH, epoch.0.to_be_bytes().to_vec())),
+        (transaction.last_epoch).map(|epoch| (LAST_EPOCH_TAG, epoch.0.to_be_bytes().to_vec())),
     ];
     value.tagged_fields(&tagged.into_iter().flatten().collect::<Vec<_>>());
     value.finish()
@@ -127,10 +128,10 @@ fn decode_value(mut value: Reader<'_>) -> Result<Transaction, DecodeError> {
         value.tagged_fields(|tag, mut field| {
             let id = |id: i64| (id >= 0).then_some(ProducerId(id));
             match tag {
-                PREVIOUS_PRODUCER => transaction.previous_producer = id(field.i64()?),
-                NEXT_PRODUCER => transaction.next_producer = id(field.i64()?),
-                PROTOCOL => transaction.protocol = TransactionVersion(field.i16()?),
-                LAST_EPOCH => transaction.last_epoch = Some(ProducerEpoch(field.i16()?)),
+                PREVIOUS_PRODUCER_TAG => transaction.previous_producer = id(field.i64()?),
+                NEXT_PRODUCER_TAG => transaction.next_producer = id(field.i64()?),
+                PROTOCOL_TAG => transaction.protocol = TransactionVersion(field.i16()?),
+                LAST_EPOCH_TAG => transaction.last_epoch = Some(ProducerEpoch(field.i16()?)),
                 _ => {}
             }
             Ok(())

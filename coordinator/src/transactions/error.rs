@@ -62,7 +62,10 @@ pub enum TransactionError {
         state: TransactionState,
     },
     /// The coordinator aborted the transaction before the producer tried to commit it.
-    #[error("the transaction of '{id}' took too long and was aborted: abort it, and do it again")]
+    #[error(
+        "the transaction of '{id}' took too long and was aborted: abort it in the producer, then \
+         retry it"
+    )]
     AlreadyAborted {
         /// The transactional id.
         id: TransactionalId,

@@ -10,7 +10,7 @@ pub struct TransactionSettings {
 }
 
 impl Default for TransactionSettings {
-    /// Kafka's defaults.
+    /// Returns Kafka's defaults.
     fn default() -> Self {
         Self {
             timeout_max_ms: 15 * 60 * 1_000,

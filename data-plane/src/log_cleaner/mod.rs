@@ -1,10 +1,12 @@
 //! [`LogCleaner`]: the threads that compact this broker's logs.
 //!
-//! Each takes the filthiest log that is due, cleans it, and looks for the next; when none is due it
-//! waits. Replicas clean their own logs, leaders and followers alike: offsets do not change, and
-//! a follower that misses a purged tombstone copies the log again (ADR 0030). A log that cannot be cleaned now is left alone for a while, one that
-//! never can from then on, and the others go on. Bytes that are damaged at two passes take the
-//! replica. Segments are swapped in by the log's owner.
+//! Each thread repeatedly compacts the dirtiest log that is due, and waits when none is due.
+//! Leaders and followers compact their own logs independently: offsets do not change, and a
+//! follower that misses a purged tombstone replicates the log again (ADR 0030).
+//!
+//! A log is retried later after a temporary failure, and is skipped from then on after a permanent
+//! one. Other logs are not affected. If two passes find corrupt data, the replica is treated as
+//! corrupt. The partition's owner task swaps in the compacted segments.
 
 mod queue;
 mod stats;
@@ -25,7 +27,7 @@ use crate::rate_limit::RateLimit;
 use crate::replicas::Replicas;
 use queue::Queue;
 
-/// The threads that compact logs, and what they share.
+/// The compaction threads and their shared state.
 #[derive(Debug)]
 pub struct LogCleaner {
     shared: Arc<Shared>,

@@ -82,7 +82,7 @@ impl CleanerStats {
             ),
             (
                 "log_cleaner_dirty_percent_max",
-                "Largest part of a log that waits for compaction, in percent",
+                "Largest share of any log that awaits compaction, in percent",
                 load(&self.dirty_percent_max),
             ),
         ]

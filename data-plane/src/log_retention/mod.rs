@@ -126,7 +126,7 @@ impl DirRetention {
         }
     }
 
-    /// Grows the reserved space of the directory, as far as there is free space.
+    /// Grows the directory's reserved space as much as free space allows.
     async fn fill_reserve(&self) {
         let (replicas, dir) = (Arc::clone(&self.replicas), self.dir);
         let filled = tokio::task::spawn_blocking(move || {
@@ -160,8 +160,8 @@ impl DirRetention {
             log_dir.map_or_else(Vec::new, |log_dir| persist_log_starts(log_dir, deletable))
         });
         match written.await {
-            Ok(replica) => {
-                for replica in replica {
+            Ok(deletable_replicas) => {
+                for replica in deletable_replicas {
                     self.delete(replica).await;
                 }
             }
@@ -182,7 +182,7 @@ impl DirRetention {
                 partition = %handle.topic(), log_start = %retained.log_start,
                 segments = deleted.segments(), bytes = deleted.bytes(), "segments deleted"
             );
-            let is_all = deleted.is_last_round();
+            let is_last_round = deleted.is_last_round();
             let synced = tokio::task::spawn_blocking(move || {
                 // A failed sync takes the directory offline, which is reported elsewhere.
                 let synced = deleted.sync().is_ok();
@@ -198,7 +198,7 @@ impl DirRetention {
                     )
                 }
             }
-            if is_all {
+            if is_last_round {
                 return;
             }
         }
@@ -212,7 +212,8 @@ fn fill_reserve(log_dir: &DataDir) {
             %path,
             reserved,
             wanted = RESERVE_BYTES_DEFAULT,
-            "too little free space for the reserve that retention needs on a full disk: free some"
+            "not enough free space for the reserve that retention needs on a full disk: free up \
+             disk space"
         ),
         Ok(_) => {}
         Err(error) => tracing::error!(
@@ -225,13 +226,13 @@ fn fill_reserve(log_dir: &DataDir) {
 
 /// Persists the state that must be on disk before an expired segment's files are renamed, and
 /// returns the replicas for which that succeeded. Blocks.
-fn persist_log_starts(log_dir: &DataDir, mut replica: Vec<Deletable>) -> Vec<Deletable> {
+fn persist_log_starts(log_dir: &DataDir, mut deletable_replicas: Vec<Deletable>) -> Vec<Deletable> {
     if log_dir.has_failed() {
         return Vec::new();
     }
     let path = log_dir.dir().data_dir().display();
     // A failure in one log must not affect the others.
-    replica.retain(|replica| {
+    deletable_replicas.retain(|replica| {
         let partition = replica.handle.topic();
         let synced = match replica.retained.rolled {
             true => log_dir.dir().sync_log(partition),
@@ -253,7 +254,7 @@ fn persist_log_starts(log_dir: &DataDir, mut replica: Vec<Deletable>) -> Vec<Del
             %error,
             "cannot delete old segments now; trying again at the next check"
         );
-        replica.clear();
+        deletable_replicas.clear();
     }
-    replica
+    deletable_replicas
 }

@@ -307,7 +307,10 @@ impl Owner {
         let mark = VerificationGuard::from_producer(producer_state.as_ref());
         if request.origin != AppendOrigin::VerifiedClient(mark) {
             let partition = self.name.clone();
-            return Err(PartitionError::UnverifiedTransaction { partition, mark });
+            return Err(PartitionError::UnverifiedTransaction {
+                partition,
+                guard: mark,
+            });
         }
         if producer_state.is_none() && self.first_sequences.overtakes(producer) {
             let error = KafkaError::OutOfOrderSequenceNumber;

@@ -11,7 +11,7 @@ use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 use super::VerificationGuard;
 use crate::blocking::BlockingTaskError;
 
-/// Why a replica failed a request.
+/// The reason why a replica failed a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PartitionError {
     /// An error that its Kafka error code describes fully.
@@ -19,9 +19,9 @@ pub enum PartitionError {
     Rejected {
         /// The partition.
         partition: Arc<str>,
-        /// What went wrong.
+        /// The Kafka error code.
         error: KafkaError,
-        /// What it means for the records.
+        /// Whether the records may have been written.
         outcome: Outcome,
     },
     /// The disk is full and the log is unchanged. Retries fail until space is freed.
@@ -46,7 +46,7 @@ pub enum PartitionError {
     /// The append timed out while throttled by a lagging ISR member.
     #[error(
         "{partition}: an in-sync replica is replica.lag.bytes.max behind the leader and did not \
-         come closer in time; nothing was written: try again in a moment, or look at that replica's \
+         catch up in time; nothing was written: try again in a moment, or check that replica's \
          broker"
     )]
     Throttled {
@@ -55,7 +55,7 @@ pub enum PartitionError {
     },
     /// The append timed out while waiting for unflushed data to reach the disk.
     #[error(
-        "{partition}: the leader's disk is far behind what was acknowledged in memory \
+        "{partition}: the leader's disk is far behind on flushing acknowledged records \
          (flush.messages); nothing was written: try again in a moment"
     )]
     DiskIsBehind {
@@ -79,7 +79,7 @@ pub enum PartitionError {
         /// The partition.
         partition: Arc<str>,
         /// The guard to pass with the retry after verification.
-        mark: VerificationGuard,
+        guard: VerificationGuard,
     },
     /// An append without batches.
     #[error("{partition}: no record batch to append")]
@@ -94,10 +94,10 @@ pub enum PartitionError {
         partition: Arc<str>,
         /// The record's index within the append.
         record: usize,
-        /// What is wrong with it.
+        /// The reason why the record is invalid.
         cause: String,
     },
-    /// An offset that the log does not have.
+    /// The requested offset is outside the readable range of the log.
     #[error(
         "{partition} has no offset {offset}: it holds {log_start} up to, not including, \
          {high_watermark}"
@@ -109,11 +109,11 @@ pub enum PartitionError {
         offset: Offset,
         /// The log start offset.
         log_start: Offset,
-        /// First offset that may not be read yet.
+        /// The high watermark: the first offset that is not readable yet.
         high_watermark: Offset,
     },
     /// A new leader's high watermark has not reached the start of its epoch yet.
-    #[error("{partition}: the new leader does not know yet how far the records are committed")]
+    #[error("{partition}: the new leader has not established its high watermark yet")]
     CommittedEndUnknown {
         /// The partition.
         partition: Arc<str>,
@@ -135,36 +135,38 @@ pub enum PartitionError {
     Unconfirmed,
     /// The topic's cleanup policy does not allow deletion.
     #[error(
-        "{partition}: the topic's cleanup.policy does not name 'delete', so its records cannot be \
-         deleted"
+        "{partition}: the topic's cleanup.policy does not include 'delete', so its records \
+         cannot be deleted"
     )]
     NotDeletable {
         /// The partition.
         partition: Arc<str>,
     },
     /// Too many deletions are pending.
-    #[error("{partition}: {waiting_max} deletions of records wait already; try again in a moment")]
+    #[error(
+        "{partition}: {waiting_max} record deletions are already pending; try again in a moment"
+    )]
     TooManyDeletions {
         /// The partition.
         partition: Arc<str>,
-        /// The bound.
+        /// The maximum number of pending deletions.
         waiting_max: usize,
     },
     /// Leadership ended during a deletion, which is safe to retry.
     #[error(
-        "{partition}: this broker does not lead any more; the records may not be deleted on \
-         every replica: try again"
+        "{partition}: this broker does not lead the partition any more, and some replicas may \
+         not have deleted the records: try again"
     )]
     DeletionUnsettled {
         /// The partition.
         partition: Arc<str>,
-        /// How it ended.
+        /// The error with which the leadership ended.
         error: KafkaError,
     },
     /// An in-sync replica has not applied the deletion in time.
     #[error(
         "{partition}: the records are deleted at the leader, but not every in-sync replica has \
-         followed in time: try again"
+         deleted them in time: try again"
     )]
     DeletionTimedOut {
         /// The partition.
@@ -184,17 +186,18 @@ pub enum PartitionError {
     TimestampsUnreadable {
         /// The partition.
         partition: Arc<str>,
-        /// Where the batch begins.
+        /// The base offset of the batch.
         offset: Offset,
-        /// What is wrong with it.
+        /// The reason why the batch cannot be read.
         cause: String,
     },
     /// Too many timestamp lookups are running.
     #[error(
-        "{running_max} searches by time run in this log directory, the most that may; try again in a moment"
+        "this log directory has reached its limit of {running_max} concurrent searches by time; \
+         try again in a moment"
     )]
     TooManySearches {
-        /// The bound.
+        /// The maximum number of concurrent lookups.
         running_max: usize,
     },
     /// A blocking task failed.
@@ -260,7 +263,8 @@ pub fn not_serving(partition: &str, error: KafkaError) -> PartitionError {
 fn describe_error(error: KafkaError) -> &'static str {
     match error {
         KafkaError::NotEnoughReplicas => {
-            "fewer replicas are in sync than min.insync.replicas asks for: start the others' brokers"
+            "fewer replicas are in sync than min.insync.replicas requires: start the brokers of \
+             the other replicas"
         }
         KafkaError::NotEnoughReplicasAfterAppend => {
             "too few replicas were in sync to acknowledge the records in time"

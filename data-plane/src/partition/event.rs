@@ -22,10 +22,10 @@ use super::parked_fetches::FetchWaiter;
 use super::{AppendOrigin, Assignment};
 use crate::byte_budget::ByteShare;
 
-/// Something that the owner must act on.
+/// A message to a replica's owner task.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// A client's batches.
+    /// A client appends batches.
     Append(Box<AppendRequest>),
     /// A fetch request from a follower.
     FollowerFetch(Box<FollowerRequest>),
@@ -58,7 +58,7 @@ pub(crate) enum Event {
     AllProducers(oneshot::Sender<Vec<SnapshotProducer>>),
     /// The leadership check needs the followers in the maximal ISR.
     MaximalIsr(oneshot::Sender<Vec<trimaran_types::BrokerId>>),
-    /// The cleaner has a segment to be swapped in.
+    /// The cleaner submits a compacted segment to replace the original ones.
     ReplaceSegments(
         Box<(
             CleanedSegment,
@@ -76,7 +76,7 @@ pub(crate) enum Event {
 /// How a replica is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CloseMode {
-    /// Everything is made durable first.
+    /// The log is flushed before it is closed.
     Clean,
     /// The log is about to be deleted, so it is not flushed.
     Discard,
@@ -95,7 +95,7 @@ pub(crate) struct AppendRequest {
 }
 
 impl AppendRequest {
-    /// Bytes of its batches.
+    /// Returns the total size of the batches, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         let bytes: usize = self.batches.iter().map(|batch| batch.bytes().len()).sum();
         u64::try_from(bytes).unwrap_or(u64::MAX)

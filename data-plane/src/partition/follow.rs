@@ -17,12 +17,12 @@ use crate::failures::FailureKind;
 
 impl Owner {
     /// Applies a fetch response, and replies with the next position once the records are synced.
-    pub(super) fn on_fetch_response(&mut self, on_fetch_response: Fetched) {
+    pub(super) fn fetched(&mut self, fetched: Fetched) {
         let Fetched {
             position,
             result,
             reply,
-        } = on_fetch_response;
+        } = fetched;
         let actions = match (&mut self.role, parse_response(&result)) {
             (Role::Follower(follower), Some(response)) => {
                 let log = &self.log;
@@ -116,7 +116,7 @@ impl Owner {
     ) -> Result<bool, Halt> {
         match action {
             Action::Append => self.append_fetched(fetched)?,
-            Action::CopyAgain => {
+            Action::ResyncFromStart => {
                 let discarded = self.discard_log();
                 // A failure may leave the log partly truncated.
                 self.on_truncated();
@@ -136,7 +136,7 @@ impl Owner {
                 } else {
                     tracing::info!(
                         partition = %self.name, %to, %log_end,
-                        "truncating what the leader does not have"
+                        "truncating records that the leader does not have"
                     );
                 }
                 self.log.truncate_to(to)?;
@@ -208,7 +208,8 @@ impl Owner {
         }
     }
 
-    /// The epoch of the log's last batch. The log may know a later epoch that has no record.
+    /// Returns the leader epoch of the log's last batch. The epoch cache may hold a later epoch
+    /// that has no records.
     pub(super) fn last_epoch(&self) -> Option<LeaderEpoch> {
         let log_end = self.log.log_end();
         if self.log.log_start() == log_end {
@@ -274,7 +275,8 @@ fn parse_response(result: &FetchPartitionResult) -> Option<LeaderResponse> {
     Some(LeaderResponse::Records { bounds, records })
 }
 
-/// Walks the headers; the log checks the rest.
+/// Returns the base offset and last leader epoch from the batch headers. The log validates the
+/// batch contents on append.
 fn fetched_records(bytes: &Bytes) -> Option<FetchedRecords> {
     let mut first: Option<Offset> = None;
     let mut last_epoch: Option<LeaderEpoch> = None;

@@ -18,11 +18,12 @@ use trimaran_types::MonotonicTime;
 
 use super::owner::Owner;
 
-/// How long the gate stays closed. Ten attempts a second, of a few milliseconds each, cost about 5%
-/// of a thread and delay recovery by at most 100 ms.
+/// How long large appends are rejected after a failed write. Ten attempts a second, of a few
+/// milliseconds each, cost about 5% of a thread and delay recovery by at most 100 ms.
 pub(super) const REJECTION_PERIOD_MS: u64 = 100;
 
-/// The gate of one log directory. Cheap to clone; all of the broker's clones share one clock.
+/// Briefly rejects large appends to a log directory after a write has failed for lack of space.
+/// Cheap to clone; all of the broker's clones share one clock.
 #[derive(Debug, Clone, Default)]
 pub struct FullDiskGate(Arc<Mutex<Option<FailedWrite>>>);
 
@@ -70,7 +71,10 @@ impl Owner {
     pub(super) fn may_have_space(&mut self, bytes: u64) -> bool {
         let admits = self.dir.full_disk_gate.admits(bytes, self.now());
         if !admits {
-            self.mark_out_of_space(&"an append of this size has just found no free space", true);
+            self.mark_out_of_space(
+                &"an append of a similar size recently failed for lack of free space",
+                true,
+            );
         }
         admits
     }
@@ -79,13 +83,14 @@ impl Owner {
     fn mark_out_of_space(&mut self, cause: &dyn Display, disk_is_full: bool) {
         if !std::mem::replace(&mut self.lacks_space, true) {
             if disk_is_full {
-                tracing::error!(partition = %self.name, %cause, "the disk is full: no append is taken until there is free space; shorten retention or delete records");
+                tracing::error!(partition = %self.name, %cause, "the disk is full: appends are rejected until there is free space; shorten \
+                     retention or delete records");
             } else {
                 tracing::error!(partition = %self.name, %cause, "appends fail because a system resource is exhausted; if there are too many \
                      open files, raise the limit (ulimit -n)");
             }
             self.publish();
-            self.dir.retention.found_no_space();
+            self.dir.retention.report_disk_full();
         }
     }
 
@@ -118,13 +123,13 @@ mod tests {
     #[test]
     fn consecutive_attempts_are_logarithmically_bounded() {
         let gate = FullDiskGate::default();
-        let mut tries = 0;
+        let mut attempts = 0;
         for bytes in (0..=100_000_u64).rev() {
             if gate.admits(bytes, MonotonicTime(1)) {
-                tries += 1;
+                attempts += 1;
                 gate.record_failure(bytes, MonotonicTime(1));
             }
         }
-        assert!((10..=20).contains(&tries), "{tries}");
+        assert!((10..=20).contains(&attempts), "{attempts}");
     }
 }

@@ -35,7 +35,8 @@ use super::{
 use crate::byte_budget::{ByteBudget, ByteShare};
 use crate::codec_work::CodecWork;
 
-/// What one waiting append costs beside its bytes, so that many small ones are bounded, too.
+/// The bytes charged for each queued append in addition to its size, so that the number of small
+/// appends is also bounded.
 const WAITER_BYTES: usize = 1024;
 
 /// How long the caller waits beyond its timeout before it treats the owner as stuck.
@@ -53,12 +54,12 @@ struct Inner {
     name: Arc<str>,
     mailbox: Arc<Mailbox>,
     status: watch::Receiver<PartitionStatus>,
-    /// With the bound on reads that wait for its directory.
+    /// The log reader, and the limit on concurrent disk reads in its log directory.
     reader: (LogReader, DiskReads),
     /// When the owner started, and the log's size at that time.
     opened: (Instant, u64),
     parked_fetches: Arc<ParkedFetches>,
-    /// The broker's bound on waiting appends, and the partition's own.
+    /// The broker's and the partition's byte budgets for queued appends, in that order.
     budgets: [Arc<ByteBudget>; 2],
     codecs: CodecWork,
 }
@@ -69,16 +70,16 @@ impl Drop for Inner {
     }
 }
 
-/// What a replica's owner starts from.
+/// The initial state of a replica's owner.
 #[derive(Debug)]
 pub struct PartitionStart {
     /// The partition.
     pub id: TopicIdPartition,
     /// The topic name and partition index.
     pub topic: TopicPartition,
-    /// The log, recovered.
+    /// The recovered log.
     pub log: Log,
-    /// The high watermark of the last run.
+    /// The high watermark from the broker's previous run.
     pub high_watermark: Offset,
     /// The topic's settings.
     pub settings: TopicSettings,
@@ -174,7 +175,7 @@ impl PartitionHandle {
         handle
     }
 
-    /// The partition.
+    /// Returns the topic id and partition index.
     #[must_use]
     pub fn id(&self) -> TopicIdPartition {
         self.0.id
@@ -192,13 +193,13 @@ impl PartitionHandle {
         &self.0.topic
     }
 
-    /// How large the log is, and how fast it has grown since it was opened.
+    /// Returns the log's size and its average growth rate since it was opened.
     #[must_use]
     pub fn size(&self) -> ReplicaSize {
-        let (since, before) = self.0.opened;
+        let (opened_at, initial_bytes) = self.0.opened;
         let bytes = self.0.reader.0.bytes();
-        let growth = u128::from(bytes.saturating_sub(before));
-        let rate = growth * 1_000 / since.elapsed().as_millis().max(1);
+        let growth = u128::from(bytes.saturating_sub(initial_bytes));
+        let rate = growth * 1_000 / opened_at.elapsed().as_millis().max(1);
         ReplicaSize {
             partition: self.0.id,
             bytes,
@@ -218,8 +219,8 @@ impl PartitionHandle {
 
     /// Returns whether the owner exited without publishing `Stopped`.
     pub(crate) fn is_abandoned(&self) -> bool {
-        let is_over = self.0.status.has_changed().is_err();
-        is_over && self.0.status.borrow().role != PartitionRole::Stopped
+        let has_exited = self.0.status.has_changed().is_err();
+        has_exited && self.0.status.borrow().role != PartitionRole::Stopped
     }
 
     /// Appends a client's batches in order, and waits up to `timeout` for the requested `acks`.
@@ -317,11 +318,11 @@ impl PartitionHandle {
         Ok([partition_share, broker_share])
     }
 
-    /// The bounds of the log, as consumers may rely on them.
+    /// Returns the log's offsets as they may be reported to consumers.
     ///
     /// # Errors
-    /// This broker does not lead; or it has begun to and does not know yet how far its
-    /// predecessors' records are committed (`OFFSET_NOT_AVAILABLE`, retriable).
+    /// Fails if this broker is not the leader. Fails with the retriable `OFFSET_NOT_AVAILABLE` if
+    /// it is a new leader whose high watermark has not yet reached the start of its epoch.
     pub fn offsets(&self) -> Result<PartitionOffsets, PartitionError> {
         let leader_epoch = self.ensure_leader()?;
         let status = self.status();
@@ -339,23 +340,24 @@ impl PartitionHandle {
         })
     }
 
-    /// Passes the newest metadata on to the owner; `false` when it has ended.
+    /// Sends the latest assignment to the owner. Returns `false` if the owner has stopped.
     pub async fn assign(&self, assignment: Assignment) -> bool {
         self.send(Event::Assign(Box::new(assignment))).await
     }
 
-    /// Ends the owner and waits for it.
+    /// Stops the owner and waits for it to close the log.
     ///
     /// # Errors
-    /// The log could not be made durable; the directory was not closed cleanly.
-    pub async fn close(&self, how: CloseMode) -> Result<(), String> {
+    /// Fails if the owner has already stopped or the log could not be synced. The directory then
+    /// does not count as cleanly closed.
+    pub async fn close(&self, mode: CloseMode) -> Result<(), String> {
         let (reply, closed) = oneshot::channel();
-        if !self.send(Event::Close(how, reply)).await {
-            return Err("its task had ended before".to_owned());
+        if !self.send(Event::Close(mode, reply)).await {
+            return Err("the partition's task had already stopped".to_owned());
         }
-        closed
-            .await
-            .unwrap_or_else(|_| Err("its task ended without closing the log".to_owned()))
+        closed.await.unwrap_or_else(|_| {
+            Err("the partition's task ended without closing the log".to_owned())
+        })
     }
 
     /// Sends an event and returns `false` if the owner has stopped. Yields cooperatively, because

@@ -16,7 +16,7 @@ use crate::blocking::{self, BlockingTaskError};
 
 /// The maximum concurrent disk reads per directory. It saturates a disk, yet a hung disk occupies
 /// few of the runtime's 512 blocking threads.
-const WAITING_MAX: usize = 32;
+const CONCURRENT_READS_MAX: usize = 32;
 
 /// A log directory counts as stalled while one of its reads has been running for this long.
 const STALLED_AFTER: Duration = Duration::from_millis(500);
@@ -38,10 +38,11 @@ impl Default for DiskReads {
 }
 
 impl DiskReads {
-    /// `has_siblings` says whether the broker has more than one log directory.
+    /// Creates the read limit for one log directory. `has_siblings` is true if the broker has other
+    /// log directories.
     pub(crate) fn new(has_siblings: bool) -> Self {
         Self {
-            permits: Arc::new(Semaphore::new(WAITING_MAX)),
+            permits: Arc::new(Semaphore::new(CONCURRENT_READS_MAX)),
             running: Arc::default(),
             has_siblings,
         }
@@ -123,13 +124,14 @@ impl PartitionHandle {
         self.disk_reads().run(move || read(&reader)).await
     }
 
-    /// Completes when reads from this partition's log directory are stalled, so that a request can go on with the
-    /// partitions in other directories. Never completes on a broker with one log directory.
+    /// Completes when reads from this partition's log directory are stalled, so that a request can
+    /// continue with the partitions in other directories. Never completes on a broker with one log
+    /// directory.
     pub async fn directory_stalled(&self) {
         self.disk_reads().stalled().await;
     }
 
-    /// Whether the broker has another log directory besides this partition's.
+    /// Returns whether the broker has another log directory besides this partition's.
     pub(crate) fn has_sibling_directories(&self) -> bool {
         self.disk_reads().has_siblings
     }
@@ -152,7 +154,7 @@ mod tests {
             tokio::time::advance(STALLED_AFTER).await;
             assert_eq!(is_stalled(), has_siblings);
             release.send(()).unwrap();
-            let all = u32::try_from(WAITING_MAX).unwrap();
+            let all = u32::try_from(CONCURRENT_READS_MAX).unwrap();
             drop(reads.permits.acquire_many(all).await.unwrap());
             assert!(!is_stalled());
         }

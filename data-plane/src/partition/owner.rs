@@ -30,7 +30,8 @@ use super::status::{PartitionRole, PartitionStatus};
 use super::{BrokerShared, DirShared, TopicSettings};
 use crate::byte_budget::ByteShare;
 
-/// Most events that are taken from the mailbox at once; their appends become one write.
+/// The maximum number of events taken from the mailbox at once. Adjacent appends among them are
+/// combined into one write.
 const EVENTS_MAX: usize = 256;
 
 /// An append that is in the log and waits for its acknowledgement.
@@ -78,7 +79,7 @@ pub(super) struct Owner {
     pub(super) delayed_for_replicas: DelayedAppends,
     /// Appends that wait for a flush.
     pub(super) delayed_for_disk: DelayedAppends,
-    /// The partition is new, and not every replica is known to be there yet.
+    /// Whether the partition is new and some of its replicas may not have been created yet.
     pub(super) awaits_replicas: bool,
     pub(super) next_waiter: u64,
     pub(super) flushing: Option<Flushing>,
@@ -92,7 +93,7 @@ pub(super) struct Owner {
     /// Replies to the fetcher that wait for a sync.
     pub(super) synced_replies: Vec<SyncedReply>,
     pub(super) catch_up_window: CatchUpWindow,
-    /// The last append found no free space on the disk, in whatever role.
+    /// Whether the last append, as leader or follower, failed because the disk was full.
     pub(super) lacks_space: bool,
     /// Deletions of records that wait for the in-sync replicas.
     pub(super) deletions: Vec<PendingDeletion>,
@@ -109,8 +110,8 @@ pub(super) struct Owner {
 }
 
 impl Owner {
-    /// Runs until there is nothing to do, the replica is closed or every handle is gone. The owner is boxed, because the
-    /// task's future would otherwise hold it twice.
+    /// Runs until the owner is idle, the replica is closed or every handle is dropped. The owner is
+    /// boxed, because the task's future would otherwise hold it twice.
     pub(super) async fn run(mut self: Box<Self>) {
         let mut events = Vec::new();
         let closing = loop {
@@ -180,7 +181,7 @@ impl Owner {
             match event {
                 Event::Append(_) => {}
                 Event::FollowerFetch(request) => self.follower_fetch(*request),
-                Event::Fetched(fetched) => self.on_fetch_response(*fetched),
+                Event::Fetched(fetched) => self.fetched(*fetched),
                 // Wait for the sync, or the leader would park a fetch with a stale flushed end
                 // offset.
                 Event::GetFetchPosition(reply) => self.reply_when_synced(reply, false, true),
@@ -206,7 +207,7 @@ impl Owner {
                     self.publish();
                 }
                 Event::DirFailed => self.fail("the log directory has failed"),
-                Event::Close(how, reply) => closing = Some((how, reply)),
+                Event::Close(mode, reply) => closing = Some((mode, reply)),
             }
         }
         self.append(appends);
@@ -222,12 +223,13 @@ impl Owner {
     }
 
     fn next_deadline(&self) -> Option<MonotonicTime> {
-        let core = match &self.role {
+        let role_deadline = match &self.role {
             Role::Leader(leader) => leader.next_deadline(self.now()),
             Role::Idle(Some(suspended)) => suspended.next_deadline(),
             _ => None,
         };
-        core.into_iter()
+        role_deadline
+            .into_iter()
             .chain(self.flush_deadline())
             .chain(self.deletion_deadline())
             .min()
@@ -291,15 +293,15 @@ impl Owner {
             lacks_space: self.lacks_space,
         };
         let bounds = |status: &PartitionStatus| (status.high_watermark, status.log_start);
-        let mut have_moved = false;
+        let mut bounds_changed = false;
         self.status.send_if_modified(|published| {
             let differs = *published != latest;
-            have_moved = bounds(published) != bounds(&latest);
+            bounds_changed = bounds(published) != bounds(&latest);
             *published = latest;
             differs
         });
-        if have_moved {
-            self.parked_fetches.bounds_have_moved();
+        if bounds_changed {
+            self.parked_fetches.mark_bounds_changed();
         }
         if role == PartitionRole::Failed {
             self.broker.alarms.failed.raise();
@@ -365,8 +367,8 @@ async fn collect_ready_events(inbox: &Inbox, events: &mut Vec<Event>) {
 }
 
 /// Rejects the appends left in a closed mailbox as unwritten, so that callers can retry elsewhere.
-fn reject_remaining(name: &str, left: Vec<Event>) {
-    for event in left {
+fn reject_remaining(name: &str, remaining: Vec<Event>) {
+    for event in remaining {
         if let Event::Append(request) = event {
             let error = KafkaError::NotLeaderOrFollower;
             let rejection = append_rejected(name, error, Outcome::NothingWritten);
@@ -382,14 +384,16 @@ async fn sleep_until(deadline: Option<tokio::time::Instant>) {
     }
 }
 
-/// Ends the log; syncing may block, so it happens off the runtime.
+/// Closes or discards the log on a blocking thread, because syncing may block.
 async fn close(log: Log, closing: CloseMode) -> Result<(), String> {
-    let ended = tokio::task::spawn_blocking(move || match closing {
+    let close_task = tokio::task::spawn_blocking(move || match closing {
         CloseMode::Clean => log.close().map(drop).map_err(|error| error.to_string()),
         CloseMode::Discard => {
             log.discard();
             Ok(())
         }
     });
-    ended.await.unwrap_or_else(|error| Err(error.to_string()))
+    close_task
+        .await
+        .unwrap_or_else(|error| Err(error.to_string()))
 }

@@ -86,11 +86,11 @@ struct FollowerState {
     parked: Option<ParkedFetch>,
 }
 
-/// A fetch that found nothing.
+/// A fetch that is waiting because the leader had no new records for it.
 #[derive(Debug)]
 struct ParkedFetch {
     fetch: FollowerFetch,
-    /// The same fetch again would change nothing.
+    /// Whether repeating this fetch would leave the leader's state unchanged.
     settled: bool,
     /// Whether the waiter was already notified of changed offsets.
     has_moved: bool,
@@ -98,7 +98,7 @@ struct ParkedFetch {
 }
 
 impl ParkedFetch {
-    /// The same fetch again must reach the owner.
+    /// Marks the fetch as unsettled, so that a repeat of it goes to the owner.
     fn unsettle(&mut self, partition: TopicIdPartition) {
         if std::mem::take(&mut self.settled) {
             self.waiter.updates.lock().needs_owner.push(partition);
@@ -106,7 +106,7 @@ impl ParkedFetch {
     }
 }
 
-/// The followers of one leader; at most one entry for each replica.
+/// The fetch state of one partition's followers, with at most one entry per replica.
 #[derive(Debug)]
 pub(crate) struct ParkedFetches {
     partition: TopicIdPartition,
@@ -147,7 +147,7 @@ impl ParkedFetches {
                 Some(newer) if newer.waiter.sequence > sequence => newer.unsettle(self.partition),
                 slot => *slot = parked,
             },
-            None => add(&mut followers, (fetch.replica, None, parked)),
+            None => add_follower(&mut followers, (fetch.replica, None, parked)),
         }
     }
 
@@ -184,7 +184,7 @@ impl ParkedFetches {
         }
     }
 
-    /// The next fetch of each follower must reach the owner again.
+    /// Marks all parked fetches as unsettled, so that each follower's next fetch goes to the owner.
     pub(super) fn unsettle(&self) {
         for follower in self.followers.lock().iter_mut() {
             if let Some(parked) = &mut follower.parked {
@@ -195,7 +195,7 @@ impl ParkedFetches {
 
     /// Marks the high watermark or log start offset as changed for the next responses, without
     /// waking any fetch.
-    pub(super) fn bounds_have_moved(&self) {
+    pub(super) fn mark_bounds_changed(&self) {
         for follower in self.followers.lock().iter_mut() {
             if let Some(parked) = &mut follower.parked
                 && !std::mem::replace(&mut parked.has_moved, true)
@@ -205,7 +205,7 @@ impl ParkedFetches {
         }
     }
 
-    /// Forgets all followers of an ended leadership, after waking them.
+    /// Wakes all parked fetches and removes all followers. The owner calls this when its role ends.
     pub(super) fn clear(&self) {
         self.wake_all();
         self.followers.lock().clear();
@@ -235,21 +235,21 @@ impl ParkedFetches {
             .find(|follower| follower.replica == replica)
         else {
             let last_sent = Some((bounds, now));
-            add(&mut followers, (replica, last_sent, None));
+            add_follower(&mut followers, (replica, last_sent, None));
             return true;
         };
-        let is_known = follower.sent.is_some_and(|(sent, when)| {
-            sent == bounds && now.duration_since(when) < RESEND_BOUNDS_AFTER
+        let recently_sent = follower.sent.is_some_and(|(sent, sent_at)| {
+            sent == bounds && now.duration_since(sent_at) < RESEND_BOUNDS_AFTER
         });
-        if !is_known {
+        if !recently_sent {
             follower.sent = Some((bounds, now));
         }
-        !is_known
+        !recently_sent
     }
 }
 
 /// Adds a follower without spare capacity, because a broker has thousands of these lists.
-fn add(
+fn add_follower(
     followers: &mut Vec<FollowerState>,
     (replica, last_sent, parked): (BrokerId, Option<SentBounds>, Option<ParkedFetch>),
 ) {
@@ -331,7 +331,7 @@ mod tests {
         assert_eq!(
             new.take().needs_owner,
             [PARTITION],
-            "its position counts again"
+            "the owner must see the newer position again"
         );
         assert!(!followers.park_again(&fetch(5, 5), &new));
         followers.wake_all();
@@ -366,14 +366,14 @@ mod tests {
         assert_eq!(updates(), (1, 0));
         followers.park(fetch(5, 5), true, Arc::clone(&waiter));
         for _ in 0..2 {
-            followers.bounds_have_moved();
+            followers.mark_bounds_changed();
             followers.unsettle();
         }
         assert_eq!(updates(), (1, 1));
-        followers.bounds_have_moved();
+        followers.mark_bounds_changed();
         assert_eq!(updates(), (0, 0));
         assert!(followers.is_parked(BrokerId(2), Offset(5)));
-        followers.bounds_have_moved();
+        followers.mark_bounds_changed();
         assert_eq!(updates(), (0, 1));
     }
 

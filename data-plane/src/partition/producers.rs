@@ -1,4 +1,4 @@
-//! What a replica's log knows of the producers that write to it.
+//! Queries the producer state of a replica's log.
 
 use tokio::sync::oneshot;
 use trimaran_commit_log::SnapshotProducer;
@@ -9,17 +9,17 @@ use super::event::Event;
 use super::{PartitionHandle, PartitionRole};
 
 impl PartitionHandle {
-    /// What the log knows of the producers that write to it.
+    /// Returns the state of every producer that the log tracks.
     ///
     /// # Errors
-    /// The replica has failed or was closed.
+    /// Fails if the replica has failed or was closed.
     pub async fn producers(&self) -> Result<Vec<SnapshotProducer>, PartitionError> {
         if self.status().role == PartitionRole::Failed {
             return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
         }
         let (reply, receiver) = oneshot::channel();
         self.send(Event::AllProducers(reply)).await;
-        let ended = |_| not_serving(self.name(), KafkaError::NotLeaderOrFollower);
-        receiver.await.map_err(ended)
+        let owner_stopped = |_| not_serving(self.name(), KafkaError::NotLeaderOrFollower);
+        receiver.await.map_err(owner_stopped)
     }
 }

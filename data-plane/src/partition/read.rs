@@ -20,7 +20,7 @@ use super::status::{PartitionRole, PartitionStatus};
 pub struct Records {
     /// Whole batches, of which the first may start before the requested offset. Empty on timeout.
     pub bytes: Bytes,
-    /// First offset that may not be read yet.
+    /// The high watermark, which is the first offset that consumers may not read.
     pub high_watermark: Offset,
     /// The last stable offset, which bounds `read_committed` reads.
     pub last_stable: Offset,
@@ -33,11 +33,12 @@ pub struct Records {
 }
 
 impl PartitionHandle {
-    /// Reads committed records from `query.offset` on; waits for them at most `query.wait_ms`.
+    /// Reads committed records starting at `query.offset`, waiting up to `query.wait_ms` for them.
     ///
     /// # Errors
-    /// `OFFSET_OUT_OF_RANGE` with the log's bounds; `NOT_LEADER_OR_FOLLOWER`, also
-    /// when the leadership ends while the read waits; `KAFKA_STORAGE_ERROR`.
+    /// Fails with `OFFSET_OUT_OF_RANGE` (including the log's bounds) or `KAFKA_STORAGE_ERROR`.
+    /// Fails with `NOT_LEADER_OR_FOLLOWER` if the replica is not the leader or loses leadership
+    /// while the read waits.
     pub async fn read(&self, query: &ReadQuery) -> Result<Records, PartitionError> {
         self.read_as(PartitionRole::Leader, query).await
     }
@@ -124,7 +125,8 @@ impl PartitionHandle {
         Ok(leader_epoch)
     }
 
-    /// The records from the offset on and before `end`, as many as one read gives.
+    /// Reads the records from `query.offset` up to `end` (exclusive), within the byte limit of one
+    /// read.
     async fn read_below(
         &self,
         query: &ReadQuery,
@@ -207,7 +209,7 @@ fn end_offset_of(bytes: &Bytes) -> Option<Offset> {
     last_batch(bytes).map(|last| last.next_offset())
 }
 
-/// The header of the last of some whole batches.
+/// Returns the header of the last batch in `bytes`, which must hold whole batches.
 #[must_use]
 pub fn last_batch(bytes: &Bytes) -> Option<BatchHeader> {
     let mut rest: &[u8] = bytes;

@@ -1,4 +1,5 @@
-//! The owner's part in compaction: it swaps cleaned segments in, and keeps the log's purged end (ADR 0030).
+//! The owner's part in compaction: it swaps in cleaned segments and tracks the log's purged end
+//! offset (ADR 0030).
 
 use tokio::sync::oneshot;
 use trimaran_commit_log::{
@@ -14,11 +15,11 @@ use super::role::Role;
 use super::{PartitionHandle, PartitionRole};
 
 impl PartitionHandle {
-    /// Has the owner swap a cleaned segment in, and waits for it. Not for a thread of the runtime.
+    /// Makes the owner swap in a cleaned segment. Blocks, so do not call it on a runtime thread.
     ///
     /// # Errors
-    /// Those of [`trimaran_commit_log::Log::replace_segments`]; an owner that has ended counts as a
-    /// changed log.
+    /// Fails like [`trimaran_commit_log::Log::replace_segments`], and with `ReplaceError::Changed`
+    /// if the owner has stopped.
     pub(crate) fn replace_segments_blocking(
         &self,
         cleaned: CleanedSegment,
@@ -42,16 +43,17 @@ impl PartitionHandle {
             .flatten()
     }
 
-    /// The offset from which the cleaner must keep tombstones and markers for a follower that is still copying.
-    /// Blocks, so it must not run on a thread of the runtime.
+    /// Returns the offset from which the cleaner must retain tombstones and markers for a follower
+    /// that is still catching up. Blocks, so do not call it on a runtime thread.
     pub(crate) fn purge_limit_blocking(&self) -> Option<Offset> {
         let (reply, limit) = oneshot::channel();
         self.send_blocking(Event::PurgeLimit(reply));
-        // An owner that has ended rejects the swap anyway.
+        // If the owner has stopped, the limit is irrelevant because the segment swap will fail.
         limit.blocking_recv().ok().flatten()
     }
 
-    /// Whether the log can be cleaned: its owner lives and its disk works.
+    /// Returns whether the log can be cleaned, which requires that the replica has neither failed
+    /// nor stopped.
     pub(crate) fn is_in_service(&self) -> bool {
         !matches!(
             self.status().role,
@@ -91,11 +93,12 @@ impl Owner {
         });
     }
 
-    /// The purged end that this follower must record before it appends the fetched batches; `None` if the recorded
-    /// one covers them.
+    /// Returns the purged end offset that this follower must record before it appends the fetched
+    /// batches, or `None` if the recorded offset already covers them.
     ///
-    /// Any record that is missing from the batches may have been a tombstone or a marker. The leader's high
-    /// watermark bounds all later ones, so a long copy records the offset once instead of for each fetch.
+    /// Any record that is missing from the batches may have been a tombstone or a marker. The
+    /// leader's high watermark bounds all later gaps, so a long catch-up records the offset once
+    /// instead of on every fetch.
     pub(super) fn inherited_purged_end(&self, fetched: &FetchPartitionResult) -> Option<Offset> {
         let mut compacted_end = None;
         let (mut rest, mut expected) = (&fetched.records[..], self.log.log_end());
@@ -121,7 +124,7 @@ impl Owner {
         );
         // Truncation removes the newest segments first, so a crash leaves a valid prefix of the log.
         self.log.truncate_to(self.log.log_start())?;
-        // This also forgets transactions that began below the log start.
+        // This also discards the state of transactions that began below the log start offset.
         self.log.truncate_fully_and_start_at(Offset::ZERO)
     }
 }

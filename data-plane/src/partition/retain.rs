@@ -49,7 +49,7 @@ impl PartitionHandle {
         receiver.await.ok().flatten()
     }
 
-    /// Takes segments out of the log that end at or below `durable_start`.
+    /// Removes the segments that end at or below `durable_start` from the log.
     pub(crate) async fn delete_segments(&self, durable_start: Offset) -> Option<DeletedSegments> {
         let (reply, receiver) = oneshot::channel();
         let event = Event::DeleteSegments(Box::new((durable_start, reply)));
@@ -139,10 +139,10 @@ struct Inner {
 /// The requests since retention last checked.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct RetentionRequests {
-    /// Replicas of which whole segments lie below the log start.
+    /// The replicas that have whole segments below their log start offset.
     pub(crate) records_deleted: BTreeSet<TopicIdPartition>,
-    /// An append found the disk full.
-    pub(crate) found_no_space: bool,
+    /// Whether an append failed because the disk was full.
+    pub(crate) disk_full: bool,
 }
 
 impl RetentionTrigger {
@@ -152,8 +152,8 @@ impl RetentionTrigger {
         });
     }
 
-    pub(super) fn found_no_space(&self) {
-        self.trigger(|requests| requests.found_no_space = true);
+    pub(super) fn report_disk_full(&self) {
+        self.trigger(|requests| requests.disk_full = true);
     }
 
     fn trigger(&self, update: impl FnOnce(&mut RetentionRequests)) {

@@ -9,11 +9,12 @@ use super::PartitionRole;
 /// The replica's role.
 #[derive(Debug)]
 pub(super) enum Role {
-    /// No leader is known. Appends of this replica's own leadership may wait for it to lead again.
+    /// No leader is known. Pending appends from this replica's last leadership are suspended in
+    /// case it is re-elected.
     Idle(Option<Suspended>),
     Leader(Box<Leader>),
     Follower(Box<Follower>),
-    /// Out of service until the process ends.
+    /// The replica is out of service until the broker restarts.
     Failed,
 }
 
@@ -40,7 +41,7 @@ impl Role {
         u64::try_from(lag).unwrap_or(0)
     }
 
-    /// The leader epoch that the replica acts in.
+    /// Returns the leader epoch in which the replica leads or follows.
     pub(super) fn leader_epoch(&self) -> Option<LeaderEpoch> {
         match self {
             Self::Leader(leader) => Some(leader.leader_epoch()),

@@ -14,16 +14,16 @@ use crate::config::ReplicationConfig;
 use crate::failures::Failures;
 use crate::isr_changes::IsrChanges;
 
-/// What all replicas of a broker share. Cheap to clone.
+/// The state shared by all replicas of a broker. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct BrokerShared {
-    /// The broker.
+    /// This broker's id.
     pub broker_id: BrokerId,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max_ms: u64,
     /// `replica.lag.bytes.max`.
     pub lag_bytes_max: u64,
-    /// Bounds the appends that wait for an acknowledgement, of all partitions together.
+    /// The byte budget for unacknowledged appends across all partitions.
     pub append_budget: Arc<ByteBudget>,
     /// The limit for one partition, so that it cannot exhaust the shared budget.
     pub partition_append_bytes_max: usize,
@@ -33,11 +33,11 @@ pub struct BrokerShared {
     pub isr_changes: IsrChanges,
     /// The broker's clock.
     pub clock: Clock,
-    /// Raised by replicas in trouble.
+    /// The alarms that replicas raise when they fail, stop or run out of disk space.
     pub alarms: Arc<Alarms>,
-    /// Which partitions are written to.
+    /// Tracks which partitions clients have recently written to.
     pub written: Arc<RecentWrites>,
-    /// Where replicas record failures that persist.
+    /// The registry in which replicas record persistent failures.
     pub failures: Arc<Failures>,
 }
 
@@ -61,10 +61,10 @@ impl BrokerShared {
     }
 }
 
-/// What the replicas in one log directory share. Cheap to clone.
+/// The state shared by the replicas in one log directory. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct DirShared {
-    /// The directory.
+    /// The log directory's id.
     pub directory_id: DirectoryId,
     /// Syncs the directory's logs.
     pub flusher: Arc<Flusher>,

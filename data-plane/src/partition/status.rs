@@ -6,15 +6,15 @@ use trimaran_types::{LeaderEpoch, Offset};
 /// The role of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PartitionRole {
-    /// It takes appends and serves reads.
+    /// The replica accepts appends and serves reads.
     Leader,
-    /// It replicates from the leader.
+    /// The replica fetches from the leader.
     Follower,
     /// The partition has no leader, or the replica was not assigned yet.
     Idle,
-    /// It is out of service: its log cannot be used.
+    /// The replica is out of service because its log is unusable.
     Failed,
-    /// Its owner has ended.
+    /// The replica's owner has stopped.
     Stopped,
 }
 
@@ -23,28 +23,29 @@ pub enum PartitionRole {
 pub struct PartitionStatus {
     /// The current role.
     pub role: PartitionRole,
-    /// The leader epoch that it acts in.
+    /// The leader epoch in which the replica leads or follows.
     pub leader_epoch: Option<LeaderEpoch>,
     /// The log start offset.
     pub log_start: Offset,
-    /// First offset that consumers may not read yet, as far as this replica knows.
+    /// The high watermark known to this replica. Consumers may read only below it.
     pub high_watermark: Offset,
     /// How far a follower is behind the leader's last reported high watermark.
     pub lag: u64,
-    /// The first offset of a transaction that is open, or whose end is not committed.
+    /// The first offset of the earliest transaction that is open or whose marker is not yet
+    /// committed.
     pub first_unstable: Option<Offset>,
-    /// Everything below is on this broker's disk.
+    /// The flushed end offset. All records below it are synced to this broker's disk.
     pub flushed_end: Offset,
-    /// First unwritten offset.
+    /// The log end offset.
     pub log_end: Offset,
-    /// Where a leader's epoch began; while the high watermark is below, the end of what is
-    /// committed is not known (KIP-207).
+    /// The start offset of the leader's epoch. Until the high watermark reaches it, the leader does
+    /// not know the true committed offset (KIP-207).
     pub epoch_start: Option<Offset>,
-    /// Largest batch that the topic takes.
+    /// The maximum batch size that the topic accepts, in bytes.
     pub batch_bytes_max: usize,
     /// Whether records are acknowledged only after a sync.
     pub acks_require_sync: bool,
-    /// The topic is compacted, so every record must have a key.
+    /// Whether every record must have a key, because the topic is compacted.
     pub needs_keys: bool,
     /// Whether the last append failed for lack of disk space or file descriptors. A successful
     /// append clears it, as does free space detected while not leading. A role change does not.
@@ -52,7 +53,7 @@ pub struct PartitionStatus {
 }
 
 impl PartitionStatus {
-    /// First offset that a reader may not read yet.
+    /// Returns the first offset that a consumer with this isolation level may not read.
     pub fn end_for(&self, isolation: Isolation) -> Offset {
         match (isolation, self.first_unstable) {
             (Isolation::ReadCommitted, Some(unstable)) => self.high_watermark.min(unstable),

@@ -20,7 +20,7 @@ pub struct LogDefaults {
     pub log: LogConfig,
 }
 
-/// What a replica needs to know of its topic's configuration.
+/// The parts of a topic's configuration that a replica uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicSettings {
     /// The log's configuration.
@@ -72,7 +72,8 @@ impl TopicSettings {
         largest_batch(&self.log)
     }
 
-    /// What an acknowledgement counts: `flush.messages=1`, the default, means synced records.
+    /// Returns the durability that an acknowledgement requires. With the default
+    /// `flush.messages=1`, records must be synced.
     pub const fn durability(&self) -> Durability {
         if self.log.flush_messages <= 1 {
             Durability::Synced
@@ -88,7 +89,7 @@ pub fn batch_bytes_max(image: &MetadataImage, topic: &TopicName) -> usize {
     let log = LogConfig {
         segment_bytes: segment_bytes(|key| image.effective_config(topic, key))
             .unwrap_or(defaults.segment_bytes),
-        batch_bytes_max: number(image.effective_config(topic, "max.message.bytes"))
+        batch_bytes_max: parse_value(image.effective_config(topic, "max.message.bytes"))
             .unwrap_or(defaults.batch_bytes_max),
         ..defaults
     };
@@ -105,11 +106,11 @@ pub fn honoured_value<'a>(
     let (log, clamped) = log_config(&LogConfig::default(), setting_value).clamped();
     if key == "max.message.bytes" {
         let honoured = largest_batch(&log);
-        return (number::<usize>(configured)? != honoured).then_some(honoured as u64);
+        return (parse_value::<usize>(configured)? != honoured).then_some(honoured as u64);
     }
     if key == "internal.segment.bytes" {
         configured?;
-        return (number(configured) != Some(log.segment_bytes)).then_some(log.segment_bytes);
+        return (parse_value(configured) != Some(log.segment_bytes)).then_some(log.segment_bytes);
     }
     let bounds = clamped.iter().find(|bounds| bounds.name == key)?;
     Some(bounds.value.clamp(bounds.min, bounds.max))
@@ -127,16 +128,17 @@ fn log_config<'a>(
 ) -> LogConfig {
     LogConfig {
         segment_bytes: segment_bytes(&setting_value).unwrap_or(defaults.segment_bytes),
-        segment_ms: number(setting_value("segment.ms")).unwrap_or(defaults.segment_ms),
-        index_interval_bytes: number(setting_value("index.interval.bytes"))
+        segment_ms: parse_value(setting_value("segment.ms")).unwrap_or(defaults.segment_ms),
+        index_interval_bytes: parse_value(setting_value("index.interval.bytes"))
             .unwrap_or(defaults.index_interval_bytes),
-        index_bytes_max: number(setting_value("segment.index.bytes"))
+        index_bytes_max: parse_value(setting_value("segment.index.bytes"))
             .unwrap_or(defaults.index_bytes_max),
-        batch_bytes_max: number(setting_value("max.message.bytes"))
+        batch_bytes_max: parse_value(setting_value("max.message.bytes"))
             .unwrap_or(defaults.batch_bytes_max),
-        flush_messages: number(setting_value("flush.messages")).unwrap_or(defaults.flush_messages),
-        // Kafka's spelling of "never" needs no timer.
-        flush_ms: number(setting_value("flush.ms")).filter(|ms| *ms < i64::MAX.unsigned_abs()),
+        flush_messages: parse_value(setting_value("flush.messages"))
+            .unwrap_or(defaults.flush_messages),
+        // Kafka uses `i64::MAX` for "never", which needs no timer.
+        flush_ms: parse_value(setting_value("flush.ms")).filter(|ms| *ms < i64::MAX.unsigned_abs()),
         timestamp_type: match setting_value("message.timestamp.type") {
             Some("LogAppendTime") => TimestampType::LogAppendTime,
             _ => TimestampType::CreateTime,
@@ -144,24 +146,25 @@ fn log_config<'a>(
         compacted: has_policy(setting_value("cleanup.policy"), "compact")
             .unwrap_or(defaults.compacted),
         deletes: has_policy(setting_value("cleanup.policy"), "delete").unwrap_or(defaults.deletes),
-        segment_jitter_ms: number(setting_value("segment.jitter.ms"))
+        segment_jitter_ms: parse_value(setting_value("segment.jitter.ms"))
             .unwrap_or(defaults.segment_jitter_ms),
-        retention_ms: limit(setting_value("retention.ms")).unwrap_or(defaults.retention_ms),
-        retention_bytes: limit(setting_value("retention.bytes"))
+        retention_ms: parse_limit(setting_value("retention.ms")).unwrap_or(defaults.retention_ms),
+        retention_bytes: parse_limit(setting_value("retention.bytes"))
             .unwrap_or(defaults.retention_bytes),
-        file_delete_delay_ms: number(setting_value("file.delete.delay.ms"))
+        file_delete_delay_ms: parse_value(setting_value("file.delete.delay.ms"))
             .unwrap_or(defaults.file_delete_delay_ms),
-        compaction_lag_ms_max: number(setting_value("max.compaction.lag.ms"))
+        compaction_lag_ms_max: parse_value(setting_value("max.compaction.lag.ms"))
             .unwrap_or(defaults.compaction_lag_ms_max),
-        preallocate: number(setting_value("preallocate")).unwrap_or(defaults.preallocate),
+        preallocate: parse_value(setting_value("preallocate")).unwrap_or(defaults.preallocate),
         ..defaults.clone()
     }
 }
 
-/// The segment size that is set: `internal.segment.bytes` overrides `segment.bytes`.
-fn segment_bytes<'a>(set: impl Fn(&str) -> Option<&'a str>) -> Option<u64> {
-    let internal = limit(set("internal.segment.bytes")).map(Option::unwrap_or_default);
-    internal.or_else(|| number(set("segment.bytes")))
+/// Returns the configured segment size. `internal.segment.bytes` overrides `segment.bytes`.
+fn segment_bytes<'a>(setting_value: impl Fn(&str) -> Option<&'a str>) -> Option<u64> {
+    let internal =
+        parse_limit(setting_value("internal.segment.bytes")).map(Option::unwrap_or_default);
+    internal.or_else(|| parse_value(setting_value("segment.bytes")))
 }
 
 /// Returns whether `policy` includes `expected`, or `None` if it is unset.
@@ -170,11 +173,11 @@ fn has_policy(policy: Option<&str>, expected: &str) -> Option<bool> {
 }
 
 /// Parses a limit, where a negative number means unlimited.
-fn limit(value: Option<&str>) -> Option<Option<u64>> {
-    number::<i64>(value).map(|value| u64::try_from(value).ok())
+fn parse_limit(value: Option<&str>) -> Option<Option<u64>> {
+    parse_value::<i64>(value).map(|value| u64::try_from(value).ok())
 }
 
-fn number<T: std::str::FromStr>(value: Option<&str>) -> Option<T> {
+fn parse_value<T: std::str::FromStr>(value: Option<&str>) -> Option<T> {
     value?.trim().parse().ok()
 }
 
@@ -191,7 +194,7 @@ mod tests {
 
     use super::*;
 
-    /// A topic of one partition, with these settings.
+    /// Builds an image that has one single-partition topic with these settings.
     fn image_with(name: &TopicName, settings: &[(&str, &str)]) -> MetadataImage {
         let uuid = uuid::Uuid::from_u128(1);
         let (topic_id, directory) = (TopicId::from_uuid(uuid), DirectoryId::from_uuid(uuid));
@@ -241,7 +244,7 @@ mod tests {
             })
         }));
         let image = MetadataImage::default().replay_pending(&records);
-        image.expect("records that fit")
+        image.expect("the records are valid")
     }
 
     fn settings_with(settings: &[(&str, &str)]) -> (MetadataImage, TopicName, TopicSettings) {
@@ -281,21 +284,27 @@ mod tests {
 
     #[test]
     fn advertised_defaults_match_the_effective_defaults() {
-        let set = |setting: &trimaran_metadata::settings::TopicSetting| {
+        let name_and_default = |setting: &trimaran_metadata::settings::TopicSetting| {
             Some((setting.name, setting.default?))
         };
-        let shown: Vec<_> = TOPIC_SETTINGS.iter().filter_map(set).collect();
+        let advertised: Vec<_> = TOPIC_SETTINGS.iter().filter_map(name_and_default).collect();
         let (_, _, nothing_set) = settings_with(&[]);
-        let (_, _, mut all_set) = settings_with(&shown);
-        // Kafka's largest number of milliseconds is "never" as well.
+        let (_, _, mut all_set) = settings_with(&advertised);
+        // `i64::MAX` milliseconds also means "never".
         let never = i64::MAX.unsigned_abs();
         assert_eq!(all_set.log.compaction_lag_ms_max, never);
         assert!(nothing_set.log.compaction_lag_ms_max >= never);
         all_set.log.compaction_lag_ms_max = nothing_set.log.compaction_lag_ms_max;
         assert_eq!(all_set, nothing_set);
-        let default = |name| shown.iter().find(|(known, _)| *known == name).unwrap().1;
+        let default = |name| {
+            advertised
+                .iter()
+                .find(|(setting_name, _)| *setting_name == name)
+                .unwrap()
+                .1
+        };
         let compaction = CompactionSettings::default();
-        for (name, holds) in [
+        for (name, effective) in [
             (
                 "delete.retention.ms",
                 compaction.delete_retention_ms.to_string(),
@@ -306,7 +315,7 @@ mod tests {
                 compaction.dirty_ratio_min.to_string(),
             ),
         ] {
-            assert_eq!(default(name), holds, "{name}");
+            assert_eq!(default(name), effective, "{name}");
         }
     }
 
@@ -341,13 +350,13 @@ mod tests {
                 settings_with(&[("segment.bytes", "2000000"), (key, value)]);
             assert_eq!(settings.log.segment_bytes, expected);
             assert_eq!(batch_bytes_max(&image, &name) as u64, expected);
-            let set = |key: &str| image.effective_config(&name, key);
-            assert_eq!(honoured_value(set, key), honoured);
+            let setting_value = |key: &str| image.effective_config(&name, key);
+            assert_eq!(honoured_value(setting_value, key), honoured);
         }
     }
 
     #[test]
-    fn a_batch_fits_a_segment() {
+    fn segment_size_limits_the_batch_size() {
         let (image, name, settings) = settings_with(&[("segment.bytes", "2000")]);
         assert_eq!(batch_bytes_max(&image, &name), 2000);
         assert_eq!(settings.batch_bytes_max(), 2000);

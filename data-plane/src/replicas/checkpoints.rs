@@ -17,19 +17,19 @@ use super::{DataDir, Replicas};
 use crate::partition::{Event, PartitionHandle, PartitionRole, PartitionStatus};
 
 /// How stale the recorded flushed end offsets may be after a power loss (ADR 0011).
-const FLUSHED_ENDS_EVERY: Duration = Duration::from_secs(1);
+const FLUSHED_ENDS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `replica.high.watermark.checkpoint.interval.ms`.
-const HIGH_WATERMARKS_EVERY: Duration = Duration::from_secs(5);
+const HIGH_WATERMARKS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// `log.flush.offset.checkpoint.interval.ms`.
-const RECOVERY_POINTS_EVERY: Duration = Duration::from_secs(60);
+const RECOVERY_POINTS_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The maximum number of logs that write a recovery point concurrently. Each syncs small files.
 const CONCURRENT_CHECKPOINTS_MAX: usize = 4;
 
-/// How long a round waits for one log's recovery point. Then the disk is so slow that the other logs
-/// of the directory wait for the next round.
+/// How long a round waits for one log's recovery point. After a timeout, the directory's remaining
+/// logs are left for the next round, because the disk is too slow.
 const CHECKPOINT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The logs whose last checkpoint had nothing to do, with their status at that time.
@@ -46,22 +46,22 @@ impl Replicas {
     }
 
     async fn write_checkpoints_in(self: Arc<Self>, id: DirectoryId) {
-        let mut interval = tokio::time::interval(HIGH_WATERMARKS_EVERY);
+        let mut interval = tokio::time::interval(HIGH_WATERMARKS_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         interval.tick().await;
         let mut idle_logs = IdleLogs::default();
-        let mut recovery_points_due = Instant::now() + RECOVERY_POINTS_EVERY;
+        let mut recovery_points_due = Instant::now() + RECOVERY_POINTS_INTERVAL;
         loop {
             let now = interval.tick().await;
-            let is_long_round = now >= recovery_points_due;
-            if is_long_round {
-                recovery_points_due = now + RECOVERY_POINTS_EVERY;
+            let includes_recovery_points = now >= recovery_points_due;
+            if includes_recovery_points {
+                recovery_points_due = now + RECOVERY_POINTS_INTERVAL;
                 self.advance_recovery_points(id, &mut idle_logs).await;
             }
             let replicas = Arc::clone(&self);
             let written = tokio::task::spawn_blocking(move || {
                 if let Some(dir) = replicas.dirs.get(id) {
-                    replicas.checkpoint_dir_now(dir, is_long_round);
+                    replicas.checkpoint_dir_now(dir, includes_recovery_points);
                 }
             });
             if let Err(error) = written.await {
@@ -76,14 +76,14 @@ impl Replicas {
     /// Checkpoints the logs of a directory. Logs that are unchanged since they were added to
     /// `idle_logs` are not woken.
     pub(super) async fn advance_recovery_points(&self, id: DirectoryId, idle_logs: &mut IdleLogs) {
-        let last = std::mem::take(idle_logs);
-        let is_here = |handle: &PartitionHandle| handle.directory_id() == id;
+        let previously_idle = std::mem::take(idle_logs);
+        let is_in_directory = |handle: &PartitionHandle| handle.directory_id() == id;
         let (unchanged, others): (Vec<_>, Vec<_>) = self
             .table
-            .open_where(is_here)
+            .open_where(is_in_directory)
             .into_iter()
             .map(|handle| (handle.status(), handle))
-            .partition(|(status, handle)| last.get(&handle.id()) == Some(status));
+            .partition(|(status, handle)| previously_idle.get(&handle.id()) == Some(status));
         idle_logs.extend(
             unchanged
                 .iter()
@@ -94,9 +94,7 @@ impl Replicas {
             .filter(|(status, _)| {
                 !matches!(status.role, PartitionRole::Failed | PartitionRole::Stopped)
             })
-            .map(|(status, handle)| async move {
-                (status, reach_recovery_point(&handle).await, handle)
-            });
+            .map(|(status, handle)| async move { (status, checkpoint_log(&handle).await, handle) });
         let mut checkpoints =
             futures_util::stream::iter(checkpoints).buffer_unordered(CONCURRENT_CHECKPOINTS_MAX);
         while let Some((status, outcome, handle)) = checkpoints.next().await {
@@ -117,7 +115,7 @@ impl Replicas {
 
     /// Periodically closes idle files and frees idle read buffers, which all directories share.
     async fn close_idle_files(&self) {
-        let mut interval = tokio::time::interval(RECOVERY_POINTS_EVERY);
+        let mut interval = tokio::time::interval(RECOVERY_POINTS_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         interval.tick().await;
         loop {
@@ -138,7 +136,7 @@ impl Replicas {
     }
 
     async fn sync_flushed_ends_in(self: Arc<Self>, id: DirectoryId) {
-        let mut interval = tokio::time::interval(FLUSHED_ENDS_EVERY);
+        let mut interval = tokio::time::interval(FLUSHED_ENDS_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             interval.tick().await;
@@ -150,13 +148,14 @@ impl Replicas {
             let synced = tokio::task::spawn_blocking(move || {
                 let synced = replicas.dirs.get(id).map(|dir| dir.dir.sync_flushed_ends());
                 if let Some(Err(error)) = synced {
-                    tracing::error!(%error, "cannot sync the file of flushed ends");
+                    tracing::error!(%error, "cannot sync the checkpoint of flushed end offsets");
                 }
             });
             if let Err(error) = synced.await {
                 tracing::error!(
                     %error,
-                    "cannot sync the file of flushed ends: a task has panicked, please report it"
+                    "cannot sync the checkpoint of flushed end offsets: a task has panicked, \
+                     please report it"
                 );
             }
         }
@@ -182,15 +181,15 @@ impl Replicas {
 
 /// The result of checkpointing one log.
 enum CheckpointOutcome {
-    /// There was something to write or to sync, or the log has ended.
+    /// The log had data to write or sync, or its owner has stopped.
     Written,
     /// The log had nothing to write.
     Idle,
-    /// The disk did not do it in time.
+    /// The checkpoint timed out.
     TooSlow,
 }
 
-async fn reach_recovery_point(handle: &PartitionHandle) -> CheckpointOutcome {
+async fn checkpoint_log(handle: &PartitionHandle) -> CheckpointOutcome {
     let (done, ended) = oneshot::channel();
     let checkpoint = async { handle.send(Event::Checkpoint(done)).await && ended.await.is_ok() };
     match tokio::time::timeout(CHECKPOINT_WAIT_MAX, checkpoint).await {

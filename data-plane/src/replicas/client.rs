@@ -34,7 +34,7 @@ impl Replicas {
                     .await
             }
             Some((writer, marker)) => {
-                let keeper = self.marker_keeper.get();
+                let keeper = self.marker_writer.get();
                 if let Some(keeper) = keeper.filter(|keeper| keeper.handles(partition)) {
                     return keeper.write(partition, writer, marker).await;
                 }
@@ -58,7 +58,7 @@ impl Replicas {
         timeout: Duration,
     ) -> Result<AppendResponse, PartitionError> {
         let handle = self.local_replica(partition)?;
-        let _counted = self.track_append(handle.topic())?;
+        let _in_flight = self.track_append(handle.topic())?;
         let order = AppendOrder::default();
         let appended = handle.append_ordered(order, origin, batches, acks, timeout);
         let result = appended.await;
@@ -79,17 +79,17 @@ impl Replicas {
         timeout: Duration,
     ) -> Result<AppendResponse, PartitionError> {
         let handle = self.local_replica(partition)?;
-        let _counted = self.track_append(handle.topic())?;
+        let _in_flight = self.track_append(handle.topic())?;
         let appended = handle.append_ordered(order, AppendOrigin::Client, batches, acks, timeout);
         let result = appended.await;
         self.observe_append(partition, acks, timeout, &result);
         result
     }
 
-    /// The producers in this broker's replica of a partition, whether it leads or follows.
+    /// Returns the producer state of this broker's replica, whether it is the leader or a follower.
     ///
     /// # Errors
-    /// This broker has no replica of it, or the replica has failed.
+    /// Fails if this broker has no replica of the partition or the replica has failed.
     pub async fn producers(
         &self,
         partition: TopicIdPartition,
@@ -97,12 +97,13 @@ impl Replicas {
         self.local_replica(partition)?.producers().await
     }
 
-    /// Reads from a partition that this broker leads; see [`PartitionHandle::read`].
+    /// Reads from a partition that this broker leads.
     ///
     /// # Errors
-    /// As there, and `NOT_LEADER_OR_FOLLOWER` when this broker has no replica. That an offset lies
-    /// beyond the log's end is reported only after the controllers or the followers confirm that this
-    /// broker leads; `OFFSET_NOT_AVAILABLE` while neither can.
+    /// Fails like [`PartitionHandle::read`], and with `NOT_LEADER_OR_FOLLOWER` if this broker has
+    /// no replica. An offset beyond the log end is reported as out of range only after the
+    /// controllers or the followers confirm this broker's leadership. If neither can, the read
+    /// fails with `OFFSET_NOT_AVAILABLE`.
     pub async fn read(
         &self,
         partition: TopicIdPartition,
@@ -134,20 +135,22 @@ impl Replicas {
         from: Offset,
         before: Offset,
     ) {
-        // After the read: see `Replicas::report_suspect`.
+        // Report only after the read has completed; see `Replicas::report_suspect`.
         if is_damaged(handle, from, before).await {
             self.report_suspect(handle);
         }
     }
 
-    /// The bounds of a partition that this broker leads; see [`PartitionHandle::offsets`].
+    /// Returns the offsets of a partition that this broker leads.
     ///
-    /// The end never lies behind what another reader was shown before the question: without a lease
-    /// the controllers or the followers must confirm that this broker still leads.
+    /// The end offset is never lower than one that another reader saw before this call. To
+    /// guarantee that without a lease, the controllers or the followers must confirm that this
+    /// broker is still the leader.
     ///
     /// # Errors
-    /// As there, and `NOT_LEADER_OR_FOLLOWER` when this broker has no replica or does not lead any
-    /// more; `OFFSET_NOT_AVAILABLE` while neither can confirm it.
+    /// Fails like [`PartitionHandle::offsets`], with `NOT_LEADER_OR_FOLLOWER` if this broker has no
+    /// replica or is no longer the leader, and with `OFFSET_NOT_AVAILABLE` if its leadership cannot
+    /// be confirmed.
     pub async fn offsets(
         &self,
         partition: TopicIdPartition,
@@ -213,7 +216,7 @@ impl Replicas {
         Err(PartitionError::LogStartNotWritten { cause })
     }
 
-    /// The replica of a partition, if this broker has it.
+    /// Returns this broker's replica of a partition, if it has one.
     #[must_use]
     pub fn get(&self, partition: TopicIdPartition) -> Option<PartitionHandle> {
         self.table.get(partition)
@@ -231,15 +234,15 @@ impl Replicas {
 
 /// Retries a failed read, and returns whether it finds corruption again.
 pub(super) async fn is_damaged(handle: &PartitionHandle, from: Offset, before: Offset) -> bool {
-    let again = handle.read_log(move |log| log.read(from, before, 1)).await;
-    let error = again.ok().and_then(Result::err);
+    let reread = handle.read_log(move |log| log.read(from, before, 1)).await;
+    let error = reread.ok().and_then(Result::err);
     let Some(error) = error.filter(ReadError::is_damage) else {
         return false;
     };
     tracing::error!(
         partition = %handle.topic(),
         %error,
-        "a read has met damaged records: check the disk"
+        "a read found damaged records: check the disk"
     );
     true
 }

@@ -1,4 +1,4 @@
-//! Opening one log and starting its owner.
+//! Opens a replica's log and starts its owner.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -20,15 +20,15 @@ use super::{DataDir, Replicas};
 use crate::error_chain::error_chain;
 use crate::partition::{PartitionHandle, PartitionStart, TopicSettings};
 
-/// Why a replica is not in service.
+/// The reason why a replica could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum CreateError {
-    /// Its log cannot be opened.
+    /// The log cannot be opened.
     #[error("cannot open the log of {partition}")]
     Open {
         /// The partition.
         partition: TopicPartition,
-        /// Why.
+        /// The underlying error.
         #[source]
         cause: OpenError,
     },
@@ -37,7 +37,7 @@ pub enum CreateError {
     CreationRecord {
         /// The partition.
         partition: TopicPartition,
-        /// Why.
+        /// The underlying error.
         #[source]
         cause: LogDirError,
     },
@@ -46,13 +46,13 @@ pub enum CreateError {
     SetAside {
         /// The partition.
         partition: TopicPartition,
-        /// Why.
+        /// The underlying error.
         #[source]
         cause: LogDirError,
     },
     /// The log is corrupt or missing, and the metadata still depends on it. Only a metadata change
     /// resolves this.
-    #[error("the log of {partition} is damaged and other replicas count on it")]
+    #[error("the log of {partition} is damaged and other replicas depend on it")]
     Damaged {
         /// The partition.
         partition: TopicPartition,
@@ -66,16 +66,16 @@ pub enum CreateError {
     },
     /// The log is corrupt, and the limit on quarantined logs is reached.
     #[error(
-        "the log of {partition} is damaged, and {kept} damaged logs are kept already: delete folders \
-         that end in -damaged when nobody needs them"
+        "the log of {partition} is damaged, and {kept} damaged logs are kept already: delete the \
+         directories ending in -damaged that you no longer need"
     )]
     TooManyDamaged {
         /// The partition.
         partition: TopicPartition,
-        /// Damaged logs that are kept.
+        /// The number of logs already in quarantine.
         kept: usize,
     },
-    /// The thread that opened it panicked.
+    /// The task that was opening the log panicked.
     #[error("a task panicked while it opened the log of {partition}, please report it")]
     Panicked {
         /// The partition.
@@ -83,10 +83,10 @@ pub enum CreateError {
     },
 }
 
-/// What is known about a log before it is opened.
+/// The history of a log, which determines how it is recovered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LogOrigin {
-    /// It was there when this process started.
+    /// The log existed when this process started.
     FromLastRun,
     /// The log is being created, so the last shutdown is irrelevant. If it was ever synced, its
     /// absence counts as corruption.
@@ -314,7 +314,7 @@ pub(super) fn lacks_space(error: &CreateError) -> bool {
     false
 }
 
-/// Opens a log; blocks.
+/// Opens and recovers a log. Blocks on disk I/O.
 pub(super) fn open_log(
     dir: &LogDir,
     topic: &TopicPartition,
@@ -327,7 +327,7 @@ pub(super) fn open_log(
         cause,
     };
     let log_dir = dir.partition_dir(topic);
-    let mut open_as = dir.open_params(topic, id.topic_id);
+    let mut params = dir.open_params(topic, id.topic_id);
     let is_lost = dir.is_lost(topic).map_err(|cause| match cause {
         // The failure concerns this log's own directory.
         LogDirError::Io { path, source } => failed(OpenError::Io { path, source }),
@@ -337,7 +337,7 @@ pub(super) fn open_log(
         },
     })?;
     if is_lost {
-        let recovery_point = open_as.recovery_point;
+        let recovery_point = params.recovery_point;
         return Err(failed(OpenError::Missing {
             dir: log_dir,
             recovery_point,
@@ -346,15 +346,15 @@ pub(super) fn open_log(
     match origin {
         LogOrigin::FromLastRun => {}
         LogOrigin::New => {
-            open_as.log_start = None;
-            open_as.clean_shutdown = false;
+            params.log_start = None;
+            params.clean_shutdown = false;
         }
         LogOrigin::MarkedLost => {
-            open_as.recovery_point = Offset::ZERO;
-            open_as.clean_shutdown = false;
+            params.recovery_point = Offset::ZERO;
+            params.clean_shutdown = false;
         }
     }
-    Log::open(dir.context(), &log_dir, settings.log.clone(), open_as).map_err(failed)
+    Log::open(dir.context(), &log_dir, settings.log.clone(), params).map_err(failed)
 }
 
 /// Sets aside a log with this partition's name but another topic id. Returns whether there was one.
@@ -372,19 +372,19 @@ fn set_aside_stale_log(
         return Ok(false);
     }
     let logs = dir.partitions().map_err(failed)?;
-    let other = logs.iter().any(|log| {
-        let is_other = log.topic_id.is_some_and(|topic_id| topic_id != id.topic_id);
-        log.partition == *topic && is_other
+    let is_stale = logs.iter().any(|log| {
+        let has_other_topic_id = log.topic_id.is_some_and(|topic_id| topic_id != id.topic_id);
+        log.partition == *topic && has_other_topic_id
     });
-    if other {
+    if is_stale {
         tracing::warn!(
             partition = %topic,
-            "set aside a log that another topic of the same name has left"
+            "set aside a log left by an earlier topic of the same name"
         );
         dir.retire_logs(std::slice::from_ref(topic), RetireReason::Stray)
             .map_err(failed)?;
     }
-    Ok(other)
+    Ok(is_stale)
 }
 
 #[cfg(test)]

@@ -28,13 +28,13 @@ pub(super) struct Damage {
 }
 
 impl Damage {
-    /// A log that could not be opened.
+    /// Creates the state for a log that could not be opened.
     pub(super) const fn at_opening(name: TopicPartition, cause: DamageCause) -> Self {
         let stage = DamageStage::AtOpening;
         Self { name, cause, stage }
     }
 
-    /// The last leader epoch in which it may have served in this run.
+    /// Returns the last leader epoch in which the replica may have served since start-up.
     pub(super) const fn served_up_to(&self) -> Option<LeaderEpoch> {
         match self.stage {
             DamageStage::Stopped(epoch) => Some(epoch),
@@ -82,24 +82,24 @@ impl Damage {
                 if self.must_be_reported(state, local_id)
                     || self.stage == DamageStage::Stopping =>
             {
-                "the controllers are being told"
+                "it is being reported to the controllers"
             }
             Some(state) if self.may_recreate(state, local_id) => {
-                "it waits to be copied again; if this stays, delete folders that end in -damaged \
-                 and that nobody needs"
+                "it is waiting to be replicated again; if this persists, delete the directories \
+                 ending in -damaged that you no longer need"
             }
             Some(_) => {
                 "no other replica is known to have all of its records, so it is kept as it is; \
-                 start the other brokers of this partition, or bring the folder back from a copy \
-                 and restart this broker"
+                 start the other brokers of this partition, or restore its directory from a \
+                 backup and restart this broker"
             }
-            None => "its partition is not known",
+            None => "its partition is not in the metadata",
         };
         format!("{}: {cause}; {remedy}", self.name)
     }
 }
 
-/// Whether the metadata has the replica as lost.
+/// Returns whether the metadata marks this broker's replica as lost.
 pub(super) fn is_marked_lost(state: &PartitionState, local_id: BrokerId) -> bool {
     state.directory_of(local_id) == Some(DirectoryId::LOST)
 }

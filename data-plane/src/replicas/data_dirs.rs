@@ -1,5 +1,4 @@
-//! [`DataDirs`]: the broker's log directories, each with its own lock, health, flusher and
-//! checkpoints, so that the failure of one takes only its replicas out.
+//! [`DataDirs`]: the broker's log directories. Each has its own lock, health, flusher and checkpoints, so that a failed directory takes only its own replicas offline.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,13 +13,13 @@ use trimaran_types::{DirectoryId, Offset, TopicPartition};
 
 use crate::partition::{DirShared, DiskReads, FullDiskGate, LogStartWriter, RetentionTrigger};
 
-/// One log directory, and what belongs to it alone.
+/// One log directory and its runtime state.
 #[derive(Debug)]
 pub struct DataDir {
     pub(super) dir: LogDir,
-    /// What its replicas share.
+    /// The state shared by the directory's replicas.
     pub(super) shared: Arc<DirShared>,
-    /// What the high watermark checkpoint holds.
+    /// The high watermarks last written to the checkpoint.
     pub(super) checkpointed: Mutex<BTreeMap<TopicPartition, Offset>>,
     owner_threads: OwnerThreads,
 }
@@ -39,7 +38,8 @@ impl OwnerThreads {
         if !has_siblings {
             return Ok(Self(None));
         }
-        let threads = Handle::try_current().map_or(1, |it| it.metrics().num_workers());
+        let threads = Handle::try_current()
+            .map_or(1, |runtime_handle| runtime_handle.metrics().num_workers());
         let runtime = Builder::new_multi_thread()
             .worker_threads(threads)
             .thread_name("log-dir")
@@ -59,22 +59,23 @@ impl Drop for OwnerThreads {
 }
 
 impl DataDir {
-    /// Partition owners that are started while the guard lives run on this directory's threads.
+    /// Enters this directory's runtime, so that partition owners started while the guard is held
+    /// run on its threads.
     pub(super) fn enter_owner_threads(&self) -> Option<EnterGuard<'_>> {
         self.owner_threads.0.as_ref().map(Runtime::enter)
     }
 
-    /// The directory itself.
+    /// Returns the underlying log directory.
     pub const fn dir(&self) -> &LogDir {
         &self.dir
     }
 
-    /// What makes its logs durable.
+    /// Returns the flusher that syncs the directory's logs.
     pub fn flusher(&self) -> &Arc<Flusher> {
         &self.shared.flusher
     }
 
-    /// Its identity.
+    /// Returns the directory id.
     pub const fn id(&self) -> DirectoryId {
         self.dir.directory_id()
     }
@@ -84,7 +85,7 @@ impl DataDir {
         &self.shared.retention
     }
 
-    /// Whether it has failed, for good.
+    /// Returns whether the directory has failed. A failure lasts until the broker restarts.
     pub fn has_failed(&self) -> bool {
         self.dir.context().health.failure().is_some()
     }
@@ -96,7 +97,7 @@ pub struct DataDirs {
     all: Vec<DataDir>,
     /// Directories that could not be opened at start-up, with the reasons.
     unusable: Vec<(PathBuf, String)>,
-    /// Those that have failed, for good.
+    /// The ids of the failed directories.
     pub(super) failed: watch::Sender<Vec<DirectoryId>>,
     /// The last count of quarantined logs.
     damaged_logs: AtomicU64,
@@ -105,10 +106,11 @@ pub struct DataDirs {
 }
 
 impl DataDirs {
-    /// Over locked directories; they share the bounds on open files and hot tails.
+    /// Creates the set from locked directories, which then share the limits on open files and
+    /// cached log tails.
     ///
     /// # Errors
-    /// The threads of a directory cannot be started.
+    /// Fails if a directory's threads cannot be started.
     pub fn new(mut dirs: Vec<LogDir>, unusable: Vec<(PathBuf, String)>) -> std::io::Result<Self> {
         if let Some(first) = dirs.first().map(|first| first.context().clone()) {
             dirs.iter_mut()
@@ -145,17 +147,17 @@ impl DataDirs {
         })
     }
 
-    /// All of them, the failed included.
+    /// Iterates over all directories, including failed ones.
     pub fn iter(&self) -> std::slice::Iter<'_, DataDir> {
         self.all.iter()
     }
 
-    /// The directory with this identity.
+    /// Returns the directory with this id.
     pub fn get(&self, id: DirectoryId) -> Option<&DataDir> {
         self.all.iter().find(|dir| dir.id() == id)
     }
 
-    /// Whether no directory is left.
+    /// Returns whether every directory has failed.
     pub fn have_all_failed(&self) -> bool {
         self.all.iter().all(DataDir::has_failed)
     }
@@ -173,7 +175,7 @@ impl DataDirs {
         self.all.iter().filter(|dir| !dir.has_failed())
     }
 
-    /// Damaged logs that are kept, as they were last counted.
+    /// Returns the number of quarantined logs at the last count.
     pub fn damaged_logs_kept(&self) -> u64 {
         self.damaged_logs.load(Ordering::Relaxed)
     }
@@ -200,7 +202,7 @@ impl DataDirs {
             count(&dir.dir).unwrap_or_else(|error| {
                 tracing::warn!(
                     %error,
-                    "cannot count the -damaged and -stray folders of a log directory"
+                    "cannot count the -damaged and -stray directories in a log directory"
                 );
                 0
             })

@@ -45,11 +45,11 @@ impl Replicas {
         }
         let has_damaged = !damaged.is_empty();
         // A corrupt log's directory is not tracked, so try all of them.
-        let aside = self.dirs.ids().into_iter().map(|log_dir| {
+        let renames = self.dirs.ids().into_iter().map(|log_dir| {
             let deleted = deleted.remove(&log_dir).unwrap_or_default();
             self.set_aside(log_dir, deleted, damaged.clone())
         });
-        futures_util::future::join_all(aside).await;
+        futures_util::future::join_all(renames).await;
         if has_damaged {
             let replicas = Arc::clone(self);
             let counted = tokio::task::spawn_blocking(move || replicas.dirs.count_strays());
@@ -58,7 +58,7 @@ impl Replicas {
         }
     }
 
-    /// Renames the logs of deleted replicas in one directory, and of damaged ones, if they are there.
+    /// Renames the logs of deleted and corrupt replicas that exist in one log directory.
     async fn set_aside(
         self: &Arc<Self>,
         log_dir: DirectoryId,
@@ -96,7 +96,7 @@ impl Replicas {
         }
     }
 
-    /// Removes what was renamed as deleted, by this run or the last one, in the background.
+    /// Removes, in the background, the logs that this run or an earlier one renamed for deletion.
     pub fn remove_deleted(self: &Arc<Self>) {
         for log_dir in self.dirs.ids() {
             self.remove_deleted_in(log_dir);

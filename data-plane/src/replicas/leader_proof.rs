@@ -1,11 +1,13 @@
-//! [`LeaderProof`]: confirms that this broker still leads, before it reports where a log ends.
+//! [`LeaderProof`]: confirms that this broker is still the leader before it reports a log's end offset.
 //!
-//! A broker that was paused or cut off believes that it leads until its metadata says otherwise. A consumer
-//! that has read further from a later leader must not get an earlier log end or `OFFSET_OUT_OF_RANGE`, or it
-//! would start over (promise P-VISIBLE). There are three proofs:
-//! - the lease from the last heartbeat, which costs nothing (ADR 0015);
+//! A paused or partitioned broker acts as leader until it receives newer metadata. A consumer that
+//! has read further from a later leader must not get an earlier end offset or
+//! `OFFSET_OUT_OF_RANGE`, or it would reset its position (guarantee P-VISIBLE). There are three
+//! proofs:
+//! - the lease from the last heartbeat, which needs no request (ADR 0015);
 //! - a linearizable read from the controllers;
-//! - without a controller quorum, a response from every replica that could have been elected (ADR 0033).
+//! - without a controller quorum, a response from every replica that could have been elected (ADR
+//!   0033).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,7 +34,8 @@ pub(super) struct LeaderProof {
     queries: SingleFlight<Option<Leadership>>,
     /// One request to each follower broker serves all partitions that wait for it.
     follower_requests: SingleFlight<Option<FollowerView>, BrokerId>,
-    /// The controllers failed to respond and no lease has held since, so the followers are tried first.
+    /// Set when the controllers fail to respond, and cleared by a response or a valid lease. While
+    /// it is set, the followers are queried first.
     quorum_is_unavailable: AtomicBool,
 }
 
@@ -54,23 +57,23 @@ impl LeaderProof {
         };
         let image = self.context.current_image();
         let local = self.context.broker_id;
-        let leads = image.partition(partition).is_some_and(|state| {
-            // The end of a reassignment may take it out of the ISR at once.
+        let is_leader = image.partition(partition).is_some_and(|state| {
+            // Completing a reassignment may remove this broker from the ISR immediately.
             let is_removing = state.removing_replicas.contains(&local);
             let is_reassigning = is_removing || state.adding_replicas.contains(&local);
             state.leader == Some(local) && state.leader_epoch == epoch && !is_reassigning
         });
-        let holds = lease.is_valid(Instant::now(), image.position.next_offset);
-        if holds {
+        let is_lease_valid = lease.is_valid(Instant::now(), image.position.next_offset);
+        if is_lease_valid {
             self.quorum_is_unavailable.store(false, Ordering::Relaxed);
         }
-        leads && holds
+        is_leader && is_lease_valid
     }
 
     /// Confirms through the controllers or the followers that this broker leads in `epoch`.
     ///
     /// # Errors
-    /// `Deposed` if it does not lead; `Unconfirmed`, which is retriable, if neither can confirm it.
+    /// Returns `Deposed` if it does not, and the retriable `Unconfirmed` if neither can confirm it.
     pub(super) async fn confirm(
         &self,
         handle: &PartitionHandle,
@@ -88,8 +91,9 @@ impl LeaderProof {
         }
     }
 
-    /// Confirms that no replica that could have been elected in this broker's place knows of a later epoch.
-    /// A replica leads only after its metadata says so, so no later leader had begun when this was called.
+    /// Confirms that no other electable replica has seen a later leader epoch. A replica becomes
+    /// leader only after its own metadata shows the election, so this proves that no later leader
+    /// was active when the call started.
     async fn by_followers(
         &self,
         handle: &PartitionHandle,
@@ -105,14 +109,19 @@ impl LeaderProof {
         let state = image.partition(partition).ok_or_else(deposed)?;
         electable.extend(state.isr.iter().chain(&state.eligible_leader_replicas));
         electable.remove(&local);
-        let views = join_all(electable.into_iter().map(|it| self.follower_view(it))).await;
+        let views = join_all(
+            electable
+                .into_iter()
+                .map(|follower_id| self.follower_view(follower_id)),
+        )
+        .await;
         // The followers compared their metadata with an image that may be newer than the one above.
         let image = self.context.current_image();
         let state = image.partition(partition).ok_or_else(deposed)?;
         if state.leader != Some(local) || Some(state.leader_epoch) != epoch {
             return Err(deposed());
         }
-        judge_followers(&views, partition, state.leader_epoch)
+        check_follower_views(&views, partition, state.leader_epoch)
     }
 
     async fn follower_view(&self, follower: BrokerId) -> Option<FollowerView> {
@@ -148,8 +157,9 @@ impl LeaderProof {
     }
 }
 
-/// One follower can refute the leadership, but only all of them together confirm it.
-fn judge_followers(
+/// Checks the followers' views. Any one follower can refute the leadership, but all must respond to
+/// confirm it.
+fn check_follower_views(
     views: &[Option<FollowerView>],
     partition: TopicIdPartition,
     epoch: LeaderEpoch,
@@ -211,7 +221,7 @@ mod tests {
             (vec![same, newer(Some(EPOCH.next()))], deposed.clone()),
             (vec![None, newer(None)], deposed),
         ] {
-            let result = judge_followers(&views, partition, EPOCH);
+            let result = check_follower_views(&views, partition, EPOCH);
             assert_eq!(result, expected, "{views:?}");
         }
     }

@@ -29,7 +29,7 @@ pub trait MarkerWriter: Debug + Send + Sync + 'static {
 impl Replicas {
     /// Installs the marker writer. Only the first call has an effect.
     pub fn set_marker_writer(&self, writer: Arc<dyn MarkerWriter>) {
-        let _ = self.marker_keeper.set(writer);
+        let _ = self.marker_writer.set(writer);
     }
 }
 

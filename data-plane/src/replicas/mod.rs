@@ -55,13 +55,13 @@ pub use report::DamageReport;
 pub use table::ReplicaTable;
 pub(crate) use take_offline::CorruptionOutcome;
 
-/// The replicas of this broker, and what they share.
+/// The replicas of this broker and their shared state.
 #[derive(Debug)]
 pub struct Replicas {
     context: BrokerContext,
     dirs: DataDirs,
     table: Arc<ReplicaTable>,
-    /// What the owners share.
+    /// The state shared by the partition owners.
     shared: Arc<BrokerShared>,
     /// Tracks the appends in flight. Closed when this broker resigns.
     appends: TaskTracker,
@@ -70,7 +70,7 @@ pub struct Replicas {
     reports: report::Reports,
     /// The number of corrupt replicas recreated since start-up.
     recreated_count: AtomicU64,
-    marker_keeper: OnceLock<Arc<dyn MarkerWriter>>,
+    marker_writer: OnceLock<Arc<dyn MarkerWriter>>,
 }
 
 impl Replicas {
@@ -89,18 +89,18 @@ impl Replicas {
             searches: timestamp_search::SearchLimiter::default(),
             reports: report::Reports::default(),
             recreated_count: AtomicU64::new(0),
-            marker_keeper: OnceLock::new(),
+            marker_writer: OnceLock::new(),
             context,
         })
     }
 
-    /// The open replicas.
+    /// Returns the table of replicas.
     #[must_use]
     pub const fn table(&self) -> &Arc<ReplicaTable> {
         &self.table
     }
 
-    /// The log directories.
+    /// Returns the log directories.
     #[must_use]
     pub const fn dirs(&self) -> &DataDirs {
         &self.dirs
@@ -112,7 +112,7 @@ impl Replicas {
         &self.shared.isr_changes
     }
 
-    /// What the replicas share with the rest of the broker.
+    /// Returns the context that the replicas share with the rest of the broker.
     #[must_use]
     pub const fn context(&self) -> &BrokerContext {
         &self.context
@@ -129,7 +129,7 @@ impl Replicas {
         failed
     }
 
-    /// Bytes of appends that wait for their acknowledgement.
+    /// Returns the total bytes of the appends that are waiting for acknowledgement.
     #[must_use]
     pub fn waiting_append_bytes(&self) -> usize {
         self.shared.append_budget.used_bytes()

@@ -20,7 +20,7 @@ use crate::error_chain::error_chain;
 /// Progress is logged only if there are at least this many logs.
 const PROGRESS_LOG_MIN: usize = 100;
 
-/// Why the broker cannot start on its directory.
+/// An error that prevents the broker from opening its logs at start-up.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenAllError {
     /// The directory cannot be listed, or strays cannot be set aside.
@@ -36,9 +36,9 @@ pub enum OpenAllError {
     DuplicateLog {
         /// The partition.
         partition: TopicPartition,
-        /// One copy.
+        /// The path of the first copy.
         first: PathBuf,
-        /// The other one.
+        /// The path of the second copy.
         second: PathBuf,
     },
     /// A log cannot be opened for a reason that concerns the whole directory.
@@ -49,7 +49,7 @@ pub enum OpenAllError {
 /// The progress of opening the logs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct OpenProgress {
-    /// Logs opened, or found unusable.
+    /// The number of logs opened or found unusable so far.
     pub done: usize,
     /// Logs to open.
     pub total: usize,
@@ -68,9 +68,9 @@ pub struct OpenReport {
     pub ended: usize,
     /// Corrupt logs that were quarantined and will be replicated again.
     pub refetched: usize,
-    /// Damaged logs that stay out of service: they may hold the only good copy.
+    /// Corrupt logs that stay out of service because they may hold the only copy of some records.
     pub out_of_service: usize,
-    /// Bytes read to recover.
+    /// The bytes read during recovery.
     pub scanned_bytes: u64,
 }
 
@@ -104,11 +104,17 @@ impl Replicas {
             ..OpenReport::default()
         };
         if !ended.is_empty() {
-            tracing::info!(?ended, "logs that were deleted while this broker was away");
+            tracing::info!(
+                ?ended,
+                "deleting logs whose removal was committed while this broker was down"
+            );
         }
         self.set_aside_all(&ended, RetireReason::Delete)?;
         if !strays.is_empty() {
-            tracing::warn!(?strays, "logs that no topic has here become -stray");
+            tracing::warn!(
+                ?strays,
+                "renaming logs that the metadata does not assign to this broker to -stray"
+            );
         }
         self.set_aside_all(&strays, RetireReason::Stray)?;
         self.drop_stale_creation_records(image)?;
@@ -119,11 +125,12 @@ impl Replicas {
             self.table.set(id, Replica::Damaged { damage, failure });
         };
         for LostLog { id, topic, .. } in lost {
-            tracing::error!(partition = %topic, "a log is gone, and is copied again from its leader: check the disk");
+            tracing::error!(partition = %topic, "a log is missing and will be replicated again from its leader: check the disk");
             mark_damaged(id, topic, DamageCause::Missing);
         }
         for (id, topic) in misnamed {
-            tracing::error!(partition = %topic, "a log's folder has the id of another topic, so the replica counts as damaged and is copied again");
+            tracing::error!(partition = %topic, "a log's directory has the id of another topic, so the replica is treated as \
+                 damaged and will be replicated again");
             mark_damaged(id, topic, DamageCause::Corrupt);
         }
         self.open_logs(to_open, concurrency, progress, &mut report)
@@ -145,21 +152,20 @@ impl Replicas {
         let total = to_open.values().map(Vec::len).sum();
         progress.send_replace(OpenProgress { done: 0, total });
         // Open all directories in parallel, each with its own concurrency limit.
-        let mut opening: futures_util::stream::SelectAll<_> =
-            to_open
-                .into_iter()
-                .map(|(id, to_open)| {
-                    let opening = to_open
-                        .into_iter()
-                        .map(move |to_open| (id, Arc::clone(self), to_open));
-                    futures_util::stream::iter(opening)
+        let mut opening: futures_util::stream::SelectAll<_> = to_open
+            .into_iter()
+            .map(|(id, to_open)| {
+                let opening = to_open
+                    .into_iter()
+                    .map(move |to_open| (id, Arc::clone(self), to_open));
+                futures_util::stream::iter(opening)
                         .map(|(id, replicas, to_open)| async move {
                             replicas.open_one(id, to_open).await
                         })
                         .buffer_unordered(concurrency.max(1))
                         .boxed()
-                })
-                .collect();
+            })
+            .collect();
         let mut logged_tenths = 0;
         for done in 1.. {
             let Some(opened) = opening.next().await else {
@@ -167,7 +173,7 @@ impl Replicas {
             };
             opened?.add_to(report);
             progress.send_replace(OpenProgress { done, total });
-            // Ten lines for a long start, none for a short one.
+            // Log progress every 10%, but only if there are many logs.
             if total >= PROGRESS_LOG_MIN && done * 10 / total > logged_tenths {
                 logged_tenths = done * 10 / total;
                 tracing::info!(done, total, "opening logs");
@@ -188,10 +194,11 @@ impl Replicas {
         for dir in working.filter(|dir| !dir.dir.has_checkpoints()) {
             let lost = lost.iter().filter(|lost| lost.log_dir == dir.id());
             let mut names: Vec<TopicPartition> = lost.map(|lost| lost.topic.clone()).collect();
-            let found = to_open.get(&dir.id()).into_iter().flatten();
-            // A log without segments may never have been created completely. Opening it decides.
+            let existing = to_open.get(&dir.id()).into_iter().flatten();
+            // A log without segments may never have been fully created. That is determined when it
+            // is opened.
             names.extend(
-                found
+                existing
                     .map(|to_open| &to_open.topic)
                     .filter(|topic| dir.dir.has_segments(topic).unwrap_or(true))
                     .cloned(),
@@ -216,15 +223,15 @@ impl Replicas {
         Ok(())
     }
 
-    /// Sets logs aside; a directory where that fails is out of service.
+    /// Renames `logs` for the given reason. A directory in which that fails is marked as failed.
     fn set_aside_all(
         &self,
         logs: &BTreeMap<DirectoryId, Vec<TopicPartition>>,
-        why: RetireReason,
+        reason: RetireReason,
     ) -> Result<(), LogDirError> {
         for (id, logs) in logs {
             if let Some(dir) = self.dirs.get(*id)
-                && let Err(error) = dir.dir.retire_logs(logs, why)
+                && let Err(error) = dir.dir.retire_logs(logs, reason)
             {
                 self.fail_directory(dir, error)?;
             }

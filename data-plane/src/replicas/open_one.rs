@@ -23,7 +23,7 @@ impl Replicas {
         self: &Arc<Self>,
         log_dir: DirectoryId,
         to_open: LogToOpen,
-    ) -> Result<Opened, CreateError> {
+    ) -> Result<OpenOutcome, CreateError> {
         let (topic, id, origin) = (to_open.topic.clone(), to_open.id, to_open.origin);
         let replicas = Arc::clone(self);
         let opening = tokio::task::spawn_blocking(move || {
@@ -33,11 +33,12 @@ impl Replicas {
             partition: topic.clone(),
         };
         let dir = self.dirs.get(log_dir);
-        let outcome: Option<Result<Recovered, CreateError>> = opening.await.map_err(panicked)?;
+        let outcome: Option<Result<RecoveryOutcome, CreateError>> =
+            opening.await.map_err(panicked)?;
         let (Some(dir), Some(outcome)) = (dir, outcome) else {
             return Err(CreateError::DirectoryOffline { partition: topic });
         };
-        let Recovered {
+        let RecoveryOutcome {
             log,
             report,
             refetched,
@@ -49,7 +50,7 @@ impl Replicas {
                 let failure = OpenFailure::from_error(&error, topic, Some(log_dir));
                 let on_disk = Some((log_dir, origin));
                 self.table.set(id, Replica::Opening { failure, on_disk });
-                return Ok(Opened::DEFERRED);
+                return Ok(OpenOutcome::DEFERRED);
             }
             Err(error) => {
                 // Any other error fails this directory only.
@@ -59,10 +60,10 @@ impl Replicas {
                 if self.dirs.have_all_failed() {
                     return Err(error);
                 }
-                Recovered::out_of_service(DamageCause::Failed)
+                RecoveryOutcome::out_of_service(DamageCause::Failed)
             }
         };
-        let opened = Opened {
+        let opened = OpenOutcome {
             in_service: log.is_ok(),
             torn: report.torn_tail.is_some(),
             refetched,
@@ -86,7 +87,7 @@ impl Replicas {
         &self,
         log_dir: &DataDir,
         to_open: LogToOpen,
-    ) -> Result<Recovered, CreateError> {
+    ) -> Result<RecoveryOutcome, CreateError> {
         let LogToOpen {
             topic,
             id,
@@ -103,7 +104,7 @@ impl Replicas {
         };
         let Some((damage_cause, cause)) = damage else {
             let (log, report) = opened?;
-            return Ok(Recovered {
+            return Ok(RecoveryOutcome {
                 log: Ok((log, settings)),
                 report,
                 refetched: false,
@@ -111,17 +112,17 @@ impl Replicas {
         };
         tracing::error!(partition = %topic, %cause, is_spare, "a log is damaged");
         if !is_spare {
-            return Ok(Recovered::out_of_service(damage_cause));
+            return Ok(RecoveryOutcome::out_of_service(damage_cause));
         }
         match self.quarantine(log_dir, (id.topic_id, &topic)) {
             Err(error @ CreateError::TooManyDamaged { .. }) => {
                 tracing::error!(%error, "a damaged replica stays out of service");
-                return Ok(Recovered::out_of_service(damage_cause));
+                return Ok(RecoveryOutcome::out_of_service(damage_cause));
             }
             moved => moved?,
         }
         let (log, report) = open_log(&log_dir.dir, &topic, id, &settings, LogOrigin::New)?;
-        Ok(Recovered {
+        Ok(RecoveryOutcome {
             log: Ok((log, settings)),
             report,
             refetched: true,
@@ -129,14 +130,14 @@ impl Replicas {
     }
 }
 
-/// A log after its recovery, or why it stays out of service.
-struct Recovered {
+/// A recovered log, or the reason why it stays out of service.
+struct RecoveryOutcome {
     log: Result<(Log, TopicSettings), DamageCause>,
     report: RecoveryReport,
     refetched: bool,
 }
 
-impl Recovered {
+impl RecoveryOutcome {
     fn out_of_service(cause: DamageCause) -> Self {
         Self {
             log: Err(cause),
@@ -146,15 +147,15 @@ impl Recovered {
     }
 }
 
-/// What became of one log.
-pub(super) struct Opened {
+/// The outcome of opening one log.
+pub(super) struct OpenOutcome {
     in_service: bool,
     torn: bool,
     refetched: bool,
     scanned_bytes: u64,
 }
 
-impl Opened {
+impl OpenOutcome {
     const DEFERRED: Self = Self {
         in_service: false,
         torn: false,

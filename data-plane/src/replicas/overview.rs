@@ -15,15 +15,15 @@ const REASONS_MAX: usize = 100;
 /// The status of a log directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DataDirStatus {
-    /// Where it is.
+    /// The directory's path.
     pub path: PathBuf,
     /// The directory id, or `None` if it could not be opened at start-up.
     pub id: Option<DirectoryId>,
-    /// Why it is out of service; `None` while it works.
+    /// The reason why the directory is offline, or `None` if it is working.
     pub failure: Option<String>,
-    /// Replicas in it that are open.
+    /// The number of open replicas in the directory.
     pub replicas: usize,
-    /// Of these, replicas whose last append found no free space on the disk.
+    /// The number of open replicas whose last append failed because the disk was full.
     pub lacking_space: usize,
     /// Replicas assigned to it that failed to open and are being retried.
     pub unopened: usize,
@@ -32,7 +32,7 @@ pub struct DataDirStatus {
 }
 
 impl DataDirStatus {
-    /// One word, for people and programs: `ok`, `lacks-room` or `failed`.
+    /// Returns the state as `ok`, `lacks-room` or `failed`. Programs parse these values.
     pub const fn state(&self) -> &'static str {
         if self.failure.is_some() {
             "failed"
@@ -54,7 +54,7 @@ impl DataDirStatus {
             return None;
         }
         let summary = format!(
-            "{} of {} replicas refuse appends, {} could not be created",
+            "{} of {} replicas reject appends, {} could not be created",
             self.lacking_space, self.replicas, self.unopened
         );
         let path = self.path.display();
@@ -71,9 +71,9 @@ impl DataDirStatus {
 /// A log directory of this broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LogDirContent {
-    /// Where it is.
+    /// The directory's path.
     pub path: PathBuf,
-    /// Whether it is out of service.
+    /// Whether the directory is offline.
     pub has_failed: bool,
     /// The total and free bytes of its file system, if available.
     pub space: Option<(u64, u64)>,
@@ -86,7 +86,7 @@ pub struct LogDirContent {
 pub struct ReplicaInDir {
     /// The partition.
     pub partition: TopicIdPartition,
-    /// Bytes of its log.
+    /// The size of the replica's log in bytes.
     pub bytes: u64,
     /// How far the replica is behind the leader's high watermark.
     pub lag: u64,
@@ -151,7 +151,8 @@ impl Replicas {
         damaged.chain(unopened).collect()
     }
 
-    /// Replicas that are out of service because their log is damaged or gone.
+    /// Returns the number of replicas that are out of service because their log is corrupt or
+    /// missing.
     pub fn damaged_replicas(&self) -> usize {
         self.table.damaged().len()
     }
@@ -195,19 +196,19 @@ impl Replicas {
         usable.chain(unusable).collect()
     }
 
-    /// Every log directory with its replicas.
+    /// Returns every log directory with its replicas.
     pub fn log_dirs(&self) -> Vec<LogDirContent> {
         let handles = self.table.all();
         let usable = self.dirs.iter().map(|dir| {
-            let here = handles
+            let dir_replicas = handles
                 .iter()
                 .filter(|entry| entry.directory_id() == dir.id());
             let path = dir.dir.data_dir();
             LogDirContent {
                 path: path.to_owned(),
                 has_failed: dir.has_failed(),
-                space: space(path),
-                replicas: here.map(describe_replica).collect(),
+                space: file_system_space(path),
+                replicas: dir_replicas.map(describe_replica).collect(),
             }
         });
         let unusable = self.dirs.unusable().iter().map(|(path, _)| LogDirContent {
@@ -228,7 +229,7 @@ fn describe_replica(replica: &PartitionHandle) -> ReplicaInDir {
     }
 }
 
-fn space(path: &Path) -> Option<(u64, u64)> {
+fn file_system_space(path: &Path) -> Option<(u64, u64)> {
     let stats = rustix::fs::statvfs(path).ok()?;
     let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
     Some((bytes(stats.f_blocks), bytes(stats.f_bavail)))

@@ -40,7 +40,8 @@ impl Replicas {
         self.recreated_count.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(
             partition = %topic, kept_as = ?moved, kept, kept_max = DAMAGED_LOGS_MAX,
-            "a damaged replica is copied again from its leader: check the disk, and delete the old folder when the partition is in sync"
+            "a damaged replica will be replicated again from its leader: check the disk, and \
+             delete the old directory when the partition is in sync"
         );
         Ok(())
     }

@@ -7,7 +7,6 @@ mod cleaner_test;
 mod damage_test;
 mod delete_records;
 mod dirs;
-mod ended_test;
 mod faults_test;
 mod fetch_epochs_test;
 mod lease_test;
@@ -16,6 +15,7 @@ mod new_partitions_test;
 mod pair;
 mod quorum;
 mod scrub_test;
+mod startup_deletion_test;
 
 use std::time::{Duration, Instant};
 
@@ -58,7 +58,7 @@ async fn records_reach_the_follower_before_they_are_acknowledged() {
             .await
             .unwrap();
         assert_eq!(appended.base_offset, Some(Offset(number)));
-        // It is on the other broker's disk by now.
+        // The acknowledgement implies that the follower has synced the record.
         let status = pair.broker(TWO).replicas.get(id).unwrap().status();
         assert!(status.flushed_end > Offset(number), "{status:?}");
         assert_eq!(status.role, PartitionRole::Follower);
@@ -96,7 +96,7 @@ async fn a_replica_that_has_caught_up_joins_the_isr() {
 }
 
 #[tokio::test]
-async fn the_leadership_moves_back_and_forth() {
+async fn replicas_stay_identical_across_leader_changes() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     let mut expected = Vec::new();
@@ -127,11 +127,11 @@ async fn unreplicated_records_of_a_deposed_leader_are_truncated() {
     pair.append(ONE, id, "kept").await.unwrap();
     // Broker 2 stops fetching from broker 1 and is then elected.
     pair.broker(TWO).fetchers.unfollow(id);
-    let alone =
+    let unreplicated =
         pair.broker(ONE)
             .replicas
             .append(id, vec![batch("lost")], RequiredAcks::Leader, LONG);
-    assert_eq!(alone.await.unwrap().base_offset, Some(Offset(1)));
+    assert_eq!(unreplicated.await.unwrap().base_offset, Some(Offset(1)));
     pair.elect(id, TWO);
     pair.until(TWO, id, |status| status.role == PartitionRole::Leader)
         .await;
@@ -142,13 +142,14 @@ async fn unreplicated_records_of_a_deposed_leader_are_truncated() {
 }
 
 #[tokio::test]
-async fn a_dead_follower_is_waited_for_until_the_controllers_shrink_the_isr() {
+async fn dead_follower_delays_acks_until_the_isr_shrinks() {
     let pair = Pair::start_with(Duration::from_millis(300)).await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.set_config(id, "min.insync.replicas", "1");
     pair.append(ONE, id, "a").await.unwrap();
     pair.broker(TWO).fetchers.stop();
-    // Not acknowledged before the lag limit has passed and the shrink is committed.
+    // The append is acknowledged only after the lag time has passed and the ISR shrink is
+    // committed.
     let appended = pair.append(ONE, id, "b").await.unwrap();
     assert_eq!(appended.base_offset, Some(Offset(1)));
     pair.until_isr(id, &[ONE]).await;
@@ -179,11 +180,11 @@ async fn follower_with_unflushed_records_gets_an_empty_result() {
             partitions: vec![fetch(flushed_end)],
         };
         leader.fetch_once(request.clone()).await;
-        let again = leader.fetch_once(request).await;
+        let repeated = leader.fetch_once(request).await;
         assert_eq!(
-            again.partitions.len(),
+            repeated.partitions.len(),
             expected_results,
-            "{flushed_end}: {again:?}"
+            "{flushed_end}: {repeated:?}"
         );
     }
 }
@@ -231,33 +232,35 @@ async fn deleted_topic_can_be_recreated_with_the_same_name() {
 }
 
 #[tokio::test]
-async fn a_restart_finds_its_logs_and_sets_strays_aside() {
+async fn restart_reopens_logs_and_sets_strays_aside() {
     let mut pair = Pair::start().await;
-    let kept = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
-    let gone = pair.create("gone", &[ONE, TWO], &[ONE, TWO]).await;
-    pair.append(ONE, kept, "a").await.unwrap();
-    pair.append(ONE, gone, "b").await.unwrap();
+    let surviving = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
+    let deleted = pair.create("gone", &[ONE, TWO], &[ONE, TWO]).await;
+    pair.append(ONE, surviving, "a").await.unwrap();
+    pair.append(ONE, deleted, "b").await.unwrap();
     assert!(pair.stop(ONE).await, "marked as cleanly shut down");
-    // While it is down, a topic goes, and another takes its name.
-    pair.delete(gone);
-    let again = pair.create_without_waiting("gone", &[ONE, TWO]);
-    pair.elect(kept, TWO);
-    pair.elect(kept, ONE);
+    // While broker 1 is down, a topic is deleted and recreated with the same name.
+    pair.delete(deleted);
+    let recreated = pair.create_without_waiting("gone", &[ONE, TWO]);
+    pair.elect(surviving, TWO);
+    pair.elect(surviving, ONE);
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.strays, report.torn), (1, 1, 0));
     assert_eq!(pair.stray_directories(ONE), 1);
-    pair.until(ONE, kept, |status| status.role == PartitionRole::Leader)
-        .await;
+    pair.until(ONE, surviving, |status| {
+        status.role == PartitionRole::Leader
+    })
+    .await;
     assert_eq!(
-        read_all(&pair.broker(ONE).replicas.get(kept).unwrap()),
+        read_all(&pair.broker(ONE).replicas.get(surviving).unwrap()),
         ["a"]
     );
-    let appended = pair.append(ONE, again, "c").await.unwrap();
+    let appended = pair.append(ONE, recreated, "c").await.unwrap();
     assert_eq!(appended.base_offset, Some(Offset(0)));
 }
 
 #[tokio::test]
-async fn a_crash_is_recovered_and_what_was_acknowledged_is_there() {
+async fn acknowledged_records_survive_a_crash() {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     for number in 0..10 {
@@ -277,7 +280,7 @@ async fn a_crash_is_recovered_and_what_was_acknowledged_is_there() {
 }
 
 #[tokio::test]
-async fn idle_partitions_cost_a_fetch_for_each_long_poll() {
+async fn idle_follower_sends_one_fetch_per_long_poll() {
     let pair = Pair::start().await;
     let first = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, first, "a").await.unwrap();
@@ -306,7 +309,7 @@ async fn lost_log_is_not_recreated_while_it_is_in_the_isr() {
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "a").await.unwrap();
     assert!(pair.stop(ONE).await);
-    pair.lose(ONE, "flights-0");
+    pair.delete_log_dir(ONE, "flights-0");
     pair.restart(ONE).await;
     pair.until_out_of_service(ONE, &["flights-0"]).await;
     assert!(!pair.log_dir(ONE, "flights-0").exists());
@@ -316,18 +319,18 @@ async fn lost_log_is_not_recreated_while_it_is_in_the_isr() {
     pair.until_isr(id, &[TWO, ONE]).await;
     pair.until_out_of_service(ONE, &[]).await;
     assert_eq!(read_all(&pair.broker(ONE).replicas.get(id).unwrap()), ["a"]);
-    // Its old recovery point is forgotten, too.
+    // The lost log's recovery point was removed too, so the new log reopens after a crash.
     pair.crash(ONE).await;
     assert_eq!(pair.restart(ONE).await.opened, 1);
 }
 
 #[tokio::test]
-async fn a_topic_may_take_the_name_of_one_whose_log_was_lost() {
+async fn topic_with_a_lost_log_can_be_deleted_and_recreated() {
     let mut pair = Pair::start().await;
     let first = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, first, "a").await.unwrap();
     assert!(pair.stop(ONE).await);
-    pair.lose(ONE, "flights-0");
+    pair.delete_log_dir(ONE, "flights-0");
     pair.restart(ONE).await;
     pair.until_out_of_service(ONE, &["flights-0"]).await;
     pair.delete(first);

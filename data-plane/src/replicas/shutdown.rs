@@ -14,7 +14,7 @@ use trimaran_types::{DirectoryId, KafkaError, TopicPartition};
 use super::Replicas;
 use crate::partition::{CloseMode, PartitionError, not_serving};
 
-/// Logs that are closed at once; each may sync.
+/// The maximum number of logs closed concurrently. Each close may sync.
 const CONCURRENT_CLOSES_MAX: usize = 16;
 
 impl Replicas {
@@ -27,7 +27,7 @@ impl Replicas {
             .is_ok()
     }
 
-    /// Whether this broker is about to stop.
+    /// Returns whether this broker has started its controlled shutdown.
     pub(crate) fn has_resigned(&self) -> bool {
         self.appends.is_closed()
     }
@@ -53,8 +53,8 @@ impl Replicas {
     /// independently of the others. Fetchers and assignments must be stopped first. Returns whether
     /// all directories were marked.
     pub async fn shutdown(self: &Arc<Self>) -> bool {
-        let each = self.dirs.ids().into_iter().map(|id| self.shutdown_in(id));
-        let marked = futures_util::future::join_all(each).await;
+        let shutdowns = self.dirs.ids().into_iter().map(|id| self.shutdown_in(id));
+        let marked = futures_util::future::join_all(shutdowns).await;
         marked.into_iter().all(|is_marked| is_marked)
     }
 
@@ -80,7 +80,8 @@ impl Replicas {
         marking.await.unwrap_or(false)
     }
 
-    /// Writes the directory's checkpoints, and marks it if its logs `are_closed` and sound; blocks.
+    /// Writes the directory's checkpoints, and writes its clean-shutdown marker if all logs are
+    /// closed and intact. Returns whether the marker was written. Blocks.
     fn mark_clean(&self, id: DirectoryId, are_closed: bool) -> bool {
         let Some(dir) = self.dirs.get(id) else {
             return false;
@@ -88,8 +89,8 @@ impl Replicas {
         self.checkpoint_dir_now(dir, true);
         let path = dir.dir.data_dir().display();
         // A corrupt log's directory is not tracked, so any corrupt log counts.
-        let is_whole = self.table.damaged().is_empty() && !self.table.has_unopened_in(id);
-        if !is_whole || !are_closed {
+        let all_logs_intact = self.table.damaged().is_empty() && !self.table.has_unopened_in(id);
+        if !all_logs_intact || !are_closed {
             tracing::warn!(
                 %path,
                 "a log directory was not closed cleanly; the next start verifies its logs"

@@ -27,35 +27,35 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of checks between probes of a directory.
 const CHECKS_PER_PROBE: u32 = 5;
 
-/// Space that a directory must have to count as having some: the largest batch that a topic takes by
-/// default.
+/// The free space at which a directory no longer counts as full. This is the default maximum batch
+/// size.
 const SPACE_BYTES_MIN: u64 = 1024 * 1024;
 
-/// Since when each replica has lacked free space. Pure.
+/// Tracks when each replica ran out of disk space. Performs no I/O.
 #[derive(Debug, Default)]
 struct SpaceWatch {
     since: BTreeMap<TopicIdPartition, Instant>,
 }
 
-/// A replica that lacks free space at the moment, and whether it leads.
-type Lacking = (TopicIdPartition, bool);
+/// A replica that is currently out of space, and whether it is the leader.
+type OutOfSpaceReplica = (TopicIdPartition, bool);
 
 impl SpaceWatch {
     /// Records the replicas that are out of space, and returns those past the timeout: leaders
     /// first, up to the heartbeat limit.
-    fn update(&mut self, now: Instant, lacking: &[Lacking]) -> Vec<TopicIdPartition> {
+    fn update(&mut self, now: Instant, lacking: &[OutOfSpaceReplica]) -> Vec<TopicIdPartition> {
         let ids: BTreeSet<TopicIdPartition> = lacking.iter().map(|(id, _)| *id).collect();
         self.since.retain(|id, _| ids.contains(id));
         for id in ids {
             self.since.entry(id).or_insert(now);
         }
-        let for_long = |id: &TopicIdPartition| {
+        let is_past_timeout = |id: &TopicIdPartition| {
             let since = self.since.get(id);
             since.is_some_and(|since| now.saturating_duration_since(*since) >= TIMEOUT)
         };
         let mut reported: Vec<(bool, TopicIdPartition)> = lacking
             .iter()
-            .filter(|(id, _)| for_long(id))
+            .filter(|(id, _)| is_past_timeout(id))
             .map(|(id, leads)| (!leads, *id))
             .collect();
         reported.sort_unstable();
@@ -84,8 +84,11 @@ impl Replicas {
             if !lacking.is_empty() {
                 alarm.raise();
             }
-            let now: Vec<Lacking> = lacking.iter().map(|it| (it.id(), leads(it))).collect();
-            self.report_out_of_space(watch.update(Instant::now(), &now));
+            let current: Vec<OutOfSpaceReplica> = lacking
+                .iter()
+                .map(|replica| (replica.id(), leads(replica)))
+                .collect();
+            self.report_out_of_space(watch.update(Instant::now(), &current));
             lacking.retain(|handle| !leads(handle));
             if check.is_multiple_of(CHECKS_PER_PROBE) && !lacking.is_empty() {
                 self.probe_free_space(lacking).await;
@@ -108,7 +111,7 @@ impl Replicas {
             Err(error) => {
                 tracing::error!(
                     %error,
-                    "cannot look for free space: a task has panicked, please report it"
+                    "cannot check for free space: a task has panicked, please report it"
                 );
                 return;
             }
@@ -120,7 +123,8 @@ impl Replicas {
         }
     }
 
-    /// Whether the directory has free space for an append of a usual size; blocks.
+    /// Returns whether the directory has free space for an append of the default maximum size.
+    /// Blocks.
     pub(crate) fn has_free_space(&self, id: DirectoryId) -> bool {
         let Some(log_dir) = self.dirs.get(id) else {
             return false;
@@ -132,7 +136,7 @@ impl Replicas {
                 tracing::warn!(
                     directory = %id,
                     %error,
-                    "cannot find out how much free space a log directory has"
+                    "cannot determine the free space of a log directory"
                 );
                 false
             })
@@ -171,18 +175,20 @@ mod tests {
     }
 
     #[test]
-    fn leaders_come_first_and_no_more_than_a_heartbeat_takes() {
+    fn report_lists_leaders_first_up_to_the_heartbeat_limit() {
         let start = Instant::now();
         let mut watch = SpaceWatch::default();
-        let lacking: Vec<Lacking> = (0..1_500).map(|it| (id(it), it % 2 == 1)).collect();
+        let lacking: Vec<OutOfSpaceReplica> = (0..1_500)
+            .map(|index| (id(index), index % 2 == 1))
+            .collect();
         assert_eq!(watch.update(start, &lacking), []);
         let reported = watch.update(start + TIMEOUT, &lacking);
         assert_eq!(reported.len(), REPLICAS_REPORTED_MAX);
-        let leaders: Vec<_> = (0..750).map(|it| id(2 * it + 1)).collect();
+        let leaders: Vec<_> = (0..750).map(|index| id(2 * index + 1)).collect();
         assert_eq!(reported[..750], leaders);
         assert_eq!(
             reported[750..],
-            (0..250).map(|it| id(2 * it)).collect::<Vec<_>>()
+            (0..250).map(|index| id(2 * index)).collect::<Vec<_>>()
         );
     }
 }

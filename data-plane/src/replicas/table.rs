@@ -26,26 +26,27 @@ pub(super) enum Replica {
         handle: PartitionHandle,
         /// Whether the log existed at start-up.
         existed_at_startup: bool,
-        /// A reader met damaged bytes.
+        /// Whether a read has found corruption in the log.
         is_suspect: bool,
     },
-    /// It is out of service: its log is damaged or gone, and may have been the only good copy of something.
+    /// The replica is out of service because its log is corrupt or missing. The log may have held
+    /// the only copy of some records.
     Damaged {
         damage: Damage,
-        /// Why no other log could be made in its place, where that was tried.
+        /// The reason why the last attempt to create a replacement log failed, if any.
         failure: Option<OpenFailure>,
     },
 }
 
-/// Why a log could not be opened or made.
+/// A failure to open or create a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct OpenFailure {
     pub(super) name: TopicPartition,
-    /// Where it belongs.
+    /// The log directory to which the replica is assigned.
     pub(super) log_dir: Option<DirectoryId>,
-    /// The cause, as the last try ended.
+    /// The error message of the last attempt.
     pub(super) reason: String,
-    /// There is no free space on the disk, or no descriptor left.
+    /// Whether the cause was a lack of disk space or file descriptors.
     pub(super) lacks_space: bool,
 }
 
@@ -66,11 +67,11 @@ pub struct ReplicaTable {
     /// Notified when a replica is marked as suspect.
     pub(super) suspicion: Notify,
     /// Notified when a corrupt replica has stopped.
-    pub(super) damage_ended: Notify,
+    pub(super) damaged_replica_stopped: Notify,
 }
 
 impl ReplicaTable {
-    /// The replica, if it is open.
+    /// Returns the replica if it is open.
     pub fn get(&self, partition: TopicIdPartition) -> Option<PartitionHandle> {
         match self.replicas.read().get(&partition)? {
             Replica::Open { handle, .. } => Some(handle.clone()),
@@ -78,7 +79,8 @@ impl ReplicaTable {
         }
     }
 
-    /// The directory that the replica's log lies in, if it was opened or found.
+    /// Returns the log directory that holds the replica's log, if the log is open or was found at
+    /// start-up.
     pub(crate) fn directory_of(&self, partition: TopicIdPartition) -> Option<DirectoryId> {
         match self.replicas.read().get(&partition)? {
             Replica::Open { handle, .. } => Some(handle.directory_id()),
@@ -87,7 +89,7 @@ impl ReplicaTable {
         }
     }
 
-    /// Every open replica, in no order.
+    /// Returns every open replica, in arbitrary order.
     pub fn all(&self) -> Vec<PartitionHandle> {
         self.select(|_, replica| match replica {
             Replica::Open { handle, .. } => Some(handle.clone()),
@@ -110,7 +112,7 @@ impl ReplicaTable {
         self.replicas.read().get(&partition).cloned()
     }
 
-    /// What `pick` finds in the replicas, in no order.
+    /// Applies `pick` to every replica and collects the `Some` results, in arbitrary order.
     fn select<T>(&self, pick: impl Fn(TopicIdPartition, &Replica) -> Option<T>) -> Vec<T> {
         let replicas = self.replicas.read();
         replicas
@@ -134,12 +136,12 @@ impl ReplicaTable {
         failure: OpenFailure,
     ) -> bool {
         match self.replicas.write().entry(partition) {
-            Entry::Vacant(log_dir) => {
+            Entry::Vacant(vacant) => {
                 let on_disk = None;
-                log_dir.insert(Replica::Opening { failure, on_disk });
+                vacant.insert(Replica::Opening { failure, on_disk });
                 true
             }
-            Entry::Occupied(mut known) => match known.get_mut() {
+            Entry::Occupied(mut occupied) => match occupied.get_mut() {
                 Replica::Opening { failure: last, .. } => {
                     *last = failure;
                     false
@@ -157,16 +159,17 @@ impl ReplicaTable {
         }
     }
 
-    /// The replicas whose log could not be opened or made, in no order.
+    /// Returns the replicas whose log could not be opened or created, in arbitrary order.
     pub(super) fn open_failures(&self) -> Vec<(TopicIdPartition, OpenFailure)> {
         self.select(|id, replica| Some((id, replica.failure()?.clone())))
     }
 
-    /// Whether a log of the last run that lies in the directory was not opened yet. What the last stop left
-    /// of its tail was not looked at, so the directory cannot be called clean.
+    /// Returns whether the directory holds a log from the previous run that has not been opened
+    /// yet. Such a log's tail has not been recovered, so the directory must not be marked as
+    /// cleanly shut down.
     pub(super) fn has_unopened_in(&self, directory: DirectoryId) -> bool {
-        let is_here = |replica: &Replica| matches!(replica, Replica::Opening { on_disk: Some((log_dir, _)), .. } if *log_dir == directory);
-        self.replicas.read().values().any(is_here)
+        let is_unopened_in_directory = |replica: &Replica| matches!(replica, Replica::Opening { on_disk: Some((log_dir, _)), .. } if *log_dir == directory);
+        self.replicas.read().values().any(is_unopened_in_directory)
     }
 
     /// Marks this instance as suspected corrupt. Returns `false` if it is no longer open.
@@ -185,7 +188,8 @@ impl ReplicaTable {
 
     /// Returns whether this instance of the replica is open.
     pub(super) fn has(&self, handle: &PartitionHandle) -> bool {
-        self.get(handle.id()).is_some_and(|it| it.is_same(handle))
+        self.get(handle.id())
+            .is_some_and(|open_handle| open_handle.is_same(handle))
     }
 
     pub(super) fn suspects(&self) -> Vec<PartitionHandle> {
@@ -199,13 +203,13 @@ impl ReplicaTable {
         })
     }
 
-    /// Takes this very replica out of service; `false` when it is in service no more.
+    /// Marks this instance of the replica as corrupt. Returns `false` if it is no longer open.
     pub(super) fn set_damaged(&self, handle: &PartitionHandle, damage: Damage) -> bool {
         let mut replicas = self.replicas.write();
         let Some(replica) = replicas.get_mut(&handle.id()) else {
             return false;
         };
-        let is_open = matches!(replica, Replica::Open { handle: it, .. } if it.is_same(handle));
+        let is_open = matches!(replica, Replica::Open { handle: open_handle, .. } if open_handle.is_same(handle));
         if is_open {
             let failure = None;
             *replica = Replica::Damaged { damage, failure };
@@ -213,15 +217,20 @@ impl ReplicaTable {
         is_open
     }
 
-    /// The owner of a damaged replica has ended; `leader_epoch` is the last that it may have served in.
-    pub(super) fn damage_ended(&self, partition: TopicIdPartition, leader_epoch: LeaderEpoch) {
+    /// Records that a corrupt replica's owner has stopped. `leader_epoch` is the last epoch in
+    /// which it may have served.
+    pub(super) fn mark_damaged_stopped(
+        &self,
+        partition: TopicIdPartition,
+        leader_epoch: LeaderEpoch,
+    ) {
         if let Some(Replica::Damaged { damage, .. }) = self.replicas.write().get_mut(&partition) {
             damage.stage = DamageStage::Stopped(leader_epoch);
         }
-        self.damage_ended.notify_one();
+        self.damaged_replica_stopped.notify_one();
     }
 
-    /// The damaged replicas, in no order.
+    /// Returns the corrupt replicas, in arbitrary order.
     pub(super) fn damaged(&self) -> Vec<(TopicIdPartition, Damage)> {
         self.select(|id, replica| match replica {
             Replica::Damaged { damage, .. } => Some((id, damage.clone())),

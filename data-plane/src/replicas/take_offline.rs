@@ -61,12 +61,15 @@ impl Replicas {
         }
         // The replica that replaces this one starts without its failures.
         let replica = Subject::Replica(partition);
-        self.context.failures.retain(|_, it| it != replica);
-        // It was assigned from images no newer than this one.
+        self.context
+            .failures
+            .retain(|_, subject| subject != replica);
+        // The replica's assignments came from images no newer than this one, so its leader epoch is
+        // an upper bound.
         let image = self.context.current_image();
         let state = image.partition(partition);
         let served_up_to = state.map_or(LeaderEpoch::FIRST, |state| state.leader_epoch);
-        self.table.damage_ended(partition, served_up_to);
+        self.table.mark_damaged_stopped(partition, served_up_to);
         true
     }
 
@@ -119,7 +122,8 @@ impl Replicas {
                     if handle.is_abandoned() {
                         tracing::error!(
                             partition = %handle.topic(),
-                            "the task that owned a replica has panicked, please report it; the replica is copied again"
+                            "the task that owned a replica has panicked, please report it; the \
+                             replica will be replicated again"
                         );
                     }
                     self.spawn_take_offline(handle, DamageCause::Failed);
@@ -148,7 +152,7 @@ impl Replicas {
 
     /// Waits until a replica is taken out of service. Only `Assignments` may call this.
     pub(crate) async fn wait_for_damage(&self) {
-        self.table.damage_ended.notified().await;
+        self.table.damaged_replica_stopped.notified().await;
     }
 
     /// Takes the replicas of failed directories out of service, including idle ones that would not

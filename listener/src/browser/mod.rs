@@ -140,7 +140,7 @@ impl BrowserPolicy {
     }
 }
 
-/// Browsers send `Sec-Fetch-Site` only to HTTPS and loopback URLs, and `AppendOrigin` not with a same-origin `GET`. A
+/// Browsers send `Sec-Fetch-Site` only to HTTPS and loopback URLs, and `Origin` not with a same-origin `GET`. A
 /// read after DNS rebinding has neither, so `User-Agent` counts too. `Sec-Fetch-Mode` does not: Node sends it.
 fn is_from_browser(headers: &HeaderMap) -> bool {
     // PowerShell, WinHTTP and crawlers also begin with `Mozilla/`.
@@ -154,7 +154,7 @@ fn is_from_browser(headers: &HeaderMap) -> bool {
         || text(headers, &header::USER_AGENT).is_some_and(is_browser_agent)
 }
 
-/// `Sec-Fetch-Site` takes precedence over `AppendOrigin`, because it stays correct when a proxy rewrites `Host`.
+/// `Sec-Fetch-Site` takes precedence over `Origin`, because it stays correct when a proxy rewrites `Host`.
 fn is_cross_origin(headers: &HeaderMap, host: &str) -> bool {
     if let Some(site) = text(headers, &SEC_FETCH_SITE) {
         return !matches!(site, "same-origin" | "none");

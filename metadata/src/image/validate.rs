@@ -22,7 +22,7 @@ pub enum InvalidImage {
         cause: InvalidPartition,
     },
     /// The leader of a partition is not registered.
-    #[error("broker {broker} leads partition {partition} of topic {topic} and is not registered")]
+    #[error("broker {broker} leads partition {partition} of topic {topic} but is not registered")]
     UnknownLeader {
         /// The topic.
         topic: TopicName,
@@ -32,7 +32,7 @@ pub enum InvalidImage {
         broker: BrokerId,
     },
     /// The indexes by topic name and by topic id disagree.
-    #[error("names and ids do not agree on topic {topic} ({topic_id})")]
+    #[error("the name and id indexes disagree on topic {topic} ({topic_id})")]
     TopicIndexMismatch {
         /// The name.
         topic: TopicName,
@@ -46,13 +46,13 @@ pub enum InvalidImage {
         topic: TopicName,
     },
     /// The image holds configuration for a topic that does not exist.
-    #[error("topic {topic} is configured and does not exist")]
+    #[error("topic {topic} has a configuration but does not exist")]
     ConfigWithoutTopic {
         /// The topic.
         topic: TopicName,
     },
     /// A broker's registration is stored under a different broker id.
-    #[error("broker {broker} is listed under another id")]
+    #[error("the registration of broker {broker} is stored under a different id")]
     BrokerIdMismatch {
         /// The broker.
         broker: BrokerId,
@@ -60,7 +60,7 @@ pub enum InvalidImage {
 }
 
 impl MetadataImage {
-    /// Checks every invariant of the image and of its parts. O(image).
+    /// Checks every invariant of the image and of its parts, in time linear in the image size.
     pub fn validate(&self) -> Result<(), InvalidImage> {
         for (id, registration) in self.brokers.map() {
             if *id != registration.broker_id {
@@ -102,18 +102,19 @@ impl MetadataImage {
     fn validate_topics(&self) -> Result<(), InvalidImage> {
         let names = self.topics.names();
         for (topic_id, topic) in self.topics.map() {
-            let agrees = topic.topic_id == *topic_id && names.get(&topic.name) == Some(topic_id);
-            if !agrees || names.len() != self.topics.len() {
+            let indexes_agree =
+                topic.topic_id == *topic_id && names.get(&topic.name) == Some(topic_id);
+            if !indexes_agree || names.len() != self.topics.len() {
                 let topic = topic.name.clone();
                 return Err(InvalidImage::TopicIndexMismatch {
                     topic,
                     topic_id: *topic_id,
                 });
             }
-            let dense = topic.map().keys().enumerate().all(|(position, index)| {
+            let is_contiguous = topic.map().keys().enumerate().all(|(position, index)| {
                 u32::try_from(position).is_ok_and(|position| position == index.0)
             });
-            if !dense {
+            if !is_contiguous {
                 return Err(InvalidImage::PartitionGap {
                     topic: topic.name.clone(),
                 });

@@ -143,7 +143,7 @@ impl MetadataRecord {
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
-    reason = "almost every record is known; a box would cost each an allocation"
+    reason = "almost every record is known; boxing would add an allocation per record"
 )]
 pub(crate) enum DecodedRecord {
     Known(MetadataRecord),

@@ -10,7 +10,7 @@ pub struct Config {
     pub resource_type: ConfigResourceType,
     /// The topic name or broker id. An empty name selects the default for all brokers.
     pub resource_name: String,
-    /// The key.
+    /// The configuration key.
     pub name: String,
     /// The value as text; null removes it.
     pub value: Option<String>,
@@ -22,6 +22,6 @@ pub struct Config {
 pub enum ConfigResourceType {
     /// One topic.
     Topic,
-    /// One broker, or all.
+    /// One broker, or the default for all brokers.
     Broker,
 }

@@ -14,7 +14,7 @@ pub struct Partition {
     pub topic_id: TopicId,
     /// The partition index. A topic's partitions are created in order, without gaps.
     pub partition: PartitionIndex,
-    /// The brokers that host it; the first is the preferred leader.
+    /// The brokers that host the partition. The first is the preferred leader.
     pub replicas: Vec<BrokerId>,
     /// The directory of each replica, in the order of `replicas`.
     pub directories: Vec<DirectoryId>,

@@ -15,7 +15,8 @@ pub enum InvalidRecord {
     },
     /// The record refers to a different registration of the broker, or would lower its epoch.
     #[error(
-        "broker {broker} is registered under epoch {registered}, the record has {record_epoch}"
+        "broker {broker} is registered with epoch {registered}, but the record has epoch \
+         {record_epoch}"
     )]
     BrokerEpochMismatch {
         /// The broker.
@@ -48,7 +49,7 @@ pub enum InvalidRecord {
         topic_id: TopicId,
     },
     /// The record creates a topic whose id is already in use.
-    #[error("topic id {topic_id} is taken")]
+    #[error("topic id {topic_id} is already in use")]
     TopicIdTaken {
         /// The id.
         topic_id: TopicId,
@@ -70,7 +71,7 @@ pub enum InvalidRecord {
         partition: PartitionIndex,
     },
     /// The record creates a partition out of order.
-    #[error("partition {partition} of topic {topic_id} created out of order, the next is {next}")]
+    #[error("partition {partition} of topic {topic_id} created out of order, expected {next}")]
     PartitionOutOfOrder {
         /// The topic.
         topic_id: TopicId,
@@ -99,7 +100,7 @@ pub enum InvalidRecord {
         partition: PartitionIndex,
     },
     /// The leader epoch or partition epoch would overflow.
-    #[error("partition {partition} of topic {topic_id} has used up its epochs")]
+    #[error("epoch overflow in partition {partition} of topic {topic_id}")]
     EpochOverflow {
         /// The topic.
         topic_id: TopicId,

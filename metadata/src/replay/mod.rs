@@ -41,7 +41,7 @@ pub enum ApplyOutcome {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EntryRejection {
     /// The image has already replayed this index, and is unchanged.
-    #[error("entry {index} was replayed before, the image is at {at_index}")]
+    #[error("entry {index} was already replayed; the image is at index {at_index}")]
     Replayed {
         /// The entry's index.
         index: u64,
@@ -49,7 +49,7 @@ pub enum EntryRejection {
         at_index: u64,
     },
     /// The entry was proposed in one term but committed in another.
-    #[error("entry was decided in term {decided} and written in term {written}")]
+    #[error("entry was proposed in term {decided} but committed in term {written}")]
     Term {
         /// The term in the entry.
         decided: u64,
@@ -57,7 +57,7 @@ pub enum EntryRejection {
         written: u64,
     },
     /// The entry's base offset differs from the image's next offset.
-    #[error("entry was decided on offset {decided}, the image is at {expected}")]
+    #[error("entry was based on offset {decided}, but the image is at offset {expected}")]
     Offset {
         /// The offset in the entry.
         decided: MetadataOffset,

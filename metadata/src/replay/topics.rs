@@ -1,4 +1,4 @@
-//! How records create and delete topics.
+//! Replays the records that create and delete topics.
 
 use super::InvalidRecord;
 use crate::image::{MetadataImage, TopicImage};

@@ -1,15 +1,15 @@
 //! [`BrokerSetting`]: the settings that can be changed at runtime, cluster-wide or per broker.
 
 use super::topic::{TOPIC_SETTINGS, TopicSetting, topic_setting_by_cluster_name};
-use super::{SettingScope, Values};
+use super::{AllowedValues, SettingScope};
 
 /// A dynamic broker setting, which takes effect without a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerSetting {
-    /// Kafka's name.
+    /// The setting's name in Kafka.
     pub name: &'static str,
     /// The allowed values.
-    pub values: Values,
+    pub values: AllowedValues,
     /// Whether the setting can be overridden per broker.
     pub reach: SettingScope,
     /// The topic setting for which this is the default, if any.
@@ -24,7 +24,7 @@ const fn integer_setting(
 ) -> BrokerSetting {
     BrokerSetting {
         name,
-        values: Values::Integer { low, high },
+        values: AllowedValues::Integer { low, high },
         reach,
         topic_setting: None,
     }
@@ -34,7 +34,7 @@ const fn integer_setting(
 /// the empty list are supported.
 pub const CORDONED: BrokerSetting = BrokerSetting {
     name: "cordoned.log.dirs",
-    values: Values::ListOf(&[ALL_LOG_DIRS]),
+    values: AllowedValues::ListOf(&[ALL_LOG_DIRS]),
     reach: SettingScope::OneBroker,
     topic_setting: None,
 };
@@ -42,12 +42,12 @@ pub const CORDONED: BrokerSetting = BrokerSetting {
 /// The I/O limit of compaction. Configuration files accept the same values.
 pub const CLEANER_RATE: BrokerSetting = BrokerSetting {
     name: "log.cleaner.io.max.bytes.per.second",
-    values: Values::Rate { low: 1024 },
+    values: AllowedValues::Rate { low: 1024 },
     reach: SettingScope::OneBroker,
     topic_setting: None,
 };
 
-/// Every log directory of a broker.
+/// The wildcard that selects every log directory of a broker.
 pub(crate) const ALL_LOG_DIRS: &str = "*";
 
 /// The dynamic settings that are not topic defaults. If one is unset, the broker's configuration
@@ -64,7 +64,7 @@ const BROKER_ONLY_SETTINGS: &[BrokerSetting] = &[
     integer_setting("producer.id.expiration.ms", 1, i32::MAX as i64, SettingScope::OneBroker),
 ];
 
-/// Settings of controllers alone, which they read at their start from their configuration files.
+/// Controller-only settings, which a controller reads from its configuration file at startup.
 pub const CONTROLLER_SETTINGS: &[&str] = &[
     "auto.leader.rebalance.enable",
     "cluster.id",
@@ -79,7 +79,7 @@ pub const CONTROLLER_SETTINGS: &[&str] = &[
     "metadata.log.entries.kept",
 ];
 
-/// Settings that a broker reads when it starts, from its own file.
+/// Settings that a broker reads from its configuration file at startup.
 pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "advertised.listeners.client",
     "advertised.listeners.inter_node",
@@ -148,7 +148,7 @@ pub fn broker_settings() -> impl Iterator<Item = BrokerSetting> {
     defaults.chain(BROKER_ONLY_SETTINGS.iter().copied())
 }
 
-/// The setting of this name.
+/// Returns the dynamic broker setting called `name`, if there is one.
 pub fn broker_setting(name: &str) -> Option<BrokerSetting> {
     let default = topic_setting_by_cluster_name(name).and_then(BrokerSetting::default_of);
     default.or_else(|| {
@@ -193,15 +193,18 @@ mod tests {
     }
 
     #[test]
-    fn the_docs_name_every_setting() {
+    fn every_setting_is_documented() {
         let page = include_str!("../../../docs/settings.md");
-        let of_topics = TOPIC_SETTINGS.iter().map(|setting| setting.name);
-        let of_brokers = broker_settings().map(|setting| setting.name);
-        let missing: Vec<&str> = of_topics
-            .chain(of_brokers)
+        let topic_setting_names = TOPIC_SETTINGS.iter().map(|setting| setting.name);
+        let broker_setting_names = broker_settings().map(|setting| setting.name);
+        let missing: Vec<&str> = topic_setting_names
+            .chain(broker_setting_names)
             .chain(STATIC_BROKER_SETTINGS.iter().copied())
             .filter(|name| !page.contains(&format!("`{name}`")))
             .collect();
-        assert_eq!(missing, [""; 0], "docs/settings.md lacks them");
+        assert_eq!(
+            missing, [""; 0],
+            "these settings are missing from docs/settings.md"
+        );
     }
 }

@@ -5,9 +5,9 @@
 //! committing them, and brokers use them to describe settings. The configured values are stored in
 //! the metadata image.
 
-pub mod about;
 mod broker;
-mod foreign;
+pub mod descriptions;
+mod removed;
 mod replication_factor;
 mod topic;
 mod value_type;
@@ -18,13 +18,13 @@ pub use broker::{
     BrokerSetting, CLEANER_RATE, CONTROLLER_SETTINGS, CORDONED, STATIC_BROKER_SETTINGS,
     broker_setting, broker_settings,
 };
-pub use foreign::{ForeignSetting, foreign_setting};
+pub use removed::{RemovedSetting, removed_setting};
 pub use replication_factor::{
     can_take_replicas, default_replication_factor, limited_replication_factor,
 };
 pub use topic::{TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_by_cluster_name};
 pub use value_type::{ValueType, value_type};
-pub use values::{InvalidValue, Values};
+pub use values::{AllowedValues, InvalidValue};
 
 /// The scope at which a broker setting or topic default can be set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

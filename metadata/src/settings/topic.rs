@@ -1,6 +1,6 @@
 //! [`TOPIC_SETTINGS`]: the settings of a topic, by Kafka's names.
 
-use super::{SettingScope, Values};
+use super::{AllowedValues, SettingScope};
 
 /// A setting of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub struct TopicSetting {
     /// be set only on a topic.
     pub cluster_name: Option<&'static str>,
     /// The allowed values.
-    pub values: Values,
+    pub values: AllowedValues,
     /// The default value, or `None` if the default is unlimited.
     pub default: Option<&'static str>,
     /// The scope at which the default can be set.
@@ -28,19 +28,19 @@ impl TopicSetting {
 const INT_MAX: i64 = i32::MAX as i64;
 const LONG_MAX: i64 = i64::MAX;
 
-const fn from(low: i64) -> Values {
+const fn from(low: i64) -> AllowedValues {
     int(low, LONG_MAX)
 }
 
-const fn int(low: i64, high: i64) -> Values {
-    Values::Integer { low, high }
+const fn int(low: i64, high: i64) -> AllowedValues {
+    AllowedValues::Integer { low, high }
 }
 
 /// Defines a setting whose default can be overridden per broker.
 const fn per_broker(
     name: &'static str,
     cluster_name: &'static str,
-    values: Values,
+    values: AllowedValues,
     default: Option<&'static str>,
 ) -> TopicSetting {
     TopicSetting {
@@ -56,7 +56,7 @@ const fn per_broker(
 const fn cluster_wide(
     name: &'static str,
     cluster_name: &'static str,
-    values: Values,
+    values: AllowedValues,
     default: Option<&'static str>,
 ) -> TopicSetting {
     TopicSetting {
@@ -68,7 +68,7 @@ const fn cluster_wide(
 /// A setting that has no broker-level default.
 const fn topic_only(
     name: &'static str,
-    values: Values,
+    values: AllowedValues,
     default: Option<&'static str>,
 ) -> TopicSetting {
     TopicSetting {
@@ -77,12 +77,12 @@ const fn topic_only(
     }
 }
 
-const CODECS: Values =
-    Values::OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]);
-const GZIP_LEVELS: Values = Values::Level { low: 1, high: 9 };
-const NO_TIERED_STORAGE: Values = Values::Disabled("there is no tiered storage");
-const POLICIES: Values = Values::ListOf(&["delete", "compact"]);
-const TIMES: Values = Values::OneOf(&["CreateTime", "LogAppendTime"]);
+const CODECS: AllowedValues =
+    AllowedValues::OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]);
+const GZIP_LEVELS: AllowedValues = AllowedValues::Level { low: 1, high: 9 };
+const NO_TIERED_STORAGE: AllowedValues = AllowedValues::Disabled("there is no tiered storage");
+const POLICIES: AllowedValues = AllowedValues::ListOf(&["delete", "compact"]);
+const TIMES: AllowedValues = AllowedValues::OneOf(&["CreateTime", "LogAppendTime"]);
 
 /// Every topic setting of Kafka 4.4 (`LogConfig`), sorted by name.
 ///
@@ -98,14 +98,14 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     cluster_wide("compression.type", "compression.type", CODECS, Some("producer")),
     cluster_wide("compression.zstd.level", "compression.zstd.level", int(-131_072, 22), Some("3")),
     per_broker("delete.retention.ms", "log.cleaner.delete.retention.ms", from(0), Some("86400000")),
-    topic_only("errors.deadletterqueue.group.enable", Values::Boolean, Some("false")),
+    topic_only("errors.deadletterqueue.group.enable", AllowedValues::Boolean, Some("false")),
     per_broker("file.delete.delay.ms", "log.segment.delete.delay.ms", from(0), Some("60000")),
     cluster_wide("flush.messages", "log.flush.interval.messages", from(1), Some("1")),
     per_broker("flush.ms", "log.flush.interval.ms", from(0), None),
-    topic_only("follower.replication.throttled.replicas", Values::Replicas, Some("")),
+    topic_only("follower.replication.throttled.replicas", AllowedValues::Replicas, Some("")),
     per_broker("index.interval.bytes", "log.index.interval.bytes", int(0, INT_MAX), Some("4096")),
     topic_only("internal.segment.bytes", int(-INT_MAX - 1, INT_MAX), None),
-    topic_only("leader.replication.throttled.replicas", Values::Replicas, Some("")),
+    topic_only("leader.replication.throttled.replicas", AllowedValues::Replicas, Some("")),
     per_broker("local.retention.bytes", "log.local.retention.bytes", from(-2), Some("-2")),
     per_broker("local.retention.ms", "log.local.retention.ms", from(-2), Some("-2")),
     cluster_wide("max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", from(1), Some("9223372036854775807")),
@@ -114,14 +114,14 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     cluster_wide("message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", from(0), Some("3600000")),
     cluster_wide("message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", from(0), Some("9223372036854775807")),
     cluster_wide("message.timestamp.type", "log.message.timestamp.type", TIMES, Some("CreateTime")),
-    per_broker("min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", Values::Ratio, Some("0.5")),
+    per_broker("min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", AllowedValues::Ratio, Some("0.5")),
     cluster_wide("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", from(0), Some("0")),
     cluster_wide("min.insync.replicas", "min.insync.replicas", int(1, INT_MAX), Some("2")),
-    per_broker("preallocate", "log.preallocate", Values::Boolean, Some("true")),
+    per_broker("preallocate", "log.preallocate", AllowedValues::Boolean, Some("true")),
     per_broker("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", from(-1), Some("-1")),
     per_broker("remote.copy.lag.ms", "log.remote.copy.lag.ms", from(-1), Some("0")),
-    topic_only("remote.log.copy.disable", Values::Boolean, Some("false")),
-    topic_only("remote.log.delete.on.disable", Values::Boolean, Some("false")),
+    topic_only("remote.log.copy.disable", AllowedValues::Boolean, Some("false")),
+    topic_only("remote.log.delete.on.disable", AllowedValues::Boolean, Some("false")),
     topic_only("remote.storage.enable", NO_TIERED_STORAGE, Some("false")),
     per_broker("retention.bytes", "log.retention.bytes", from(i64::MIN), Some("-1")),
     per_broker("retention.ms", "log.retention.ms", from(-1), Some("604800000")),
@@ -129,7 +129,7 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     per_broker("segment.index.bytes", "log.index.size.max.bytes", int(4, INT_MAX), Some("10485760")),
     per_broker("segment.jitter.ms", "log.roll.jitter.ms", from(0), Some("0")),
     per_broker("segment.ms", "log.roll.ms", from(1), Some("604800000")),
-    cluster_wide("unclean.leader.election.enable", "unclean.leader.election.enable", Values::Boolean, Some("false")),
+    cluster_wide("unclean.leader.election.enable", "unclean.leader.election.enable", AllowedValues::Boolean, Some("false")),
 ];
 
 /// The setting of this name.

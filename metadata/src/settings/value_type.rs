@@ -1,6 +1,6 @@
 //! [`ValueType`]: the type that Kafka declares for a setting, which tools use to parse and edit its value.
 
-use super::{Values, broker_setting, topic_setting};
+use super::{AllowedValues, broker_setting, topic_setting};
 
 /// Kafka's `ConfigDef.Type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,12 +55,12 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
 pub fn value_type(name: &str) -> ValueType {
     let values = topic_setting(name).map(|setting| setting.values);
     match values.or_else(|| broker_setting(name).map(|setting| setting.values)) {
-        Some(Values::Boolean | Values::Disabled(_)) => ValueType::Boolean,
-        Some(Values::OneOf(_)) => ValueType::String,
-        Some(Values::Integer { high, .. }) if high > i32::MAX.into() => ValueType::Long,
-        Some(Values::Integer { .. } | Values::Level { .. }) => ValueType::Int,
-        Some(Values::Ratio | Values::Rate { .. }) => ValueType::Double,
-        Some(Values::ListOf(_) | Values::Replicas) => ValueType::List,
+        Some(AllowedValues::Boolean | AllowedValues::Disabled(_)) => ValueType::Boolean,
+        Some(AllowedValues::OneOf(_)) => ValueType::String,
+        Some(AllowedValues::Integer { high, .. }) if high > i32::MAX.into() => ValueType::Long,
+        Some(AllowedValues::Integer { .. } | AllowedValues::Level { .. }) => ValueType::Int,
+        Some(AllowedValues::Ratio | AllowedValues::Rate { .. }) => ValueType::Double,
+        Some(AllowedValues::ListOf(_) | AllowedValues::Replicas) => ValueType::List,
         None => {
             let row = READ_ONLY.iter().find(|(_, names)| names.contains(&name));
             row.map_or(ValueType::String, |(value_type, _)| *value_type)

@@ -1,16 +1,16 @@
-//! [`Values`]: validation and normalisation of setting values.
+//! [`AllowedValues`]: validation and normalisation of setting values.
 
-/// How much of a wrong value an error repeats, in characters.
+/// Maximum number of characters of an invalid value to include in an error.
 const SHOWN_CHARACTERS_MAX: usize = 64;
 
-/// What values a setting takes.
+/// The values that a setting accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Values {
-    /// A whole number within these bounds.
+pub enum AllowedValues {
+    /// An integer within inclusive bounds.
     Integer {
-        /// The smallest.
+        /// The minimum value.
         low: i64,
-        /// The largest.
+        /// The maximum value.
         high: i64,
     },
     /// A compression level within these bounds, or -1 for the codec's default.
@@ -31,15 +31,15 @@ pub enum Values {
     Boolean,
     /// A boolean that must be `false`, for the given reason.
     Disabled(&'static str),
-    /// One of these.
+    /// Exactly one of the listed values.
     OneOf(&'static [&'static str]),
-    /// Any number of these, separated by commas. The list may be empty.
+    /// A comma-separated list of the listed values, which may be empty.
     ListOf(&'static [&'static str]),
     /// `*`, or a list of `partition:broker` pairs, which may be empty.
     Replicas,
 }
 
-/// A value that a setting cannot have.
+/// The error returned for a value that a setting does not accept.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{found}, expected {expected}")]
 pub struct InvalidValue {
@@ -49,7 +49,7 @@ pub struct InvalidValue {
     pub expected: String,
 }
 
-impl Values {
+impl AllowedValues {
     /// Validates and normalises a value. As in Kafka, whitespace around the value and its list
     /// items is ignored, and booleans are case-insensitive.
     ///
@@ -84,13 +84,13 @@ impl Values {
             Self::Disabled(_) => text
                 .eq_ignore_ascii_case("false")
                 .then(|| "false".to_owned()),
-            Self::Replicas => replicas(text),
+            Self::Replicas => normalise_replica_list(text),
             Self::Boolean => {
                 let text = text.to_ascii_lowercase();
                 matches!(text.as_str(), "true" | "false").then_some(text)
             }
             Self::OneOf(values) => values.contains(&text).then(|| text.to_owned()),
-            Self::ListOf(values) => list(values, text),
+            Self::ListOf(values) => normalise_list(values, text),
         };
         normalised.ok_or_else(|| InvalidValue {
             found: format!(
@@ -147,7 +147,7 @@ fn parse_rate(text: &str) -> Option<i64> {
 }
 
 /// Validates a replica list like Kafka's `ThrottledReplicaListValidator`, which allows empty elements.
-fn replicas(text: &str) -> Option<String> {
+fn normalise_replica_list(text: &str) -> Option<String> {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     let is_replica = |element: &&str| match element.split_once(':') {
         Some((partition, broker)) => is_number(partition) && is_number(broker),
@@ -158,8 +158,8 @@ fn replicas(text: &str) -> Option<String> {
     is_valid.then(|| elements.join(","))
 }
 
-/// The elements in the given order, without duplicates.
-fn list(values: &[&str], text: &str) -> Option<String> {
+/// Validates a comma-separated list against `values` and removes duplicates, preserving the order.
+fn normalise_list(values: &[&str], text: &str) -> Option<String> {
     if text.is_empty() {
         return Some(String::new());
     }
@@ -179,78 +179,90 @@ fn list(values: &[&str], text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    const POLICIES: Values = Values::ListOf(&["compact", "delete"]);
-    const LEVELS: Values = Values::Level { low: 1, high: 9 };
-    const RATE: Values = Values::Rate { low: 1024 };
-    const SMALL: Values = Values::Integer { low: -1, high: 9 };
+    const POLICIES: AllowedValues = AllowedValues::ListOf(&["compact", "delete"]);
+    const LEVELS: AllowedValues = AllowedValues::Level { low: 1, high: 9 };
+    const RATE: AllowedValues = AllowedValues::Rate { low: 1024 };
+    const SMALL: AllowedValues = AllowedValues::Integer { low: -1, high: 9 };
 
     #[test]
     fn equivalent_values_normalise_to_one_form() {
-        for (values, written, normalised) in [
+        for (values, input, normalised) in [
             (SMALL, " 7 ", "7"),
             (SMALL, "+7", "7"),
             (SMALL, "-1", "-1"),
-            (Values::Ratio, " 0.5", "0.5"),
-            (Values::Boolean, "True", "true"),
-            (Values::Boolean, "FALSE ", "false"),
-            (Values::OneOf(&["CreateTime"]), " CreateTime ", "CreateTime"),
+            (AllowedValues::Ratio, " 0.5", "0.5"),
+            (AllowedValues::Boolean, "True", "true"),
+            (AllowedValues::Boolean, "FALSE ", "false"),
+            (
+                AllowedValues::OneOf(&["CreateTime"]),
+                " CreateTime ",
+                "CreateTime",
+            ),
             (POLICIES, "compact, delete", "compact,delete"),
             (POLICIES, " delete ,compact ", "delete,compact"),
             (POLICIES, "delete,delete", "delete"),
             (POLICIES, " ", ""),
             (LEVELS, "+05", "5"),
             (LEVELS, "-1", "-1"),
-            (Values::Ratio, "1", "1.0"),
-            (Values::Ratio, "0", "0.0"),
-            (Values::Ratio, ".25d", "0.25"),
-            (Values::Ratio, "1e-3", "0.001"),
-            (Values::Ratio, "0.0001", "1.0E-4"),
-            (Values::Ratio, "0.00025", "2.5E-4"),
+            (AllowedValues::Ratio, "1", "1.0"),
+            (AllowedValues::Ratio, "0", "0.0"),
+            (AllowedValues::Ratio, ".25d", "0.25"),
+            (AllowedValues::Ratio, "1e-3", "0.001"),
+            (AllowedValues::Ratio, "0.0001", "1.0E-4"),
+            (AllowedValues::Ratio, "0.00025", "2.5E-4"),
             (RATE, "1.0E7", "10000000"),
             (RATE, "1.7976931348623157E308", "9223372036854775807"),
-            (Values::Disabled("no"), "False", "false"),
-            (Values::Replicas, "0:1, 12:3,", "0:1,12:3,"),
-            (Values::Replicas, " * ", "*"),
-            (Values::Replicas, "", ""),
+            (AllowedValues::Disabled("no"), "False", "false"),
+            (AllowedValues::Replicas, "0:1, 12:3,", "0:1,12:3,"),
+            (AllowedValues::Replicas, " * ", "*"),
+            (AllowedValues::Replicas, "", ""),
         ] {
             assert_eq!(
-                values.normalise(written).as_deref(),
+                values.normalise(input).as_deref(),
                 Ok(normalised),
-                "{written}"
+                "{input}"
             );
         }
     }
 
     #[test]
     fn invalid_value_error_lists_allowed_values() {
-        for (values, written, error) in [
+        for (values, input, error) in [
             (SMALL, "10", "10, expected -1 to 9"),
             (SMALL, "7d", "'7d', expected a whole number"),
             (SMALL, "", "'', expected a whole number"),
             (SMALL, "1.0", "'1.0', expected a whole number"),
-            (Values::Ratio, "1.01", "'1.01', expected 0 to 1"),
-            (Values::Ratio, "NaN", "'NaN', expected 0 to 1"),
+            (AllowedValues::Ratio, "1.01", "'1.01', expected 0 to 1"),
+            (AllowedValues::Ratio, "NaN", "'NaN', expected 0 to 1"),
             (LEVELS, "0", "'0', expected 1 to 9, or -1"),
             (RATE, "1e3", "'1e3', expected a number of at least 1024"),
             (
-                Values::Disabled("no"),
+                AllowedValues::Disabled("no"),
                 "true",
                 "'true', expected 'false': no",
             ),
             (
-                Values::Replicas,
+                AllowedValues::Replicas,
                 "*,0:1",
                 "'*,0:1', expected '*', or partition:broker pairs such as 0:1,0:2",
             ),
-            (Values::Boolean, "yes", "'yes', expected 'true' or 'false'"),
-            (Values::OneOf(&["a", "b"]), "A", "'A', expected 'a' or 'b'"),
+            (
+                AllowedValues::Boolean,
+                "yes",
+                "'yes', expected 'true' or 'false'",
+            ),
+            (
+                AllowedValues::OneOf(&["a", "b"]),
+                "A",
+                "'A', expected 'a' or 'b'",
+            ),
             (
                 POLICIES,
                 "delete,",
                 "'delete,', expected 'compact' or 'delete', or several with commas",
             ),
         ] {
-            let invalid = values.normalise(written).unwrap_err();
+            let invalid = values.normalise(input).unwrap_err();
             assert_eq!(invalid.to_string(), error);
         }
         let long = SMALL.normalise(&"x".repeat(1000)).unwrap_err();

@@ -1,9 +1,9 @@
-//! A log entry, stored under its index.
+//! The format of a log entry, which is stored with its index as the key.
 //!
 //! ```text
 //! term u64 | kind u8 (0 blank, 1 normal, 2 membership) | payload
 //! ```
-//! The payload of a normal entry is the application's bytes. The kinds are frozen.
+//! The payload of a normal entry is the application's data. The kind values must never change.
 
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use openraft::{Entry, EntryPayload, LogId};
@@ -18,7 +18,7 @@ const KIND_BLANK: u8 = 0;
 const KIND_NORMAL: u8 = 1;
 const KIND_MEMBERSHIP: u8 = 2;
 
-/// The whole stored value of `entry`, envelope included.
+/// Encodes `entry` as a stored value, including the envelope.
 pub(crate) fn encode_entry<C: StoredTypes, K: AppCodec<C>>(
     entry: &StoredEntry<C>,
 ) -> Result<Vec<u8>, FormatError> {
@@ -38,7 +38,7 @@ pub(crate) fn encode_entry<C: StoredTypes, K: AppCodec<C>>(
     Ok(seal(&log_key(entry.log_id.index), &body))
 }
 
-/// The entry stored as `value` under `index`.
+/// Decodes the entry stored as `value` at `index`.
 pub(crate) fn decode_entry<C: StoredTypes, K: AppCodec<C>>(
     index: u64,
     value: &[u8],

@@ -9,19 +9,19 @@ use super::{FormatError, VERSION};
 
 const CHECKSUM_LENGTH: usize = 4;
 
-/// Wraps `body`, to be stored under `key`.
+/// Wraps `body` in an envelope for storage under `key`.
 pub(crate) fn seal(key: &[u8], body: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(1 + body.len() + CHECKSUM_LENGTH);
     value.push(VERSION);
     value.extend_from_slice(body);
-    let sum = checksum(key, &value);
-    value.extend_from_slice(&sum.to_be_bytes());
+    let crc = checksum(key, &value);
+    value.extend_from_slice(&crc.to_be_bytes());
     value
 }
 
 /// Verifies `value`, stored under `key`, and returns its body.
 pub(crate) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], FormatError> {
-    let Some((sealed, sum)) = value.split_last_chunk::<CHECKSUM_LENGTH>() else {
+    let Some((sealed, crc)) = value.split_last_chunk::<CHECKSUM_LENGTH>() else {
         return Err(FormatError::Short {
             needed: CHECKSUM_LENGTH + 1,
             left: value.len(),
@@ -33,10 +33,13 @@ pub(crate) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], FormatEr
             left: value.len(),
         });
     };
-    let found = u32::from_be_bytes(*sum);
+    let stored_checksum = u32::from_be_bytes(*crc);
     let computed = checksum(key, sealed);
-    if found != computed {
-        return Err(FormatError::Checksum { found, computed });
+    if stored_checksum != computed {
+        return Err(FormatError::Checksum {
+            found: stored_checksum,
+            computed,
+        });
     }
     if *version != VERSION {
         return Err(FormatError::Version {
@@ -56,26 +59,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn opens_only_what_was_sealed_under_the_key() {
+    fn open_rejects_wrong_key_corruption_and_truncation() {
         let value = seal(b"key", b"body");
         assert_eq!(open(b"key", &value).unwrap(), b"body");
         assert!(matches!(
             open(b"other", &value),
             Err(FormatError::Checksum { .. })
         ));
-        for at in 0..value.len() {
+        for position in 0..value.len() {
             let mut damaged = value.clone();
-            damaged[at] ^= 1;
-            assert!(open(b"key", &damaged).is_err(), "flip at {at}");
-            assert!(open(b"key", &value[..at]).is_err(), "cut at {at}");
+            damaged[position] ^= 1;
+            assert!(
+                open(b"key", &damaged).is_err(),
+                "bit flip at byte {position}"
+            );
+            assert!(
+                open(b"key", &value[..position]).is_err(),
+                "truncation at byte {position}"
+            );
         }
     }
 
     #[test]
     fn newer_version_is_reported() {
         let mut value = vec![9, 1, 2];
-        let sum = checksum(b"k", &value);
-        value.extend_from_slice(&sum.to_be_bytes());
+        let crc = checksum(b"k", &value);
+        value.extend_from_slice(&crc.to_be_bytes());
         assert!(matches!(
             open(b"k", &value),
             Err(FormatError::Version { found: 9, known: 1 })

@@ -16,20 +16,20 @@ pub enum FormatError {
     /// Bytes follow the last field.
     #[error("{0} bytes follow the last field")]
     Trailing(usize),
-    /// A build newer than this one wrote the value.
-    #[error("format version {found} is not known, the newest known is {known}")]
+    /// The value was written by a newer release.
+    #[error("unsupported format version {found}, the newest supported is {known}")]
     Version {
         /// The version of the stored value.
         found: u8,
-        /// The newest version of this build.
+        /// The newest version that this release supports.
         known: u8,
     },
     /// The checksum does not match.
-    #[error("checksum {found:08x} where {computed:08x} was expected")]
+    #[error("checksum mismatch: stored {found:08x}, computed {computed:08x}")]
     Checksum {
-        /// The stored sum.
+        /// The stored checksum.
         found: u32,
-        /// The sum of the bytes.
+        /// The checksum computed from the bytes.
         computed: u32,
     },
     /// A field has an invalid value.
@@ -37,7 +37,7 @@ pub enum FormatError {
     Field {
         /// The field's name.
         field: &'static str,
-        /// Its value.
+        /// The invalid value.
         value: u64,
     },
     /// The application's codec failed.

@@ -17,9 +17,9 @@ use crate::stored_types::{StoredEntry, StoredLogId, StoredMembership, StoredMeta
 openraft::declare_raft_types!(TypeConfig: LeaderId = openraft::vote::leader_id_std::LeaderId<u64, u64>, Node = String);
 
 #[derive(Clone)]
-struct Text;
+struct TextCodec;
 
-impl AppCodec<TypeConfig> for Text {
+impl AppCodec<TypeConfig> for TextCodec {
     fn encode_data(data: &String, out: &mut Vec<u8>) -> Result<(), CodecError> {
         out.extend_from_slice(data.as_bytes());
         Ok(())
@@ -66,13 +66,13 @@ fn entry(
 }
 
 #[test]
-fn keys() {
+fn key_encoding_is_stable() {
     assert_eq!(hex(&log_key(0x0102)), "0000000000000102");
     assert_eq!(hex(&snapshot_chunk_key(3, 4)), "000000000000000300000004");
 }
 
 #[test]
-fn vote() {
+fn vote_encoding_is_stable() {
     let vote = Vote::new_committed(7, 2);
     let value = seal(META_VOTE, &encode_vote(&vote));
     assert_eq!(hex(&value), "01000000000000000700000000000000020187c29fcf");
@@ -80,7 +80,7 @@ fn vote() {
 }
 
 #[test]
-fn markers() {
+fn marker_encoding_is_stable() {
     assert_eq!(hex(&seal(META_FORMAT, &[])), "019b0ad667");
     let mut body = Vec::new();
     encode_log_id(&log_id(5, 9), &mut body);
@@ -101,15 +101,15 @@ fn markers() {
 }
 
 #[test]
-fn synced_end() {
+fn synced_end_encoding_is_stable() {
     let key = b"synced-end";
-    let whole = SyncedEnd {
+    let populated = SyncedEnd {
         last: Some(log_id(5, 9)),
         vote: Some(Vote::new_committed(7, 2)),
     };
     let cases = [
         (
-            whole,
+            populated,
             "010100000000000000050000000000000009010000000000000007000000000000000201252c\
              1a8c",
         ),
@@ -127,7 +127,7 @@ fn synced_end() {
 }
 
 #[test]
-fn entries() {
+fn entry_encoding_is_stable() {
     let cases = [
         (EntryPayload::Blank, "010000000000000003009aaa7bd4"),
         (
@@ -143,18 +143,21 @@ fn entries() {
     ];
     for (payload, golden) in cases {
         let entry = entry(3, 8, payload);
-        let value = encode_entry::<TypeConfig, Text>(&entry).unwrap();
+        let value = encode_entry::<TypeConfig, TextCodec>(&entry).unwrap();
         assert_eq!(hex(&value), golden);
-        assert_eq!(decode_entry::<TypeConfig, Text>(8, &value).unwrap(), entry);
+        assert_eq!(
+            decode_entry::<TypeConfig, TextCodec>(8, &value).unwrap(),
+            entry
+        );
         assert!(
-            decode_entry::<TypeConfig, Text>(9, &value).is_err(),
-            "under another index"
+            decode_entry::<TypeConfig, TextCodec>(9, &value).is_err(),
+            "decoding at a different index must fail"
         );
     }
 }
 
 #[test]
-fn snapshot_pointer() {
+fn snapshot_pointer_encoding_is_stable() {
     let pointer = SnapshotPointer {
         sequence: 6,
         length: 1_048_577,
@@ -165,7 +168,7 @@ fn snapshot_pointer() {
         last_log_id: Some(log_id(3, 8)),
         last_membership: StoredMembership::<TypeConfig>::new(Some(log_id(1, 0)), membership()),
     };
-    let value = pointer.encode::<TypeConfig, Text>(&meta).unwrap();
+    let value = pointer.encode::<TypeConfig, TextCodec>(&meta).unwrap();
     assert_eq!(
         hex(&value),
         "010000000000000006000000000010000100000002deadbeef010000000000000003000000000000\
@@ -173,7 +176,8 @@ fn snapshot_pointer() {
          00000200000001000000000000000200000002000000000000000100000003613a31000000000000\
          000200000003623a321347ec9d"
     );
-    let (pointer_read, meta_read) = SnapshotPointer::decode::<TypeConfig, Text>(&value).unwrap();
+    let (pointer_read, meta_read) =
+        SnapshotPointer::decode::<TypeConfig, TextCodec>(&value).unwrap();
     assert_eq!((pointer_read, meta_read), (pointer, meta));
 }
 
@@ -183,5 +187,5 @@ fn oversized_counts_are_rejected_before_allocation() {
     body.push(2);
     body.extend_from_slice(&u32::MAX.to_be_bytes());
     let value = seal(&log_key(1), &body);
-    assert!(decode_entry::<TypeConfig, Text>(1, &value).is_err());
+    assert!(decode_entry::<TypeConfig, TextCodec>(1, &value).is_err());
 }

@@ -1,20 +1,21 @@
 //! The keys of the three column families.
 //!
-//! `meta`: the names below. `log`: index u64. `snapshot`: sequence u64, chunk number u32.
-//! Numbers are big-endian, so that the database's order is theirs.
+//! The `meta` family uses the `META_*` names, `log` uses the index (u64), and `snapshot` uses the
+//! sequence (u64) followed by the chunk number (u32). Numbers are big-endian, so that keys sort in
+//! numeric order.
 
 use super::FormatError;
 use super::scanner::Scanner;
 
-/// Format marker of the whole store.
+/// The key of the store's format marker.
 pub(crate) const META_FORMAT: &[u8] = b"format";
-/// The vote.
+/// The key of the vote.
 pub(crate) const META_VOTE: &[u8] = b"vote";
-/// The committed log id, a hint.
+/// The key of the committed log id, which is only a hint.
 pub(crate) const META_COMMITTED: &[u8] = b"committed";
-/// The log id up to which the log was purged.
+/// The key of the last purged log id.
 pub(crate) const META_LAST_PURGED: &[u8] = b"last-purged";
-/// The pointer to the current snapshot.
+/// The key of the pointer to the current snapshot.
 pub(crate) const META_SNAPSHOT: &[u8] = b"snapshot";
 
 pub(crate) fn log_key(index: u64) -> [u8; 8] {

@@ -1,4 +1,4 @@
-//! A log id, alone or optional.
+//! The formats of a log id and of an optional log id.
 //!
 //! ```text
 //! log id:   term u64 | index u64

@@ -1,4 +1,4 @@
-//! A membership: the voter sets (two while it changes) and every node that is known.
+//! The format of a membership: the voter sets (two during joint consensus) and all nodes.
 //!
 //! ```text
 //! configs u32 | per config: voters u32 | voter u64 ...
@@ -19,20 +19,20 @@ pub(crate) fn encode_membership<C: StoredTypes, K: AppCodec<C>>(
     out: &mut Vec<u8>,
 ) -> Result<(), FormatError> {
     let configs = membership.get_joint_config();
-    out.extend_from_slice(&length(configs.len())?.to_be_bytes());
+    out.extend_from_slice(&len(configs.len())?.to_be_bytes());
     for voters in configs {
-        out.extend_from_slice(&length(voters.len())?.to_be_bytes());
+        out.extend_from_slice(&len(voters.len())?.to_be_bytes());
         for voter in voters {
             out.extend_from_slice(&voter.to_be_bytes());
         }
     }
     let nodes: Vec<_> = membership.nodes().collect();
-    out.extend_from_slice(&length(nodes.len())?.to_be_bytes());
+    out.extend_from_slice(&len(nodes.len())?.to_be_bytes());
     for (id, node) in nodes {
         let mut bytes = Vec::new();
         K::encode_node(node, &mut bytes)?;
         out.extend_from_slice(&id.to_be_bytes());
-        out.extend_from_slice(&length(bytes.len())?.to_be_bytes());
+        out.extend_from_slice(&len(bytes.len())?.to_be_bytes());
         out.extend_from_slice(&bytes);
     }
     Ok(())
@@ -67,9 +67,9 @@ pub(crate) fn scan_membership<C: StoredTypes, K: AppCodec<C>>(
     })
 }
 
-fn length(length: usize) -> Result<u32, FormatError> {
-    u32::try_from(length).map_err(|_| FormatError::Field {
+fn len(len: usize) -> Result<u32, FormatError> {
+    u32::try_from(len).map_err(|_| FormatError::Field {
         field: "length",
-        value: length as u64,
+        value: len as u64,
     })
 }

@@ -29,5 +29,5 @@ pub(crate) use snapshot_pointer::SnapshotPointer;
 pub(crate) use synced_end::SyncedEnd;
 pub(crate) use vote::{decode_vote, encode_vote};
 
-/// The only version so far of every stored value. Frozen.
+/// The format version of every stored value. The layout of version 1 must never change.
 pub(crate) const VERSION: u8 = 1;

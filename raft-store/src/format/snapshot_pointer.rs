@@ -1,4 +1,5 @@
-//! The pointer to the current snapshot: which chunks it has, what they sum to, what they cover.
+//! The format of the pointer to the current snapshot, which records its chunks, its checksum, and
+//! the last log id and membership that it covers.
 //!
 //! ```text
 //! sequence u64 | length u64 | chunks u32 | crc32c u32 of all bytes
@@ -12,7 +13,7 @@ use super::{FormatError, META_SNAPSHOT, open, seal};
 use crate::app_codec::AppCodec;
 use crate::stored_types::{StoredMembership, StoredMeta, StoredTypes};
 
-/// Where the bytes of a finished snapshot are.
+/// The location, length and checksum of a complete snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SnapshotPointer {
     /// Identifies the snapshot's chunks. Never reused within a store.
@@ -23,7 +24,7 @@ pub(crate) struct SnapshotPointer {
 }
 
 impl SnapshotPointer {
-    /// The whole stored value, envelope included.
+    /// Encodes the pointer and `meta` as a stored value, including the envelope.
     pub(crate) fn encode<C: StoredTypes, K: AppCodec<C>>(
         &self,
         meta: &StoredMeta<C>,

@@ -58,9 +58,10 @@ impl SyncedEnd {
         let is_vote_behind = match (self.vote, recorded.vote) {
             (_, None) => false,
             (None, Some(_)) => true,
-            (Some(found), Some(recorded)) => {
+            (Some(current), Some(recorded)) => {
                 let rank = |vote: StoredVote| (vote.leader_id.term, vote.committed);
-                rank(found) < rank(recorded) || (rank(found) == rank(recorded) && found != recorded)
+                rank(current) < rank(recorded)
+                    || (rank(current) == rank(recorded) && current != recorded)
             }
         };
         is_vote_behind || self.last < recorded.last

@@ -1,4 +1,4 @@
-//! The vote.
+//! The format of the Raft vote.
 //!
 //! ```text
 //! term u64 | node u64 | committed u8 (0, 1)

@@ -1,4 +1,4 @@
-//! openraft's own storage suite, with a state machine that keeps its snapshots in our store.
+//! Runs openraft's storage test suite, with a state machine that saves its snapshots in this store.
 
 use std::io;
 
@@ -77,7 +77,7 @@ impl RaftStateMachine<C> for StateMachine {
     ) -> Result<(), io::Error> {
         let bytes = snapshot.read_all().await.map_err(io::Error::other)?;
         assert!(bytes.starts_with(b"state at "));
-        // The suite installs into another store what the first one built.
+        // The suite builds a snapshot in one store and installs it in another, so copy the bytes.
         self.snapshots.save(meta, &bytes).await?;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -108,7 +108,7 @@ impl StoreBuilder<C, Log, StateMachine, Directory> for Builder {
 }
 
 #[test]
-fn openrafts_suite_passes() {
+fn openraft_storage_suite_passes() {
     C::run(async {
         Suite::test_all(Builder).await.unwrap();
     });

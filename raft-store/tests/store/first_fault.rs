@@ -7,25 +7,29 @@ use std::sync::{Arc, Mutex, mpsc};
 
 use openraft::Vote;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
-use trimaran_raft_store::{Step, StoreOptions};
+use trimaran_raft_store::{StoreOptions, WriterStep};
 
 use crate::support::{Store, append, directory, entry, open, submit};
 
 #[tokio::test]
-async fn the_first_fault_is_final() {
-    for failing in [Step::BeforeWrite, Step::Written, Step::Synced] {
+async fn first_fault_is_permanent() {
+    for failing_step in [
+        WriterStep::BeforeWrite,
+        WriterStep::Written,
+        WriterStep::Synced,
+    ] {
         let directory = directory();
         let armed = Arc::new(AtomicBool::new(false));
         let hook = Arc::clone(&armed);
         let steps = move |step| {
             // The hook fails only once, so a retry would succeed. The store must not retry.
-            if step == failing && hook.swap(false, Ordering::SeqCst) {
+            if step == failing_step && hook.swap(false, Ordering::SeqCst) {
                 return Err(io::Error::other("the disk is gone"));
             }
             Ok(())
         };
         let options = StoreOptions {
-            steps: Some(Arc::new(steps)),
+            on_step: Some(Arc::new(steps)),
             ..StoreOptions::default()
         };
         let store = Store::open(directory.path(), options).unwrap();
@@ -35,7 +39,7 @@ async fn the_first_fault_is_final() {
         let error = submit(&mut log, vec![entry(1, 1)]).await.await.unwrap_err();
         assert!(error.to_string().contains("the disk is gone"), "{error}");
         assert!(store.fault().borrow().is_some());
-        let later = [
+        let subsequent_errors = [
             log.save_vote(&Vote::new(9, 1)).await.unwrap_err(),
             log.append(vec![entry(1, 2)], IOFlushed::noop())
                 .await
@@ -45,7 +49,7 @@ async fn the_first_fault_is_final() {
             log.reader().try_get_log_entries(..).await.unwrap_err(),
             log.reader().read_vote().await.unwrap_err(),
         ];
-        for error in later {
+        for error in subsequent_errors {
             assert!(error.to_string().contains("the disk is gone"), "{error}");
         }
         assert!(store.close().await.is_err());
@@ -58,7 +62,7 @@ async fn the_first_fault_is_final() {
 }
 
 #[tokio::test]
-async fn waiting_appends_share_a_sync_and_are_readable_at_once() {
+async fn queued_appends_share_a_sync_and_are_immediately_readable() {
     let directory = directory();
     let syncs = Arc::new(AtomicUsize::new(0));
     let (release, gate) = mpsc::channel::<()>();
@@ -67,21 +71,21 @@ async fn waiting_appends_share_a_sync_and_are_readable_at_once() {
     let counter = Arc::clone(&syncs);
     let steps = move |step| {
         match step {
-            Step::BeforeWrite => {
+            WriterStep::BeforeWrite => {
                 if let Some(gate) = gate.lock().unwrap().take() {
                     entered_sender.send(()).unwrap();
                     gate.recv().unwrap();
                 }
             }
-            Step::Synced => {
+            WriterStep::Synced => {
                 counter.fetch_add(1, Ordering::SeqCst);
             }
-            Step::Written | Step::Swept => {}
+            WriterStep::Written | WriterStep::Swept => {}
         }
         Ok(())
     };
     let options = StoreOptions {
-        steps: Some(Arc::new(steps)),
+        on_step: Some(Arc::new(steps)),
         ..StoreOptions::default()
     };
     let store = Store::open(directory.path(), options).unwrap();

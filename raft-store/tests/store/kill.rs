@@ -11,8 +11,8 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 
 use crate::support::{directory, entry, log_id, open, submit};
 
-const DIRECTORY: &str = "TRIMARAN_TEST_KILL_DIRECTORY";
-const ROUND: &str = "TRIMARAN_TEST_KILL_ROUND";
+const DIRECTORY_ENV_VAR: &str = "TRIMARAN_TEST_KILL_DIRECTORY";
+const ROUND_ENV_VAR: &str = "TRIMARAN_TEST_KILL_ROUND";
 
 /// The progress that the child process has reported.
 #[derive(Default)]
@@ -22,12 +22,12 @@ struct ChildProgress {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_by_a_kill() {
+fn acknowledged_writes_survive_process_kill() {
     let directory = directory();
     let mut progress = ChildProgress::default();
     for round in 1..=10_u64 {
         run_and_kill(directory.path(), round, &mut progress);
-        check(directory.path(), &progress);
+        assert_recovered(directory.path(), &progress);
     }
     assert!(
         progress.acked.is_some_and(|acked| acked > 100),
@@ -39,8 +39,8 @@ fn nothing_acknowledged_is_lost_by_a_kill() {
 fn run_and_kill(path: &Path, round: u64, progress: &mut ChildProgress) {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "kill::child", "--nocapture", "--ignored"])
-        .env(DIRECTORY, path)
-        .env(ROUND, round.to_string())
+        .env(DIRECTORY_ENV_VAR, path)
+        .env(ROUND_ENV_VAR, round.to_string())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
@@ -56,12 +56,12 @@ fn run_and_kill(path: &Path, round: u64, progress: &mut ChildProgress) {
     });
     for line in lines {
         let Ok(line) = line else { break };
-        let mut words = line.split(' ');
-        let (word, number) = (
-            words.next(),
-            words.next().and_then(|number| number.parse().ok()),
+        let mut fields = line.split(' ');
+        let (event, number) = (
+            fields.next(),
+            fields.next().and_then(|number| number.parse().ok()),
         );
-        match (word, number, words.next()) {
+        match (event, number, fields.next()) {
             (Some("acked"), Some(index), Some(".")) => {
                 progress.acked = progress.acked.max(Some(index))
             }
@@ -77,7 +77,7 @@ fn run_and_kill(path: &Path, round: u64, progress: &mut ChildProgress) {
     killer.join().unwrap();
 }
 
-fn check(path: &Path, progress: &ChildProgress) {
+fn assert_recovered(path: &Path, progress: &ChildProgress) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let store = open(path);
@@ -100,7 +100,7 @@ fn check(path: &Path, progress: &ChildProgress) {
             assert_eq!(*stored, entry(term, stored.log_id.index), "content");
             assert!(
                 vote.is_some_and(|vote| vote.leader_id.term >= term),
-                "entry before its vote"
+                "an entry was persisted before the vote of its term"
             );
         }
         let count = entries.len() as u64;
@@ -114,24 +114,24 @@ fn check(path: &Path, progress: &ChildProgress) {
 }
 
 #[test]
-#[ignore = "the child of the test above"]
+#[ignore = "runs only as a child process of the kill test"]
 fn child() {
-    let Ok(path) = std::env::var(DIRECTORY) else {
+    let Ok(path) = std::env::var(DIRECTORY_ENV_VAR) else {
         return;
     };
-    let term: u64 = std::env::var(ROUND).unwrap().parse().unwrap();
+    let term: u64 = std::env::var(ROUND_ENV_VAR).unwrap().parse().unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(work(Path::new(&path), term));
+    runtime.block_on(run_child_workload(Path::new(&path), term));
 }
 
 fn report(text: std::fmt::Arguments<'_>) {
-    // One write call, so that a kill cannot cut a line in two.
+    // Use a single write call, so that a kill cannot leave a partial line.
     let line = format!("{text}\n");
     std::io::stdout().write_all(line.as_bytes()).unwrap();
     std::io::stdout().flush().unwrap();
 }
 
-async fn work(path: &Path, term: u64) {
+async fn run_child_workload(path: &Path, term: u64) {
     let store = open(path);
     let mut log = store.log();
     report(format_args!("\nbegun"));

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use openraft::Vote;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use trimaran_raft_store::{
-    OpenError, Step, StoreFault, StoreOptions, StoredMembership, StoredMeta,
+    OpenError, StoreFault, StoreOptions, StoredMembership, StoredMeta, WriterStep,
 };
 
 use crate::support::{C, Directory, Store, append, directory, entry, log_id, open};
@@ -101,7 +101,11 @@ async fn open_rejects_older_copy_of_the_database() {
 #[tokio::test]
 async fn truncated_or_purged_entries_do_not_count_as_lost() {
     // Simulate a crash before the sync, and between the sync and the update of the synced-end file.
-    for moment in [Step::BeforeWrite, Step::Written, Step::Synced] {
+    for moment in [
+        WriterStep::BeforeWrite,
+        WriterStep::Written,
+        WriterStep::Synced,
+    ] {
         let directory = directory();
         let armed = Arc::new(AtomicBool::new(false));
         let hook = Arc::clone(&armed);
@@ -110,7 +114,7 @@ async fn truncated_or_purged_entries_do_not_count_as_lost() {
             false => Ok(()),
         };
         let options = StoreOptions {
-            steps: Some(Arc::new(steps)),
+            on_step: Some(Arc::new(steps)),
             ..StoreOptions::default()
         };
         let store = Store::open(directory.path(), options).unwrap();

@@ -1,4 +1,5 @@
-//! Tests of the whole store on a real directory; one binary, because each links RocksDB.
+//! Integration tests of the store on a real directory. They share one binary, because each test
+//! binary has to link RocksDB.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -6,12 +6,12 @@ use trimaran_raft_store::{OpenError, StoreOptions, StoredEntry};
 
 use crate::support::{C, Store, append, directory, entry, log_id, open, submit};
 
-async fn all(store: &Store) -> Vec<StoredEntry<C>> {
+async fn read_all_entries(store: &Store) -> Vec<StoredEntry<C>> {
     store.log().reader().try_get_log_entries(..).await.unwrap()
 }
 
 #[tokio::test]
-async fn each_kind_of_write_survives() {
+async fn every_write_type_survives_reopen() {
     let directory = directory();
     let path = directory.path();
 
@@ -33,7 +33,7 @@ async fn each_kind_of_write_survives() {
 
     let store = open(path);
     assert_eq!(
-        all(&store).await,
+        read_all_entries(&store).await,
         (0..10).map(|index| entry(3, index)).collect::<Vec<_>>()
     );
     store
@@ -59,7 +59,7 @@ async fn each_kind_of_write_survives() {
     assert_eq!(state.last_purged_log_id, Some(log_id(4, 100)));
     assert_eq!(state.last_log_id, Some(log_id(4, 199)));
     assert_eq!(
-        all(&store).await,
+        read_all_entries(&store).await,
         (101..200).map(|index| entry(4, index)).collect::<Vec<_>>()
     );
     store
@@ -78,12 +78,12 @@ async fn each_kind_of_write_survives() {
     store.close().await.unwrap();
 
     let store = open(path);
-    assert!(all(&store).await.is_empty());
+    assert!(read_all_entries(&store).await.is_empty());
     append(&mut store.log(), vec![entry(6, 501)]).await;
     store.close().await.unwrap();
 
     let store = open(path);
-    assert_eq!(all(&store).await, vec![entry(6, 501)]);
+    assert_eq!(read_all_entries(&store).await, vec![entry(6, 501)]);
 }
 
 #[tokio::test]
@@ -106,8 +106,12 @@ async fn reads_span_memory_and_disk() {
     let expected: Vec<_> = (3..997).map(|index| entry(1, index)).collect();
     assert_eq!(reader.try_get_log_entries(3..997).await.unwrap(), expected);
     assert_eq!(reader.read(5, 1_000, 1).await.unwrap(), vec![entry(1, 5)]);
-    let piece = reader.read(5, 1_000, 200).await.unwrap();
-    assert!(piece.len() > 1 && piece.len() < 20, "{}", piece.len());
+    let limited_read = reader.read(5, 1_000, 200).await.unwrap();
+    assert!(
+        limited_read.len() > 1 && limited_read.len() < 20,
+        "{}",
+        limited_read.len()
+    );
 
     use futures_util::TryStreamExt;
     let streamed: Vec<_> = reader
@@ -126,12 +130,7 @@ async fn append_rejects_a_gap() {
     append(&mut store.log(), vec![entry(1, 0)]).await;
     let callback = openraft::storage::IOFlushed::noop();
     let result = store.log().append(vec![entry(1, 2)], callback).await;
-    assert!(
-        result
-            .unwrap_err()
-            .to_string()
-            .contains("entry 1 comes next")
-    );
+    assert!(result.unwrap_err().to_string().contains("expected entry 1"));
 }
 
 #[tokio::test]
@@ -164,12 +163,15 @@ async fn the_directory_is_locked_until_closed() {
 }
 
 #[tokio::test]
-async fn a_drop_without_close_keeps_what_was_acknowledged() {
+async fn acknowledged_append_survives_close_and_drop() {
     let directory = directory();
     let store = open(directory.path());
     let done = submit(&mut store.log(), vec![entry(1, 0)]).await;
     done.await.unwrap();
     store.close().await.unwrap();
     drop(store);
-    assert_eq!(all(&open(directory.path())).await, vec![entry(1, 0)]);
+    assert_eq!(
+        read_all_entries(&open(directory.path())).await,
+        vec![entry(1, 0)]
+    );
 }

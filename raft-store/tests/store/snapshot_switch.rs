@@ -10,8 +10,8 @@ use trimaran_raft_store::{SnapshotReadError, StoreOptions, StoredMembership, Sto
 
 use crate::support::{C, Store, directory, log_id, open};
 
-const DIRECTORY: &str = "TRIMARAN_TEST_SNAPSHOT_DIRECTORY";
-const STEP: &str = "TRIMARAN_TEST_SNAPSHOT_STEP";
+const DIRECTORY_ENV_VAR: &str = "TRIMARAN_TEST_SNAPSHOT_DIRECTORY";
+const STEP_ENV_VAR: &str = "TRIMARAN_TEST_SNAPSHOT_STEP";
 
 fn meta(index: u64) -> StoredMeta<C> {
     StoredMeta::<C> {
@@ -20,42 +20,46 @@ fn meta(index: u64) -> StoredMeta<C> {
     }
 }
 
-fn bytes(seed: u8) -> Vec<u8> {
+fn snapshot_bytes(seed: u8) -> Vec<u8> {
     (0..2_500_000_u32)
         .map(|position| seed.wrapping_add((position % 251) as u8))
         .collect()
 }
 
 #[test]
-fn an_interrupted_switch_leaves_the_old_or_the_new() {
+fn interrupted_switch_leaves_old_or_new_snapshot() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let (mut seen_old, mut seen_new) = (0, 0);
+    let (mut old_count, mut new_count) = (0, 0);
     for step in 1..100 {
         let directory = directory();
         runtime.block_on(async {
             let store = open(directory.path());
-            store.snapshots().save(&meta(10), &bytes(1)).await.unwrap();
+            store
+                .snapshots()
+                .save(&meta(10), &snapshot_bytes(1))
+                .await
+                .unwrap();
             store.close().await.unwrap();
         });
         let status = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "snapshot_switch::child", "--ignored"])
-            .env(DIRECTORY, directory.path())
-            .env(STEP, step.to_string())
+            .env(DIRECTORY_ENV_VAR, directory.path())
+            .env(STEP_ENV_VAR, step.to_string())
             .stdout(std::process::Stdio::null())
             .stderr(std::process::Stdio::null())
             .status()
             .unwrap();
-        let index = runtime.block_on(check(directory.path()));
+        let index = runtime.block_on(verify_current_snapshot(directory.path()));
         if index == 10 {
-            assert_eq!(seen_new, 0, "step {step} went back to the old snapshot");
-            seen_old += 1;
+            assert_eq!(new_count, 0, "step {step} went back to the old snapshot");
+            old_count += 1;
         } else {
-            seen_new += 1;
+            new_count += 1;
         }
         if status.success() {
             assert!(
-                seen_old >= 6 && seen_new >= 2,
-                "{seen_old} old, {seen_new} new"
+                old_count >= 6 && new_count >= 2,
+                "{old_count} old, {new_count} new"
             );
             return;
         }
@@ -63,7 +67,7 @@ fn an_interrupted_switch_leaves_the_old_or_the_new() {
     panic!("the child process never completed");
 }
 
-async fn check(path: &Path) -> u64 {
+async fn verify_current_snapshot(path: &Path) -> u64 {
     let store = open(path);
     let current = store
         .snapshots()
@@ -73,35 +77,39 @@ async fn check(path: &Path) -> u64 {
     let seed = match index {
         10 => 1,
         20 => 2,
-        other => panic!("a snapshot of {other}"),
+        other => panic!("unexpected snapshot at index {other}"),
     };
-    assert_eq!(current.body.read_all().await.unwrap(), bytes(seed));
+    assert_eq!(current.body.read_all().await.unwrap(), snapshot_bytes(seed));
     store.close().await.unwrap();
     index
 }
 
 #[test]
-#[ignore = "the child of the test above"]
+#[ignore = "runs only as a child process of the interrupted switch test"]
 fn child() {
-    let Ok(path) = std::env::var(DIRECTORY) else {
+    let Ok(path) = std::env::var(DIRECTORY_ENV_VAR) else {
         return;
     };
-    let stop_at: u32 = std::env::var(STEP).unwrap().parse().unwrap();
-    let passed = AtomicU32::new(0);
+    let stop_at: u32 = std::env::var(STEP_ENV_VAR).unwrap().parse().unwrap();
+    let completed_steps = AtomicU32::new(0);
     let steps = move |_| {
-        if passed.fetch_add(1, Ordering::SeqCst) + 1 == stop_at {
+        if completed_steps.fetch_add(1, Ordering::SeqCst) + 1 == stop_at {
             std::process::abort();
         }
         Ok(())
     };
     let options = StoreOptions {
-        steps: Some(Arc::new(steps)),
+        on_step: Some(Arc::new(steps)),
         ..StoreOptions::default()
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let store = Store::open(Path::new(&path), options).unwrap();
-        store.snapshots().save(&meta(20), &bytes(2)).await.unwrap();
+        store
+            .snapshots()
+            .save(&meta(20), &snapshot_bytes(2))
+            .await
+            .unwrap();
         store.close().await.unwrap();
     });
 }
@@ -124,9 +132,9 @@ async fn superseded_snapshot_is_unreadable_after_close() {
     let directory = directory();
     let store = open(directory.path());
     let snapshots = store.snapshots();
-    let old = snapshots.save(&meta(10), &bytes(1)).await.unwrap();
+    let old = snapshots.save(&meta(10), &snapshot_bytes(1)).await.unwrap();
     snapshots.save(&meta(20), b"new").await.unwrap();
-    // The sweep follows the switch on the same thread; closing waits for both.
+    // The writer thread deletes the old snapshot after the switch, and closing waits for both.
     store.close().await.unwrap();
     assert!(matches!(
         old.read_all().await,
@@ -134,7 +142,7 @@ async fn superseded_snapshot_is_unreadable_after_close() {
     ));
     let store = open(directory.path());
     let mut abandoned = store.snapshots().writer();
-    abandoned.write(&bytes(3)).await.unwrap();
+    abandoned.write(&snapshot_bytes(3)).await.unwrap();
     drop(abandoned);
     store.snapshots().save(&meta(30), b"newest").await.unwrap();
     assert_eq!(store.snapshots().current().unwrap().body.length(), 6);

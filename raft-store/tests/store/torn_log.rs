@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use openraft::Vote;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
-use trimaran_raft_store::{OpenError, Step, StoreOptions};
+use trimaran_raft_store::{OpenError, StoreOptions, WriterStep};
 
 use crate::support::{Directory, Store, append, directory, entry, log_id, open};
 
@@ -57,12 +57,12 @@ impl TornStore {
         let directory = directory();
         let ends = Arc::new(AtomicBool::new(false));
         let power = Arc::clone(&ends);
-        let steps = move |step| match step == Step::Written && power.load(Ordering::SeqCst) {
+        let steps = move |step| match step == WriterStep::Written && power.load(Ordering::SeqCst) {
             true => Err(io::Error::other("the power is cut")),
             false => Ok(()),
         };
         let options = StoreOptions {
-            steps: Some(Arc::new(steps)),
+            on_step: Some(Arc::new(steps)),
             ..StoreOptions::default()
         };
         let store = Store::open(directory.path(), options).unwrap();

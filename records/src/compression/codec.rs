@@ -17,7 +17,7 @@ pub enum Codec {
     Snappy,
     /// One LZ4 frame of independent blocks of 64 KiB.
     Lz4,
-    /// The same LZ4 frame, written by the slower high-compression mode.
+    /// The LZ4 frame format of `Lz4`, written with the slower high-compression mode.
     Lz4High {
         /// `compression.lz4.level`, from 1 to 17.
         level: u32,

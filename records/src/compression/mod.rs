@@ -1,13 +1,14 @@
-//! The records of a batch, compressed and not: gzip, snappy, lz4, zstd in Kafka's framing.
+//! Compresses and decompresses the records of a batch with gzip, snappy, lz4 or zstd, in Kafka's
+//! framing.
 //!
-//! A compressed batch holds its records as one block behind the header. [`decompress()`] gives the
-//! records back, [`compress`] makes the block, [`TopicCompression`] says which of both a topic asks
-//! for. Validation reads the records chunk by chunk through a `DecompressStream` instead.
+//! A compressed batch holds its records as one block after the header. [`decompress()`] returns the
+//! records, [`compress`] builds the block, and [`TopicCompression`] determines which conversion a
+//! topic requires. Validation instead reads the records incrementally through a `DecompressStream`.
 //!
-//! Refused by name: blocks that become too large ([`DecompressLimits`]), and blocks that are not
-//! what their codec writes, including bytes left over behind the end. No length that a block claims
-//! is believed before memory is reserved: what it can become is counted first, or memory grows with
-//! what came out.
+//! Decompression returns distinct errors for a block that exceeds [`DecompressLimits`] and for a
+//! malformed block, including one with trailing bytes. A length declared in a block is never
+//! trusted for allocation: the decoder either calculates the possible output size first or grows
+//! its buffer as output is produced.
 
 mod codec;
 mod decompress;

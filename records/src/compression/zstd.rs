@@ -1,6 +1,8 @@
-//! Zstandard: one frame or several (RFC 8878), decompressed in one step straight into the output, so
-//! that no window is reserved because a header asks for it. Only [`StreamDecoder`] needs a window; the
-//! library limits it to 128 MiB, as it does in Kafka's clients.
+//! The Zstandard codec, whose blocks contain one or more frames (RFC 8878).
+//!
+//! Frames are decompressed in one step directly into the output, so the window size declared in a
+//! header causes no allocation. Only [`StreamDecoder`] needs a window, which the library limits to
+//! 128 MiB, as in Kafka's clients.
 
 use zstd::zstd_safe::zstd_sys::ZSTD_ErrorCode;
 use zstd::zstd_safe::{
@@ -10,10 +12,10 @@ use zstd::zstd_safe::{
 use super::error::CodecError;
 
 /// The initial estimate of the compression ratio.
-const GUESS_RATIO: usize = 8;
-/// The minimum initial buffer size. A buffer that is too small grows by a factor of `GUESS_GROWTH`.
-const GUESS_BYTES_MIN: usize = 256;
-const GUESS_GROWTH: usize = 4;
+const ESTIMATED_RATIO: usize = 8;
+/// The minimum initial buffer size. A buffer that is too small is multiplied by `GROWTH_FACTOR`.
+const INITIAL_CAPACITY_MIN: usize = 256;
+const GROWTH_FACTOR: usize = 4;
 
 const INVALID_FRAME: &str = "a frame is truncated or has an invalid header";
 
@@ -32,10 +34,10 @@ pub(super) fn decompress(block: &[u8], bytes_max: usize) -> Result<Vec<u8>, Code
     let context = DCtx::try_create();
     let mut context =
         context.ok_or_else(|| CodecError::malformed("out of memory for the zstd context"))?;
-    decompress_in(&mut context, block, bytes_max)
+    decompress_with_context(&mut context, block, bytes_max)
 }
 
-fn decompress_in(
+fn decompress_with_context(
     context: &mut DCtx<'_>,
     block: &[u8],
     bytes_max: usize,
@@ -47,16 +49,21 @@ fn decompress_in(
     let bound = zstd_safe::decompress_bound(block).map_err(malformed)?;
     let bound = usize::try_from(bound).unwrap_or(usize::MAX);
     let capacity_max = bound.min(bytes_max);
-    let claimed = claimed_bytes(block).unwrap_or(capacity_max);
-    let guess = block.len().saturating_mul(GUESS_RATIO);
-    let mut capacity = guess.max(GUESS_BYTES_MIN).min(claimed).min(capacity_max);
+    let declared_bytes = declared_content_size(block).unwrap_or(capacity_max);
+    let estimated_bytes = block.len().saturating_mul(ESTIMATED_RATIO);
+    let mut capacity = estimated_bytes
+        .max(INITIAL_CAPACITY_MIN)
+        .min(declared_bytes)
+        .min(capacity_max);
     loop {
         let mut plain = Vec::with_capacity(capacity);
         match context.decompress(&mut plain, block) {
             Ok(_) => return Ok(plain),
             Err(code) if !is_too_small(code) => return Err(malformed(code)),
             Err(_) if capacity < capacity_max => {
-                capacity = capacity.saturating_mul(GUESS_GROWTH).clamp(1, capacity_max);
+                capacity = capacity
+                    .saturating_mul(GROWTH_FACTOR)
+                    .clamp(1, capacity_max);
             }
             Err(code) if bound <= bytes_max => return Err(malformed(code)),
             Err(_) => return Err(CodecError::TooLarge),
@@ -81,7 +88,7 @@ impl<'a> StreamDecoder<'a> {
         zstd_safe::decompress_bound(input).map_err(|_| CodecError::malformed(INVALID_FRAME))?;
         let context = context.or_else(DCtx::try_create);
         let mut context =
-            context.ok_or_else(|| CodecError::malformed("no memory for its context"))?;
+            context.ok_or_else(|| CodecError::malformed("out of memory for the zstd context"))?;
         context
             .reset(ResetDirective::SessionOnly)
             .map_err(malformed)?;
@@ -112,16 +119,17 @@ impl<'a> StreamDecoder<'a> {
     }
 }
 
-/// An upper bound of the decompressed size, computed from the frame and block headers; 0 if they are invalid.
+/// Returns an upper bound on the decompressed size, computed from the frame and block headers, or 0
+/// if they are invalid.
 pub(super) fn decompressed_bytes_bound(block: &[u8]) -> usize {
     let bound = zstd_safe::decompress_bound(block);
     bound.map_or(0, |bound| usize::try_from(bound).unwrap_or(usize::MAX))
 }
 
 /// Returns the content size declared by the first frame.
-fn claimed_bytes(block: &[u8]) -> Option<usize> {
-    let claimed = zstd_safe::get_frame_content_size(block).ok()??;
-    usize::try_from(claimed).ok()
+fn declared_content_size(block: &[u8]) -> Option<usize> {
+    let declared_bytes = zstd_safe::get_frame_content_size(block).ok()??;
+    usize::try_from(declared_bytes).ok()
 }
 
 fn is_too_small(code: ErrorCode) -> bool {
@@ -141,14 +149,15 @@ mod tests {
     #[test]
     fn context_size_does_not_depend_on_the_declared_window() {
         const CONTEXT_BYTES_MAX: usize = 192 * 1024;
-        // A window of 128 MiB, no size, and one block of five bytes that are not compressed.
-        let claims = b"\x28\xb5\x2f\xfd\x00\x88\x29\x00\x00hello";
+        // This frame declares a 128 MiB window and no content size, and holds one raw five-byte
+        // block.
+        let large_window_frame = b"\x28\xb5\x2f\xfd\x00\x88\x29\x00\x00hello";
         let mut context = DCtx::create();
         let before = context.sizeof();
         assert!(before <= CONTEXT_BYTES_MAX, "{before}");
         let compressed = compress(&vec![3; 3_000_000], 19).unwrap();
-        for (block, bytes) in [(&claims[..], 5), (&compressed, 3_000_000)] {
-            let plain = decompress_in(&mut context, block, 3_000_000).unwrap();
+        for (block, bytes) in [(&large_window_frame[..], 5), (&compressed, 3_000_000)] {
+            let plain = decompress_with_context(&mut context, block, 3_000_000).unwrap();
             assert_eq!(plain.len(), bytes);
             assert_eq!(context.sizeof(), before);
         }

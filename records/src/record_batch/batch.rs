@@ -5,7 +5,9 @@ use bytes::{Bytes, BytesMut};
 use super::attributes::{Attributes, TimestampType};
 use super::checksum::checksum;
 use super::error::BatchError;
-use super::header::{BatchHeader, CRC_AT, CRC_REGION_AT, LEADER_EPOCH_AT, MAX_TIMESTAMP_AT};
+use super::header::{
+    BatchHeader, CRC_POSITION, CRC_REGION_START, LEADER_EPOCH_POSITION, MAX_TIMESTAMP_POSITION,
+};
 use super::record_iter::{RecordIter, RecordViews};
 use super::{BATCH_HEADER_BYTES, Compression, LOG_OVERHEAD};
 use trimaran_types::limits::BATCH_BYTES_MAX;
@@ -28,30 +30,32 @@ impl PartialEq for RecordBatch {
 
 impl Eq for RecordBatch {}
 
-/// Rewrites base offset and leader epoch at the front of `batch`, both outside the checksum.
+/// Overwrites the base offset and leader epoch in the header of `batch`. The checksum covers
+/// neither field.
 ///
 /// # Panics
-/// `batch` is shorter than a batch header.
+/// Panics if `batch` is shorter than a batch header.
 pub fn stamp_in_place(batch: &mut [u8], base_offset: Offset, leader_epoch: LeaderEpoch) {
     assert!(
         batch.len() >= BATCH_HEADER_BYTES,
-        "a batch has at least its header"
+        "a batch must be at least as long as its header"
     );
     batch[..8].copy_from_slice(&base_offset.0.to_be_bytes());
-    batch[LEADER_EPOCH_AT..LEADER_EPOCH_AT + 4].copy_from_slice(&leader_epoch.0.to_be_bytes());
+    batch[LEADER_EPOCH_POSITION..LEADER_EPOCH_POSITION + 4]
+        .copy_from_slice(&leader_epoch.0.to_be_bytes());
 }
 
 /// Verifies the checksum of the batch at the start of `bytes`, whose header is `header`.
 ///
 /// # Errors
 /// Fails if `bytes` is shorter than the header declares, or the checksum does not match.
-fn verify(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
-    let need = header.total_bytes();
+fn verify_checksum(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
+    let batch_bytes = header.total_bytes();
     let region = bytes
-        .get(CRC_REGION_AT..need)
+        .get(CRC_REGION_START..batch_bytes)
         .ok_or(BatchError::Truncated {
             actual_bytes: bytes.len(),
-            expected_bytes: need,
+            expected_bytes: batch_bytes,
         })?;
     let computed = checksum(region);
     if computed == header.crc {
@@ -66,14 +70,14 @@ fn verify(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
 
 /// Computes the checksum of `batch` and stores it in the header.
 pub(super) fn write_checksum(batch: &mut [u8]) -> u32 {
-    let crc = checksum(batch.get(CRC_REGION_AT..).unwrap_or_default());
-    put(batch, CRC_AT, &crc.to_be_bytes());
+    let crc = checksum(batch.get(CRC_REGION_START..).unwrap_or_default());
+    write_field(batch, CRC_POSITION, &crc.to_be_bytes());
     crc
 }
 
 /// Writes a field of the header.
-fn put(batch: &mut [u8], at: usize, bytes: &[u8]) {
-    if let Some(field) = batch.get_mut(at..at + bytes.len()) {
+fn write_field(batch: &mut [u8], position: usize, bytes: &[u8]) {
+    if let Some(field) = batch.get_mut(position..position + bytes.len()) {
         field.copy_from_slice(bytes);
     }
 }
@@ -85,11 +89,11 @@ impl RecordBatch {
     /// Fails on a truncated batch, trailing bytes, invalid header fields or a checksum mismatch.
     pub fn parse(bytes: Bytes) -> Result<Self, BatchError> {
         let header = Self::verify_first(&bytes)?;
-        let need = header.total_bytes();
-        if bytes.len() > need {
+        let batch_bytes = header.total_bytes();
+        if bytes.len() > batch_bytes {
             return Err(BatchError::TrailingBytes {
                 actual_bytes: bytes.len(),
-                expected_bytes: need,
+                expected_bytes: batch_bytes,
             });
         }
         Ok(Self::from_parts(bytes, header))
@@ -102,7 +106,7 @@ impl RecordBatch {
     /// Fails if the batch is truncated or corrupt.
     pub fn verify_first(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         let header = BatchHeader::parse(bytes)?;
-        verify(bytes, &header)?;
+        verify_checksum(bytes, &header)?;
         Ok(header)
     }
 
@@ -115,7 +119,8 @@ impl RecordBatch {
         }
     }
 
-    /// Whether validation has found a key in every record, so that a compacted log need not check again.
+    /// Returns whether validation found a key in every record, so that a compacted log need not
+    /// check again.
     pub const fn has_verified_keys(&self) -> bool {
         self.has_verified_keys
     }
@@ -175,10 +180,10 @@ impl RecordBatch {
             batch_length: length.cast_unsigned(),
             ..*header
         };
-        let mut front = [0; BATCH_HEADER_BYTES];
-        header.write(&mut front);
+        let mut header_bytes = [0; BATCH_HEADER_BYTES];
+        header.write(&mut header_bytes);
         let mut bytes = BytesMut::with_capacity(total);
-        bytes.extend_from_slice(&front);
+        bytes.extend_from_slice(&header_bytes);
         bytes.extend_from_slice(record_bytes);
         write_checksum(&mut bytes);
         let header = BatchHeader::parse(&bytes)?;
@@ -222,8 +227,12 @@ impl RecordBatch {
         // Patch only these fields, to preserve any unusual values that the producer wrote elsewhere
         // in the header.
         let bits = header.attributes.bits().to_be_bytes();
-        put(&mut bytes, CRC_REGION_AT, &bits);
-        put(&mut bytes, MAX_TIMESTAMP_AT, &max_timestamp.0.to_be_bytes());
+        write_field(&mut bytes, CRC_REGION_START, &bits);
+        write_field(
+            &mut bytes,
+            MAX_TIMESTAMP_POSITION,
+            &max_timestamp.0.to_be_bytes(),
+        );
         header.crc = write_checksum(&mut bytes);
         Self::from_parts(bytes.freeze(), header)
     }

@@ -33,7 +33,7 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// An empty batch of at most [`BATCH_BYTES_DEFAULT`].
+    /// Creates an empty batch limited to [`BATCH_BYTES_DEFAULT`].
     pub fn new(timestamp_type: TimestampType) -> Self {
         Self::with_bytes_max(timestamp_type, BATCH_BYTES_DEFAULT)
     }
@@ -103,7 +103,7 @@ impl BatchBuilder {
                 .iter()
                 .map(|(k, v)| k.len() + v.map_or(0, <[u8]>::len))
                 .sum::<usize>();
-        // Every length is below the limit, hence below `i32::MAX`, once the payload is.
+        // If the payload is within the size limit, every individual length fits in an `i32`.
         self.check_size(payload)?;
         let offset_delta = self.count.cast_signed();
         let body = 1
@@ -111,22 +111,22 @@ impl BatchBuilder {
             + varint_bytes(offset_delta)
             + prefix_bytes(key)
             + prefix_bytes(value)
-            + varint_bytes(length(headers.len()))
+            + varint_bytes(length_as_i32(headers.len()))
             + headers
                 .iter()
                 .map(|(k, v)| prefix_bytes(Some(k.as_bytes())) + prefix_bytes(*v))
                 .sum::<usize>()
             + payload;
-        self.check_size(body + varint_bytes(length(body)))?;
+        self.check_size(body + varint_bytes(length_as_i32(body)))?;
 
         let buffer = &mut self.buffer;
-        put_varint(buffer, length(body));
+        put_varint(buffer, length_as_i32(body));
         buffer.push(0);
         put_varlong(buffer, time_delta);
         put_varint(buffer, offset_delta);
         put_nullable(buffer, key);
         put_nullable(buffer, value);
-        put_varint(buffer, length(headers.len()));
+        put_varint(buffer, length_as_i32(headers.len()));
         for (key, value) in headers {
             put_nullable(buffer, Some(key.as_bytes()));
             put_nullable(buffer, *value);
@@ -192,20 +192,20 @@ impl BatchBuilder {
 }
 
 /// Converts a length below the batch size limit to the `i32` that records store.
-pub(super) fn length(bytes: usize) -> i32 {
+pub(super) fn length_as_i32(bytes: usize) -> i32 {
     i32::try_from(bytes).unwrap_or(i32::MAX)
 }
 
-pub(super) fn prefix_bytes(part: Option<&[u8]>) -> usize {
-    part.map_or(1, |part| varint_bytes(length(part.len())))
+pub(super) fn prefix_bytes(field: Option<&[u8]>) -> usize {
+    field.map_or(1, |field| varint_bytes(length_as_i32(field.len())))
 }
 
-pub(super) fn put_nullable(buffer: &mut Vec<u8>, part: Option<&[u8]>) {
-    match part {
+pub(super) fn put_nullable(buffer: &mut Vec<u8>, field: Option<&[u8]>) {
+    match field {
         None => put_varint(buffer, -1),
-        Some(part) => {
-            put_varint(buffer, length(part.len()));
-            buffer.extend_from_slice(part);
+        Some(field) => {
+            put_varint(buffer, length_as_i32(field.len()));
+            buffer.extend_from_slice(field);
         }
     }
 }

@@ -1,11 +1,11 @@
 //! The checksum of a batch.
 
-use super::header::{CRC_AT, CRC_REGION_AT};
+use super::header::{CRC_POSITION, CRC_REGION_START};
 
 /// Whether the stored checksum matches the bytes of a whole batch, whatever its other header fields contain.
 pub(crate) fn has_valid_checksum(batch: &[u8]) -> bool {
-    let computed = checksum(batch.get(CRC_REGION_AT..).unwrap_or_default());
-    batch.get(CRC_AT..CRC_REGION_AT) == Some(&computed.to_be_bytes())
+    let computed = checksum(batch.get(CRC_REGION_START..).unwrap_or_default());
+    batch.get(CRC_POSITION..CRC_REGION_START) == Some(&computed.to_be_bytes())
 }
 
 /// Computes the CRC-32C (RFC 3720, appendix B.4) of `region`: the batch from its attributes to its

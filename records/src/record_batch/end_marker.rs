@@ -81,7 +81,7 @@ impl EndMarker {
             .control();
         builder
             .push(self.timestamp, Some(&key), Some(&value), &[])
-            .expect("a marker is far smaller than a batch may be");
+            .expect("a marker is far below the batch size limit");
         builder.build().expect("one record was pushed")
     }
 }

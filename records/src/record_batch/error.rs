@@ -10,7 +10,7 @@ pub enum BatchError {
     Truncated {
         /// The size of the input.
         actual_bytes: usize,
-        /// Bytes of the whole header or batch.
+        /// The size of the complete header or batch.
         expected_bytes: usize,
     },
     /// The input continues after the end of the batch.
@@ -18,7 +18,7 @@ pub enum BatchError {
     TrailingBytes {
         /// The size of the input.
         actual_bytes: usize,
-        /// Bytes of the batch.
+        /// The size of the batch.
         expected_bytes: usize,
     },
     /// The length field is out of bounds.
@@ -27,7 +27,7 @@ pub enum BatchError {
         /// The length field, which does not count the first 12 bytes.
         length: i32,
     },
-    /// A format other than v2.
+    /// The batch is not in format v2.
     #[error("batch has magic {magic}, only 2 is supported")]
     UnsupportedMagic {
         /// The magic byte.
@@ -56,15 +56,15 @@ pub enum BatchError {
         count: i32,
         /// The last offset delta field.
         last_offset_delta: i32,
-        /// Bytes after the header.
+        /// The number of bytes after the header.
         bytes: usize,
     },
     /// The stored checksum does not match the data.
-    #[error("batch checksum is {stored:#010x}, its bytes give {computed:#010x}")]
+    #[error("batch checksum mismatch: stored {stored:#010x}, computed {computed:#010x}")]
     Checksum {
         /// The checksum field.
         stored: u32,
-        /// CRC-32C of the bytes.
+        /// The CRC-32C computed from the data.
         computed: u32,
     },
     /// The records must be decompressed before they can be read.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::attributes::{Compression, TimestampType};
 use super::batch::{RecordBatch, write_checksum};
-use super::builder::{BatchTooLarge, length, prefix_bytes, put_nullable};
+use super::builder::{BatchTooLarge, length_as_i32, prefix_bytes, put_nullable};
 use super::header::{BATCH_HEADER_BYTES, BatchHeader, LOG_OVERHEAD};
 use super::record::RecordView;
 use super::varint::{put_varint, put_varlong, varint_bytes, varlong_bytes};
@@ -66,7 +66,7 @@ impl FilteredBatch {
                 .map(|header| part_bytes(Some(header.key)) + part_bytes(header.value))
                 .sum::<usize>();
         let buffer = &mut self.buffer;
-        put_varint(buffer, length(body));
+        put_varint(buffer, length_as_i32(body));
         buffer.push(0);
         put_varlong(buffer, time_delta);
         put_varint(buffer, offset_delta);

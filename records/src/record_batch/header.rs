@@ -24,21 +24,22 @@ pub const BASE_OFFSET_BYTES: usize = 8;
 /// The size of the base offset and length fields, which the length does not include.
 pub const LOG_OVERHEAD: usize = 12;
 
-/// The magic of this format.
+/// The magic byte of record batch format v2.
 pub(super) const MAGIC: i8 = 2;
 
-pub(super) const LEADER_EPOCH_AT: usize = 12;
+pub(super) const LEADER_EPOCH_POSITION: usize = 12;
 
 /// The position of the checksum.
-pub(super) const CRC_AT: usize = 17;
+pub(super) const CRC_POSITION: usize = 17;
 
 /// Where the checksummed region starts; it runs to the end of the batch.
-pub(super) const CRC_REGION_AT: usize = 21;
+pub(super) const CRC_REGION_START: usize = 21;
 
 /// The position of the max timestamp.
-pub(super) const MAX_TIMESTAMP_AT: usize = 35;
+pub(super) const MAX_TIMESTAMP_POSITION: usize = 35;
 
-/// Smallest record: length, attributes, two deltas, two lengths, header count, one byte each.
+/// The minimum size of a record: one byte each for the length, attributes, timestamp delta, offset
+/// delta, key length, value length and header count.
 const RECORD_BYTES_MIN: usize = 7;
 
 /// The idempotent producer that sent a batch (KIP-98).
@@ -72,15 +73,15 @@ pub struct BatchHeader {
     pub base_timestamp: Timestamp,
     /// Largest timestamp of the records.
     pub max_timestamp: Timestamp,
-    /// The idempotent producer, if one sent it.
+    /// The idempotent producer that sent the batch, if any.
     pub producer: Option<BatchProducer>,
     /// The number of records. Only compaction makes it smaller than the offset range.
     pub record_count: u32,
 }
 
-fn field<const N: usize>(bytes: &[u8; BATCH_HEADER_BYTES], at: usize) -> [u8; N] {
+fn read_field<const N: usize>(bytes: &[u8; BATCH_HEADER_BYTES], position: usize) -> [u8; N] {
     let mut out = [0; N];
-    out.copy_from_slice(&bytes[at..at + N]);
+    out.copy_from_slice(&bytes[position..position + N]);
     out
 }
 
@@ -102,19 +103,19 @@ impl BatchHeader {
             actual_bytes: bytes.len(),
             expected_bytes: BATCH_HEADER_BYTES,
         })?;
-        let magic = i8::from_be_bytes(field(raw, 16));
+        let magic = i8::from_be_bytes(read_field(raw, 16));
         if magic != MAGIC {
             return Err(BatchError::UnsupportedMagic { magic });
         }
-        let length = i32::from_be_bytes(field(raw, 8));
+        let length = i32::from_be_bytes(read_field(raw, 8));
         let batch_length = u32::try_from(length)
             .ok()
             .filter(|&l| {
                 (BATCH_HEADER_BYTES..=BATCH_BYTES_MAX).contains(&(l as usize + LOG_OVERHEAD))
             })
             .ok_or(BatchError::LengthOutOfBounds { length })?;
-        let base_offset = i64::from_be_bytes(field(raw, 0));
-        let delta = i32::from_be_bytes(field(raw, 23));
+        let base_offset = i64::from_be_bytes(read_field(raw, 0));
+        let delta = i32::from_be_bytes(read_field(raw, 23));
         let last_offset_delta = u32::try_from(delta)
             .ok()
             .filter(|&d| base_offset >= 0 && base_offset < i64::MAX - i64::from(d))
@@ -122,9 +123,9 @@ impl BatchHeader {
                 base_offset,
                 last_offset_delta: delta,
             })?;
-        let attributes = Attributes::from_bits(i16::from_be_bytes(field(raw, 21)))?;
+        let attributes = Attributes::from_bits(i16::from_be_bytes(read_field(raw, 21)))?;
         let records_bytes = batch_length as usize + LOG_OVERHEAD - BATCH_HEADER_BYTES;
-        let count = i32::from_be_bytes(field(raw, 57));
+        let count = i32::from_be_bytes(read_field(raw, 57));
         let record_count = u32::try_from(count)
             .ok()
             .filter(|&c| u64::from(c) <= u64::from(last_offset_delta) + 1)
@@ -137,21 +138,21 @@ impl BatchHeader {
                 last_offset_delta: delta,
                 bytes: records_bytes,
             })?;
-        let epoch = i32::from_be_bytes(field(raw, LEADER_EPOCH_AT));
-        let producer_id = i64::from_be_bytes(field(raw, 43));
+        let epoch = i32::from_be_bytes(read_field(raw, LEADER_EPOCH_POSITION));
+        let producer_id = i64::from_be_bytes(read_field(raw, 43));
         Ok(Self {
             base_offset: Offset(base_offset),
             batch_length,
             leader_epoch: (epoch >= 0).then_some(LeaderEpoch(epoch)),
-            crc: u32::from_be_bytes(field(raw, CRC_AT)),
+            crc: u32::from_be_bytes(read_field(raw, CRC_POSITION)),
             attributes,
             last_offset_delta,
-            base_timestamp: Timestamp(i64::from_be_bytes(field(raw, 27))),
-            max_timestamp: Timestamp(i64::from_be_bytes(field(raw, 35))),
+            base_timestamp: Timestamp(i64::from_be_bytes(read_field(raw, 27))),
+            max_timestamp: Timestamp(i64::from_be_bytes(read_field(raw, 35))),
             producer: (producer_id >= 0).then_some(BatchProducer {
                 id: ProducerId(producer_id),
-                epoch: ProducerEpoch(i16::from_be_bytes(field(raw, 51))),
-                base_sequence: i32::from_be_bytes(field(raw, 53)),
+                epoch: ProducerEpoch(i16::from_be_bytes(read_field(raw, 51))),
+                base_sequence: i32::from_be_bytes(read_field(raw, 53)),
             }),
             record_count,
         })
@@ -159,19 +160,21 @@ impl BatchHeader {
 
     /// Writes the 61 header bytes to `into`, without recomputing the checksum.
     pub(super) fn write(&self, into: &mut [u8; BATCH_HEADER_BYTES]) {
-        let mut put = |at: usize, bytes: &[u8]| into[at..at + bytes.len()].copy_from_slice(bytes);
+        let mut put = |position: usize, bytes: &[u8]| {
+            into[position..position + bytes.len()].copy_from_slice(bytes)
+        };
         put(0, &self.base_offset.0.to_be_bytes());
         put(8, &self.batch_length.to_be_bytes());
         put(
-            LEADER_EPOCH_AT,
+            LEADER_EPOCH_POSITION,
             &self.leader_epoch.map_or(-1, |epoch| epoch.0).to_be_bytes(),
         );
         put(16, &MAGIC.to_be_bytes());
-        put(CRC_AT, &self.crc.to_be_bytes());
+        put(CRC_POSITION, &self.crc.to_be_bytes());
         put(21, &self.attributes.bits().to_be_bytes());
         put(23, &self.last_offset_delta.to_be_bytes());
         put(27, &self.base_timestamp.0.to_be_bytes());
-        put(MAX_TIMESTAMP_AT, &self.max_timestamp.0.to_be_bytes());
+        put(MAX_TIMESTAMP_POSITION, &self.max_timestamp.0.to_be_bytes());
         let absent = BatchProducer {
             id: ProducerId(-1),
             epoch: ProducerEpoch(-1),
@@ -189,18 +192,19 @@ impl BatchHeader {
         self.batch_length as usize + LOG_OVERHEAD
     }
 
-    /// The last offset that the batch covers.
+    /// Returns the last offset that the batch covers.
     pub const fn last_offset(&self) -> Offset {
         self.base_offset.plus(self.last_offset_delta as i64)
     }
 
-    /// The first offset after the batch.
+    /// Returns the first offset after the batch.
     pub const fn next_offset(&self) -> Offset {
         self.last_offset().next()
     }
 
-    /// Whether the maximum timestamp may be lower than a record's timestamp. Releases that did not validate records
-    /// stored such headers, typically with -1. The base timestamp is normally that of the first record.
+    /// Returns whether the max timestamp may be lower than a record's timestamp. Releases that did
+    /// not validate records stored such headers, typically with -1. The base timestamp is normally
+    /// that of the first record.
     pub fn may_understate_max_timestamp(&self) -> bool {
         self.max_timestamp < self.base_timestamp
             && self.attributes.timestamp_type() == super::TimestampType::CreateTime

@@ -44,7 +44,7 @@ pub struct RecordView<'a> {
     pub headers: HeaderViews<'a>,
 }
 
-/// One header, borrowed.
+/// A record header, borrowed from its batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeaderView<'a> {
     /// The key.
@@ -111,11 +111,11 @@ pub(super) fn read_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>,
         return Ok(None);
     }
     let length = usize::try_from(length).map_err(|_| "a length is negative")?;
-    let (taken, left) = rest
+    let (field, remainder) = rest
         .split_at_checked(length)
         .ok_or("a length runs past the record")?;
-    *rest = left;
-    Ok(Some(taken))
+    *rest = remainder;
+    Ok(Some(field))
 }
 
 impl RecordView<'_> {

@@ -1,4 +1,4 @@
-//! Conversion of a batch to the codec that its topic requires.
+//! Tests the conversion of a batch to the codec that its topic requires.
 
 use trimaran_records::{
     BatchBuilder, Compression, DecompressLimits, RecordBatch, TimestampType, TopicCompression,
@@ -9,7 +9,7 @@ use trimaran_types::Timestamp;
 use crate::{CODECS, batch_at, in_every_codec};
 
 #[test]
-fn a_bomb_and_garbage_are_refused() {
+fn decompression_bomb_and_malformed_block_are_rejected() {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     builder
         .push(Timestamp(1), None, Some(&vec![0; 500_000]), &[])
@@ -28,15 +28,15 @@ fn a_bomb_and_garbage_are_refused() {
 }
 
 #[test]
-fn another_codec_is_put_in_its_place_and_the_same_records_are_in_it() {
+fn recompression_changes_the_codec_and_preserves_records() {
     let value = "many words ".repeat(60);
     let plain = batch_at(&[(1, &value), (2, &value)]);
     let limits = DecompressLimits::default();
-    let wanted = ["uncompressed", "gzip", "snappy", "lz4", "zstd"];
+    let target_names = ["uncompressed", "gzip", "snappy", "lz4", "zstd"];
     for sent in in_every_codec(&plain) {
-        for name in wanted {
-            let wanted: TopicCompression = name.parse().unwrap();
-            let stored = wanted.apply(sent.clone(), &limits).unwrap();
+        for name in target_names {
+            let target: TopicCompression = name.parse().unwrap();
+            let stored = target.apply(sent.clone(), &limits).unwrap();
             let compression = stored.header().attributes.compression();
             let expected = if name == "uncompressed" {
                 Compression::None.name()

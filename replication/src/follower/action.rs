@@ -7,7 +7,7 @@ use trimaran_types::{KafkaError, Offset};
 pub enum Action {
     /// Append the fetched records to the log.
     Append,
-    /// Drop every record from `to` on.
+    /// Remove all records at or after offset `to`.
     TruncateTo {
         /// The log's new end.
         to: Offset,
@@ -21,9 +21,9 @@ pub enum Action {
         /// The log's new start and end.
         at: Offset,
     },
-    /// Drop the whole log and its producer state, and copy from offset 0: the leader has purged tombstones or
-    /// transaction markers that this replica never received.
-    CopyAgain,
+    /// Delete the whole log and its producer state, and replicate again from offset 0, because the
+    /// leader has purged tombstones or transaction markers that this replica never received.
+    ResyncFromStart,
     /// Raise the log start offset to match the leader's.
     RaiseLogStart {
         /// The log's new start.

@@ -3,7 +3,7 @@
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::{Action, FetchPosition, FetchedRecords, Follower, LeaderBounds, LeaderResponse};
-use crate::COPY_AGAIN_EPOCH;
+use crate::RESYNC_EPOCH;
 
 impl Follower {
     /// Handles the response to the fetch that was sent with the position `request`.
@@ -29,8 +29,8 @@ impl Follower {
             LeaderResponse::Records { bounds, records } => {
                 self.handle_records(*bounds, *records, &mut actions);
             }
-            LeaderResponse::Diverging { epoch, .. } if *epoch == COPY_AGAIN_EPOCH => {
-                actions.push(Action::CopyAgain);
+            LeaderResponse::Diverging { epoch, .. } if *epoch == RESYNC_EPOCH => {
+                actions.push(Action::ResyncFromStart);
             }
             LeaderResponse::Diverging { epoch, end } => {
                 actions.push(self.truncation_action(*epoch, *end, end_offset_for_epoch));

@@ -1,13 +1,15 @@
-//! [`Follower`]: one replica that copies a leader, during one leader epoch.
+//! [`Follower`]: the state machine of a replica that follows a leader during one leader epoch.
 //!
-//! Decides what of a fetch's answer may enter the log, where the log must be truncated first, and how far
-//! the high watermark is known. Another leader epoch is another value, even under the same leader.
+//! It decides which fetched records may be appended, where the log must be truncated first, and how
+//! far the high watermark advances. Each leader epoch gets a new `Follower`, even if the leader is
+//! unchanged.
 //!
 //! Invariants, checked after each event in debug builds:
-//! - only answers to the newest fetch of this epoch count;
-//! - the log is truncated by epochs alone, never by the high watermark (KIP-101, KIP-279);
-//! - the high watermark is the smaller of the leader's and the own log's end; it goes back only
-//!   when the log is truncated below it, which takes an unclean election or a missed purge (ADR 0030).
+//! - Only the response to the latest fetch of this epoch is applied.
+//! - Truncation is based only on leader epochs, never on the high watermark (KIP-101, KIP-279).
+//! - The high watermark is the minimum of the leader's high watermark and the local log end offset.
+//!   It decreases only if the log is truncated below it, which requires an unclean election or a
+//!   missed purge (ADR 0030).
 
 mod action;
 mod fetch_response;

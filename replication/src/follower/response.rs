@@ -16,7 +16,7 @@ pub struct LeaderBounds {
 pub struct FetchedRecords {
     /// First offset of the first batch.
     pub base_offset: Offset,
-    /// The highest leader epoch of a batch.
+    /// The highest leader epoch among the batches.
     pub last_epoch: LeaderEpoch,
 }
 

@@ -29,7 +29,7 @@ pub enum Action {
     Acknowledge {
         /// The waiter.
         waiter: WaiterId,
-        /// Offset of its first record.
+        /// The offset of the append's first record.
         base_offset: Offset,
     },
     /// Fail an append.

@@ -28,7 +28,7 @@ pub enum FetchDecision {
     Read {
         /// First offset to send.
         from: Offset,
-        /// First offset not to send: the log's end.
+        /// The exclusive upper bound, which is the log end offset.
         before: Offset,
     },
     /// The logs diverge. The follower must truncate and fetch again.

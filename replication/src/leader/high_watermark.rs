@@ -15,8 +15,8 @@ impl Leader {
     /// Advances the high watermark as far as the replicas allow, and acknowledges the appends below
     /// it.
     pub(super) fn advance_high_watermark(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
-        // Strict minimum ISR: with fewer members, a record that all of them hold could still be
-        // lost with them, so neither consumers nor producers may rely on it.
+        // Strict minimum ISR: below the minimum, too few replicas hold a record for it to be
+        // durable, so it must be neither acknowledged nor exposed to consumers.
         if self.is_under_min_isr() {
             return;
         }

@@ -21,7 +21,7 @@ pub(super) enum IsrState {
 }
 
 impl Leader {
-    /// The followers that the controllers may have in the ISR, and may therefore elect.
+    /// Returns the followers that the controllers may consider in sync, and may therefore elect.
     pub fn followers_in_maximal_isr(&self) -> Vec<BrokerId> {
         let followers = self.followers.iter().map(|(id, _)| *id);
         followers.filter(|id| self.is_in_maximal_isr(*id)).collect()

@@ -1,21 +1,23 @@
-//! [`Leader`]: one leadership of one partition.
+//! [`Leader`]: the state machine of a partition's leader during one leader epoch.
 //!
-//! Decides what may be acknowledged, how far consumers may read, and who is in sync. Another leader
-//! epoch is another value: the owner deposes this one first, or suspends it where the same replica
-//! may lead on.
+//! It decides which appends are acknowledged, how far consumers may read, and which replicas are in
+//! sync. Each leader epoch gets a new `Leader`: the owner first deposes the current one, or
+//! suspends it if the same replica may remain leader.
 //!
 //! Invariants, checked after each event in debug builds:
-//! - the high watermark never goes back, never passes the log's end, and rises only while the
-//!   committed ISR has at least the minimum (KIP-966, strict minimum);
-//! - it never passes what any member of the maximal ISR holds (on disk, where acknowledgements are
-//!   synced), so a record is acknowledged only when every possible next leader has it (P-ACKED);
-//! - the maximal ISR is the committed one and a member that is proposed to join; a member that is
-//!   proposed to leave counts until the metadata log has shown that it left (P-ISR);
-//! - what the controllers committed takes effect in the order of the metadata log: an ISR counts
-//!   only together with the settings that it was decided under;
-//! - a follower that may have missed a purged tombstone or marker gets no records until its log is empty;
-//! - at most one ISR change is in flight;
-//! - waiters stand in the order of their ends and all end above the high watermark.
+//! - The high watermark never decreases and never exceeds the log end offset. It advances only
+//!   while the committed ISR has at least the minimum size (KIP-966, strict minimum).
+//! - The high watermark never exceeds the position of any member of the maximal ISR (its flushed
+//!   end offset, if acknowledgements require a sync). A record is therefore acknowledged only when
+//!   every possible next leader has it (P-ACKED).
+//! - The maximal ISR is the committed ISR plus any replica proposed to join. A member proposed for
+//!   removal still counts until the metadata log confirms the removal (P-ISR).
+//! - Committed changes take effect in metadata log order, so an ISR is only used together with the
+//!   settings under which it was committed.
+//! - A follower that may have missed a purged tombstone or marker receives no records until its log
+//!   is empty.
+//! - At most one ISR change is in flight.
+//! - Waiters are ordered by end offset, and all end above the high watermark.
 
 mod action;
 mod append;
@@ -94,7 +96,7 @@ pub struct LeaderStart {
     pub settings: LeaderSettings,
     /// The brokers that host the partition.
     pub peers: Peers,
-    /// This replica's log.
+    /// The offsets of this replica's log.
     pub positions: LogPositions,
     /// The last known high watermark, from the replica's time as a follower or its previous run.
     pub high_watermark: Offset,

@@ -7,7 +7,7 @@
 use trimaran_types::{BrokerId, MonotonicTime, Offset};
 
 use super::{FetchDecision, FollowerFetch, Leader};
-use crate::COPY_AGAIN_EPOCH;
+use crate::RESYNC_EPOCH;
 
 /// A follower that has not fetched for this long no longer delays purges. A throttled copy pauses between fetches
 /// for much longer than `replica.lag.time.max.ms`.
@@ -74,7 +74,7 @@ impl Leader {
         let is_electable =
             self.is_in_maximal_isr(replica) || self.committed.eligible.contains(&replica);
         (fetch.fetch_offset < purged_end && !is_electable).then_some(FetchDecision::Diverging {
-            epoch: COPY_AGAIN_EPOCH,
+            epoch: RESYNC_EPOCH,
             end: Offset::ZERO,
         })
     }

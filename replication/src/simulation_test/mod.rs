@@ -43,7 +43,7 @@ fn acknowledged_records_survive_crashes_elections_and_message_loss() {
         elections += cluster.elections();
         carried_over += cluster.carried_over();
     }
-    // A run in which nothing happens proves nothing.
+    // Check that the runs exercised acknowledgements, elections and carried-over appends.
     assert!(acknowledged > 10 * SEEDS, "{acknowledged} acknowledged");
     assert!(elections > 5 * SEEDS, "{elections} elections");
     assert!(

@@ -9,35 +9,36 @@ use crate::history::ValueId;
 /// A violation of a guarantee.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Anomaly {
-    /// P-ACKED: the acknowledged value is not at its offset in the end.
+    /// P-ACKED: an acknowledged value is not at its offset in the final read.
     Lost {
-        /// Where it should be.
+        /// The partition.
         partition: PartitionIndex,
-        /// The offset acknowledged.
+        /// The acknowledged offset.
         offset: Offset,
-        /// What was acknowledged.
+        /// The acknowledged value.
         value: ValueId,
-        /// The offset where it is instead, if anywhere.
+        /// The offset at which the value was found instead, if any.
         found_at: Option<Offset>,
     },
-    /// P-ORDER: two values were seen or acknowledged at one offset. `None` is a value of no producer.
+    /// P-ORDER: two different values were read or acknowledged at the same offset. `None` denotes a
+    /// value that no producer sent.
     TwoValues {
         /// The partition.
         partition: PartitionIndex,
         /// The offset.
         offset: Offset,
-        /// One of them.
+        /// The first value.
         first: Option<ValueId>,
-        /// The other one.
+        /// The conflicting value.
         second: Option<ValueId>,
     },
-    /// P-ORDER: a write that began after another was acknowledged got a lower offset.
+    /// P-ORDER: a write that started after another was acknowledged received a lower offset.
     OutOfOrder {
         /// The partition.
         partition: PartitionIndex,
-        /// Acknowledged first, and where.
+        /// The value and offset of the write that was acknowledged first.
         earlier: (ValueId, Offset),
-        /// Begun after that, and where it went.
+        /// The value and offset of the write that started afterwards.
         later: (ValueId, Offset),
     },
     /// P-VISIBLE: a read response skips or repeats an offset.
@@ -46,18 +47,18 @@ pub enum Anomaly {
         consumer: u32,
         /// The partition.
         partition: PartitionIndex,
-        /// The offset that should have come.
+        /// The expected offset.
         expected: Offset,
-        /// The one that came.
+        /// The offset that was returned.
         found: Offset,
     },
-    /// P-VISIBLE: a record that was read is gone in the end.
+    /// P-VISIBLE: a record that a consumer read is missing from the final read.
     Vanished {
         /// The consumer's id.
         consumer: u32,
         /// The partition.
         partition: PartitionIndex,
-        /// Its offset.
+        /// The record's offset.
         offset: Offset,
     },
     /// P-VISIBLE: a position reached by reading was later rejected as out of range.
@@ -76,16 +77,16 @@ pub enum Anomaly {
     NeverWritten {
         /// The partition.
         partition: PartitionIndex,
-        /// Its offset.
+        /// The record's offset.
         offset: Offset,
-        /// The value, if it is one of a run's.
+        /// The value, if it has the format that the run's producers use.
         value: Option<ValueId>,
     },
-    /// A value is there more often than it was sent in requests that may have been carried out.
+    /// The log contains more copies of a value than there were attempts that may have written it.
     Duplicated {
         /// The partition.
         partition: PartitionIndex,
-        /// What is there twice.
+        /// The duplicated value.
         value: ValueId,
         /// The offsets of the copies.
         offsets: Vec<Offset>,
@@ -94,8 +95,8 @@ pub enum Anomaly {
     Unproven {
         /// The partition.
         partition: PartitionIndex,
-        /// What is missing.
-        why: String,
+        /// The reason why the partition cannot be checked.
+        reason: String,
     },
 }
 
@@ -106,7 +107,7 @@ impl fmt::Display for DisplayValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(value) => write!(f, "value {value}"),
-            None => f.write_str("a value of no producer"),
+            None => f.write_str("a value that no producer sent"),
         }
     }
 }
@@ -146,7 +147,7 @@ impl Anomaly {
                 found_at: Some(actual_offset),
                 ..
             } => {
-                format!("value {value} was acknowledged at {offset} and is at {actual_offset}")
+                format!("value {value} was acknowledged at {offset} but is at {actual_offset}")
             }
             Self::Lost {
                 offset,
@@ -154,7 +155,7 @@ impl Anomaly {
                 found_at: None,
                 ..
             } => {
-                format!("value {value} was acknowledged at {offset} and is gone")
+                format!("value {value} was acknowledged at {offset} but is missing")
             }
             Self::TwoValues {
                 offset,
@@ -169,7 +170,7 @@ impl Anomaly {
                 )
             }
             Self::OutOfOrder { earlier, later, .. } => format!(
-                "value {} began after {} was acknowledged at {} and went to {}",
+                "value {} was sent after {} was acknowledged at {}, but was written at {}",
                 later.0, earlier.0, earlier.1, later.1
             ),
             Self::Skipped {
@@ -183,7 +184,7 @@ impl Anomaly {
             Self::Vanished {
                 consumer, offset, ..
             } => {
-                format!("consumer {consumer} read {offset}, which is gone")
+                format!("consumer {consumer} read {offset}, which is missing from the final read")
             }
             Self::PositionRejected {
                 consumer,
@@ -201,9 +202,9 @@ impl Anomaly {
             }
             Self::Duplicated { value, offsets, .. } => {
                 let offsets: Vec<i64> = offsets.iter().map(|offset| offset.0).collect();
-                format!("value {value} is at {offsets:?}")
+                format!("value {value} is duplicated at offsets {offsets:?}")
             }
-            Self::Unproven { why, .. } => format!("nothing is proven: {why}"),
+            Self::Unproven { reason, .. } => format!("cannot be checked: {reason}"),
         }
     }
 }

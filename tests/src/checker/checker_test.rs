@@ -18,7 +18,7 @@ fn value(sequence: u64) -> ValueId {
     }
 }
 
-/// An attempt that lasts from `from` to `to` seconds.
+/// Returns an attempt that lasts from `from` to `to` seconds.
 fn attempt(sequence: u64, from: u64, to: u64, outcome: AttemptOutcome) -> Attempt {
     Attempt {
         value: value(sequence),
@@ -39,7 +39,7 @@ fn acked(sequence: u64, offset: i64) -> Attempt {
     )
 }
 
-fn seen(from: i64, values: &[u64]) -> Vec<ObservedRecord> {
+fn observed_records(from: i64, values: &[u64]) -> Vec<ObservedRecord> {
     (from..)
         .zip(values)
         .map(|(offset, sequence)| ObservedRecord {
@@ -55,7 +55,7 @@ fn read(from: i64, values: &[u64]) -> Read {
         partition: P,
         from: Offset(from),
         completed: Duration::ZERO,
-        records: seen(from, values),
+        records: observed_records(from, values),
     }
 }
 
@@ -65,7 +65,7 @@ fn final_read(values: &[u64]) -> FinalRead {
         partition: P,
         start: Offset::ZERO,
         end: Offset(i64::try_from(values.len()).unwrap()),
-        records: seen(0, values),
+        records: observed_records(0, values),
     }
 }
 
@@ -90,20 +90,20 @@ fn valid_history() -> History {
 #[track_caller]
 fn assert_anomalies(history: &History, expected: &[&str]) {
     let verdict = check(history);
-    let mut found: Vec<&str> = verdict.anomalies.iter().map(name).collect();
-    found.dedup();
-    assert_eq!(found, expected, "{:#?}", verdict.anomalies);
+    let mut kinds: Vec<&str> = verdict.anomalies.iter().map(kind_name).collect();
+    kinds.dedup();
+    assert_eq!(kinds, expected, "{:#?}", verdict.anomalies);
     assert!(verdict.into_result().is_err());
 }
 
-fn name(anomaly: &Anomaly) -> &'static str {
+fn kind_name(anomaly: &Anomaly) -> &'static str {
     match anomaly {
         Anomaly::Lost { .. } => "lost",
         Anomaly::TwoValues { .. } => "two values",
         Anomaly::OutOfOrder { .. } => "out of order",
         Anomaly::Skipped { .. } => "skipped",
         Anomaly::Vanished { .. } => "vanished",
-        Anomaly::PositionRejected { .. } => "position refused",
+        Anomaly::PositionRejected { .. } => "position rejected",
         Anomaly::NeverWritten { .. } => "never written",
         Anomaly::Duplicated { .. } => "duplicated",
         Anomaly::Unproven { .. } => "unproven",
@@ -125,7 +125,7 @@ fn valid_history_passes_with_correct_counts() {
 }
 
 #[test]
-fn an_unknown_write_may_be_absent() {
+fn write_with_unknown_outcome_may_be_absent() {
     let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 1, 2])];
@@ -142,7 +142,7 @@ fn detects_truncated_acknowledged_value() {
 }
 
 #[test]
-fn an_acknowledged_value_is_gone_in_one_of_two_final_reads() {
+fn detects_value_missing_from_one_of_two_final_reads() {
     let mut history = valid_history();
     history.reads.clear();
     history.final_reads[1] = final_read(&[0, 1]);
@@ -150,7 +150,7 @@ fn an_acknowledged_value_is_gone_in_one_of_two_final_reads() {
 }
 
 #[test]
-fn an_acknowledged_value_was_replaced() {
+fn detects_replaced_acknowledged_value() {
     let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 4, 2])];
@@ -158,7 +158,7 @@ fn an_acknowledged_value_was_replaced() {
 }
 
 #[test]
-fn an_acknowledged_value_moved() {
+fn detects_moved_acknowledged_value() {
     let mut history = valid_history();
     history.reads.clear();
     history.final_reads = vec![final_read(&[0, 4, 1, 2])];
@@ -173,9 +173,9 @@ fn an_acknowledged_value_moved() {
 }
 
 #[test]
-fn two_writes_are_acknowledged_at_one_offset() {
+fn detects_two_writes_acknowledged_at_one_offset() {
     let mut history = valid_history();
-    // At the same time, so that no order between them is broken.
+    // The two writes are concurrent, so they cause no ordering violation.
     history
         .attempts
         .push(attempt(5, 20, 21, AttemptOutcome::Acked(Offset(2))));
@@ -191,7 +191,7 @@ fn detects_reads_that_disagree() {
 }
 
 #[test]
-fn a_later_write_went_before_an_acknowledged_one() {
+fn detects_later_write_at_lower_offset() {
     let mut history = valid_history();
     history.attempts[0] = acked(0, 1);
     history.attempts[1] = acked(1, 0);
@@ -211,7 +211,7 @@ fn overlapping_writes_may_take_either_order() {
 }
 
 #[test]
-fn a_write_that_was_sent_again_began_with_its_first_attempt() {
+fn retried_write_is_ordered_by_its_first_attempt() {
     let mut history = valid_history();
     let broken = AttemptOutcome::Unknown("connection broke".to_owned());
     history.attempts[0] = attempt(0, 0, 5, broken);
@@ -256,7 +256,7 @@ fn detects_rejected_consumer_position() {
         completed: Duration::ZERO,
         message: "offset 4 is out of range".to_owned(),
     });
-    assert_anomalies(&history, &["position refused"]);
+    assert_anomalies(&history, &["position rejected"]);
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn one_unknown_attempt_allows_only_one_copy() {
 }
 
 #[test]
-fn without_a_whole_final_read_nothing_is_proven() {
+fn missing_or_incomplete_final_read_is_unproven() {
     let mut history = valid_history();
     history.final_reads.clear();
     assert_anomalies(&history, &["unproven"]);

@@ -9,24 +9,26 @@ use std::collections::BTreeMap;
 use super::{Anomaly, final_log};
 use crate::history::{AttemptOutcome, History};
 
-/// Forbidden duplicates, and how many superfluous copies are allowed.
+/// Returns the forbidden duplicates and the number of allowed duplicates.
 pub(super) fn duplicates(history: &History) -> (Vec<Anomaly>, usize) {
-    let mut tries: BTreeMap<_, usize> = BTreeMap::new();
+    let mut attempt_counts: BTreeMap<_, usize> = BTreeMap::new();
     for attempt in &history.attempts {
         if !matches!(attempt.outcome, AttemptOutcome::Rejected(_)) {
-            *tries.entry((attempt.partition, attempt.value)).or_default() += 1;
+            *attempt_counts
+                .entry((attempt.partition, attempt.value))
+                .or_default() += 1;
         }
     }
     let mut forbidden = Vec::new();
     let mut allowed = 0;
-    for (place, offsets) in final_log::offsets_by_value(history) {
+    for (key, offsets) in final_log::offsets_by_value(history) {
         if offsets.len() < 2 {
             continue;
         }
-        if offsets.len() <= tries.get(&place).copied().unwrap_or(0) {
+        if offsets.len() <= attempt_counts.get(&key).copied().unwrap_or(0) {
             allowed += offsets.len() - 1;
         } else {
-            let (partition, value) = place;
+            let (partition, value) = key;
             forbidden.push(Anomaly::Duplicated {
                 partition,
                 value,

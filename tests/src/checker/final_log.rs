@@ -7,7 +7,7 @@ use trimaran_types::{Offset, PartitionIndex};
 use super::Anomaly;
 use crate::history::{FinalRead, History, ObservedRecord, ValueId};
 
-/// Partitions that were used and have no whole final read.
+/// Returns an anomaly for each used partition whose final read is missing or incomplete.
 pub(super) fn incomplete(history: &History) -> Vec<Anomaly> {
     let mut anomalies = Vec::new();
     for partition in used_partitions(history) {
@@ -16,15 +16,18 @@ pub(super) fn incomplete(history: &History) -> Vec<Anomaly> {
             .iter()
             .filter(|read| read.partition == partition);
         let why = match reads.clone().next() {
-            None => Some("it was not read in the end".to_owned()),
-            Some(_) => reads.find_map(defect),
+            None => Some("the partition has no final read".to_owned()),
+            Some(_) => reads.find_map(incomplete_reason),
         };
-        anomalies.extend(why.map(|why| Anomaly::Unproven { partition, why }));
+        anomalies.extend(why.map(|why| Anomaly::Unproven {
+            partition,
+            reason: why,
+        }));
     }
     anomalies
 }
 
-/// Every partition that any client touched.
+/// Returns every partition that a client wrote to or read from.
 fn used_partitions(history: &History) -> BTreeSet<PartitionIndex> {
     let written = history.attempts.iter().map(|attempt| attempt.partition);
     let read = history.reads.iter().map(|read| read.partition);
@@ -32,22 +35,26 @@ fn used_partitions(history: &History) -> BTreeSet<PartitionIndex> {
 }
 
 /// Returns why a final read does not cover the whole log, if it does not.
-fn defect(read: &FinalRead) -> Option<String> {
+fn incomplete_reason(read: &FinalRead) -> Option<String> {
     let through = &read.through;
     if read.start != Offset::ZERO {
-        return Some(format!("it starts at {} through {through}", read.start));
+        return Some(format!(
+            "the final read through {through} starts at offset {}",
+            read.start
+        ));
     }
     let mut expected = read.start;
     for ObservedRecord { offset, .. } in &read.records {
         if *offset != expected {
             return Some(format!(
-                "{offset} follows where {expected} should, through {through}"
+                "the final read through {through} returned offset {offset} instead of {expected}"
             ));
         }
         expected = expected.next();
     }
     let end = read.end;
-    (expected != end).then(|| format!("it was read to {expected} of {end} through {through}"))
+    (expected != end)
+        .then(|| format!("the final read through {through} stopped at offset {expected} of {end}"))
 }
 
 /// Returns the offsets of each value in the first final read of its partition. Another rule
@@ -55,21 +62,21 @@ fn defect(read: &FinalRead) -> Option<String> {
 pub(super) fn offsets_by_value(
     history: &History,
 ) -> BTreeMap<(PartitionIndex, ValueId), Vec<Offset>> {
-    let mut places: BTreeMap<_, Vec<Offset>> = BTreeMap::new();
+    let mut offsets: BTreeMap<_, Vec<Offset>> = BTreeMap::new();
     for (partition, records) in final_records(history) {
         for record in records {
             if let Some(value) = record.value {
-                places
+                offsets
                     .entry((partition, value))
                     .or_default()
                     .push(record.offset);
             }
         }
     }
-    places
+    offsets
 }
 
-/// The first final read of each partition.
+/// Returns the records of the first final read of each partition.
 pub(super) fn final_records(history: &History) -> BTreeMap<PartitionIndex, &[ObservedRecord]> {
     let mut first = BTreeMap::new();
     for read in &history.final_reads {

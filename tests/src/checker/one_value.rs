@@ -1,4 +1,4 @@
-//! P-ORDER: an offset has one value, over all acknowledgements and all reads of all clients.
+//! P-ORDER: all acknowledgements and reads of an offset must agree on its value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,10 +40,10 @@ fn observations(
         .final_reads
         .iter()
         .map(|read| (read.partition, &read.records));
-    let seen = reads.chain(finals).flat_map(|(partition, records)| {
+    let read_records = reads.chain(finals).flat_map(|(partition, records)| {
         records
             .iter()
             .map(move |record| (partition, record.offset, record.value))
     });
-    acked.chain(seen)
+    acked.chain(read_records)
 }

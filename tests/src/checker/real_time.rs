@@ -53,7 +53,8 @@ fn acked(attempt: &Attempt, first_invoked: &BTreeMap<ValueId, Duration>) -> Opti
     })
 }
 
-/// Walks the writes by their beginning, with the highest offset among those that had ended before.
+/// Scans the writes in order of start time, and compares each with the highest offset acknowledged
+/// before it started.
 fn sweep(partition: PartitionIndex, acked: &[Acked]) -> Vec<Anomaly> {
     let mut by_start: Vec<&Acked> = acked.iter().collect();
     by_start.sort_by_key(|it| it.invoked);
@@ -64,7 +65,7 @@ fn sweep(partition: PartitionIndex, acked: &[Acked]) -> Vec<Anomaly> {
     let mut anomalies = Vec::new();
     for write in by_start {
         while let Some(earlier) = ended.next_if(|it| it.completed < write.invoked) {
-            if highest.is_none_or(|known| known.offset < earlier.offset) {
+            if highest.is_none_or(|current| current.offset < earlier.offset) {
                 highest = Some(earlier);
             }
         }

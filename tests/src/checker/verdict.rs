@@ -5,7 +5,7 @@ use anyhow::{Result, bail};
 use super::{Anomaly, final_log};
 use crate::history::{AttemptOutcome, History};
 
-/// How many anomalies an error spells out.
+/// Maximum number of anomalies listed in an error message.
 const ANOMALIES_REPORTED_MAX: usize = 10;
 
 /// The result of checking a history.
@@ -21,7 +21,7 @@ pub struct Verdict {
     pub unknown: usize,
     /// Attempts with an unknown outcome whose value is in the log.
     pub unknown_and_stored: usize,
-    /// Superfluous copies that an unknown attempt explains.
+    /// Duplicates explained by a retry after an unknown outcome.
     pub duplicates_allowed: usize,
     /// Records that consumers saw during the run.
     pub read: usize,
@@ -33,8 +33,8 @@ impl Verdict {
         anomalies: Vec<Anomaly>,
         duplicates_allowed: usize,
     ) -> Self {
-        let places = final_log::offsets_by_value(history);
-        let is_stored = |partition, value| places.contains_key(&(partition, value));
+        let offsets = final_log::offsets_by_value(history);
+        let is_stored = |partition, value| offsets.contains_key(&(partition, value));
         let mut verdict = Self {
             anomalies,
             acked: 0,
@@ -70,7 +70,7 @@ impl Verdict {
             .map(|anomaly| format!("  {anomaly}"))
             .collect();
         bail!(
-            "{} promises broken ({self}):\n{}",
+            "{} guarantee violations ({self}):\n{}",
             self.anomalies.len(),
             lines.join("\n")
         )

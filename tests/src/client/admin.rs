@@ -11,7 +11,7 @@ use trimaran_api::rest::{ClusterData, ResourceList};
 
 use super::{JsonResponse, Rest};
 
-/// How long a change may take while nothing is broken.
+/// Timeout for a metadata change in a healthy cluster.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An admin client that sends requests to any broker.
@@ -31,7 +31,7 @@ impl Admin {
         &self.rest
     }
 
-    /// The cluster's id.
+    /// Returns the cluster id.
     pub async fn cluster_id(&self) -> Result<String> {
         let clusters: ResourceList<ClusterData> = self.rest.get("/v3/clusters").await?.success()?;
         let cluster = clusters
@@ -98,7 +98,7 @@ impl Admin {
         .await
     }
 
-    /// One topic.
+    /// Returns the status of a topic.
     pub async fn topic(&self, topic: &str) -> Result<TopicStatus> {
         self.rest
             .get(&format!("/v1/topics/{topic}"))
@@ -106,30 +106,30 @@ impl Admin {
             .success()
     }
 
-    /// One partition.
+    /// Returns the status of a partition.
     pub async fn partition(&self, topic: &str, partition: u32) -> Result<PartitionStatus> {
         let status = self.topic(topic).await?;
-        let found = status
+        let matching = status
             .partitions
             .into_iter()
             .find(|it| it.partition.0 == partition);
-        found.with_context(|| format!("{topic} has no partition {partition}"))
+        matching.with_context(|| format!("{topic} has no partition {partition}"))
     }
 
     /// Reassigns a partition to the brokers in `to`, preferred leader first.
     pub async fn reassign(&self, topic: &str, partition: u32, to: &[u32]) -> Result<()> {
         let cluster_id = self.cluster_id().await?;
-        let below = format!("topics/{topic}/partitions/{partition}/reassignment");
-        let path = format!("/v3/clusters/{cluster_id}/{below}");
+        let suffix = format!("topics/{topic}/partitions/{partition}/reassignment");
+        let path = format!("/v3/clusters/{cluster_id}/{suffix}");
         let response = self.rest.post(&path, &json!({ "replicas": to })).await?;
         ensure!(
             response.status == 200,
-            "moving {topic}-{partition}: {response}"
+            "reassigning {topic}-{partition} returned {response}"
         );
         Ok(())
     }
 
-    /// Waits until a partition is on these brokers alone and all of them are in sync.
+    /// Waits until a partition has exactly these replicas and all of them are in sync.
     pub async fn wait_for_replicas(
         &self,
         topic: &str,
@@ -139,30 +139,33 @@ impl Admin {
     ) -> Result<()> {
         let what = format!("{topic}-{partition} to be on brokers {replicas:?}");
         crate::until(&what, timeout, async || {
-            let found = self.partition(topic, partition).await?;
-            let are_there = found
+            let status = self.partition(topic, partition).await?;
+            let replicas_match = status
                 .replicas
                 .iter()
                 .map(|it| it.0)
                 .eq(replicas.iter().copied());
-            ensure!(are_there && found.isr.len() == replicas.len(), "{found:?}");
+            ensure!(
+                replicas_match && status.isr.len() == replicas.len(),
+                "{status:?}"
+            );
             Ok(Some(()))
         })
         .await
     }
 
-    /// All brokers.
+    /// Returns the status of every broker.
     pub async fn brokers(&self) -> Result<Vec<BrokerStatus>> {
         let brokers: BrokersResponse = self.rest.get("/v1/brokers").await?.success()?;
         Ok(brokers.brokers)
     }
 
-    /// The quorum.
+    /// Returns the status of the controller quorum.
     pub async fn quorum(&self) -> Result<QuorumStatus> {
         self.rest.get("/v1/quorum").await?.success()
     }
 
-    /// The `node.id` of the active controller, waiting until there is one.
+    /// Waits for an active controller and returns its `node.id`.
     pub async fn active_controller(&self) -> Result<u32> {
         crate::until("an active controller", CHANGE_TIMEOUT, async || {
             let leader = self.quorum().await?.leader_id;
@@ -211,8 +214,8 @@ impl Admin {
         let what = format!("broker {broker} to leave every ISR of {topic}");
         crate::until(&what, timeout, async || {
             let status = self.topic(topic).await?;
-            let is_in = |it: &PartitionStatus| it.isr.iter().any(|member| member.0 == broker);
-            Ok((!status.partitions.iter().any(is_in)).then_some(()))
+            let is_in_isr = |it: &PartitionStatus| it.isr.iter().any(|member| member.0 == broker);
+            Ok((!status.partitions.iter().any(is_in_isr)).then_some(()))
         })
         .await
     }
@@ -227,8 +230,8 @@ impl Admin {
         let what = format!("broker {broker} to be {state:?}");
         crate::until(&what, timeout, async || {
             let brokers = self.brokers().await?;
-            let found = brokers.iter().find(|it| it.broker_id.0 == broker);
-            Ok(found.is_some_and(|it| it.state == state).then_some(()))
+            let status = brokers.iter().find(|it| it.broker_id.0 == broker);
+            Ok(status.is_some_and(|it| it.state == state).then_some(()))
         })
         .await
     }

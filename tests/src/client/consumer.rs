@@ -1,4 +1,4 @@
-//! [`Consumer`]: follows one partition from its beginning by long polls, and records what it sees.
+//! [`Consumer`]: long-polls one partition from offset 0 and records every read.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use trimaran_types::{Offset, PartitionIndex};
 use super::{JsonResponse, Rest};
 use crate::history::{ObservedRecord, Read, Recorder, RejectedPosition, ValueId};
 
-/// How long the cluster may hold a read that finds nothing.
+/// How long the broker may wait for records before it returns an empty response.
 const LONG_POLL: Duration = Duration::from_millis(500);
 
 /// Client-side timeout of a long poll.
@@ -22,10 +22,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum bytes per read.
 const READ_BYTES_MAX: usize = 256 * 1024;
 
-/// What a consumer reads.
+/// The configuration of a consumer.
 #[derive(Debug, Clone)]
 pub struct ConsumerPlan {
-    /// Its name; unique in a run.
+    /// The consumer's id, unique within a run.
     pub consumer: u32,
     /// The topic.
     pub topic: String,
@@ -45,7 +45,7 @@ pub struct Consumer {
 /// The outcome of one read.
 #[derive(Debug)]
 pub(super) enum ReadOutcome {
-    /// Records, or none yet.
+    /// The read succeeded. The list is empty if there are no new records.
     Records(Vec<ObservedRecord>),
     /// The offset is out of range.
     OutOfRange(String),
@@ -105,7 +105,7 @@ impl Consumer {
     }
 }
 
-/// One read of `(topic, partition, offset)` through `broker`.
+/// Sends one read request for `(topic, partition, offset)` to `broker`.
 pub(super) async fn read(
     rest: &Rest,
     broker: &str,
@@ -155,6 +155,6 @@ fn parse_records(reply: &JsonResponse) -> Result<Vec<ObservedRecord>> {
             value: record.get("value").and_then(ValueId::from_json),
         })
     };
-    let seen: Option<Vec<ObservedRecord>> = records.iter().map(parse_record).collect();
-    seen.with_context(|| format!("a record without an offset in {reply}"))
+    let parsed: Option<Vec<ObservedRecord>> = records.iter().map(parse_record).collect();
+    parsed.with_context(|| format!("a record without an offset in {reply}"))
 }

@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 
 use super::Rest;
 
-/// A record as it was read.
+/// A record returned to a group consumer.
 #[derive(Debug, Clone, Deserialize)]
 pub struct GroupRecord {
-    /// Its partition.
+    /// The partition index.
     pub partition: u32,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// Its value.
+    /// The record's value.
     pub value: Value,
 }
 
@@ -29,7 +29,7 @@ pub struct GroupConsumer {
 }
 
 impl GroupConsumer {
-    /// Makes a consumer that expires when it is not used for `session`. It reads nothing yet.
+    /// Creates an unsubscribed consumer that expires after being idle for `session`.
     pub async fn create(
         rest: &Rest,
         group: &str,
@@ -74,9 +74,9 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// Fails if the request fails or a partition is now assigned to another member.
-    pub async fn commit(&self, next: impl IntoIterator<Item = (u32, i64)>) -> Result<()> {
+    pub async fn commit(&self, next_offsets: impl IntoIterator<Item = (u32, i64)>) -> Result<()> {
         let topic = &self.topic;
-        let offsets: Vec<Value> = next
+        let offsets: Vec<Value> = next_offsets
             .into_iter()
             .map(|(partition, offset)| {
                 json!({ "topic": topic, "partition": partition, "offset": offset })
@@ -89,7 +89,7 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// How many partitions it has.
+    /// Returns the number of partitions assigned to this consumer.
     pub async fn partitions(&self) -> Result<usize> {
         let response: Value = self
             .rest

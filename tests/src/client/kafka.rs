@@ -31,7 +31,7 @@ impl KafkaConnection {
         })
     }
 
-    /// Connects to the first of `servers` that listens.
+    /// Connects to the first reachable address in the comma-separated list `servers`.
     pub async fn open_any(servers: &str) -> Result<Self> {
         for address in servers.split(',') {
             if let Ok(connection) = Self::open(address).await {
@@ -56,10 +56,13 @@ impl KafkaConnection {
         let request = FindCoordinatorRequest::default()
             .with_key(key)
             .with_key_type(kind);
-        let found = Self::open_any(servers).await?.call(3, &request).await?;
-        ensure!(found.error_code == 0, "no coordinator: {found:?}");
-        let address = format!("{}:{}", found.host.as_str(), found.port);
-        let broker = u32::try_from(found.node_id.0)?;
+        let coordinator = Self::open_any(servers).await?.call(3, &request).await?;
+        ensure!(
+            coordinator.error_code == 0,
+            "no coordinator: {coordinator:?}"
+        );
+        let address = format!("{}:{}", coordinator.host.as_str(), coordinator.port);
+        let broker = u32::try_from(coordinator.node_id.0)?;
         Ok((broker, Self::open(&address).await?))
     }
 
@@ -69,13 +72,13 @@ impl KafkaConnection {
         let metadata = Self::open_any(servers).await?.call(9, &request).await?;
         let is_topic = |name: &str| name == topic;
         let mut topics = metadata.topics.iter();
-        let found = topics.find(|it| it.name.as_ref().is_some_and(|name| is_topic(name)));
-        let mut partitions = found.context("no such topic")?.partitions.iter();
-        let found = partitions.find(|it| it.partition_index == partition);
-        let leader = found.context("no such partition")?.leader_id;
+        let topic_metadata = topics.find(|it| it.name.as_ref().is_some_and(|name| is_topic(name)));
+        let mut partitions = topic_metadata.context("no such topic")?.partitions.iter();
+        let partition_metadata = partitions.find(|it| it.partition_index == partition);
+        let leader = partition_metadata.context("no such partition")?.leader_id;
         let mut brokers = metadata.brokers.iter();
         let broker = brokers.find(|it| it.node_id == leader);
-        let broker = broker.context("no leader now")?;
+        let broker = broker.context("the partition has no leader")?;
         let address = format!("{}:{}", broker.host.as_str(), broker.port);
         Ok((u32::try_from(leader.0)?, Self::open(&address).await?))
     }
@@ -95,19 +98,25 @@ impl KafkaConnection {
             .with_request_api_version(version)
             .with_correlation_id(self.correlation_id)
             .with_client_id(Some(StrBytes::from_static_str("scenario")));
-        let mut sent = BytesMut::new();
-        header.encode(&mut sent, R::header_version(version))?;
-        request.encode(&mut sent, version)?;
-        let length = u32::try_from(sent.len())?.to_be_bytes();
+        let mut encoded = BytesMut::new();
+        header.encode(&mut encoded, R::header_version(version))?;
+        request.encode(&mut encoded, version)?;
+        let length = u32::try_from(encoded.len())?.to_be_bytes();
         // Use a single write, because Nagle's algorithm would delay a second one.
-        self.stream.write_all(&[&length, &*sent].concat()).await?;
+        self.stream
+            .write_all(&[&length, &*encoded].concat())
+            .await?;
         let mut frame = vec![0; self.stream.read_u32().await? as usize];
         self.stream.read_exact(&mut frame).await?;
         let mut frame = Bytes::from(frame);
         let header = ResponseHeader::decode(&mut frame, R::Response::header_version(version))?;
         ensure!(header.correlation_id == self.correlation_id, "{header:?}");
         let response = R::Response::decode(&mut frame, version)?;
-        ensure!(frame.is_empty(), "{} bytes too many", frame.len());
+        ensure!(
+            frame.is_empty(),
+            "{} trailing bytes after the response",
+            frame.len()
+        );
         Ok(response)
     }
 }

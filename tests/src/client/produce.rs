@@ -9,10 +9,10 @@ use trimaran_types::{Offset, PartitionIndex};
 use super::{JsonResponse, Rest};
 use crate::history::ValueId;
 
-/// How long a single record may take.
-const ONE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for producing a single record.
+const SINGLE_RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Several values for one partition, in order.
+/// A request to append several values to one partition, in order.
 #[derive(Debug, Clone)]
 pub struct ProduceRequest<'a> {
     /// The topic.
@@ -21,11 +21,11 @@ pub struct ProduceRequest<'a> {
     pub partition: PartitionIndex,
     /// The values.
     pub values: &'a [ValueId],
-    /// Text beside each value's id.
+    /// Bytes of padding added to each value.
     pub padding_bytes: usize,
-    /// How long the client waits.
+    /// The client-side timeout.
     pub timeout: Duration,
-    /// Whether the request has a key, so that it is stored once however often it is sent.
+    /// Whether to send an idempotency key, so that retries create no duplicates.
     pub keyed: bool,
 }
 
@@ -36,7 +36,7 @@ pub enum RecordOutcome {
     Acked(Offset),
     /// The record was definitely not written.
     Rejected {
-        /// Another try may succeed.
+        /// Whether a retry may succeed.
         retriable: bool,
         /// The error message.
         why: String,
@@ -71,7 +71,7 @@ impl ProduceRequest<'_> {
             Ok(reply) => self.outcomes(&reply),
             Err(error) => {
                 rest.mark_unresponsive(broker);
-                self.all(&classify_transport_error(&error, broker))
+                self.outcome_for_all_values(&classify_transport_error(&error, broker))
             }
         }
     }
@@ -86,7 +86,7 @@ impl ProduceRequest<'_> {
 
     fn outcomes(&self, reply: &JsonResponse) -> Vec<RecordOutcome> {
         if !reply.is_success() {
-            return self.all(&classify_error_response(reply));
+            return self.outcome_for_all_values(&classify_error_response(reply));
         }
         let entries = reply.body.get("offsets").and_then(Value::as_array);
         match entries {
@@ -94,13 +94,13 @@ impl ProduceRequest<'_> {
                 .iter()
                 .map(|entry| classify_entry(entry, self.partition))
                 .collect(),
-            _ => self.all(&RecordOutcome::Unknown(format!(
+            _ => self.outcome_for_all_values(&RecordOutcome::Unknown(format!(
                 "unexpected response {reply}"
             ))),
         }
     }
 
-    fn all(&self, outcome: &RecordOutcome) -> Vec<RecordOutcome> {
+    fn outcome_for_all_values(&self, outcome: &RecordOutcome) -> Vec<RecordOutcome> {
         vec![outcome.clone(); self.values.len()]
     }
 }
@@ -168,7 +168,7 @@ pub async fn send_one(rest: &Rest, topic: &str, partition: u32) -> RecordOutcome
             sequence: 0,
         }],
         padding_bytes: 100,
-        timeout: ONE_TIMEOUT,
+        timeout: SINGLE_RECORD_TIMEOUT,
         keyed: false,
     };
     let mut outcomes = request.send(rest).await;
@@ -207,14 +207,14 @@ mod tests {
         let entry = |entry: Value| json!({ "offsets": [entry] });
         let acked = entry(json!({"partition": 4, "offset": 7, "error_code": null, "error": null}));
         assert_eq!(outcome_of(200, acked), RecordOutcome::Acked(Offset(7)));
-        let elsewhere = entry(json!({"partition": 5, "offset": 7, "error_code": null}));
+        let wrong_partition = entry(json!({"partition": 5, "offset": 7, "error_code": null}));
         let rejected = entry(json!({"error_code": 50003, "outcome": "nothing-written"}));
-        let vague = entry(json!({"error_code": 50003, "outcome": "unknown"}));
+        let unknown_entry = entry(json!({"error_code": 50003, "outcome": "unknown"}));
         let unknown = |outcome| matches!(outcome, RecordOutcome::Unknown(_));
         let is_rejected = |outcome, expected| matches!(outcome, RecordOutcome::Rejected { retriable, .. } if retriable == expected);
-        assert!(unknown(outcome_of(200, elsewhere)));
+        assert!(unknown(outcome_of(200, wrong_partition)));
         assert!(is_rejected(outcome_of(200, rejected), true));
-        assert!(unknown(outcome_of(200, vague)));
+        assert!(unknown(outcome_of(200, unknown_entry)));
         assert!(unknown(outcome_of(200, json!({ "offsets": [] }))));
         assert!(unknown(outcome_of(
             503,
@@ -224,10 +224,10 @@ mod tests {
             outcome_of(404, json!({"error_code": 40401})),
             false
         ));
-        let promised = json!({
+        let nothing_written = json!({
             "error_code": 50302, "retriable": true, "details": {"outcome": "nothing-written"}
         });
-        assert!(is_rejected(outcome_of(503, promised), true));
+        assert!(is_rejected(outcome_of(503, nothing_written), true));
         let in_doubt = json!({"error_code": 409, "details": {"outcome": "unknown"}});
         assert!(unknown(outcome_of(409, in_doubt)));
     }

@@ -23,24 +23,24 @@ const RETRY_PAUSE: Duration = Duration::from_millis(10);
 pub enum OnUnknown {
     /// Do not retry (at most once).
     Skip,
-    /// Send it again: at least once, with duplicates.
+    /// Retry, which may create duplicates (at least once).
     Retry,
-    /// Send it again under the key that it had: exactly once.
+    /// Retry with the same idempotency key (exactly once).
     RetryWithKey,
 }
 
-/// What a producer writes.
+/// The configuration of a producer.
 #[derive(Debug, Clone)]
 pub struct ProducerPlan {
-    /// Its name; unique in a run.
+    /// The producer's id, unique within a run.
     pub producer: u32,
     /// The topic.
     pub topic: String,
-    /// It goes round partitions `0..partitions`, one request each.
+    /// The number of partitions. Requests go to `0..partitions` in round-robin order.
     pub partitions: u32,
-    /// Values a request.
+    /// The number of values in each request.
     pub records_per_request: usize,
-    /// Text beside each value's id.
+    /// Bytes of padding added to each value.
     pub padding_bytes: usize,
     /// Pause between requests, which leaves CPU time for the cluster on a small machine.
     pub pause: Duration,
@@ -51,7 +51,7 @@ pub struct ProducerPlan {
 }
 
 impl ProducerPlan {
-    /// One small record a request, a request every few milliseconds.
+    /// Returns a low-load plan that sends one small record every few milliseconds.
     pub fn gentle(producer: u32, topic: &str, partitions: u32) -> Self {
         Self {
             producer,
@@ -78,7 +78,7 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// A producer that counts its acknowledgements by partition in `acked`.
+    /// Creates a producer that counts acknowledgements per partition in `acked`.
     pub fn new(
         plan: ProducerPlan,
         rest: Rest,
@@ -103,14 +103,14 @@ impl Producer {
             if *self.stop.borrow() {
                 return Ok(());
             }
-            let values = self.draw_values();
+            let values = self.next_values();
             self.write(partition, values).await?;
             tokio::time::sleep(self.plan.pause).await;
         }
         Ok(())
     }
 
-    fn draw_values(&mut self) -> Vec<ValueId> {
+    fn next_values(&mut self) -> Vec<ValueId> {
         let producer = self.plan.producer;
         let first = self.next_sequence;
         let count = u64::try_from(self.plan.records_per_request).unwrap_or(1);
@@ -124,13 +124,13 @@ impl Producer {
     async fn write(&self, partition: PartitionIndex, mut values: Vec<ValueId>) -> Result<()> {
         while !values.is_empty() {
             let outcomes = self.attempt(partition, &values).await;
-            let mut again = Vec::new();
-            for (value, fate) in values.into_iter().zip(outcomes) {
-                match fate {
+            let mut to_retry = Vec::new();
+            for (value, record_outcome) in values.into_iter().zip(outcomes) {
+                match record_outcome {
                     RecordOutcome::Acked(_) => self.count_acked(partition),
                     RecordOutcome::Rejected {
                         retriable: true, ..
-                    } => again.push(value),
+                    } => to_retry.push(value),
                     RecordOutcome::Rejected {
                         retriable: false,
                         why,
@@ -138,10 +138,10 @@ impl Producer {
                         bail!("value {value} was rejected with a non-retriable error: {why}")
                     }
                     RecordOutcome::Unknown(_) if self.plan.on_unknown == OnUnknown::Skip => {}
-                    RecordOutcome::Unknown(_) => again.push(value),
+                    RecordOutcome::Unknown(_) => to_retry.push(value),
                 }
             }
-            values = again;
+            values = to_retry;
             if *self.stop.borrow() {
                 return Ok(());
             }
@@ -152,7 +152,7 @@ impl Producer {
         Ok(())
     }
 
-    /// One request, recorded.
+    /// Sends one request and records its outcomes in the history.
     async fn attempt(&self, partition: PartitionIndex, values: &[ValueId]) -> Vec<RecordOutcome> {
         let request = ProduceRequest {
             topic: &self.plan.topic,
@@ -165,13 +165,16 @@ impl Producer {
         let invoked = self.recorder.now();
         let outcomes = request.send(&self.rest).await;
         let completed = self.recorder.now();
-        let attempts = values.iter().zip(&outcomes).map(|(value, fate)| Attempt {
-            value: *value,
-            partition,
-            invoked,
-            completed,
-            outcome: outcome(fate),
-        });
+        let attempts = values
+            .iter()
+            .zip(&outcomes)
+            .map(|(value, record_outcome)| Attempt {
+                value: *value,
+                partition,
+                invoked,
+                completed,
+                outcome: to_attempt_outcome(record_outcome),
+            });
         self.recorder.attempts(attempts);
         outcomes
     }
@@ -184,8 +187,8 @@ impl Producer {
     }
 }
 
-fn outcome(fate: &RecordOutcome) -> AttemptOutcome {
-    match fate {
+fn to_attempt_outcome(record_outcome: &RecordOutcome) -> AttemptOutcome {
+    match record_outcome {
         RecordOutcome::Acked(offset) => AttemptOutcome::Acked(*offset),
         RecordOutcome::Rejected { why, .. } => AttemptOutcome::Rejected(why.clone()),
         RecordOutcome::Unknown(why) => AttemptOutcome::Unknown(why.clone()),

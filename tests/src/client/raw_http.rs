@@ -1,4 +1,4 @@
-//! [`exchange`]: bytes to a listener and bytes back, for requests that no HTTP client would send.
+//! [`exchange`]: sends raw bytes to a listener, to test requests that no HTTP client would send.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub struct RawResponse {
     /// The status, or `None` if the listener closed the connection without responding.
     pub status: Option<u16>,
-    /// The body, as JSON where it is.
+    /// The body, parsed as JSON if possible.
     pub body: Value,
 }
 
@@ -55,7 +55,7 @@ pub async fn exchange(address: &str, pieces: &[&[u8]]) -> Result<RawResponse> {
         .context("timed out waiting for a response")?
 }
 
-/// Sends `pieces` and hangs up without waiting for anything.
+/// Sends `pieces` and closes the connection without reading a response.
 pub async fn hang_up_after(address: &str, pieces: &[&[u8]]) -> Result<()> {
     let mut stream = TcpStream::connect(address)
         .await

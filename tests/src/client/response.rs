@@ -9,7 +9,7 @@ use serde_json::Value;
 pub struct JsonResponse {
     /// The HTTP status.
     pub status: u16,
-    /// The body; null when it was empty, text when it was no JSON.
+    /// The body. An empty body is null, and a body that is not JSON is a string.
     pub body: Value,
 }
 
@@ -28,12 +28,12 @@ impl JsonResponse {
         matches!(self.status, 200..=299)
     }
 
-    /// `error_code` of the body.
+    /// Returns the body's `error_code` field.
     pub fn error_code(&self) -> Option<u64> {
         self.body.get("error_code")?.as_u64()
     }
 
-    /// `message` of the body; empty when there is none.
+    /// Returns the body's `message` field, or an empty string if it is missing.
     pub fn message(&self) -> &str {
         self.body
             .get("message")
@@ -41,7 +41,7 @@ impl JsonResponse {
             .unwrap_or("")
     }
 
-    /// `retriable` of the body.
+    /// Returns the body's `retriable` field, or `false` if it is missing.
     pub fn is_retriable(&self) -> bool {
         self.body
             .get("retriable")
@@ -60,7 +60,7 @@ impl JsonResponse {
     }
 }
 
-/// Reads a body; what is no JSON is kept as text.
+/// Parses a body as JSON, falling back to a string. An empty body becomes null.
 pub(super) fn parse_body(bytes: &[u8]) -> Value {
     if bytes.is_empty() {
         return Value::Null;

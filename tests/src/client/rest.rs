@@ -16,7 +16,7 @@ use super::JsonResponse;
 /// Timeout of a `GET`, which detects a hung broker.
 const GET_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a change waits, which the cluster may have to hold until it has a leader.
+/// Timeout of a mutating request, which the cluster may delay until it has elected a leader.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long to avoid an unresponsive broker, as a load balancer would.
@@ -54,12 +54,12 @@ impl Rest {
         })
     }
 
-    /// All brokers.
+    /// Returns the addresses of all brokers.
     pub fn brokers(&self) -> &[String] {
         &self.brokers
     }
 
-    /// The HTTP client.
+    /// Returns the underlying HTTP client.
     pub const fn http(&self) -> &reqwest::Client {
         &self.http
     }
@@ -90,17 +90,17 @@ impl Rest {
 
     /// Sends a `GET`, trying brokers in turn until one responds.
     pub async fn get(&self, path: &str) -> Result<JsonResponse> {
-        let mut last = None;
+        let mut last_error = None;
         for broker in self.brokers_by_preference() {
             match self.get_at(broker, path).await {
                 Ok(reply) => return Ok(reply),
-                Err(error) => last = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
-        Err(last.unwrap_or_else(|| anyhow!("no broker was tried for {path}")))
+        Err(last_error.unwrap_or_else(|| anyhow!("no broker was tried for {path}")))
     }
 
-    /// A `GET` at one broker.
+    /// Sends a `GET` to `broker`.
     pub async fn get_at(&self, broker: &str, path: &str) -> Result<JsonResponse> {
         let request = self
             .http
@@ -110,38 +110,38 @@ impl Rest {
         reply.with_context(|| format!("GET {path} at {broker}"))
     }
 
-    /// A `POST` of JSON at some broker.
+    /// Sends a `POST` with a JSON body to any broker.
     pub async fn post(&self, path: &str, body: &Value) -> Result<JsonResponse> {
-        self.change(path, |url| self.http.post(url).json(body))
+        self.send_mutation(path, |url| self.http.post(url).json(body))
             .await
     }
 
-    /// A `PATCH` with JSON at some broker.
+    /// Sends a `PATCH` with a JSON body to any broker.
     pub async fn patch(&self, path: &str, body: &Value) -> Result<JsonResponse> {
-        self.change(path, |url| self.http.patch(url).json(body))
+        self.send_mutation(path, |url| self.http.patch(url).json(body))
             .await
     }
 
-    /// A `DELETE` at some broker.
+    /// Sends a `DELETE` to any broker.
     pub async fn delete(&self, path: &str) -> Result<JsonResponse> {
-        self.change(path, |url| self.http.delete(url)).await
+        self.send_mutation(path, |url| self.http.delete(url)).await
     }
 
     /// Sends a non-idempotent request. Tries another broker only if connecting fails.
-    async fn change(
+    async fn send_mutation(
         &self,
         path: &str,
         request: impl Fn(String) -> reqwest::RequestBuilder,
     ) -> Result<JsonResponse> {
-        let mut last = None;
+        let mut last_error = None;
         for broker in self.brokers_by_preference() {
             let request = request(format!("http://{broker}{path}")).timeout(CHANGE_TIMEOUT);
             match self.send(request, broker).await {
-                Err(error) if error.is_connect() => last = Some(error),
+                Err(error) if error.is_connect() => last_error = Some(error),
                 reply => return reply.with_context(|| format!("{path} at {broker}")),
             }
         }
-        let error = last.map_or_else(|| anyhow!("no broker was tried"), Into::into);
+        let error = last_error.map_or_else(|| anyhow!("no broker was tried"), Into::into);
         Err(error.context(path.to_owned()))
     }
 

@@ -1,4 +1,4 @@
-//! [`read_whole`]: everything that a partition holds, through one broker.
+//! [`read_whole`]: reads all records of a partition through one broker.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::Rest;
 use super::consumer::{ReadOutcome, read};
 use crate::history::FinalRead;
 
-/// How long a partition may take to be readable up to where it must be.
+/// Maximum wait for a partition to become readable up to the expected offset.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the offsets of a partition as reported by `broker`.
@@ -38,7 +38,7 @@ pub async fn read_whole(
         let offsets = end_offset(rest, broker, topic, partition).await?;
         ensure!(
             offsets.end_offset >= end_min,
-            "it ends at {}",
+            "the end offset is {}",
             offsets.end_offset
         );
         Ok(Some(offsets))
@@ -52,16 +52,16 @@ pub async fn read_whole(
     );
     crate::until(&what, TIMEOUT, async || {
         while position < offsets.end_offset {
-            let place = (topic, partition, position);
-            let outcome = read(rest, broker, place, Duration::ZERO).await?;
-            let ReadOutcome::Records(more) = outcome else {
+            let location = (topic, partition, position);
+            let outcome = read(rest, broker, location, Duration::ZERO).await?;
+            let ReadOutcome::Records(fetched) = outcome else {
                 return Ok(None);
             };
-            let Some(last) = more.last() else {
+            let Some(last) = fetched.last() else {
                 return Ok(None);
             };
             position = last.offset.next();
-            records.extend(more);
+            records.extend(fetched);
         }
         Ok(Some(()))
     })

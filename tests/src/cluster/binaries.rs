@@ -1,10 +1,10 @@
-//! [`find_binary`]: the programs under test.
+//! [`find_binary`]: locates the binaries under test.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 
-/// Overrides the folder of the programs.
+/// Environment variable that overrides the directory of the binaries.
 const BIN_DIR: &str = "TRIMARAN_BIN_DIR";
 
 /// Returns the path of `program` in `TRIMARAN_BIN_DIR`, or else in this test's build directory.
@@ -12,31 +12,34 @@ const BIN_DIR: &str = "TRIMARAN_BIN_DIR";
 /// # Errors
 /// Fails if the binary is missing. The message explains how to build it.
 pub fn find_binary(program: &str) -> Result<PathBuf> {
-    let folder = match std::env::var_os(BIN_DIR) {
-        Some(folder) => PathBuf::from(folder),
+    let dir = match std::env::var_os(BIN_DIR) {
+        Some(dir) => PathBuf::from(dir),
         None => build_dir()?,
     };
-    let path = folder.join(program);
+    let path = dir.join(program);
     if !path.is_file() {
         bail!(
             "no {program} in {}: build it (`make build`) or set {BIN_DIR}",
-            folder.display()
+            dir.display()
         );
     }
     Ok(path)
 }
 
-/// Where cargo puts this build's programs: the parent of `deps`, where it puts the tests.
+/// Returns the directory of this build's binaries: the parent of `deps`, which holds the test
+/// executables.
 fn build_dir() -> Result<PathBuf> {
-    let own = std::env::current_exe().context("cannot determine the path of this test")?;
-    let folder = own.parent().context("this test has no folder")?;
-    Ok(match folder.file_name() {
-        Some(name) if name == "deps" => folder.parent().unwrap_or(folder).to_owned(),
-        _ => folder.to_owned(),
+    let test_exe = std::env::current_exe().context("cannot determine the path of this test")?;
+    let dir = test_exe
+        .parent()
+        .context("the test executable has no parent directory")?;
+    Ok(match dir.file_name() {
+        Some(name) if name == "deps" => dir.parent().unwrap_or(dir).to_owned(),
+        _ => dir.to_owned(),
     })
 }
 
-/// Cargo's folder for what tests write to a real disk: `tmp` beside the profiles' folders.
+/// Returns Cargo's on-disk temporary directory for tests: `tmp`, next to the profile directories.
 pub(super) fn disk_tmp_dir() -> Result<PathBuf> {
     let build = build_dir()?;
     Ok(build.parent().unwrap_or(Path::new(".")).join("tmp"))

@@ -10,11 +10,11 @@ use super::{Cluster, NodeName};
 /// How long a restarted node may take to become ready.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a node may take to end after SIGTERM; more than its own bound for a hand-over.
+/// Maximum wait for a node to exit after SIGTERM. It exceeds the controlled shutdown timeout.
 const STOP_TIMEOUT: Duration = Duration::from_secs(45);
 
 impl Cluster {
-    /// SIGKILL to one node.
+    /// Sends SIGKILL to one node.
     pub fn kill(&mut self, name: NodeName) -> Result<()> {
         self.node_mut(name)?.kill()
     }
@@ -33,10 +33,10 @@ impl Cluster {
 
     fn links(&self) -> Result<&Links> {
         let links = self.links.as_ref();
-        links.context("the cluster was made without links")
+        links.context("the cluster was created without links")
     }
 
-    /// SIGKILL to every running node, one right after the other.
+    /// Sends SIGKILL to every running node in quick succession.
     pub fn kill_all(&mut self) -> Result<()> {
         let running = self.nodes.values_mut();
         for node in running.filter(|node| node.process_id().is_some()) {
@@ -45,19 +45,19 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts one node again and waits until it is ready.
+    /// Restarts a stopped node and waits until it is ready.
     pub async fn restart(&mut self, name: NodeName) -> Result<()> {
         self.node_mut(name)?.start()?;
         self.wait_until_node_ready(name, RESTART_TIMEOUT).await
     }
 
-    /// Starts every node again and waits until all are ready.
+    /// Restarts all nodes and waits until they are ready.
     pub async fn restart_all(&mut self) -> Result<()> {
         self.start_all()?;
         self.wait_until_ready(RESTART_TIMEOUT).await
     }
 
-    /// SIGTERM to every running node, brokers before controllers, and waits for each.
+    /// Sends SIGTERM to each running node, brokers first, and waits for it to exit.
     pub async fn stop_all(&mut self) -> Result<()> {
         let mut names = self.names();
         // Stop the controllers last, because brokers need them for a controlled shutdown.
@@ -68,7 +68,7 @@ impl Cluster {
                 continue;
             }
             let status = node.terminate(STOP_TIMEOUT).await?;
-            anyhow::ensure!(status.success(), "{name} ended with {status} on SIGTERM");
+            anyhow::ensure!(status.success(), "{name} exited with {status} on SIGTERM");
         }
         Ok(())
     }

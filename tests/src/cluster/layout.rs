@@ -9,34 +9,34 @@ use anyhow::{Context as _, Result};
 use super::links::Links;
 use super::{ClusterSpec, NodeName, free_port};
 
-/// The addresses and folders of one node.
+/// The addresses and paths of one node.
 #[derive(Debug, Clone)]
 pub(super) struct NodeLayout {
-    /// A broker's client listener; a controller's only listener.
+    /// The client listener of a broker, or the only listener of a controller.
     pub(super) address: String,
-    /// A broker's listener for other nodes; a controller's only listener again.
+    /// The inter-node listener. For a controller it equals `address`.
     pub(super) inter_node_address: String,
     /// The address that other nodes use: the inter-node listener or its relay.
     pub(super) advertised_address: String,
     /// A broker's listener for Kafka's protocol; empty for a controller.
     pub(super) kafka_address: String,
-    /// Its TOML file.
+    /// The TOML configuration file.
     pub(super) config: PathBuf,
-    /// Its data.
+    /// The data directory.
     pub(super) data: PathBuf,
-    /// What it writes to its standard output and error.
+    /// The file that captures stdout and stderr.
     pub(super) log: PathBuf,
 }
 
-/// Draws ports for every node of `spec` and writes their files below `root`. With `links`, nodes reach each
-/// other over these.
+/// Allocates ports for every node of `spec` and writes the configuration files under `root`. If
+/// `links` is set, traffic between nodes goes through its relays.
 pub(super) fn lay_out(
     spec: &ClusterSpec,
     root: &Path,
     links: Option<&Links>,
 ) -> Result<BTreeMap<NodeName, NodeLayout>> {
-    for folder in ["config", "data", "logs"] {
-        std::fs::create_dir_all(root.join(folder)).context("cannot create the cluster's folder")?;
+    for dir in ["config", "data", "logs"] {
+        std::fs::create_dir_all(root.join(dir)).context("cannot create the cluster directory")?;
     }
     let controllers = (1..=spec.controllers).map(NodeName::Controller);
     let brokers = (1..=spec.brokers).map(NodeName::Broker);
@@ -151,7 +151,8 @@ fn broker_settings(
     settings
 }
 
-/// TOML with every value as text, which every setting accepts. Of a key given twice the last counts.
+/// Renders `settings` as TOML with string values, which every setting accepts. If a key is
+/// repeated, the last value wins.
 fn toml(settings: &[(String, String)]) -> String {
     let last: BTreeMap<&str, &str> = settings
         .iter()
@@ -171,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_node_gets_a_file_and_the_last_value_counts() {
+    fn writes_a_config_per_node_and_last_duplicate_setting_wins() {
         let root = tempfile::tempdir().unwrap();
         let spec = ClusterSpec::new(3, 1)
             .broker_setting("a.b", 1)

@@ -27,8 +27,8 @@ type Cuts = BTreeSet<(NodeName, NodeName)>;
 /// cause more connections.
 static OWNER_LOOKUPS: Semaphore = Semaphore::const_new(2);
 
-/// The system's list of sockets, and when reading it began. A read is slow when many sockets exist, so one read
-/// serves all connections that were accepted before it.
+/// Cached contents of `/proc/net/tcp`, and the time at which the read started. Reading is slow when
+/// there are many sockets, so one read serves all connections accepted before it.
 static SOCKETS: Mutex<Option<(Instant, String)>> = Mutex::new(None);
 
 /// The relays of a cluster.
@@ -47,9 +47,10 @@ impl Links {
         }
     }
 
-    /// Relays to `node`, which listens at `target`, until the runtime ends; returns the relay's address.
+    /// Starts a relay to `node`, which listens at `target`, and returns the relay's address. The
+    /// relay runs until the runtime shuts down.
     pub(super) fn relay_to(&self, node: NodeName, target: String) -> Result<String> {
-        let listener = StdListener::bind("127.0.0.1:0").context("no port for a relay")?;
+        let listener = StdListener::bind("127.0.0.1:0").context("cannot bind a relay port")?;
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
         let address = listener.local_addr()?;
@@ -67,7 +68,7 @@ impl Links {
                     let Some(from) = from.ok().flatten() else {
                         return;
                     };
-                    let ends = in_order(from, node);
+                    let ends = ordered_pair(from, node);
                     let link = Link { ends, cuts };
                     // Both ends detect a broken connection by themselves.
                     let _ = relay(stream, &target, link).await;
@@ -77,11 +78,11 @@ impl Links {
         Ok(address.to_string())
     }
 
-    fn change(&self, nodes: &[NodeName], others: &[NodeName], is_cut: bool) {
+    fn set_cut(&self, nodes: &[NodeName], others: &[NodeName], is_cut: bool) {
         self.cuts.send_modify(|cuts| {
             for node in nodes {
                 for other in others {
-                    let pair = in_order(*node, *other);
+                    let pair = ordered_pair(*node, *other);
                     if is_cut {
                         cuts.insert(pair);
                     } else {
@@ -94,16 +95,16 @@ impl Links {
 
     /// Partitions `nodes` from `others` in both directions.
     pub(super) fn cut(&self, nodes: &[NodeName], others: &[NodeName]) {
-        self.change(nodes, others, true);
+        self.set_cut(nodes, others, true);
     }
 
     /// Heals the partition between `nodes` and `others`.
     pub(super) fn heal(&self, nodes: &[NodeName], others: &[NodeName]) {
-        self.change(nodes, others, false);
+        self.set_cut(nodes, others, false);
     }
 }
 
-fn in_order(one: NodeName, other: NodeName) -> (NodeName, NodeName) {
+fn ordered_pair(one: NodeName, other: NodeName) -> (NodeName, NodeName) {
     (one.min(other), one.max(other))
 }
 
@@ -125,14 +126,15 @@ impl Link {
 
 async fn relay(stream: TcpStream, target: &str, mut link: Link) -> Result<()> {
     link.wait_until_connected().await?;
-    let onward = TcpStream::connect(target).await?;
+    let upstream = TcpStream::connect(target).await?;
     stream.set_nodelay(true)?;
-    onward.set_nodelay(true)?;
-    let ((from_near, to_near), (from_far, to_far)) = (stream.into_split(), onward.into_split());
-    let there = forward(from_near, to_far, link.clone());
-    let back = forward(from_far, to_near, link);
+    upstream.set_nodelay(true)?;
+    let ((client_reader, client_writer), (upstream_reader, upstream_writer)) =
+        (stream.into_split(), upstream.into_split());
+    let to_upstream = forward(client_reader, upstream_writer, link.clone());
+    let to_client = forward(upstream_reader, client_writer, link);
     // An error closes both directions, but a half-closed connection can still carry a response.
-    tokio::try_join!(there, back)?;
+    tokio::try_join!(to_upstream, to_client)?;
     Ok(())
 }
 
@@ -151,15 +153,15 @@ async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut link: Link
 /// Retries `lookup`, because `/proc/net/tcp` can omit a socket while others open and close.
 fn with_retries<T>(lookup: impl Fn() -> Option<T>) -> Option<T> {
     (0..3).find_map(|_| {
-        let found = lookup();
-        if found.is_none() {
+        let result = lookup();
+        if result.is_none() {
             std::thread::sleep(Duration::from_millis(10));
         }
-        found
+        result
     })
 }
 
-/// The node of this cluster whose process has connected from `peer` to `relay`.
+/// Returns the node whose process connected from `peer` to `relay`.
 fn owner_of(
     peer: SocketAddr,
     relay: SocketAddr,
@@ -185,7 +187,7 @@ fn owner_of(
     })
 }
 
-/// Which node a process is, by the configuration file that it was started with.
+/// Identifies the node that a process runs from the configuration file on its command line.
 fn node_of(process: &Path, configs: &Path) -> Option<NodeName> {
     let line = std::fs::read(process.join("cmdline")).ok()?;
     let line = String::from_utf8(line).ok()?;
@@ -199,7 +201,11 @@ fn node_of(process: &Path, configs: &Path) -> Option<NodeName> {
 /// Returns the inode of the TCP socket from `own` to `other`. Both addresses are needed because
 /// connections can share a local port.
 fn inode_of(own: SocketAddr, other: SocketAddr, since: Instant) -> Option<String> {
-    let ends = format!(" {} {} ", as_listed(own)?, as_listed(other)?);
+    let ends = format!(
+        " {} {} ",
+        format_proc_address(own)?,
+        format_proc_address(other)?
+    );
     let mut cached = SOCKETS.lock();
     if cached.as_ref().is_none_or(|(read_at, _)| *read_at < since) {
         let read_at = Instant::now();
@@ -209,8 +215,8 @@ fn inode_of(own: SocketAddr, other: SocketAddr, since: Instant) -> Option<String
     fields.split_whitespace().nth(6).map(str::to_owned)
 }
 
-/// An address as the system's list of sockets spells it.
-fn as_listed(address: SocketAddr) -> Option<String> {
+/// Formats an address as it appears in `/proc/net/tcp`.
+fn format_proc_address(address: SocketAddr) -> Option<String> {
     let SocketAddr::V4(address) = address else {
         return None;
     };
@@ -235,11 +241,11 @@ mod tests {
             ends,
             cuts: cuts.subscribe(),
         };
-        let near = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut client = TcpStream::connect(near.local_addr().unwrap())
+        let relay_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(relay_listener.local_addr().unwrap())
             .await
             .unwrap();
-        let (accepted, _) = near.accept().await.unwrap();
+        let (accepted, _) = relay_listener.accept().await.unwrap();
         tokio::spawn(async move { relay(accepted, &address, link).await });
         client.write_all(b"late").await.unwrap();
         let wait = std::time::Duration::from_millis(50);

@@ -6,7 +6,6 @@
 mod binaries;
 mod command;
 mod control;
-mod folder;
 mod layout;
 mod links;
 mod node;
@@ -14,6 +13,7 @@ mod node_name;
 mod ports;
 mod readiness;
 mod replica_bytes;
+mod run_directory;
 mod running;
 mod scenario;
 mod slow_disk;

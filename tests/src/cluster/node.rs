@@ -37,53 +37,54 @@ impl Node {
         }
     }
 
-    /// Its name.
+    /// Returns the node's name.
     pub const fn name(&self) -> NodeName {
         self.name
     }
 
-    /// Where its clients reach it: a broker's client listener, a controller's only one.
+    /// Returns the client listener of a broker, or the only listener of a controller.
     pub fn address(&self) -> &str {
         &self.layout.address
     }
 
-    /// Where Kafka's clients reach it; empty for a controller.
+    /// Returns the Kafka listener address, which is empty for a controller.
     pub fn kafka_address(&self) -> &str {
         &self.layout.kafka_address
     }
 
-    /// Where other nodes reach it.
+    /// Returns the inter-node listener address.
     pub fn inter_node_address(&self) -> &str {
         &self.layout.inter_node_address
     }
 
-    /// Its configuration file.
+    /// Returns the path of the configuration file.
     pub fn config_path(&self) -> &Path {
         &self.layout.config
     }
 
-    /// Its data folder.
+    /// Returns the path of the data directory.
     pub fn data_path(&self) -> &Path {
         &self.layout.data
     }
 
-    /// Replaces the configuration file by another one, for the next start.
+    /// Sets the configuration file to use from the next start.
     pub fn use_config(&mut self, config: PathBuf) {
         self.layout.config = config;
     }
 
-    /// Further arguments for every later start, such as `--set key=value`.
+    /// Adds arguments, such as `--set key=value`, to every later start.
     pub fn add_arguments(&mut self, arguments: impl IntoIterator<Item = String>) {
         self.extra_arguments.extend(arguments);
     }
 
-    /// Moves the node's addresses, when its configuration is not ours.
+    /// Overrides the node's addresses, to match a configuration file that the harness did not
+    /// generate.
     pub fn use_addresses(&mut self, address: String, inter_node_address: String) {
         self.layout.address = address;
         self.layout.inter_node_address = inter_node_address;
     }
 
-    /// The process id, while it runs.
+    /// Returns the process id, or `None` if the node is not running.
     pub fn process_id(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
@@ -91,7 +92,7 @@ impl Node {
     /// Starts the process. Its output is appended to its log.
     pub fn start(&mut self) -> Result<()> {
         if self.child.is_some() {
-            bail!("{} runs already", self.name);
+            bail!("{} is already running", self.name);
         }
         let log = OpenOptions::new()
             .create(true)
@@ -120,32 +121,33 @@ impl Node {
         Ok(())
     }
 
-    /// SIGSTOP: the process hangs, its connections stay open.
+    /// Sends SIGSTOP, which suspends the process and leaves its connections open.
     pub fn pause(&mut self) -> Result<()> {
         self.signal(Signal::STOP)?;
         Ok(())
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT to resume a paused process.
     pub fn resume(&mut self) -> Result<()> {
         self.signal(Signal::CONT)?;
         Ok(())
     }
 
-    /// SIGTERM, and waits for the end.
+    /// Sends SIGTERM and waits for the process to exit.
     ///
     /// # Errors
-    /// It does not run, or does not end within `timeout`; then it is still running.
+    /// Fails if the node is not running or does not exit within `timeout`. After a timeout the
+    /// process is left running.
     pub async fn terminate(&mut self, timeout: Duration) -> Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         self.wait_for_exit(timeout).await
     }
 
-    /// Waits until the process has ended by itself.
+    /// Waits for the process to exit.
     pub async fn wait_for_exit(&mut self, timeout: Duration) -> Result<ExitStatus> {
         let name = self.name;
-        let status = crate::until(&format!("the end of {name}"), timeout, async || {
-            let child = self.child.as_mut().context("it does not run")?;
+        let status = crate::until(&format!("{name} to exit"), timeout, async || {
+            let child = self.child.as_mut().context("the node is not running")?;
             Ok(child.try_wait()?)
         })
         .await?;
@@ -162,16 +164,16 @@ impl Node {
         Some(status)
     }
 
-    /// Removes all its data, as a new disk would.
+    /// Deletes the data directory to simulate a disk replacement.
     pub fn wipe(&mut self) -> Result<()> {
         if self.child.is_some() {
-            bail!("{} runs: its disk cannot be wiped", self.name);
+            bail!("cannot wipe the disk of {} while it is running", self.name);
         }
         std::fs::remove_dir_all(&self.layout.data)
             .with_context(|| format!("cannot remove {}", self.layout.data.display()))
     }
 
-    /// Everything that it has written to its log.
+    /// Returns the contents of the node's log file.
     pub fn log(&self) -> String {
         let bytes = std::fs::read(&self.layout.log).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
@@ -179,7 +181,7 @@ impl Node {
 
     fn signal(&self, signal: Signal) -> Result<()> {
         let child = self.child.as_ref();
-        let child = child.with_context(|| format!("{} does not run", self.name))?;
+        let child = child.with_context(|| format!("{} is not running", self.name))?;
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let pid = pid.context("invalid process id")?;
         kill_process(pid, signal).with_context(|| format!("cannot signal {}", self.name))
@@ -187,7 +189,7 @@ impl Node {
 
     fn take_child(&mut self) -> Result<Child> {
         let child = self.child.take();
-        child.with_context(|| format!("{} does not run", self.name))
+        child.with_context(|| format!("{} is not running", self.name))
     }
 }
 

@@ -10,14 +10,14 @@ pub enum NodeName {
 }
 
 impl NodeName {
-    /// The node's `node.id`.
+    /// Returns the node's `node.id`.
     pub const fn id(self) -> u32 {
         match self {
             Self::Controller(id) | Self::Broker(id) => id,
         }
     }
 
-    /// The program that it runs.
+    /// Returns the name of the node's binary.
     pub const fn program(self) -> &'static str {
         match self {
             Self::Controller(_) => "trimaran-controller",
@@ -42,7 +42,7 @@ impl std::str::FromStr for NodeName {
         match text.split_once('-') {
             Some(("controller", id)) => Ok(Self::Controller(id.parse()?)),
             Some(("broker", id)) => Ok(Self::Broker(id.parse()?)),
-            _ => anyhow::bail!("'{text}' names no node"),
+            _ => anyhow::bail!("invalid node name '{text}'"),
         }
     }
 }

@@ -42,26 +42,26 @@ impl Cluster {
     ) -> Result<usize> {
         let mut replicas = BTreeMap::new();
         for broker in brokers {
-            let folder = self.replica_dir(*broker, topic, partition)?;
-            let batches = read_batches(&folder)
-                .with_context(|| format!("{topic}-{partition} on {broker}"))?;
+            let dir = self.replica_dir(*broker, topic, partition)?;
+            let batches =
+                read_batches(&dir).with_context(|| format!("{topic}-{partition} on {broker}"))?;
             replicas.insert(*broker, batches);
         }
         compare(&replicas).with_context(|| format!("{topic}-{partition}"))
     }
 
-    /// The folder of a broker's replica.
+    /// Returns the directory of a broker's replica.
     pub fn replica_dir(&self, broker: NodeName, topic: &str, partition: u32) -> Result<PathBuf> {
-        let folder = format!("{topic}-{partition}");
-        find_dir(self.node(broker)?.data_path(), &folder)?
-            .with_context(|| format!("{broker} has no folder {folder}"))
+        let dir = format!("{topic}-{partition}");
+        find_dir(self.node(broker)?.data_path(), &dir)?
+            .with_context(|| format!("{broker} has no directory {dir}"))
     }
 
-    /// Flips a bit in the first record of a broker's replica, in place, as a dying disk would. The
-    /// broker may run, if it does not write that segment any more.
+    /// Flips a bit in the first record of a broker's replica, in place, to simulate disk
+    /// corruption. The broker may be running if it no longer writes to that segment.
     pub fn damage_first_record(&self, broker: NodeName, topic: &str, partition: u32) -> Result<()> {
-        let folder = self.replica_dir(broker, topic, partition)?;
-        let path = folder.join("00000000000000000000.log");
+        let dir = self.replica_dir(broker, topic, partition)?;
+        let path = dir.join("00000000000000000000.log");
         let mut options = std::fs::OpenOptions::new();
         let file = options.read(true).write(true).open(&path)?;
         let mut byte = [0];
@@ -77,32 +77,33 @@ impl Cluster {
         topic: &str,
         partition: u32,
     ) -> Result<Vec<String>> {
-        let folder = self.replica_dir(broker, topic, partition)?;
-        let logs = folder
+        let dir = self.replica_dir(broker, topic, partition)?;
+        let logs = dir
             .parent()
-            .context("a replica's folder has no parent")?;
-        let start = format!("{topic}-{partition}.");
+            .context("the replica directory has no parent")?;
+        let prefix = format!("{topic}-{partition}.");
         let mut names = Vec::new();
         for entry in std::fs::read_dir(logs)? {
             names.extend(entry?.file_name().into_string().ok());
         }
-        names.retain(|name| name.starts_with(&start));
+        names.retain(|name| name.starts_with(&prefix));
         Ok(names)
     }
 }
 
 impl Cluster {
-    /// The batches of one replica, as they lie in its files; nothing may be written meanwhile.
+    /// Returns the batches in a replica's segment files. The caller must ensure that nothing is
+    /// written meanwhile.
     pub fn stored_batches(
         &self,
         topic: &str,
         partition: u32,
         broker: NodeName,
     ) -> Result<Vec<RecordBatch>> {
-        let folder = format!("{topic}-{partition}");
-        let folder = find_dir(self.node(broker)?.data_path(), &folder)?
-            .with_context(|| format!("{broker} has no folder {folder}"))?;
-        read_batches(&folder)?
+        let dir = format!("{topic}-{partition}");
+        let dir = find_dir(self.node(broker)?.data_path(), &dir)?
+            .with_context(|| format!("{broker} has no directory {dir}"))?;
+        read_batches(&dir)?
             .into_iter()
             .map(|(_, bytes)| Ok(RecordBatch::parse(bytes)?))
             .collect()
@@ -129,11 +130,11 @@ fn compare(replicas: &BTreeMap<NodeName, Vec<StoredBatch>>) -> Result<usize> {
     Ok(shortest)
 }
 
-/// The folder called `name` below `root`, wherever the broker's layout puts it.
+/// Searches `root` recursively for a directory called `name`.
 fn find_dir(root: &Path, name: &str) -> Result<Option<PathBuf>> {
-    let mut waiting = vec![root.to_owned()];
-    while let Some(folder) = waiting.pop() {
-        for entry in std::fs::read_dir(&folder)? {
+    let mut pending = vec![root.to_owned()];
+    while let Some(dir) = pending.pop() {
+        for entry in std::fs::read_dir(&dir)? {
             let entry = entry?;
             if !entry.file_type()?.is_dir() {
                 continue;
@@ -141,16 +142,16 @@ fn find_dir(root: &Path, name: &str) -> Result<Option<PathBuf>> {
             if entry.file_name() == name {
                 return Ok(Some(entry.path()));
             }
-            waiting.push(entry.path());
+            pending.push(entry.path());
         }
     }
     Ok(None)
 }
 
-/// All batches of a partition's segments, in the order of their names, which is that of offsets.
-fn read_batches(folder: &Path) -> Result<Vec<StoredBatch>> {
+/// Reads the batches of all segments in `dir`, in offset order.
+fn read_batches(dir: &Path) -> Result<Vec<StoredBatch>> {
     let mut segments = Vec::new();
-    for entry in std::fs::read_dir(folder)? {
+    for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "log") {
             segments.push(path);
@@ -168,7 +169,7 @@ fn read_batches(folder: &Path) -> Result<Vec<StoredBatch>> {
     Ok(batches)
 }
 
-/// Where the batches end: a segment may be longer than what was written, and is zero from there.
+/// Returns the position at which the batches end. A segment file may be zero-filled beyond it.
 fn written_end(bytes: &[u8]) -> usize {
     let mut position = 0;
     while let Ok(header) = BatchHeader::parse(&bytes[position..]) {

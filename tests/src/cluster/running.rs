@@ -7,26 +7,26 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 
-use super::folder::RunDirectory;
 use super::layout::lay_out;
 use super::links::Links;
+use super::run_directory::RunDirectory;
 use super::{ClusterSpec, Node, NodeName, is_ready};
 use crate::client::{Admin, Rest};
 
-/// How long a whole cluster may take to become ready, on a machine with much else to do.
+/// Maximum wait for the cluster to become ready, allowing for a heavily loaded machine.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How many lines of each log are printed on failure.
 const LOG_TAIL_LINES: usize = 40;
 
-/// How often a start is tried when another process took one of the ports.
+/// Maximum number of start attempts when another process has taken one of the ports.
 const START_TRIES: usize = 3;
 
 /// A cluster. Its processes are killed when it is dropped.
 #[derive(Debug)]
 pub struct Cluster {
     pub(super) nodes: BTreeMap<NodeName, Node>,
-    folder: RunDirectory,
+    directory: RunDirectory,
     http: reqwest::Client,
     pub(super) links: Option<Links>,
 }
@@ -35,13 +35,18 @@ impl Cluster {
     /// Starts all nodes of `spec` and waits until every one is ready.
     ///
     /// # Errors
-    /// A node ends or does not become ready in time; the error has the ends of the logs.
+    /// Fails if a node exits or does not become ready in time. The error includes the tail of each
+    /// log.
     pub async fn start(spec: &ClusterSpec) -> Result<Self> {
-        Self::start_on(spec, |_| Ok(())).await
+        Self::start_with_data(spec, |_| Ok(())).await
     }
 
-    /// As [`Cluster::start`], on data that `fill` puts into the nodes' folders first.
-    pub async fn start_on(spec: &ClusterSpec, fill: impl Fn(&Self) -> Result<()>) -> Result<Self> {
+    /// Calls `fill` to populate the nodes' data directories, then starts the cluster like
+    /// [`Cluster::start`].
+    pub async fn start_with_data(
+        spec: &ClusterSpec,
+        fill: impl Fn(&Self) -> Result<()>,
+    ) -> Result<Self> {
         for attempt in 1.. {
             let mut cluster = Self::prepare(spec)?;
             fill(&cluster)?;
@@ -59,25 +64,25 @@ impl Cluster {
         bail!("no attempt was made")
     }
 
-    /// Lays the cluster out and starts nothing.
+    /// Creates the cluster's directories and configuration files without starting any node.
     pub fn prepare(spec: &ClusterSpec) -> Result<Self> {
-        let folder = RunDirectory::create(spec.storage)?;
-        let links = spec.has_links.then(|| Links::new(folder.path()));
-        let places = lay_out(spec, folder.path(), links.as_ref())?;
-        let nodes = places
+        let directory = RunDirectory::create(spec.storage)?;
+        let links = spec.has_links.then(|| Links::new(directory.path()));
+        let layouts = lay_out(spec, directory.path(), links.as_ref())?;
+        let nodes = layouts
             .into_iter()
-            .map(|(name, place)| (name, Node::new(name, place, spec.environment.clone())))
+            .map(|(name, layout)| (name, Node::new(name, layout, spec.environment.clone())))
             .collect();
         let http = trimaran_api::client::http_client(Duration::from_secs(2))?;
         Ok(Self {
             nodes,
-            folder,
+            directory,
             http,
             links,
         })
     }
 
-    /// Starts every node that does not run.
+    /// Starts every node that is not running.
     pub fn start_all(&mut self) -> Result<()> {
         let idle = self.nodes.values_mut();
         for node in idle.filter(|node| node.process_id().is_none()) {
@@ -100,39 +105,39 @@ impl Cluster {
         let http = self.http.clone();
         let node = self.node_mut(name)?;
         let address = node.address().to_owned();
-        let mut ended = None;
+        let mut exit_status = None;
         crate::until(&format!("{name} to be ready"), timeout, async || {
             if let Some(status) = node.unexpected_exit() {
-                ended = Some(status);
+                exit_status = Some(status);
                 return Ok(Some(()));
             }
             is_ready(&http, &address).await.map(Some)
         })
         .await?;
-        match ended {
-            Some(status) => bail!("{name} ended with {status} instead of becoming ready"),
+        match exit_status {
+            Some(status) => bail!("{name} exited with {status} before becoming ready"),
             None => Ok(()),
         }
     }
 
-    /// One node.
+    /// Returns the node called `name`.
     pub fn node(&self, name: NodeName) -> Result<&Node> {
         let node = self.nodes.get(&name);
         node.with_context(|| format!("the cluster has no {name}"))
     }
 
-    /// One node, to do something to it.
+    /// Returns the node called `name` mutably.
     pub fn node_mut(&mut self, name: NodeName) -> Result<&mut Node> {
         let node = self.nodes.get_mut(&name);
         node.with_context(|| format!("the cluster has no {name}"))
     }
 
-    /// The names of all nodes, controllers first.
+    /// Returns the names of all nodes, controllers first.
     pub fn names(&self) -> Vec<NodeName> {
         self.nodes.keys().copied().collect()
     }
 
-    /// The client listeners of all brokers, running or not, by id.
+    /// Returns the client addresses of all brokers, including stopped ones, ordered by id.
     pub fn broker_addresses(&self) -> Vec<String> {
         self.addresses(|name| matches!(name, NodeName::Broker(_)))
     }
@@ -145,7 +150,7 @@ impl Cluster {
         addresses.join(",")
     }
 
-    /// The listeners of all controllers, running or not, by id.
+    /// Returns the addresses of all controllers, including stopped ones, ordered by id.
     pub fn controller_addresses(&self) -> Vec<String> {
         self.addresses(|name| matches!(name, NodeName::Controller(_)))
     }
@@ -155,30 +160,30 @@ impl Cluster {
         nodes.map(|node| node.address().to_owned()).collect()
     }
 
-    /// A client of all brokers, and an administrator by way of it.
+    /// Returns a REST client for all brokers and an admin client that uses it.
     pub fn clients(&self) -> Result<(Rest, Admin)> {
         let rest = Rest::new(self.http.clone(), self.broker_addresses(), 1)?;
         Ok((rest.clone(), Admin::new(rest)))
     }
 
-    /// The pooled HTTP client of this cluster's tests.
+    /// Returns the shared, pooled HTTP client.
     pub fn http(&self) -> &reqwest::Client {
         &self.http
     }
 
-    /// The folder with configurations, data and logs.
+    /// Returns the directory that holds the configuration files, data and logs.
     pub fn path(&self) -> &Path {
-        self.folder.path()
+        self.directory.path()
     }
 
     /// Keeps the cluster's directory after the cluster is dropped.
     pub fn keep_directory(&mut self) {
-        self.folder.keep();
+        self.directory.keep();
     }
 
     /// Returns the cluster's directory and the tail of each node's log.
     pub fn report(&self) -> String {
-        let mut report = format!("cluster in {}\n", self.folder.path().display());
+        let mut report = format!("cluster in {}\n", self.directory.path().display());
         for (name, node) in &self.nodes {
             let log = node.log();
             let lines: Vec<&str> = log.lines().collect();
@@ -198,7 +203,7 @@ impl Cluster {
     pub fn check_health(&mut self) -> Result<()> {
         for (name, node) in &mut self.nodes {
             if let Some(status) = node.unexpected_exit() {
-                bail!("{name} ended by itself with {status}");
+                bail!("{name} exited unexpectedly with {status}");
             }
             let log = node.log();
             if let Some(line) = log.lines().find(|line| line.contains("panicked at")) {

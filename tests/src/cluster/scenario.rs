@@ -10,8 +10,8 @@ use super::{Cluster, ClusterSpec};
 /// Environment variable that enables the long form of every test.
 const LONG_RUN: &str = "TRIMARAN_LONG";
 
-/// One cluster at a time: six processes keep a small machine busy enough, and a second cluster would
-/// only make both slow.
+/// Allows only one cluster at a time. Six processes saturate a small machine, so a second cluster
+/// would slow down both.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// A scenario that exceeds this is considered hung.
@@ -22,20 +22,21 @@ pub fn is_long_run() -> bool {
     std::env::var_os(LONG_RUN).is_some_and(|value| value != "0" && !value.is_empty())
 }
 
-/// Runs a future to its end on a runtime of its own.
+/// Runs a future to completion on a new runtime.
 pub fn block_on<T>(future: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()
-        .context("cannot make a runtime")?;
+        .context("cannot create a runtime")?;
     runtime.block_on(future)
 }
 
 /// Starts the cluster of `spec`, runs `body`, and checks that no process died or panicked.
 ///
 /// # Panics
-/// The body fails. The message has the reason and the ends of all logs; the folder stays.
+/// Panics if the scenario fails. The message includes the cause and the tail of each log, and the
+/// cluster's directory is kept.
 pub fn scenario<F>(spec: &ClusterSpec, body: F)
 where
     F: AsyncFnOnce(&mut Cluster) -> Result<()>,
@@ -49,11 +50,11 @@ where
         } else {
             SCENARIO_TIMEOUT
         };
-        let ran = match tokio::time::timeout(timeout, body(&mut cluster)).await {
-            Ok(ran) => ran,
+        let result = match tokio::time::timeout(timeout, body(&mut cluster)).await {
+            Ok(result) => result,
             Err(_) => Err(anyhow::anyhow!("the scenario took longer than {timeout:?}")),
         };
-        let Err(error) = ran.and_then(|()| cluster.check_health()) else {
+        let Err(error) = result.and_then(|()| cluster.check_health()) else {
             return Ok(());
         };
         cluster.keep_directory();

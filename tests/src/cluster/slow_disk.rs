@@ -1,4 +1,4 @@
-//! [`SlowDisk`]: all nodes on one disk whose syncs take as long as a test says, and on which a folder can hang.
+//! [`SlowDisk`]: simulates a shared disk with configurable sync latency, on which I/O to a directory can be blocked.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,15 +14,15 @@ const SOURCE: &str = include_str!("slow-disk.c");
 /// A preloaded library that delays every node's syncs. The delay is initially zero.
 #[derive(Debug)]
 pub struct SlowDisk {
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl SlowDisk {
-    /// Compiles the library; `None`, and why, where there is no C compiler.
+    /// Compiles the library. If there is no C compiler, prints the reason and returns `None`.
     pub fn build() -> Result<Option<Self>> {
-        let folder = tempfile::tempdir().context("no folder for the slow disk")?;
-        let disk = Self { folder };
-        let source = disk.folder.path().join("slow-disk.c");
+        let dir = tempfile::tempdir().context("cannot create a directory for the slow disk")?;
+        let disk = Self { dir };
+        let source = disk.dir.path().join("slow-disk.c");
         std::fs::write(&source, SOURCE)?;
         let mut compiler = Command::new("cc");
         compiler.args(["-O2", "-shared", "-fPIC", "-o"]);
@@ -34,7 +34,10 @@ impl SlowDisk {
         match compiled {
             Ok(output) => {
                 let reason = String::from_utf8_lossy(&output.stderr).into_owned();
-                ensure!(output.status.success(), "the slow disk: {reason}");
+                ensure!(
+                    output.status.success(),
+                    "cannot compile the slow disk library: {reason}"
+                );
                 Ok(Some(disk))
             }
             Err(error) => {
@@ -44,7 +47,7 @@ impl SlowDisk {
         }
     }
 
-    /// `spec` with all of its nodes on this disk.
+    /// Returns `spec` with the library preloaded into every node.
     pub fn apply_to(&self, spec: ClusterSpec) -> ClusterSpec {
         spec.environment("LD_PRELOAD", self.library())
             .environment("SLOW_DISK", self.control_file())
@@ -52,17 +55,18 @@ impl SlowDisk {
             .environment("HUNG_CALLS", self.hung_calls())
     }
 
-    /// Blocks every open, write and sync of a file below `folder` until [`SlowDisk::release`].
-    pub fn hang(&self, folder: &Path) -> Result<()> {
-        std::os::unix::fs::symlink(folder, self.hung_link()).context("cannot hang the folder")
+    /// Blocks every open, write and sync of a file under `dir` until [`SlowDisk::release`].
+    pub fn hang(&self, dir: &Path) -> Result<()> {
+        std::os::unix::fs::symlink(dir, self.hung_link()).context("cannot block the directory")
     }
 
     /// Lets the blocked calls continue.
     pub fn release(&self) -> Result<()> {
-        std::fs::remove_file(self.hung_link()).context("no folder hangs")
+        std::fs::remove_file(self.hung_link()).context("no directory is blocked")
     }
 
-    /// How many calls were blocked whose kind is `call` (`open`, `write` or `sync`) and whose path contains `part`.
+    /// Counts the blocked calls of kind `call` (`open`, `write` or `sync`) whose path contains
+    /// `part`.
     pub fn blocked_calls(&self, call: &str, part: &str) -> usize {
         let calls = std::fs::read_to_string(self.hung_calls()).unwrap_or_default();
         let matches = |line: &&str| line.starts_with(call) && line.contains(part);
@@ -70,14 +74,14 @@ impl SlowDisk {
     }
 
     fn hung_link(&self) -> PathBuf {
-        self.folder.path().join("hung-folder")
+        self.dir.path().join("hung-folder")
     }
 
     fn hung_calls(&self) -> PathBuf {
-        self.folder.path().join("hung-calls")
+        self.dir.path().join("hung-calls")
     }
 
-    /// From now on each sync that begins takes so long.
+    /// Sets the duration of every sync that starts after this call.
     pub fn set_sync_time(&self, time: Duration) -> Result<()> {
         // Write and rename, so that no process reads a partial value.
         let temporary = self.control_file().with_extension("new");
@@ -86,10 +90,10 @@ impl SlowDisk {
     }
 
     fn library(&self) -> PathBuf {
-        self.folder.path().join("slow-disk.so")
+        self.dir.path().join("slow-disk.so")
     }
 
     fn control_file(&self) -> PathBuf {
-        self.folder.path().join("microseconds")
+        self.dir.path().join("microseconds")
     }
 }

@@ -32,7 +32,8 @@ static HAS_SETPRIV: LazyLock<bool> = LazyLock::new(|| {
         .is_ok_and(|status| status.success())
 });
 
-/// A command for `program` that dies with this process, where the system can do that.
+/// Returns a command for `program` that is killed when this process exits, if `setpriv` is
+/// available.
 pub(super) fn bound_command(program: &std::path::Path) -> Command {
     if *HAS_SETPRIV {
         let mut command = Command::new("setpriv");
@@ -43,14 +44,14 @@ pub(super) fn bound_command(program: &std::path::Path) -> Command {
     }
 }
 
-/// Starts `command` from the thread that never ends.
+/// Spawns `command` on the long-lived spawner thread.
 pub(super) fn spawn(command: Command) -> Result<Child> {
     let (reply, result) = mpsc::sync_channel(1);
     SPAWNER
         .send((command, reply))
-        .context("the spawning thread is gone")?;
+        .context("the spawner thread has exited")?;
     result
         .recv()
-        .context("the spawning thread is gone")?
+        .context("the spawner thread has exited")?
         .context("cannot start the process")
 }

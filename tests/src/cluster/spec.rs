@@ -5,13 +5,13 @@ use std::ffi::OsString;
 /// Where the nodes keep their data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Storage {
-    /// In memory where the system has a memory file system: syncs cost nothing, tests are quick.
+    /// On a tmpfs, if the system has one. Syncs are free, so tests run quickly.
     Memory,
-    /// On a disk, for tests of durability and figures.
+    /// On a real disk, for durability tests and measurements.
     Disk,
 }
 
-/// How many nodes, with which settings. Settings are given under their names in the TOML file.
+/// The node counts and settings of a cluster. Settings use their TOML key names.
 #[derive(Debug, Clone)]
 pub struct ClusterSpec {
     pub(super) controllers: u32,
@@ -24,7 +24,8 @@ pub struct ClusterSpec {
 }
 
 impl ClusterSpec {
-    /// Controllers 1..=`controllers` and brokers 1..=`brokers`, in memory, with default settings.
+    /// Creates a spec with controllers `1..=controllers` and brokers `1..=brokers`, in-memory
+    /// storage and default settings.
     pub fn new(controllers: u32, brokers: u32) -> Self {
         Self {
             controllers,
@@ -37,7 +38,7 @@ impl ClusterSpec {
         }
     }
 
-    /// Three controllers and three brokers.
+    /// Creates a spec with three controllers and three brokers.
     pub fn three_and_three() -> Self {
         Self::new(3, 3)
     }

@@ -1,4 +1,4 @@
-//! [`Attempt`]: one try to write one value.
+//! [`Attempt`]: one attempt to produce one value.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use super::ValueId;
 /// One value in one request. A value that is sent again is another attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
-    /// What was sent.
+    /// The value that was sent.
     pub value: ValueId,
     /// The target partition.
     pub partition: PartitionIndex,
-    /// When the request left, since the run began.
+    /// When the request was sent, relative to the start of the run.
     pub invoked: Duration,
     /// When the response arrived or the request failed.
     pub completed: Duration,
-    /// How it ended.
+    /// The outcome that the client observed.
     pub outcome: AttemptOutcome,
 }
 
-/// How an attempt ended, as far as the client can know.
+/// The outcome of an attempt from the client's point of view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptOutcome {
     /// Acknowledged with `acks=all`, at this offset.
@@ -33,7 +33,7 @@ pub enum AttemptOutcome {
 }
 
 impl Attempt {
-    /// The offset, when it was acknowledged.
+    /// Returns the offset if the attempt was acknowledged.
     pub const fn acked_offset(&self) -> Option<Offset> {
         match self.outcome {
             AttemptOutcome::Acked(offset) => Some(offset),

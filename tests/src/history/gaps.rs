@@ -6,24 +6,24 @@ use trimaran_types::PartitionIndex;
 
 use super::Attempt;
 
-/// A stretch between two acknowledgements that followed each other.
+/// The interval between two consecutive acknowledgements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
-    /// The acknowledgement before it.
+    /// The time of the earlier acknowledgement.
     pub from: Duration,
-    /// The one after it.
+    /// The time of the later acknowledgement.
     pub to: Duration,
 }
 
 impl Gap {
-    /// How long it was.
+    /// Returns the duration of the gap.
     pub const fn length(&self) -> Duration {
         self.to.saturating_sub(self.from)
     }
 }
 
-/// The longest stretch between two acknowledgements that follow each other, in one partition or over
-/// all; `None` with fewer than two.
+/// Returns the longest interval between consecutive acknowledgements in `partition`, or across all
+/// partitions if none is given. Returns `None` if there are fewer than two acknowledgements.
 pub fn longest_gap(attempts: &[Attempt], partition: Option<PartitionIndex>) -> Option<Gap> {
     let mut times: Vec<Duration> = attempts
         .iter()

@@ -1,4 +1,4 @@
-//! What consumers saw.
+//! History entries for consumer reads.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use trimaran_types::{Offset, PartitionIndex};
 
 use super::ValueId;
 
-/// A record as a consumer saw it.
+/// A record returned to a consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ObservedRecord {
-    /// Its offset.
+    /// The record's offset.
     pub offset: Offset,
-    /// Its value; `None` when it is not one that the run's producers make.
+    /// The value's id, or `None` if the value was not written by this run's producers.
     pub value: Option<ValueId>,
 }
 
@@ -37,7 +37,7 @@ pub struct RejectedPosition {
     pub consumer: u32,
     /// The partition that was read.
     pub partition: PartitionIndex,
-    /// The position.
+    /// The rejected offset.
     pub position: Offset,
     /// When the error arrived.
     pub completed: Duration,
@@ -50,12 +50,12 @@ pub struct RejectedPosition {
 pub struct FinalRead {
     /// The broker that served the read.
     pub through: String,
-    /// Which partition.
+    /// The partition that was read.
     pub partition: PartitionIndex,
-    /// Its first offset.
+    /// The log start offset.
     pub start: Offset,
-    /// The first offset that cannot be read.
+    /// The exclusive end of the readable range.
     pub end: Offset,
-    /// Everything between.
+    /// The records in `start..end`.
     pub records: Vec<ObservedRecord>,
 }

@@ -1,4 +1,4 @@
-//! [`Recorder`]: many clients write one [`History`].
+//! [`Recorder`]: lets concurrent clients record into one [`History`].
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,16 +7,16 @@ use parking_lot::Mutex;
 
 use super::{Attempt, FinalRead, Read, RejectedPosition};
 
-/// All that the clients of one topic did and saw.
+/// The produce attempts and reads of all clients of one topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
-    /// Every try to write.
+    /// Every produce attempt.
     pub attempts: Vec<Attempt>,
     /// Every successful read.
     pub reads: Vec<Read>,
     /// Positions reached by reading and later rejected.
     pub rejected_positions: Vec<RejectedPosition>,
-    /// The state at the end, each partition at least once.
+    /// The full reads at the end of the run, at least one per partition.
     pub final_reads: Vec<FinalRead>,
 }
 
@@ -37,7 +37,7 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// Time since the run began.
+    /// Returns the time since the start of the run.
     pub fn now(&self) -> Duration {
         self.origin.elapsed()
     }
@@ -62,13 +62,13 @@ impl Recorder {
         self.with_history(|history| history.final_reads.push(read));
     }
 
-    /// What was recorded so far.
+    /// Returns a copy of the history recorded so far.
     pub fn history(&self) -> History {
         self.with_history(|history| history.clone())
     }
 
     fn with_history<T>(&self, act: impl FnOnce(&mut History) -> T) -> T {
-        // A client that panicked has failed the test; what it recorded before is still true.
+        // If a client panics, the test fails, but the entries that it recorded remain valid.
         act(&mut self.history.lock())
     }
 }

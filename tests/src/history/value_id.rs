@@ -1,18 +1,18 @@
-//! [`ValueId`]: what makes every value of a run unique.
+//! [`ValueId`]: uniquely identifies each value produced in a run.
 
 use serde_json::{Value, json};
 
-/// A producer and its running number. No two records of a run are meant to share one.
+/// A producer id and a sequence number, unique within a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ValueId {
     /// The producer's id.
     pub producer: u32,
-    /// Its number among what that producer sent.
+    /// The value's sequence number within that producer.
     pub sequence: u64,
 }
 
 impl ValueId {
-    /// The record's value as JSON, with `padding_bytes` of text beside the id.
+    /// Returns the JSON record value: the id plus `padding_bytes` of padding.
     pub fn to_json(self, padding_bytes: usize) -> Value {
         json!({
             "producer": self.producer,
@@ -21,7 +21,7 @@ impl ValueId {
         })
     }
 
-    /// Reads the id back; `None` when the value is not one of a run's.
+    /// Parses the id from a record value, or returns `None` if the value contains no valid id.
     pub fn from_json(value: &Value) -> Option<Self> {
         Some(Self {
             producer: value.get("producer")?.as_u64()?.try_into().ok()?,

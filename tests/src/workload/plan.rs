@@ -18,8 +18,8 @@ pub struct WorkloadPlan {
 }
 
 impl WorkloadPlan {
-    /// Four partitions of three replicas, three producers of 1, 2 and 3 records a request, and two
-    /// consumers of every partition.
+    /// Creates a plan with four partitions, replication factor 3, two consumers per partition, and
+    /// three producers that send 1, 2 and 3 records per request.
     pub fn new(topic: &str) -> Self {
         Self {
             topic: topic.to_owned(),

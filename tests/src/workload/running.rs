@@ -16,7 +16,7 @@ use crate::client::{Admin, Consumer, ConsumerPlan, Producer, ProducerPlan, Rest,
 use crate::cluster::Cluster;
 use crate::history::{AttemptOutcome, History, Recorder};
 
-/// How long progress may take, on a machine with much else to do.
+/// Maximum wait for progress, allowing for a heavily loaded machine.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Seed for the clients' choice of broker.
@@ -34,7 +34,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Creates the topic, starts the clients, and waits until every partition has taken records.
+    /// Creates the topic, starts the clients, and waits until every partition has acknowledged
+    /// records.
     pub async fn start(cluster: &Cluster, plan: WorkloadPlan) -> Result<Self> {
         let rest = Rest::new(cluster.http().clone(), cluster.broker_addresses(), SEED)?;
         let configs: Vec<(&str, &str)> = plan
@@ -85,7 +86,7 @@ impl Workload {
         }
     }
 
-    /// One more producer, which knows no other broker than the one at this address.
+    /// Starts an additional producer that sends only to the broker at address `broker`.
     pub fn write_through(&mut self, cluster: &Cluster, broker: &str) -> Result<()> {
         let rest = Rest::new(cluster.http().clone(), vec![broker.to_owned()], SEED)?;
         self.start_producer(self.plan.producers, rest);
@@ -107,22 +108,22 @@ impl Workload {
         self.clients.spawn(producer.run());
     }
 
-    /// The client of all brokers.
+    /// Returns the REST client for all brokers.
     pub const fn rest(&self) -> &Rest {
         &self.rest
     }
 
-    /// The operator's view.
+    /// Returns an admin client.
     pub fn admin(&self) -> Admin {
         Admin::new(self.rest.clone())
     }
 
-    /// The topic's name.
+    /// Returns the topic's name.
     pub fn topic(&self) -> &str {
         &self.plan.topic
     }
 
-    /// Waits until every partition has acknowledged `records` more than now.
+    /// Waits until every partition has acknowledged `records` more records.
     pub async fn wait_for_progress(&mut self, records: u64) -> Result<()> {
         let goals: Vec<u64> = self.counts().map(|count| count + records).collect();
         let what = format!(
@@ -130,9 +131,9 @@ impl Workload {
             self.plan.topic
         );
         crate::until(&what, PROGRESS_TIMEOUT, async || {
-            if let Some(ended) = self.clients.try_join_next() {
+            if let Some(result) = self.clients.try_join_next() {
                 // Clients run until stopped, so an early exit is a failure.
-                ended.context("a client panicked")??;
+                result.context("a client panicked")??;
             }
             let reached = self
                 .counts()
@@ -158,8 +159,8 @@ impl Workload {
     pub async fn finish(mut self) -> Result<(Verdict, History)> {
         // If all clients have already exited, joining them reports the cause.
         let _ = self.stop.send(true);
-        while let Some(ended) = self.clients.join_next().await {
-            ended.context("a client panicked")??;
+        while let Some(result) = self.clients.join_next().await {
+            result.context("a client panicked")??;
         }
         self.admin()
             .wait_for_full_isr(&self.plan.topic, PROGRESS_TIMEOUT)
@@ -174,7 +175,7 @@ impl Workload {
         let history = self.recorder.history();
         let verdict = check(&history).into_result()?;
         eprintln!("{}: {verdict}", self.plan.topic);
-        for why in reasons_of_unknown(&history) {
+        for why in unknown_outcome_reasons(&history) {
             eprintln!("  unknown: {why}");
         }
         Ok((verdict, history))
@@ -195,7 +196,7 @@ impl Workload {
 }
 
 /// Returns the first few reasons for unknown outcomes, for diagnostics.
-fn reasons_of_unknown(history: &History) -> BTreeSet<String> {
+fn unknown_outcome_reasons(history: &History) -> BTreeSet<String> {
     let why = history
         .attempts
         .iter()

@@ -14,14 +14,15 @@ const ROWS: &str = include_str!("answers.txt");
 /// The type of a field without a value.
 const NULL: &str = "null";
 
-/// A request or a command, and what came back.
+/// A request or command and its expected response.
 #[derive(Debug)]
 struct Row {
     /// The HTTP status, or the exit code of a command.
     status: i32,
     /// `GET /topics`, `POST /topics/t {…}`, or a command line.
     request: &'static str,
-    /// `path:type|type`, the path as in a JSON pointer, with `*` for every item of a list.
+    /// The expected fields as `path:type|type`. Paths use JSON pointer syntax, and `*` matches
+    /// every item of a list.
     fields: Vec<&'static str>,
 }
 
@@ -34,7 +35,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let rest = Rest::new(cluster.http().clone(), cluster.broker_addresses(), 1)?;
     let cluster_id = Admin::new(rest).cluster_id().await?;
     let server = cluster.broker_addresses().remove(0);
-    let mut broken = Vec::new();
+    let mut failures = Vec::new();
     for row in rows()? {
         let request = row.request.replace("{cluster}", &cluster_id);
         let (status, response) = if request.starts_with("trimaran ") {
@@ -44,25 +45,26 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         };
         if status != row.status {
             let expected = row.status;
-            broken.push(format!(
-                "{request} ends with {status}, not {expected}: {response}"
+            failures.push(format!(
+                "{request} returned {status}, expected {expected}: {response}"
             ));
         } else if row.fields.is_empty() && !response.is_null() {
             let fields = fields(&response);
-            broken.push(format!(
-                "{request} has no fields yet; today's are\n{fields}"
+            failures.push(format!(
+                "{request} has no recorded fields; the current fields are\n{fields}"
             ));
         } else {
             let fields = row.fields.iter();
-            let changes = fields.filter_map(|field| change(field, &response));
-            broken.extend(changes.map(|change| format!("{change} in the response to {request}")));
+            let changes = fields.filter_map(|field| incompatible_change(field, &response));
+            failures.extend(changes.map(|change| format!("{change} in the response to {request}")));
         }
     }
-    ensure!(broken.is_empty(), "{}", broken.join("\n"));
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
 
-/// A row begins at the margin; its fields follow, indented.
+/// Parses `answers.txt`. Each unindented line starts a row, and the indented lines after it list
+/// its fields.
 fn rows() -> Result<Vec<Row>> {
     let mut rows: Vec<Row> = Vec::new();
     let lines = ROWS.lines().filter(|line| !line.starts_with('#'));
@@ -105,7 +107,7 @@ async fn send(http: &reqwest::Client, request: &str, server: &str) -> Result<(i3
     Ok((status.into(), json(&text).with_context(|| text)?))
 }
 
-/// Runs a command line; what follows ` < ` is its input.
+/// Runs a command line. Any text after ` < ` is sent to its standard input.
 fn run_command(line: &str, server: &str) -> Result<(i32, Value)> {
     let (line, input) = line.split_once(" < ").unwrap_or((line, ""));
     let mut words = line.split(' ');
@@ -117,50 +119,55 @@ fn run_command(line: &str, server: &str) -> Result<(i32, Value)> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
-    let mut stdin = child.stdin.take().context("it has no input")?;
-    // A command that reads nothing may have ended.
+    let mut stdin = child.stdin.take().context("the command has no stdin")?;
+    // Ignore write errors, because a command that reads no input may already have exited.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
-    let ended = child.wait_with_output()?;
-    let text = if ended.status.success() {
-        ended.stdout
+    let output = child.wait_with_output()?;
+    let text = if output.status.success() {
+        output.stdout
     } else {
-        ended.stderr
+        output.stderr
     };
     let text = String::from_utf8(text)?;
-    let code = ended.status.code().context("it was killed")?;
+    let code = output
+        .status
+        .code()
+        .context("the command was killed by a signal")?;
     Ok((code, json(&text).with_context(|| text)?))
 }
 
-/// The first JSON value of a text, null where there is none.
+/// Parses the first JSON value in `text`, or returns null if there is none.
 fn json(text: &str) -> Result<Value> {
     let mut values = serde_json::Deserializer::from_str(text).into_iter();
     Ok(values.next().transpose()?.unwrap_or(Value::Null))
 }
 
 /// Describes how `field` changed incompatibly, if it did.
-fn change(field: &str, response: &Value) -> Option<String> {
+fn incompatible_change(field: &str, response: &Value) -> Option<String> {
     let (path, kinds) = field.rsplit_once(':').unwrap_or((field, NULL));
-    let mut found = Vec::new();
-    find(response, path, &mut found);
-    if found.is_empty() {
-        return Some(format!("field {path} is gone"));
+    let mut types = Vec::new();
+    collect_types(response, path, &mut types);
+    if types.is_empty() {
+        return Some(format!("field {path} is missing"));
     }
-    // What had no value may have got one.
-    let is_new = |now: &&&str| kinds != NULL && !kinds.split('|').any(|kind| kind == **now);
-    let other = found.iter().find(is_new)?;
-    Some(format!("field {path} was {kinds} and is {other}"))
+    // A field recorded as null may now have any type.
+    let is_new = |actual: &&&str| kinds != NULL && !kinds.split('|').any(|kind| kind == **actual);
+    let other = types.iter().find(is_new)?;
+    Some(format!("field {path} changed from {kinds} to {other}"))
 }
 
-/// The types that a path leads to.
-fn find(value: &Value, path: &str, found: &mut Vec<&'static str>) {
+/// Appends the type of every value that matches `path` to `types`.
+fn collect_types(value: &Value, path: &str, types: &mut Vec<&'static str>) {
     let (name, rest) = path.split_once('/').unwrap_or((path, ""));
     match (value, name) {
-        (_, "") => found.push(kind(value)),
-        (Value::Array(items), "*") => items.iter().for_each(|item| find(item, rest, found)),
+        (_, "") => types.push(kind(value)),
+        (Value::Array(items), "*") => items
+            .iter()
+            .for_each(|item| collect_types(item, rest, types)),
         _ => {
             if let Some(inner) = value.get(name) {
-                find(inner, rest, found);
+                collect_types(inner, rest, types);
             }
         }
     }
@@ -190,19 +197,19 @@ fn fields(response: &Value) -> String {
 }
 
 fn collect(value: &Value, path: String, fields: &mut BTreeMap<String, BTreeSet<&'static str>>) {
-    let below = |name: &str| match path.as_str() {
+    let child_path = |name: &str| match path.as_str() {
         "" => name.to_owned(),
         path => format!("{path}/{name}"),
     };
     match value {
         Value::Array(items) if !items.is_empty() => {
             for item in items {
-                collect(item, below("*"), fields);
+                collect(item, child_path("*"), fields);
             }
         }
         Value::Object(inner) if !inner.is_empty() => {
             for (name, value) in inner {
-                collect(value, below(name), fields);
+                collect(value, child_path(name), fields);
             }
         }
         _ => {

@@ -1,4 +1,4 @@
-//! Command lines that scripts have in them: each is parsed and not run.
+//! Checks that command lines used in users' scripts still parse. The commands are not run.
 
 use std::process::Command;
 
@@ -95,7 +95,7 @@ const LINES: &[&str] = &[
 ];
 
 #[test]
-fn every_command_line_is_still_understood() {
+fn released_command_lines_still_parse() {
     let errors: Vec<String> = LINES.iter().filter_map(|line| parse_error(line)).collect();
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
@@ -104,13 +104,13 @@ fn every_command_line_is_still_understood() {
 /// running.
 fn parse_error(line: &str) -> Option<String> {
     let mut words = line.split(' ');
-    let program = find_binary(words.next()?).expect("the programs are built");
-    let ended = Command::new(program)
+    let program = find_binary(words.next()?).expect("the binaries should be built");
+    let output = Command::new(program)
         .args(words)
         .arg("--help")
         .output()
-        .expect("a program runs");
-    let stderr = String::from_utf8_lossy(&ended.stderr);
+        .expect("the binary should start");
+    let stderr = String::from_utf8_lossy(&output.stderr);
     let reason = stderr.lines().next().unwrap_or("no error output");
-    (!ended.status.success()).then(|| format!("`{line}` is rejected: {reason}"))
+    (!output.status.success()).then(|| format!("`{line}` is rejected: {reason}"))
 }

@@ -10,7 +10,7 @@ const TOO_LARGE: &[u16] = &[400, 414, 431];
 const BODY: &str = r#"{"records":[{"value":1}]}"#;
 
 pub(crate) fn cases() -> Vec<Case> {
-    let mut cases = first_lines();
+    let mut cases = request_lines();
     cases.extend(headers());
     cases.extend(framing());
     cases.extend(hosts());
@@ -25,7 +25,7 @@ fn post(headers: &str, body: &str) -> Request {
     ))
 }
 
-fn first_lines() -> Vec<Case> {
+fn request_lines() -> Vec<Case> {
     let tls = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n";
     let nul = b"GET /topics/a\x00b HTTP/1.1\r\nhost: x\r\n\r\n";
     let line_end = "GET /a\r\nb HTTP/1.1\r\nhost: x\r\n\r\n";
@@ -73,11 +73,11 @@ fn framing() -> Vec<Case> {
     let two = post("content-length: 5\r\ncontent-length: 25\r\n", BODY);
     let huge = chunk("fffffffffffffffffffff");
     vec![
-        Case::protocol("a length that is no number", length("ten"), BAD),
+        Case::protocol("a non-numeric content length", length("ten"), BAD),
         Case::protocol("a negative length", length("-1"), BAD),
         Case::protocol("two lengths that differ", two, BAD),
-        Case::protocol("a chunk whose size is no number", chunk("zz"), BAD),
-        Case::protocol("a chunk size beyond all numbers", huge, BAD),
+        Case::protocol("a non-numeric chunk size", chunk("zz"), BAD),
+        Case::protocol("a chunk size that overflows", huge, BAD),
     ]
 }
 
@@ -87,7 +87,7 @@ fn hosts() -> Vec<Case> {
     vec![
         rejected("no Host", ""),
         rejected("two Hosts", "host: a\r\nhost: b\r\n"),
-        rejected("a Host that is none", "host: a b\r\n"),
+        rejected("a malformed Host", "host: a b\r\n"),
     ]
 }
 

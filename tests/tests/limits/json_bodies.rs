@@ -33,7 +33,7 @@ fn malformed() -> Vec<Case> {
             "JSON",
         ),
         json(
-            "JSON with more behind it",
+            "JSON with trailing data",
             r#"{"records":[{"value":1}]} {}"#,
             BAD_REQUEST,
             "JSON",
@@ -51,7 +51,7 @@ fn malformed() -> Vec<Case> {
             "JSON",
         ),
         json(
-            "a number that is none",
+            "a number with a leading zero",
             r#"{"records":[{"value":01}]}"#,
             BAD_REQUEST,
             "JSON",
@@ -64,7 +64,7 @@ fn malformed() -> Vec<Case> {
             "",
         ),
         Case::rejected(
-            "bytes that are no UTF-8",
+            "invalid UTF-8",
             Request::produce(JSON_V2, b"{\"records\":[{\"value\":\"\xff\xfe\"}]}"),
             BAD_REQUEST,
             "",
@@ -107,13 +107,13 @@ fn wrong_shape() -> Vec<Case> {
             "",
         ),
         json(
-            "records twice",
+            "a duplicate records field",
             r#"{"records":[{"value":1}],"records":[{"value":2}]}"#,
             BAD_REQUEST,
             "records",
         ),
         json(
-            "a value twice",
+            "a duplicate value field",
             r#"{"records":[{"value":1,"value":2}]}"#,
             BAD_REQUEST,
             "value",
@@ -131,7 +131,7 @@ fn wrong_shape() -> Vec<Case> {
             "timestamp",
         ),
         json("no records", r#"{"records":[]}"#, UNPROCESSABLE, "records"),
-        json("records left out", "{}", UNPROCESSABLE, "records"),
+        json("a missing records field", "{}", UNPROCESSABLE, "records"),
         Case::rejected(
             "an empty body",
             Request::produce(JSON_V2, ""),
@@ -144,19 +144,19 @@ fn wrong_shape() -> Vec<Case> {
 fn wrong_values() -> Vec<Case> {
     vec![
         binary(
-            "a value that is no base64",
+            "a value that is not base64",
             r#"{"records":[{"value":"!!"}]}"#,
             BAD_REQUEST,
             "base64",
         ),
         binary(
-            "a key that is no base64",
+            "a key that is not base64",
             r#"{"records":[{"key":"?","value":""}]}"#,
             BAD_REQUEST,
             "base64",
         ),
         binary(
-            "a value that is no text",
+            "a value that is not a string",
             r#"{"records":[{"value":{"a":1}}]}"#,
             BAD_REQUEST,
             "base64",
@@ -168,7 +168,7 @@ fn wrong_values() -> Vec<Case> {
             "base64",
         ),
         json(
-            "a header value that is no base64",
+            "a header value that is not base64",
             r#"{"records":[{"value":1,"headers":[{"key":"h","value":"%%"}]}]}"#,
             BAD_REQUEST,
             "base64",

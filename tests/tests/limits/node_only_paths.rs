@@ -1,4 +1,4 @@
-//! Nothing that only nodes may do is reachable from the clients' listener.
+//! Cases that check that inter-node routes are not reachable through the client listener.
 
 use super::case::Case;
 use super::request::Request;
@@ -44,7 +44,7 @@ pub(crate) fn cases() -> Vec<Case> {
             "",
         ));
     }
-    // The same paths may be read, never written.
+    // These paths are read-only on the client listener.
     for (method, path) in [
         ("POST", "/v1/brokers"),
         ("POST", "/v1/topics"),

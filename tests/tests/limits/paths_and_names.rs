@@ -7,7 +7,7 @@ use super::table::TOPIC;
 const GOOD_BODY: &str = r#"{"records":[{"value":1}]}"#;
 
 pub(crate) fn cases(cluster_id: &str) -> Vec<Case> {
-    let mut cases = unknown(cluster_id);
+    let mut cases = unknown_resources(cluster_id);
     cases.extend(invalid_produce_targets());
     cases.extend(illegal_names());
     cases.extend(offsets());
@@ -15,7 +15,7 @@ pub(crate) fn cases(cluster_id: &str) -> Vec<Case> {
     cases
 }
 
-fn unknown(cluster_id: &str) -> Vec<Case> {
+fn unknown_resources(cluster_id: &str) -> Vec<Case> {
     let partition = |rest: &str| format!("/topics/{TOPIC}/partitions/{rest}");
     let rows = [
         (
@@ -25,40 +25,40 @@ fn unknown(cluster_id: &str) -> Vec<Case> {
             "nowhere",
         ),
         (
-            "its partitions",
+            "partitions of an unknown topic",
             "/topics/nowhere/partitions".to_owned(),
             (404, 40403),
             "nowhere",
         ),
         (
-            "it for operators",
+            "an unknown topic in v1",
             "/v1/topics/nowhere".to_owned(),
             (404, 40403),
             "nowhere",
         ),
         (
-            "it in v3",
+            "an unknown topic in v3",
             format!("/v3/clusters/{cluster_id}/topics/nowhere"),
             (404, 40403),
             "nowhere",
         ),
         ("an unknown partition", partition("2"), (404, 40402), "2"),
-        ("offsets of one", partition("2/offsets"), (404, 40402), "2"),
         (
-            "records of one",
+            "offsets of an unknown partition",
+            partition("2/offsets"),
+            (404, 40402),
+            "2",
+        ),
+        (
+            "records of an unknown partition",
             partition("99/records?offset=0&timeout=0"),
             (404, 40402),
             "99",
         ),
         ("a partition below 0", partition("-1"), (404, 40402), "-1"),
+        ("a non-numeric partition", partition("x"), (404, 404), ""),
         (
-            "a partition that is no number",
-            partition("x"),
-            (404, 404),
-            "",
-        ),
-        (
-            "a partition beyond all numbers",
+            "a partition number that overflows",
             partition("99999999999999999999"),
             (404, 404),
             "",
@@ -85,9 +85,9 @@ fn unknown(cluster_id: &str) -> Vec<Case> {
 
 fn invalid_produce_targets() -> Vec<Case> {
     let post = |path: &str, body: &str| Request::post(path, JSON_V2, body);
-    let nowhere = post("/topics/nowhere", GOOD_BODY);
-    let beyond = post(&format!("/topics/{TOPIC}/partitions/2"), GOOD_BODY);
-    let behind_a_good_one = post(
+    let unknown_topic = post("/topics/nowhere", GOOD_BODY);
+    let unknown_partition = post(&format!("/topics/{TOPIC}/partitions/2"), GOOD_BODY);
+    let after_valid_record = post(
         &format!("/topics/{TOPIC}"),
         r#"{"records":[{"value":1,"partition":0},{"value":2,"partition":2}]}"#,
     );
@@ -98,24 +98,24 @@ fn invalid_produce_targets() -> Vec<Case> {
     vec![
         Case::rejected(
             "a record for an unknown topic",
-            nowhere,
+            unknown_topic,
             (404, 40401),
             "nowhere",
         ),
         Case::rejected(
             "a record for an unknown partition",
-            beyond,
+            unknown_partition,
             (404, 40402),
             "2",
         ),
         Case::rejected(
-            "one behind a good record",
-            behind_a_good_one,
+            "a record for an unknown partition after a valid record",
+            after_valid_record,
             (404, 40402),
             "2",
         ),
         Case::rejected(
-            "a partition beside the path's",
+            "a record partition that differs from the path",
             contradiction,
             (422, 422),
             "1",
@@ -131,7 +131,7 @@ fn illegal_names() -> Vec<Case> {
         ("a NUL", "a%00b", "character"),
         ("a slash", "a%2fb", "character"),
         ("a space", "a%20b", "character"),
-        ("a letter beyond ASCII", "%C3%A9", "character"),
+        ("a non-ASCII letter", "%C3%A9", "character"),
         ("250 letters", long.as_str(), "249"),
     ];
     let mut cases = Vec::new();
@@ -146,7 +146,7 @@ fn illegal_names() -> Vec<Case> {
         ));
     }
     cases.push(Case::rejected(
-        "a name whose bytes are no text",
+        "a name that is not valid UTF-8",
         Request::get("/topics/%ff%fe"),
         (400, 400),
         "",
@@ -166,7 +166,7 @@ fn offsets() -> Vec<Case> {
             "1000",
         ),
         rejected(
-            "the last offset of all",
+            "the maximum offset",
             "offset=9223372036854775807&timeout=0&max_bytes=1000",
             "9223372036854775807",
         ),
@@ -176,17 +176,17 @@ fn offsets() -> Vec<Case> {
             "-5",
         ),
         rejected(
-            "an offset that is no number",
+            "a non-numeric offset",
             "offset=first&timeout=0&max_bytes=1000",
             "offset",
         ),
         rejected(
-            "an offset beyond all numbers",
+            "an offset that overflows",
             "offset=99999999999999999999&timeout=0&max_bytes=1000",
             "offset",
         ),
         rejected(
-            "a time-out that is no number",
+            "a non-numeric timeout",
             "offset=0&timeout=soon&max_bytes=1000",
             "timeout",
         ),
@@ -203,14 +203,18 @@ fn methods(cluster_id: &str) -> Vec<Case> {
         Case::rejected(name, Request::bare(method, path), (405, 405), method)
     };
     vec![
-        not_allowed("a method that topics do not know", "PATCH", "/topics"),
+        not_allowed(
+            "an unsupported method on the topic list",
+            "PATCH",
+            "/topics",
+        ),
         not_allowed(
             "a topic deleted through v2",
             "DELETE",
             &format!("/topics/{TOPIC}"),
         ),
         not_allowed(
-            "clusters created",
+            "a PUT on a cluster",
             "PUT",
             &format!("/v3/clusters/{cluster_id}"),
         ),

@@ -6,21 +6,21 @@ pub(crate) const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
 /// The content type of v2 requests whose keys and values are base64.
 pub(crate) const BINARY_V2: &str = "application/vnd.kafka.binary.v2+json";
 
-/// Head and body; the body may come in several pieces.
+/// The head and body of a request, split into the pieces that are written to the socket.
 #[derive(Debug, Clone)]
 pub(crate) struct Request {
     pub(crate) pieces: Vec<Vec<u8>>,
 }
 
 impl Request {
-    /// Any bytes at all.
+    /// Builds a request from arbitrary bytes.
     pub(crate) fn raw(bytes: impl Into<Vec<u8>>) -> Self {
         Self {
             pieces: vec![bytes.into()],
         }
     }
 
-    /// Without a body.
+    /// Builds a request without a body.
     pub(crate) fn bare(method: &str, path: &str) -> Self {
         Self::raw(format!("{method} {path} HTTP/1.1\r\nhost: x\r\n\r\n"))
     }
@@ -29,7 +29,7 @@ impl Request {
         Self::bare("GET", path)
     }
 
-    /// With a body and its true length.
+    /// Builds a `POST` with a body and a matching `Content-Length`.
     pub(crate) fn post(path: &str, content_type: &str, body: impl AsRef<[u8]>) -> Self {
         let body = body.as_ref();
         let head = format!(
@@ -59,7 +59,7 @@ impl Request {
         Self { pieces }
     }
 
-    /// A v2 produce request to partition 0 of the table's topic.
+    /// Builds a v2 produce request for partition 0 of the test topic.
     pub(crate) fn produce(content_type: &str, body: impl AsRef<[u8]>) -> Self {
         Self::post(
             &format!("/topics/{}/partitions/0", super::table::TOPIC),

@@ -32,13 +32,13 @@ fn bodies() -> Vec<Case> {
     chunks.push(br#""}]}"#.to_vec());
     vec![
         Case::rejected(
-            "a body of 14 MiB and a byte, declared",
+            "a declared length of 14 MiB plus one byte",
             Request::raw(declared),
             TOO_LARGE,
             "14680064",
         ),
         Case::rejected(
-            "a body of half of all numbers, declared",
+            "a declared length of u64::MAX / 2",
             Request::raw(absurd),
             TOO_LARGE,
             "14680064",
@@ -57,7 +57,7 @@ fn records() -> Vec<Case> {
         "{{\"records\":[{}]}}",
         vec![r#"{"value":1}"#; REQUEST_RECORDS_MAX + 1].join(",")
     );
-    // The quotes belong to a JSON value's bytes.
+    // The quotes count towards the size of a JSON value.
     let too_large = format!(
         r#"{{"records":[{{"value":1}},{{"value":"{}"}}]}}"#,
         "x".repeat(BATCH_BYTES_DEFAULT)
@@ -80,7 +80,7 @@ fn records() -> Vec<Case> {
             "10000",
         ),
         Case::rejected(
-            "a record over 9 MiB behind a good one",
+            "a record over 9 MiB after a valid record",
             Request::produce(JSON_V2, too_large),
             TOO_LARGE,
             "max.message.bytes",

@@ -8,7 +8,7 @@ use trimaran_types::PartitionIndex;
 use super::case::Case;
 use super::{broken_http, json_bodies, node_only_paths, paths_and_names, sizes, topic_admin};
 
-/// The topic that every row is aimed at.
+/// The topic that all cases use.
 pub(crate) const TOPIC: &str = "table";
 
 const PARTITIONS: u32 = 2;
@@ -23,7 +23,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     admin.create_topic(TOPIC, PARTITIONS, 2, &[]).await?;
     write_one(&rest, TOPIC, 0).await?;
     let cluster_id = admin.cluster_id().await?;
-    let before = ends(&rest).await?;
+    let before = end_offsets(&rest).await?;
     let cases = [
         json_bodies::cases(),
         sizes::cases(),
@@ -44,11 +44,11 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         let pieces: Vec<&[u8]> = request.pieces.iter().map(Vec::as_slice).collect();
         hang_up_after(broker, &pieces).await?;
     }
-    // The brokers survived all of it, and nothing lies before the next good record.
+    // Check that the brokers are still serving and that no rejected request appended a record.
     let offset = write_one(&rest, TOPIC, 0).await?.0;
     ensure!(
         offset == before[0],
-        "the next record went to {offset}, not to {}",
+        "the next record got offset {offset}, expected {}",
         before[0]
     );
     cluster.check_health()?;
@@ -56,7 +56,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         return Ok(());
     }
     bail!(
-        "{} rows failed:\n  {}",
+        "{} cases failed:\n  {}",
         failures.len(),
         failures.join("\n  ")
     )
@@ -64,26 +64,25 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
 
 async fn run_one(case: &Case, broker: &str, rest: &Rest, before: &[i64]) -> Result<()> {
     case.run(broker).await?;
-    let after = ends(rest).await?;
+    let after = end_offsets(rest).await?;
     ensure!(
         after == before,
-        "partitions ended at {before:?} and now end at {after:?}"
+        "the end offsets changed from {before:?} to {after:?}"
     );
     Ok(())
 }
 
-async fn ends(rest: &Rest) -> Result<Vec<i64>> {
-    let mut ends = Vec::new();
+async fn end_offsets(rest: &Rest) -> Result<Vec<i64>> {
+    let mut end_offsets = Vec::new();
     for partition in (0..PARTITIONS).map(PartitionIndex) {
         let offsets = end_offset(rest, rest.any_broker(), TOPIC, partition).await?;
-        ends.push(offsets.end_offset.0);
+        end_offsets.push(offsets.end_offset.0);
     }
-    Ok(ends)
+    Ok(end_offsets)
 }
 
 /// Returns the Cartesian product of two slices.
-fn pairs<'a, A, B>(these: &'a [A], those: &'a [B]) -> impl Iterator<Item = (&'a A, &'a B)> {
-    these
-        .iter()
-        .flat_map(|this| those.iter().map(move |that| (this, that)))
+fn pairs<'a, A, B>(left: &'a [A], right: &'a [B]) -> impl Iterator<Item = (&'a A, &'a B)> {
+    left.iter()
+        .flat_map(|left_item| right.iter().map(move |right_item| (left_item, right_item)))
 }

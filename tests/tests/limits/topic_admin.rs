@@ -1,4 +1,4 @@
-//! Topics that cannot be created, changed or deleted.
+//! Cases with invalid requests to create, alter or delete a topic.
 
 use serde_json::{Value, json};
 
@@ -31,42 +31,42 @@ pub(crate) fn cases(cluster_id: &str) -> Vec<Case> {
     cases
 }
 
-/// Changes of settings, of a topic and of all brokers.
+/// Returns cases with invalid changes to topic and cluster-wide broker settings.
 fn settings(cluster_id: &str) -> Vec<Case> {
     let change = |owner: &str, name: &str, value: &str| {
         let path = format!("/v3/clusters/{cluster_id}/{owner}:alter");
         let body = json!({ "data": [{ "name": name, "value": value }] });
         Request::post(&path, "application/json", body.to_string())
     };
-    let of_topic = format!("topics/{TOPIC}/configs");
+    let topic_configs = format!("topics/{TOPIC}/configs");
     let not_found = (404, 404);
     [
         (
             "a misspelt setting",
-            change(&of_topic, "retention.msec", "1"),
+            change(&topic_configs, "retention.msec", "1"),
             not_found,
             "did you mean 'retention.ms'",
         ),
         (
-            "a setting by the name that brokers have for it",
-            change(&of_topic, "log.retention.ms", "1"),
+            "a broker setting name used for a topic",
+            change(&topic_configs, "log.retention.ms", "1"),
             not_found,
             "did you mean 'retention.ms'",
         ),
         (
-            "a time with its unit",
-            change(&of_topic, "retention.ms", "7d"),
+            "a duration with a unit suffix",
+            change(&topic_configs, "retention.ms", "7d"),
             BAD_REQUEST,
             "milliseconds",
         ),
         (
-            "a setting of the cluster by a topic's name for it",
+            "a topic setting name used for brokers",
             change("broker-configs", "retention.ms", "1"),
             not_found,
             "did you mean 'log.retention.ms'",
         ),
         (
-            "a setting that is read at the start of a broker",
+            "a static broker setting",
             change("broker-configs", "log.dirs", "/d"),
             BAD_REQUEST,
             "restart the broker",
@@ -82,7 +82,7 @@ fn create(cluster_id: &str, body: &Value) -> Request {
     Request::post(&path, "application/json", body.to_string())
 }
 
-/// A creation of the topic `new` with one more field.
+/// Returns a request body that creates the topic `new`, with one additional field.
 fn body_with(key: &str, value: Value) -> Value {
     let mut body = json!({ "topic_name": "new" });
     body[key] = value;
@@ -150,15 +150,20 @@ fn bodies(cluster_id: &str) -> Vec<Case> {
     let unknown_field = create(cluster_id, &body_with("colour", json!("red")));
     let text = create(cluster_id, &body_with("partitions_count", json!("many")));
     let path = format!("/v3/clusters/{cluster_id}/topics");
-    let no_json = Request::post(&path, "application/json", "{");
-    let elsewhere = create("nobody", &json!({ "topic_name": "new" }));
+    let invalid_json = Request::post(&path, "application/json", "{");
+    let unknown_cluster = create("nobody", &json!({ "topic_name": "new" }));
     vec![
         Case::rejected("an unknown field", unknown_field, UNPROCESSABLE, "colour"),
-        Case::rejected("partitions that are text", text, (400, 400), ""),
-        Case::rejected("a creation that is no JSON", no_json, (400, 400), "JSON"),
+        Case::rejected("a partition count that is a string", text, (400, 400), ""),
         Case::rejected(
-            "a creation in an unknown cluster",
-            elsewhere,
+            "a create request with invalid JSON",
+            invalid_json,
+            (400, 400),
+            "JSON",
+        ),
+        Case::rejected(
+            "a create request for an unknown cluster",
+            unknown_cluster,
             (404, 404),
             "nobody",
         ),
@@ -173,7 +178,7 @@ fn names(cluster_id: &str) -> Vec<Case> {
         ("the name '..'", "..", "'..'"),
         ("a name with a slash", "a/b", "character"),
         ("a name with a NUL", "a\0b", "character"),
-        ("a name beyond ASCII", "é", "character"),
+        ("a non-ASCII name", "é", "character"),
         ("a name of 250 letters", long.as_str(), "249"),
     ];
     let rejected = |(what, name, fragment): (&str, &str, &'static str)| {

@@ -43,12 +43,14 @@ fn write_below_min_isr_is_rejected_and_not_stored() {
             .0;
         let follower = 3 - leader;
         cluster.kill(NodeName::Broker(follower))?;
-        let view = admin_at(cluster, leader)?;
-        view.wait_for_isr_without("pair", follower, TIMEOUT).await?;
-        // That was the controllers' view. The leader has applied it once it serves a topic created
-        // later.
-        view.create_topic("later", 1, 1, &[]).await?;
-        first_offset_is(view.rest(), "later", 0).await?;
+        let broker_admin = admin_at(cluster, leader)?;
+        broker_admin
+            .wait_for_isr_without("pair", follower, TIMEOUT)
+            .await?;
+        // So far only the controllers are known to have shrunk the ISR. The leader has applied that
+        // change once it serves a topic created later.
+        broker_admin.create_topic("later", 1, 1, &[]).await?;
+        assert_next_offset(broker_admin.rest(), "later", 0).await?;
         let address = cluster.node(NodeName::Broker(leader))?.address().to_owned();
         let case = Case::rejected_write(
             "too few in-sync replicas",
@@ -57,10 +59,11 @@ fn write_below_min_isr_is_rejected_and_not_stored() {
             "min.insync.replicas",
         );
         case.run(&address).await.context(case.name)?;
-        // Nothing below or above the high watermark: the partition takes its next record at 0.
+        // The rejected write stored nothing, even above the high watermark, so the next record gets
+        // offset 0.
         cluster.restart(NodeName::Broker(follower)).await?;
         admin.wait_for_full_isr("pair", TIMEOUT).await?;
-        first_offset_is(&rest, "pair", 0).await
+        assert_next_offset(&rest, "pair", 0).await
     });
 }
 
@@ -77,8 +80,9 @@ fn write_without_leader_is_rejected_and_not_stored() {
             .0;
         let survivor = 3 - killed;
         cluster.kill(NodeName::Broker(killed))?;
-        let view = admin_at(cluster, survivor)?;
-        view.wait_for_broker(killed, BrokerState::Fenced, TIMEOUT)
+        let broker_admin = admin_at(cluster, survivor)?;
+        broker_admin
+            .wait_for_broker(killed, BrokerState::Fenced, TIMEOUT)
             .await?;
         let address = cluster
             .node(NodeName::Broker(survivor))?
@@ -91,7 +95,7 @@ fn write_without_leader_is_rejected_and_not_stored() {
         let case = Case::retriable_error("no leader to read", read, UNAVAILABLE, "leader");
         case.run(&address).await.context(case.name)?;
         cluster.restart(NodeName::Broker(killed)).await?;
-        first_offset_is(&rest, "alone", 0).await
+        assert_next_offset(&rest, "alone", 0).await
     });
 }
 
@@ -104,7 +108,8 @@ fn quorum_loss_rejects_metadata_changes_but_not_produce() {
             let cluster_id = workload.admin().cluster_id().await?;
             let active = workload.admin().active_controller().await?;
             cluster.kill(NodeName::Controller(active))?;
-            // The two that are left elect one; when it is gone too, the last one surely leads nothing.
+            // Kill the next active controller too. The remaining controller is then a follower and
+            // cannot be elected.
             let next = workload
                 .admin()
                 .active_controller_other_than(active, TIMEOUT)
@@ -165,13 +170,15 @@ fn admin_at(cluster: &Cluster, broker: u32) -> Result<Admin> {
 }
 
 /// Produces one record and checks its offset, to show that earlier rejected writes stored nothing.
-async fn first_offset_is(rest: &Rest, topic: &str, expected: i64) -> Result<()> {
-    trimaran_tests::until("a record to be taken", TIMEOUT, async || {
-        match send_one(rest, topic, 0).await {
+async fn assert_next_offset(rest: &Rest, topic: &str, expected: i64) -> Result<()> {
+    trimaran_tests::until(
+        "a record to be acknowledged",
+        TIMEOUT,
+        async || match send_one(rest, topic, 0).await {
             RecordOutcome::Acked(offset) => {
                 ensure!(
                     offset.0 == expected,
-                    "it went to {offset}, not to {expected}"
+                    "the record got offset {offset}, expected {expected}"
                 );
                 Ok(Some(()))
             }
@@ -179,7 +186,7 @@ async fn first_offset_is(rest: &Rest, topic: &str, expected: i64) -> Result<()> 
                 retriable: true, ..
             } => Ok(None),
             other => anyhow::bail!("{other:?}"),
-        }
-    })
+        },
+    )
     .await
 }

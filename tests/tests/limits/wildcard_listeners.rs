@@ -8,20 +8,29 @@ use anyhow::{Context as _, Result, ensure};
 use trimaran_tests::cluster::find_binary;
 
 /// A script that adds a non-loopback address and then runs a program.
-const MACHINE: &str = "ip link set lo up && ip address add 10.20.30.40/24 dev lo && exec \"$@\"";
+const NETWORK_SETUP_SCRIPT: &str =
+    "ip link set lo up && ip address add 10.20.30.40/24 dev lo && exec \"$@\"";
 
 fn in_network_namespace(program: &str) -> Command {
     let mut command = Command::new("unshare");
-    command.args(["--user", "--map-root-user", "--net", "sh", "-c", MACHINE]);
+    command.args([
+        "--user",
+        "--map-root-user",
+        "--net",
+        "sh",
+        "-c",
+        NETWORK_SETUP_SCRIPT,
+    ]);
     command.args(["sh", program]);
     command
 }
 
-/// Runs a node with this configuration until its log has a line with `last`: the log up to there.
-fn log_of(program: &str, config: &str, last: &str) -> Result<String> {
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("node.properties");
-    let data = folder.path().join("data");
+/// Runs a node with `config` until its log contains `last`, checks that it logged the security
+/// warning, and returns the log.
+fn run_until_logged(program: &str, config: &str, last: &str) -> Result<String> {
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("node.properties");
+    let data = dir.path().join("data");
     std::fs::write(&file, format!("{config}log.dirs={}\n", data.display()))?;
     let program = find_binary(program)?;
     let mut command = in_network_namespace(&program.display().to_string());
@@ -35,7 +44,7 @@ fn log_of(program: &str, config: &str, last: &str) -> Result<String> {
             break;
         }
     }
-    // It may have ended by itself.
+    // Ignore errors, because the process may already have exited.
     let _ = node.kill();
     node.wait()?;
     ensure!(log.contains(last), "{config}: {log}");
@@ -46,18 +55,19 @@ fn log_of(program: &str, config: &str, last: &str) -> Result<String> {
 
 #[test]
 fn wildcard_address_is_never_advertised() -> Result<()> {
-    let tried = in_network_namespace("true").stderr(Stdio::null()).status();
-    if !tried.is_ok_and(|status| status.success()) {
-        eprintln!("skipped: this machine gives no network namespaces (unshare, ip)");
+    let probe = in_network_namespace("true").stderr(Stdio::null()).status();
+    if !probe.is_ok_and(|status| status.success()) {
+        eprintln!("skipped: network namespaces are not available (unshare, ip)");
         return Ok(());
     }
     for host in ["0.0.0.0", "", "*", "[::]"] {
-        // The controller need not be there: only the way to it counts.
+        // The controller does not have to exist. Only the route to it determines the advertised
+        // address.
         let config = format!(
             "node.id=1\nallow_insecure=true\ncontroller.quorum.bootstrap.servers=10.20.30.1:9093\n\
              listeners.client={host}:8082\nlisteners.inter_node={host}:8083\n"
         );
-        let log = log_of("trimaran-broker", &config, ": listening client=")?;
+        let log = run_until_logged("trimaran-broker", &config, ": listening client=")?;
         for advertised in [
             "client=\"10.20.30.40:8082\"",
             "inter_node=\"10.20.30.40:8083\"",
@@ -67,6 +77,6 @@ fn wildcard_address_is_never_advertised() -> Result<()> {
     }
     let config = "node.id=1\nallow_insecure=true\nlisteners=CONTROLLER://:9093\n\
                   controller.quorum.voters=1@10.20.30.40:9093\n";
-    log_of("trimaran-controller", config, "controller starts")?;
+    run_until_logged("trimaran-controller", config, "controller starts")?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! SIGKILL to the active controller while topics are being created and records flow.
+//! Kills the active controller while clients create topics and produce records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,12 +48,12 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     wait_for_creations(&created, 10).await?;
     workload.wait_for_progress(10).await?;
     cluster.restart(killed).await?;
-    every_broker_shows_the_leader_s_view(cluster, &admin).await?;
+    wait_for_leader_quorum_view(cluster, &admin).await?;
     // If the creators have already exited, joining them reports the cause.
     let _ = stop.send(true);
     let mut creations = Creations::new();
-    while let Some(ended) = creators.join_next().await {
-        creations.extend(ended.context("a creator panicked")??);
+    while let Some(result) = creators.join_next().await {
+        creations.extend(result.context("a creator panicked")??);
     }
     check_creations(&topics_of_all_controllers(cluster).await?, &creations)?;
     workload.finish().await?;
@@ -62,14 +62,14 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
 
 /// Checks that every broker returns the leader's view of the quorum, since only the leader knows
 /// each voter's lag.
-async fn every_broker_shows_the_leader_s_view(cluster: &Cluster, admin: &Admin) -> Result<()> {
+async fn wait_for_leader_quorum_view(cluster: &Cluster, admin: &Admin) -> Result<()> {
     for broker in cluster.broker_addresses() {
         until("the leader's view of the quorum", TIMEOUT, async || {
             let response = admin.rest().get_at(&broker, "/v1/quorum").await?;
             let quorum: QuorumStatus = response.success()?;
-            let is_leaders = quorum.leader_id == Some(quorum.observed_by);
-            let knows_all = quorum.voters.iter().all(|voter| voter.lag.is_some());
-            Ok((is_leaders && knows_all).then_some(()))
+            let is_from_leader = quorum.leader_id == Some(quorum.observed_by);
+            let has_all_lags = quorum.voters.iter().all(|voter| voter.lag.is_some());
+            Ok((is_from_leader && has_all_lags).then_some(()))
         })
         .await?;
     }
@@ -117,7 +117,7 @@ async fn wait_for_creations(created: &AtomicUsize, more: usize) -> Result<()> {
     .await
 }
 
-/// Every controller's own list, once all have applied the same index; they must be equal.
+/// Waits until all controllers list the same topics, and returns them by name.
 async fn topics_of_all_controllers(cluster: &Cluster) -> Result<BTreeMap<String, TopicStatus>> {
     let lists = until(
         "all controllers to list the same topics",
@@ -160,7 +160,7 @@ fn check_creations(topics: &BTreeMap<String, TopicStatus>, creations: &Creations
                     "creating {name} returned {response}, but it exists"
                 );
             }
-            // Whether it was done, its client cannot know.
+            // The outcome is unknown, so the topic may or may not exist.
             Ok(_) | Err(_) => {}
         }
     }
@@ -169,8 +169,8 @@ fn check_creations(topics: &BTreeMap<String, TopicStatus>, creations: &Creations
         .filter(|(name, _)| name.starts_with("created-"))
     {
         let numbers: Vec<u32> = topic.partitions.iter().map(|it| it.partition.0).collect();
-        let whole: Vec<u32> = (0..PARTITIONS).collect();
-        if numbers != whole || topic.partitions.iter().any(|it| it.replicas.len() != 3) {
+        let expected: Vec<u32> = (0..PARTITIONS).collect();
+        if numbers != expected || topic.partitions.iter().any(|it| it.replicas.len() != 3) {
             bail!("{name} is only partly created: {topic:?}");
         }
         ensure!(

@@ -23,15 +23,15 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let new = NodeName::Broker(NEW);
     cluster.node_mut(new)?.terminate(TIMEOUT).await?;
     let rest = Rest::new(cluster.http().clone(), cluster.broker_addresses(), 7)?;
-    let gone = Admin::new(rest);
-    let gone = gone.wait_for_broker(NEW, BrokerState::Fenced, TIMEOUT);
-    gone.await?;
+    let fenced = Admin::new(rest);
+    let fenced = fenced.wait_for_broker(NEW, BrokerState::Fenced, TIMEOUT);
+    fenced.await?;
     cluster.trimaran(&["broker", "remove", "4"]).await?;
     let mut workload = Workload::start(cluster, WorkloadPlan::new(TOPIC)).await?;
     let admin = workload.admin();
     ensure!(
         admin.brokers().await?.len() == 3,
-        "broker 4 was not forgotten"
+        "broker 4 is still registered"
     );
 
     cluster.restart(new).await?;
@@ -57,7 +57,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     admin.create_topic("later", 6, 3, &[]).await?;
     ensure!(
         broker(&admin, OLD).await?.replicas == 0,
-        "it got new partitions"
+        "the drained broker was assigned new partitions"
     );
     let rejected = cluster.trimaran(&["broker", "remove", "3"]).await;
     let rejected = rejected.err().context("a broker in service was removed")?;
@@ -69,14 +69,14 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     cluster.trimaran(&["broker", "remove", "3"]).await?;
     ensure!(
         admin.brokers().await?.len() == 3,
-        "broker 3 was not forgotten"
+        "broker 3 is still registered"
     );
     workload.wait_for_progress(20).await?;
     assert_rejects_stale_plan(cluster, &plan).await?;
 
     workload.finish().await?;
-    let left = [1, 2, NEW].map(NodeName::Broker);
-    let batches = cluster.compare_replicas(TOPIC, 4, &left)?;
+    let remaining = [1, 2, NEW].map(NodeName::Broker);
+    let batches = cluster.compare_replicas(TOPIC, 4, &remaining)?;
     ensure!(batches > 0, "no batch was compared");
     Ok(())
 }
@@ -97,6 +97,6 @@ async fn assert_rejects_stale_plan(cluster: &Cluster, plan: &str) -> Result<()> 
 
 async fn broker(admin: &Admin, id: u32) -> Result<BrokerStatus> {
     let brokers = admin.brokers().await?;
-    let found = brokers.into_iter().find(|it| it.broker_id.0 == id);
-    found.with_context(|| format!("there is no broker {id}"))
+    let status = brokers.into_iter().find(|it| it.broker_id.0 == id);
+    status.with_context(|| format!("there is no broker {id}"))
 }

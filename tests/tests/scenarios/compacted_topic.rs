@@ -1,5 +1,6 @@
-//! A compacted topic: keys are overwritten until every replica has cleaned its log; then a reader
-//! finds the last value of each key at its old offset, also after every process was killed.
+//! Overwrites keys in a compacted topic until every replica has compacted its log. Then checks that
+//! the last value of each key is still at its original offset, both before and after killing every
+//! process.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -41,7 +42,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let written = KEYS * ROUNDS;
     for broker in [1, 2, 3].map(NodeName::Broker) {
         let data = cluster.node(broker)?.data_path().to_owned();
-        until("a replica is cleaned", TIMEOUT, async || {
+        until("a replica to be compacted", TIMEOUT, async || {
             let bytes = log_bytes(&data)?;
             ensure!(bytes < 8192, "{broker:?} has {bytes} bytes");
             Ok(Some(()))
@@ -70,7 +71,7 @@ async fn produce(
     let mut records = Vec::new();
     for key in 0..KEYS {
         let number = round * KEYS + key;
-        // Base64 of bytes that no codec makes small, so that segments fill.
+        // Use base64 of poorly compressible bytes, so that the segments fill up.
         let value: String = (0..120_usize)
             .map(|n| ALPHABET[(number * 7919 + n * n * 31) % 64] as char)
             .collect();
@@ -84,7 +85,7 @@ async fn produce(
     Ok(())
 }
 
-/// Reads everything in small steps and compares.
+/// Reads the whole log in small fetches and compares the last value of each key with `expected`.
 async fn check(
     rest: &Rest,
     expected: &BTreeMap<String, (usize, String)>,
@@ -95,7 +96,7 @@ async fn check(
         let path =
             format!("/topics/{TOPIC}/partitions/0/records?offset={from}&timeout=2000&max_bytes=1");
         let records: Vec<Value> = rest.get(&path).await?.success()?;
-        ensure!(!records.is_empty(), "nothing is found at {from}");
+        ensure!(!records.is_empty(), "no records at offset {from}");
         for record in &records {
             let offset = record["offset"].as_u64().context("an offset")?;
             let offset = usize::try_from(offset)?;

@@ -79,7 +79,7 @@ async fn consume(rest: &Rest, broker: &str, topic: &str) -> Result<()> {
             let timestamp = record["timestamp"].as_i64();
             ensure!(
                 timestamp > Some(1_700_000_000_000),
-                "{record} has no leader's time"
+                "{record} does not have the log append time"
             );
             read += 1;
         }
@@ -92,8 +92,8 @@ fn check_stored(batches: &[RecordBatch], codec: &str) -> Result<()> {
     ensure!(!batches.is_empty(), "no batch of {codec} is stored");
     for batch in batches {
         let attributes = batch.header().attributes;
-        let found = attributes.compression().name();
-        ensure!(found == expected, "{codec}: a batch is stored as {found}");
+        let actual = attributes.compression().name();
+        ensure!(actual == expected, "{codec}: a batch is stored as {actual}");
         ensure!(attributes.timestamp_type() == TimestampType::LogAppendTime);
     }
     Ok(())

@@ -51,9 +51,9 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
             .snapshot_index
             .is_some_and(|index| index > missed_from)
             && status.log_start > missed_from,
-        "it caught up without a snapshot: {status:?}"
+        "the controller caught up without a snapshot: {status:?}"
     );
-    // What it got must be good enough to lead with.
+    // Fail over, to check that the quorum still works with the state restored from the snapshot.
     cluster.kill(NodeName::Controller(active))?;
     let other = admin.active_controller_other_than(active, TIMEOUT).await?;
     admin
@@ -90,8 +90,8 @@ async fn write_entries(admin: &Admin, goal: u64) -> Result<()> {
             bail!("the log did not grow to {goal} entries")
         });
     }
-    while let Some(ended) = creators.join_next().await {
-        ended.context("a creator panicked")??;
+    while let Some(result) = creators.join_next().await {
+        result.context("a creator panicked")??;
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! The disks of all three controllers are lost, one after the other: each is taken out of the quorum and comes
-//! back as another voter, while records flow and topics are made.
+//! Wipes the disks of all three controllers in turn while clients produce records and create
+//! topics. Each controller is removed from the quorum and added back as a new voter.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         workload.wait_for_progress(20).await?;
     }
     let quorum = admin.quorum().await?;
-    let mut old = original_voters.iter().map(|founder| founder.directory_id);
+    let mut old = original_voters.iter().map(|voter| voter.directory_id);
     let are_new = old.all(|old| quorum.voters.iter().all(|it| it.directory_id != old));
     ensure!(quorum.voters.len() == 3 && are_new, "{quorum:?}");
     // None of the voters that were present when these topics were created remains.

@@ -1,5 +1,5 @@
-//! A topic copied by the command line: what `trimaran consume` writes, `trimaran produce` stores again
-//! byte for byte. And a table in UTF-16, as spreadsheets save it.
+//! Checks that feeding the output of `trimaran consume` to `trimaran produce` copies a topic byte
+//! for byte. Also imports a UTF-16 table, as saved by spreadsheets.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -21,7 +21,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     }
     let server = cluster.broker_addresses().swap_remove(0);
 
-    // Text, a JSON string, JSON's null, a tombstone, nothing, several lines, blanks around, no text.
+    // The values are text, a JSON string, JSON null, a tombstone, an empty value, multiple lines,
+    // surrounding whitespace and invalid UTF-8.
     let values = [
         json!("YQ=="),
         json!("ImEi"),
@@ -45,7 +46,10 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
 
     let copied = trimaran(&server, &["consume", "from", "--format", "json"], b"")?;
     trimaran(&server, &["produce", "to"], &copied)?;
-    let (from, to) = (stored(&rest, "from").await?, stored(&rest, "to").await?);
+    let (from, to) = (
+        read_records(&rest, "from").await?,
+        read_records(&rest, "to").await?,
+    );
     ensure!(from.len() == records.len(), "{} are stored", from.len());
     for (before, after) in from.iter().zip(&to) {
         ensure!(before == after, "{before} became {after}");
@@ -83,7 +87,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// `--key-format` and `--value-format` decide the types in the output, and every choice still copies all bytes.
+/// Checks that `--key-format` and `--value-format` set the output types, and that every format
+/// preserves all bytes.
 async fn explicit_formats_are_lossless(
     rest: &Rest,
     admin: &Admin,
@@ -106,7 +111,7 @@ async fn explicit_formats_are_lossless(
         let first: Value = serde_json::from_slice(first)?;
         ensure!(first["value"] == first_value, "{format}: {first}");
         trimaran(server, &["produce", format], &lines)?;
-        let copy = stored(rest, format).await?;
+        let copy = read_records(rest, format).await?;
         ensure!(copy == original, "{format}: the copy is {copy:?}");
     }
     let base64 = trimaran(
@@ -137,13 +142,13 @@ async fn records_stay_together(rest: &Rest, admin: &Admin, server: &str) -> Resu
     trimaran(server, &["produce", "narrow"], &copied)?;
     for (partition, expected) in [("0", "0\n1\n4\n5\n"), ("1", "2\n3\n")] {
         let arguments = ["consume", "narrow", "--partition", partition];
-        let found = String::from_utf8(trimaran(server, &arguments, b"")?)?;
-        ensure!(found == expected, "partition {partition} has {found:?}");
+        let actual = String::from_utf8(trimaran(server, &arguments, b"")?)?;
+        ensure!(actual == expected, "partition {partition} has {actual:?}");
     }
     Ok(())
 }
 
-/// What the command writes when it is given `input`.
+/// Runs the CLI with `input` on stdin and returns its stdout.
 fn trimaran(server: &str, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>> {
     let mut command = Command::new(find_binary("trimaran")?)
         .args(["--server", server])
@@ -154,13 +159,13 @@ fn trimaran(server: &str, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>> {
     let mut stdin = command.stdin.take().context("the command has no input")?;
     stdin.write_all(input)?;
     drop(stdin);
-    let done = command.wait_with_output()?;
-    ensure!(done.status.success(), "{arguments:?}: {}", done.status);
-    Ok(done.stdout)
+    let output = command.wait_with_output()?;
+    ensure!(output.status.success(), "{arguments:?}: {}", output.status);
+    Ok(output.stdout)
 }
 
-/// All that is known of each record but its topic.
-async fn stored(rest: &Rest, topic: &str) -> Result<Vec<Value>> {
+/// Reads the records of partition 0, with the topic name cleared so that topics can be compared.
+async fn read_records(rest: &Rest, topic: &str) -> Result<Vec<Value>> {
     let path = format!("/topics/{topic}/partitions/0/records?offset=0&timeout=2000");
     let mut records: Vec<Value> = rest.get(&path).await?.success()?;
     for record in &mut records {

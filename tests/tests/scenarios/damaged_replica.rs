@@ -25,14 +25,14 @@ struct CorruptReplica {
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new(TOPIC)).await?;
-    // Enough that a start after a clean stop does not look at the first records.
+    // Write enough that recovery after a clean shutdown does not scan the first records.
     workload.wait_for_progress(150).await?;
     let admin = workload.admin();
-    let led = admin.partition(TOPIC, 0).await?;
-    let (damaged, next) = (led.replicas[0], led.replicas[1]);
+    let first_partition = admin.partition(TOPIC, 0).await?;
+    let (damaged, next) = (first_partition.replicas[0], first_partition.replicas[1]);
     let topic = admin.topic(TOPIC).await?;
     let followed = topic.partitions.iter().find(|it| it.replicas[1] == damaged);
-    let followed = followed.context("no partition has the broker in second place")?;
+    let followed = followed.context("no partition has the broker as its second replica")?;
     let replicas = [
         CorruptReplica {
             partition: 0,
@@ -45,34 +45,34 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     ];
     let name = NodeName::Broker(damaged.0);
     let status = cluster.node_mut(name)?.terminate(TIMEOUT).await?;
-    ensure!(status.success(), "{name} ended with {status}");
+    ensure!(status.success(), "{name} exited with {status}");
     for replica in &replicas {
         cluster.damage_first_record(name, TOPIC, replica.partition)?;
     }
     workload.wait_for_progress(20).await?;
     cluster.restart(name).await?;
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
-    for (found, replica) in replicas.iter().enumerate() {
+    for (index, replica) in replicas.iter().enumerate() {
         elect_and_detect_corruption(cluster, &mut workload, damaged, replica).await?;
-        let metric = format!("trimaran_broker_replicas_begun_anew {}", found + 1);
+        let metric = format!("trimaran_broker_replicas_begun_anew {}", index + 1);
         wait_for_metric(cluster, name, &metric).await?;
         let renamed = cluster.renamed_replica_dirs(name, TOPIC, replica.partition)?;
         ensure!(
             renamed.len() == 1 && renamed[0].ends_with("-damaged"),
-            "kept of {}: {renamed:?}",
+            "unexpected renamed directories for partition {}: {renamed:?}",
             replica.partition
         );
     }
     workload.finish().await?;
-    let out = cluster.out_of_service(name).await?;
-    ensure!(out.is_empty(), "{out:?}");
+    let out_of_service = cluster.out_of_service(name).await?;
+    ensure!(out_of_service.is_empty(), "{out_of_service:?}");
     let all = [1, 2, 3].map(NodeName::Broker);
     let batches = cluster.compare_replicas(TOPIC, PARTITIONS, &all)?;
     ensure!(batches > 0, "no batch was compared");
     Ok(())
 }
 
-/// Makes the broker lead the damaged partition and reads it from its beginning.
+/// Makes the broker the leader of the corrupt partition and reads it from the beginning.
 async fn elect_and_detect_corruption(
     cluster: &mut Cluster,
     workload: &mut Workload,
@@ -86,7 +86,7 @@ async fn elect_and_detect_corruption(
         .await?;
     ensure!(
         status.success(),
-        "{} ended with {status}",
+        "{} exited with {status}",
         replica.broker_to_stop
     );
     let what = format!("broker {damaged} to lead {TOPIC}-{}", replica.partition);

@@ -19,7 +19,7 @@ fn a_cluster_starts_from_the_files_in_deploy() {
         .iter()
         .find(|port| TcpListener::bind(("127.0.0.1", **port)).is_err())
     {
-        eprintln!("skipped: port {port}, which a file in deploy/ names, is taken on this machine");
+        eprintln!("skipped: port {port}, which a file in deploy/ uses, is already in use");
         return;
     }
     // The empty cluster only serialises this test with the other scenarios.
@@ -37,7 +37,7 @@ async fn run() -> Result<()> {
 
 async fn start_and_use(cluster: &mut Cluster) -> Result<()> {
     for name in cluster.names() {
-        let file = deploy_folder().join(format!("{name}.toml"));
+        let file = deploy_dir().join(format!("{name}.toml"));
         let addresses = addresses(name, &file)?;
         let node = cluster.node_mut(name)?;
         let data = node.data_path().display().to_string();
@@ -57,7 +57,7 @@ async fn start_and_use(cluster: &mut Cluster) -> Result<()> {
     tokio::time::timeout(Duration::from_secs(1), async { cluster.check_health() }).await?
 }
 
-fn deploy_folder() -> PathBuf {
+fn deploy_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy")
 }
 
@@ -71,7 +71,7 @@ fn addresses(name: NodeName, file: &Path) -> Result<(String, String)> {
         let value = line.and_then(|rest| rest.trim_start().strip_prefix('='));
         value.with_context(|| format!("{} does not set {key}", file.display()))
     };
-    let plain = |text: &str| {
+    let unquote = |text: &str| {
         text.trim()
             .trim_matches(['"', '\'', '[', ']', ' '])
             .to_owned()
@@ -79,17 +79,19 @@ fn addresses(name: NodeName, file: &Path) -> Result<(String, String)> {
     Ok(match name {
         NodeName::Controller(id) => {
             let voters = value("controller.quorum.voters")?;
-            let own = format!("{id}@");
-            let voters = voters.split(',').map(plain);
+            let id_prefix = format!("{id}@");
+            let voters = voters.split(',').map(unquote);
             let address = voters
                 .into_iter()
-                .find_map(|it| it.strip_prefix(&own).map(str::to_owned));
-            let address = address.with_context(|| format!("{name} is no voter of its own file"))?;
+                .find_map(|it| it.strip_prefix(&id_prefix).map(str::to_owned));
+            let address = address.with_context(|| {
+                format!("{name} is missing from the voter list in its own file")
+            })?;
             (address.clone(), address)
         }
         NodeName::Broker(_) => (
-            plain(value("listeners.client")?),
-            plain(value("listeners.inter_node")?),
+            unquote(value("listeners.client")?),
+            unquote(value("listeners.inter_node")?),
         ),
     })
 }
@@ -98,7 +100,7 @@ fn fixed_ports() -> Result<Vec<u16>> {
     let mut ports = Vec::new();
     for id in 1..=3 {
         for name in [NodeName::Controller(id), NodeName::Broker(id)] {
-            let file = deploy_folder().join(format!("{name}.toml"));
+            let file = deploy_dir().join(format!("{name}.toml"));
             let (client, inter_node) = addresses(name, &file)?;
             for address in [client, inter_node] {
                 let port = address

@@ -1,4 +1,4 @@
-//! [`Dev`]: a cluster that `trimaran dev` started, and a shell beside it.
+//! [`Dev`]: starts a cluster with `trimaran dev` and runs shell commands against it.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -9,16 +9,16 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use trimaran_tests::cluster::find_binary;
 
-/// Longest start of the cluster, and longest run of one command.
+/// Timeout for starting the cluster, and for each command.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The file that receives the readiness report of `trimaran dev`.
-const OUT: &str = "dev-out.json";
+const READY_REPORT_FILE: &str = "dev-out.json";
 
-/// A cluster in a folder of its own.
+/// A development cluster in a temporary directory.
 pub(crate) struct Dev {
-    folder: tempfile::TempDir,
-    programs: PathBuf,
+    dir: tempfile::TempDir,
+    bin_dir: PathBuf,
     process: Child,
     http: String,
     kafka: String,
@@ -27,13 +27,16 @@ pub(crate) struct Dev {
 impl Dev {
     /// Starts `trimaran dev` with these arguments, and waits until it is ready.
     pub(crate) fn start(arguments: &[&str]) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
+        let dir = tempfile::tempdir()?;
         let program = find_binary("trimaran")?;
-        let programs = program.parent().context("no folder")?.to_owned();
-        let process = spawn_dev(folder.path(), &programs, arguments)?;
+        let bin_dir = program
+            .parent()
+            .context("the binary has no parent directory")?
+            .to_owned();
+        let process = spawn_dev(dir.path(), &bin_dir, arguments)?;
         let mut dev = Self {
-            folder,
-            programs,
+            dir,
+            bin_dir,
             process,
             http: String::new(),
             kafka: String::new(),
@@ -42,21 +45,21 @@ impl Dev {
         Ok(dev)
     }
 
-    /// Ends it as Ctrl-C does, and starts it again.
+    /// Stops the cluster with SIGINT, like Ctrl-C, and starts it again.
     pub(crate) fn restart(&mut self, arguments: &[&str]) -> Result<()> {
         let pid = i32::try_from(self.process.id())
             .ok()
             .and_then(Pid::from_raw);
         kill_process(pid.context("no process id")?, Signal::INT)?;
         let status = self.process.wait()?;
-        ensure!(status.success(), "trimaran dev ended with {status}");
-        self.process = spawn_dev(self.folder.path(), &self.programs, arguments)?;
+        ensure!(status.success(), "trimaran dev exited with {status}");
+        self.process = spawn_dev(self.dir.path(), &self.bin_dir, arguments)?;
         self.load_addresses()
     }
 
     /// Waits until the cluster is ready and stores its addresses.
     fn load_addresses(&mut self) -> Result<()> {
-        let status_json = self.wait_until_ready(&self.folder.path().join(OUT))?;
+        let status_json = self.wait_until_ready(&self.dir.path().join(READY_REPORT_FILE))?;
         let nodes = status_json["nodes"].as_array().context("no nodes")?;
         let broker = nodes.iter().find(|node| node["node"] == "broker-1");
         let address = broker.context("no broker-1")?["address"].as_str();
@@ -76,14 +79,15 @@ impl Dev {
                 return Ok(status_json);
             }
             if let Some(status) = self.process.try_wait()? {
-                bail!("trimaran dev ended with {status}");
+                bail!("trimaran dev exited with {status}");
             }
             ensure!(Instant::now() < deadline, "trimaran dev is not ready");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
-    /// Runs a line of a shell in the cluster's folder; the default ports stand for those of the cluster.
+    /// Runs a shell command in the cluster's directory, replacing the default addresses with the
+    /// cluster's actual ones.
     pub(crate) fn shell(&self, command: &str) -> Result<Output> {
         let command = command
             .replace("localhost:8082", &self.http)
@@ -92,8 +96,8 @@ impl Dev {
         let output = Command::new("timeout")
             .args([&TIMEOUT.as_secs().to_string(), "bash", "-euo", "pipefail"])
             .args(["-c", &command])
-            .current_dir(self.folder.path())
-            .env("PATH", format!("{}:{path}", self.programs.display()))
+            .current_dir(self.dir.path())
+            .env("PATH", format!("{}:{path}", self.bin_dir.display()))
             .env_remove("TRIMARAN_SERVER")
             .stdin(Stdio::null())
             .output()?;
@@ -101,21 +105,21 @@ impl Dev {
     }
 }
 
-fn spawn_dev(folder: &Path, programs: &Path, arguments: &[&str]) -> Result<Child> {
-    let process = Command::new(programs.join("trimaran"))
+fn spawn_dev(dir: &Path, bin_dir: &Path, arguments: &[&str]) -> Result<Child> {
+    let process = Command::new(bin_dir.join("trimaran"))
         .args(["dev", "--output", "json"])
         .args(arguments)
-        .current_dir(folder)
-        .env("TRIMARAN_BIN_DIR", programs)
+        .current_dir(dir)
+        .env("TRIMARAN_BIN_DIR", bin_dir)
         .stdin(Stdio::null())
-        .stdout(std::fs::File::create(folder.join(OUT))?)
+        .stdout(std::fs::File::create(dir.join(READY_REPORT_FILE))?)
         .spawn()?;
     Ok(process)
 }
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // The nodes end with the process that started them.
+        // The nodes exit when their parent process does.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

@@ -1,5 +1,5 @@
-//! `trimaran dev add-broker` in another terminal: the new broker serves, gets its share, and is there again
-//! when the cluster is started the next time.
+//! Checks that a broker added with `trimaran dev add-broker` becomes ready, receives replicas in a
+//! rebalance, and is still part of the cluster after a restart.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
@@ -8,7 +8,7 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
 use super::dev_cluster::Dev;
 
 #[test]
-fn a_development_cluster_gets_another_broker_and_keeps_it() {
+fn broker_added_to_dev_cluster_survives_restart() {
     // The empty cluster only serialises this test with the other scenarios.
     scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| run());
 }
@@ -26,13 +26,22 @@ fn run() -> Result<()> {
         added["node"] == "broker-3" && added["state"] == "ready",
         "{added}"
     );
-    ensure!(replicas(&dev)? == [3, 3, 0], "it holds something already");
+    ensure!(
+        replica_counts(&dev)? == [3, 3, 0],
+        "the new broker has replicas before the rebalance"
+    );
     run_command(&dev, "trimaran rebalance --execute")?;
-    ensure!(replicas(&dev)? == [2, 2, 2], "it did not get its share");
+    ensure!(
+        replica_counts(&dev)? == [2, 2, 2],
+        "the rebalance did not spread the replicas evenly"
+    );
 
     dev.restart(&size)?;
     run_command(&dev, "trimaran health --wait 60s")?;
-    ensure!(replicas(&dev)? == [2, 2, 2], "it is not there any more");
+    ensure!(
+        replica_counts(&dev)? == [2, 2, 2],
+        "the replica counts changed after the restart"
+    );
     Ok(())
 }
 
@@ -43,8 +52,8 @@ fn run_command(dev: &Dev, command: &str) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// How many each broker holds.
-fn replicas(dev: &Dev) -> Result<Vec<u64>> {
+/// Returns the number of replicas on each broker.
+fn replica_counts(dev: &Dev) -> Result<Vec<u64>> {
     let list: Value = serde_json::from_str(&run_command(dev, "trimaran broker list --json")?)?;
     let brokers = list["brokers"].as_array().context("no brokers")?;
     let counts = brokers.iter().map(|it| it["replicas"].as_u64());

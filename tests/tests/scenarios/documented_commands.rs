@@ -1,5 +1,5 @@
-//! Every command that the README and the pages for users show, as a reader would try it: at a cluster
-//! that `trimaran dev` started.
+//! Runs every command shown in the README and the user documentation against a `trimaran dev`
+//! cluster.
 
 use anyhow::{Result, ensure};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
@@ -18,10 +18,10 @@ const PAGES: [&str; 4] = [
 const NOTHING_TO_DO: &[(&str, &str)] = &[("trimaran reassign cancel", "is not being moved")];
 
 #[test]
-fn every_command_of_the_docs_works() {
+fn every_documented_command_succeeds() {
     // The empty cluster only serialises this test with the other scenarios.
     scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| {
-        // One broker more than replicas, so that one can be emptied.
+        // Use one broker more than the replication factor, so that one can be drained.
         let dev = Dev::start(&["--brokers", "4"])?;
         let mut failures = Vec::new();
         for command in commands() {
@@ -35,36 +35,38 @@ fn every_command_of_the_docs_works() {
     });
 }
 
-/// The scripts in the README's part for users and in the pages, then the commands in their tables and
-/// sentences, in order.
+/// Returns the shell blocks of the README's Use section and of the documentation pages, followed by
+/// their inline commands, in document order.
 fn commands() -> Vec<String> {
-    let (_, used) = README
+    let (_, use_section) = README
         .split_once("## Use\n")
         .expect("the README has a Use section");
-    let (used, _) = used.split_once("\n## ").expect("another section follows");
+    let (use_section, _) = use_section
+        .split_once("\n## ")
+        .expect("another section follows");
     let scripts_in = |text: &'static str| {
-        let begun = text.split("```sh\n").skip(1);
-        begun.filter_map(|rest| rest.split("```").next())
+        let blocks = text.split("```sh\n").skip(1);
+        blocks.filter_map(|rest| rest.split("```").next())
     };
     // The README's commands after the kill must work without that broker. The other pages assume
     // that it is running.
-    let scripts = scripts_in(used)
+    let scripts = scripts_in(use_section)
         .chain(["trimaran dev start broker-2"])
         .chain(PAGES.into_iter().flat_map(scripts_in))
         .map(str::to_owned);
-    let spans = std::iter::once(used)
+    let spans = std::iter::once(use_section)
         .chain(PAGES)
         .flat_map(|text| text.split("```").step_by(2))
         .flat_map(|prose| prose.split('`').skip(1).step_by(2))
         .filter(|span| span.starts_with("trimaran "))
         .map(|span| match span {
-            // The cluster runs already.
+            // The cluster is already running.
             "trimaran dev" => "trimaran dev status".to_owned(),
-            // Only the command's name is meant.
+            // The text only names a subcommand.
             _ if span.split(' ').count() == 2 => format!("{span} --help"),
-            // Words in capitals stand for the reader's own.
+            // Upper-case words are placeholders.
             _ if span.contains(is_placeholder) => format!("{} --help", before_placeholder(span)),
-            // A table has no other way to write a pipe.
+            // Markdown tables have to escape pipes.
             _ => span.replace("\\|", "|"),
         });
     let commands: Vec<String> = scripts.chain(spans).collect();
@@ -78,18 +80,18 @@ fn is_placeholder(letter: char) -> bool {
 
 fn before_placeholder(span: &str) -> &str {
     let end = span.find(is_placeholder).unwrap_or(span.len());
-    let known = span.get(..end).unwrap_or(span).trim_end_matches(['[', ' ']);
-    // An option that lacks its value would take the next word for it.
-    match known.rsplit_once(' ') {
+    let prefix = span.get(..end).unwrap_or(span).trim_end_matches(['[', ' ']);
+    // Drop a trailing option, which would otherwise consume the next argument as its value.
+    match prefix.rsplit_once(' ') {
         Some((before, option)) if option.starts_with('-') => before,
-        _ => known,
+        _ => prefix,
     }
 }
 
 fn run(dev: &Dev, command: &str) -> Result<()> {
     let needs_kcat = command.contains("kcat");
     if needs_kcat && !dev.shell("command -v kcat")?.status.success() {
-        eprintln!("skipped, there is no kcat: {command}");
+        eprintln!("skipped because kcat is not installed: {command}");
         return Ok(());
     }
     let output = dev.shell(command)?;

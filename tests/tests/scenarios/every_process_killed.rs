@@ -1,16 +1,16 @@
-//! SIGKILL to all six processes at once, and a start from what their disks have.
+//! Kills all six processes at once and restarts them from their on-disk state.
 
 use anyhow::{Result, ensure};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, Storage, is_long_run, scenario};
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 
 #[test]
-fn killing_every_process_at_once_loses_nothing_that_was_acknowledged() {
+fn killing_all_processes_loses_no_acknowledged_record() {
     scenario(&ClusterSpec::three_and_three().storage(Storage::Disk), run);
 }
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
-    // What was under way is sent again under its key when all are back.
+    // After the restart, producers retry in-flight requests with the same idempotency key.
     let plan = WorkloadPlan::new("blackout").exactly_once();
     let mut workload = Workload::start(cluster, plan).await?;
     let rounds = if is_long_run() { 10 } else { 2 };
@@ -23,7 +23,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         let after = workload.admin().quorum().await?;
         ensure!(
             after.cluster_id == before.cluster_id && after.high_watermark >= before.high_watermark,
-            "the metadata log went back: {before:?}, then {after:?}"
+            "the metadata log regressed from {before:?} to {after:?}"
         );
     }
     let (verdict, _) = workload.finish().await?;

@@ -22,11 +22,11 @@ const OLD: &str = "old";
 const OLD_REQUESTS: usize = 60;
 const OLD_RECORDS: usize = 100;
 
-/// A file system of its own, unmounted when dropped.
+/// A small tmpfs that is unmounted on drop.
 struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// Mounts one of 24 MiB; `None`, and why, where that is not allowed.
+    /// Mounts a 24 MiB tmpfs. If mounting is not possible, prints the reason and returns `None`.
     fn mount(at: &Path) -> Result<Option<Self>> {
         std::fs::create_dir_all(at)?;
         let mut mount = Command::new("mount");
@@ -38,17 +38,17 @@ impl SmallDisk {
             Ok(output) if output.status.success() => Ok(Some(Self(at.to_owned()))),
             Ok(output) => {
                 let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-                println!("skipped: no file system of one's own here: {reason}");
+                println!("skipped: cannot mount a tmpfs: {reason}");
                 Ok(None)
             }
             Err(error) => {
-                println!("skipped: no mount here: {error}");
+                println!("skipped: cannot run mount: {error}");
                 Ok(None)
             }
         }
     }
 
-    /// Takes every block that is left.
+    /// Fills all remaining space.
     fn fill(&self) -> Result<()> {
         let mut filler = File::create(self.0.join("filler"))?;
         for piece in [64 * 1024, 512, 1] {
@@ -60,7 +60,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // The broker may still have files open there: it goes when they are closed.
+        // Unmount lazily, because the broker may still have files open.
         let unmounted = Command::new("umount").arg("-l").arg(&self.0).status();
         if !unmounted.is_ok_and(|status| status.success()) {
             eprintln!("{} stays mounted", self.0.display());
@@ -93,19 +93,25 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new("full")).await?;
     workload.wait_for_progress(50).await?;
     admin.wait_for_full_isr("full", TIMEOUT).await?;
-    let led = leaders(&admin).await?;
-    ensure!(led.contains(&Some(BROKER)), "nothing to hand over: {led:?}");
+    let leader_ids = leaders(&admin).await?;
+    ensure!(
+        leader_ids.contains(&Some(BROKER)),
+        "the broker leads no partition: {leader_ids:?}"
+    );
 
     disk.fill()?;
-    until("others to lead", TIMEOUT, async || {
-        let led = leaders(&admin).await?;
-        ensure!(!led.contains(&Some(BROKER)), "{led:?}");
+    until("leadership to move to other brokers", TIMEOUT, async || {
+        let leader_ids = leaders(&admin).await?;
+        ensure!(!leader_ids.contains(&Some(BROKER)), "{leader_ids:?}");
         Ok(Some(()))
     })
     .await?;
     workload.wait_for_progress(50).await?;
-    let led = leaders(&admin).await?;
-    ensure!(!led.contains(&Some(BROKER)), "it came back: {led:?}");
+    let leader_ids = leaders(&admin).await?;
+    ensure!(
+        !leader_ids.contains(&Some(BROKER)),
+        "leadership returned to the full broker: {leader_ids:?}"
+    );
 
     let cluster_id = admin.cluster_id().await?;
     let path = format!("/v3/clusters/{cluster_id}/topics/{OLD}/configs:alter");
@@ -114,7 +120,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     ensure!(altered.is_success(), "{altered}");
     admin.wait_for_full_isr("full", TIMEOUT).await?;
     workload.wait_for_progress(50).await?;
-    let own = Rest::new(
+    let broker_rest = Rest::new(
         cluster.http().clone(),
         vec![cluster.node(name)?.address().to_owned()],
         1,
@@ -123,7 +129,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         "the broker to see that it has free space",
         TIMEOUT,
         async || {
-            let ready = own.get("/readyz").await?;
+            let ready = broker_rest.get("/readyz").await?;
             let state = &ready.body["log_dirs"][0]["state"];
             ensure!(state == "ok", "{ready}");
             Ok(Some(()))
@@ -159,6 +165,8 @@ async fn write_old_records(rest: &Rest, admin: &Admin) -> Result<()> {
 /// Returns the leader of each partition of the workload's topic.
 async fn leaders(admin: &Admin) -> Result<Vec<Option<u32>>> {
     let status = admin.topic("full").await.context("the topic")?;
-    let led = status.partitions.iter();
-    Ok(led.map(|it| it.leader.map(|leader| leader.0)).collect())
+    let partitions = status.partitions.iter();
+    Ok(partitions
+        .map(|it| it.leader.map(|leader| leader.0))
+        .collect())
 }

@@ -6,7 +6,7 @@ use trimaran_tests::client::Rest;
 use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
 
 const TOPIC: &str = "orders";
-/// Records of each partition.
+/// The number of records in each partition.
 const RECORDS: [usize; 3] = [10, 3, 0];
 
 #[test]
@@ -28,23 +28,23 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         let sent = rest.post(&path, &json!({ "records": records })).await?;
         ensure!(sent.status == 200, "{sent}");
     }
-    seeks(cluster).await?;
-    lags(cluster).await?;
-    members(cluster, &rest).await?;
+    check_seek(cluster).await?;
+    check_lag(cluster).await?;
+    check_members(cluster, &rest).await?;
     errors_name_missing_resources(cluster).await
 }
 
-async fn json_of(cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
+async fn run_json(cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
     let output = cluster.trimaran(&[arguments, &["--json"]].concat()).await?;
     serde_json::from_str(&output).with_context(|| output)
 }
 
-async fn seeks(cluster: &Cluster) -> Result<()> {
+async fn check_seek(cluster: &Cluster) -> Result<()> {
     for (to, expected) in [
         ("earliest", [0, 0, 0]),
         ("latest", [10, 3, 0]),
         ("2", [2, 2, 0]),
-        // So many records before the end, or all that there are.
+        // `-N` seeks to N records before the end, but not before the log start.
         ("-5", [5, 0, 0]),
         ("-1", [9, 2, 0]),
         ("-0", [10, 3, 0]),
@@ -52,29 +52,33 @@ async fn seeks(cluster: &Cluster) -> Result<()> {
         ("2100-01-01", [10, 3, 0]),
         ("-2", [8, 1, 0]),
     ] {
-        for is_dry in [&["--dry-run"][..], &[]] {
+        for dry_run_flag in [&["--dry-run"][..], &[]] {
             let line = ["group", "seek", "billing", "--topic", TOPIC, "--to", to];
-            let output = json_of(cluster, &[&line, is_dry].concat()).await?;
+            let output = run_json(cluster, &[&line, dry_run_flag].concat()).await?;
             let offsets = output["offsets"].as_array().context("no offsets")?;
             let after: Vec<_> = offsets.iter().map(|it| it["after"].as_i64()).collect();
             ensure!(after == expected.map(Some), "--to {to} leads to {output}");
         }
     }
-    let one = ["--partition", "0", "--to=-4"];
-    let line = [&["group", "seek", "billing", "--topic", TOPIC], &one[..]].concat();
-    let output = json_of(cluster, &line).await?;
+    let partition_args = ["--partition", "0", "--to=-4"];
+    let line = [
+        &["group", "seek", "billing", "--topic", TOPIC],
+        &partition_args[..],
+    ]
+    .concat();
+    let output = run_json(cluster, &line).await?;
     let expected = json!([{ "partition": 0, "before": 8, "after": 6 }]);
     ensure!(output["offsets"] == expected, "{output}");
     Ok(())
 }
 
-async fn lags(cluster: &Cluster) -> Result<()> {
-    let output = json_of(cluster, &["group", "lag", "billing"]).await?;
+async fn check_lag(cluster: &Cluster) -> Result<()> {
+    let output = run_json(cluster, &["group", "lag", "billing"]).await?;
     ensure!(output["total_lag"] == 6, "{output}");
     let seconds = output["max_lag_seconds"].as_f64().context("no seconds")?;
     ensure!(seconds > 0.0 && seconds < 600.0, "{output}");
-    let of_one = ["group", "lag", "billing", "-t", TOPIC, "-p", "1"];
-    ensure!(json_of(cluster, &of_one).await?["total_lag"] == 2);
+    let single_partition = ["group", "lag", "billing", "-t", TOPIC, "-p", "1"];
+    ensure!(run_json(cluster, &single_partition).await?["total_lag"] == 2);
     let table = cluster.trimaran(&["group", "lag", "billing"]).await?;
     let last = table.lines().last().context("no table")?;
     ensure!(
@@ -84,7 +88,7 @@ async fn lags(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-async fn members(cluster: &Cluster, rest: &Rest) -> Result<()> {
+async fn check_members(cluster: &Cluster, rest: &Rest) -> Result<()> {
     for name in ["a", "b"] {
         let created = rest
             .post("/consumers/billing", &json!({ "name": name }))
@@ -94,7 +98,7 @@ async fn members(cluster: &Cluster, rest: &Rest) -> Result<()> {
         let joined = rest.post(&path, &json!({ "topics": [TOPIC] })).await?;
         ensure!(joined.status == 204, "{joined}");
     }
-    let output = json_of(cluster, &["group", "members", "billing"]).await?;
+    let output = run_json(cluster, &["group", "members", "billing"]).await?;
     let members = output.as_array().context("no members")?;
     ensure!(members.len() == 2, "{output}");
     let read = members

@@ -14,7 +14,7 @@ const BROKER: u32 = 3;
 const PARTITIONS: u32 = 4;
 
 #[test]
-fn a_failed_log_directory_takes_only_its_own_replicas_out() {
+fn log_dir_failure_affects_only_its_own_replicas() {
     scenario(&ClusterSpec::three_and_three().storage(Storage::Disk), run);
 }
 
@@ -28,7 +28,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     cluster.node_mut(name)?.add_arguments(set(both));
     cluster.restart(name).await?;
 
-    // New replicas go to the emptiest directory, so half of them to each.
+    // New replicas go to the emptiest directory, so each directory gets half of them.
     let plan = WorkloadPlan::new("dirs").partitions(PARTITIONS);
     let mut workload = Workload::start(cluster, plan).await?;
     workload.wait_for_progress(50).await?;
@@ -57,9 +57,9 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         Ok((states(&response) == ["ok", "failed"]).then_some(response))
     })
     .await?;
-    ensure!(ready.is_success(), "the broker lives on: {ready}");
+    ensure!(ready.is_success(), "the broker should stay ready: {ready}");
     until(
-        "its replicas to be fetched into the other",
+        "the replicas to be rebuilt in the other directory",
         TIMEOUT,
         async || Ok((logs(&first)? == 4).then_some(())),
     )
@@ -67,7 +67,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     admin.wait_for_full_isr(workload.topic(), TIMEOUT).await?;
     workload.wait_for_progress(50).await?;
 
-    // A start without it finds everything in the one that is left.
+    // After a restart without the failed directory, the broker finds all replicas in the remaining
+    // one.
     cluster.kill(name)?;
     let only = set(first.display().to_string());
     cluster.node_mut(name)?.add_arguments(only);
@@ -82,7 +83,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The states of the log directories that `/readyz` shows.
+/// Returns the log directory states from a `/readyz` response.
 fn states(response: &JsonResponse) -> Vec<&str> {
     let dirs = response.body["log_dirs"].as_array();
     dirs.into_iter()

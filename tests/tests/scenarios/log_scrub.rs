@@ -31,14 +31,14 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         .config("segment.bytes", 8192);
     let mut workload = Workload::start(cluster, plan).await?;
     let admin = workload.admin();
-    until("finished segments everywhere", TIMEOUT, async || {
-        Ok(all_have_finished_segments(cluster)?.then_some(()))
+    until("closed segments on every replica", TIMEOUT, async || {
+        Ok(all_have_closed_segments(cluster)?.then_some(()))
     })
     .await?;
     // Full scrub passes over healthy, active logs must report no corruption.
     for broker in 1..=3 {
         let before = metric(cluster, broker, "log_scrub_logs").await?;
-        until("some rounds", TIMEOUT, async || {
+        until("several scrub passes", TIMEOUT, async || {
             let now = metric(cluster, broker, "log_scrub_logs").await?;
             Ok((now > before + 3 * u64::from(PARTITIONS)).then_some(()))
         })
@@ -63,12 +63,12 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-fn all_have_finished_segments(cluster: &Cluster) -> Result<bool> {
+fn all_have_closed_segments(cluster: &Cluster) -> Result<bool> {
     for broker in 1..=3 {
         for partition in 0..PARTITIONS {
-            let folder = cluster.replica_dir(NodeName::Broker(broker), TOPIC, partition)?;
+            let dir = cluster.replica_dir(NodeName::Broker(broker), TOPIC, partition)?;
             let mut segments = 0;
-            for entry in std::fs::read_dir(folder)? {
+            for entry in std::fs::read_dir(dir)? {
                 let path = entry?.path();
                 segments += usize::from(path.extension().is_some_and(|it| it == "log"));
             }
@@ -89,13 +89,13 @@ async fn corrupt_and_await_rebuild(
     partition: u32,
 ) -> Result<()> {
     let name = NodeName::Broker(broker.0);
-    let found_before = metric(cluster, broker.0, "log_scrub_damaged").await?;
+    let detections_before = metric(cluster, broker.0, "log_scrub_damaged").await?;
     let rebuilds_before = metric(cluster, broker.0, "replicas_begun_anew").await?;
     let epoch = admin.partition(TOPIC, partition).await?.leader_epoch;
     cluster.damage_first_record(name, TOPIC, partition)?;
     until("the scrub to find the damage", TIMEOUT, async || {
-        let found = metric(cluster, broker.0, "log_scrub_damaged").await?;
-        Ok((found == found_before + 1).then_some(()))
+        let detections = metric(cluster, broker.0, "log_scrub_damaged").await?;
+        Ok((detections == detections_before + 1).then_some(()))
     })
     .await?;
     until("the replica to be rebuilt", TIMEOUT, async || {
@@ -107,27 +107,30 @@ async fn corrupt_and_await_rebuild(
     let after = admin.partition(TOPIC, partition).await?;
     ensure!(
         after.leader_epoch > epoch,
-        "it left the ISR without a new leader epoch: {after:?}"
+        "the replica left the ISR without a new leader epoch: {after:?}"
     );
     let renamed = cluster.renamed_replica_dirs(name, TOPIC, partition)?;
     ensure!(
         renamed.len() == 1 && renamed[0].ends_with("-damaged"),
-        "kept of {partition}: {renamed:?}"
+        "unexpected renamed directories for partition {partition}: {renamed:?}"
     );
-    let out = cluster.out_of_service(name).await?;
-    ensure!(out.is_empty(), "{out:?}");
-    let found = metric(cluster, broker.0, "log_scrub_damaged").await?;
-    ensure!(found == found_before + 1, "found {found} times");
+    let out_of_service = cluster.out_of_service(name).await?;
+    ensure!(out_of_service.is_empty(), "{out_of_service:?}");
+    let detections = metric(cluster, broker.0, "log_scrub_damaged").await?;
+    ensure!(
+        detections == detections_before + 1,
+        "the corruption counter is {detections}"
+    );
     Ok(())
 }
 
-/// A metric of a broker without labels.
+/// Returns the value of an unlabelled broker metric.
 async fn metric(cluster: &Cluster, broker: u32, name: &str) -> Result<u64> {
     let address = cluster.node(NodeName::Broker(broker))?.address().to_owned();
     let url = format!("http://{address}/metrics");
     let page = cluster.http().get(&url).send().await?.text().await?;
     let start = format!("trimaran_broker_{name} ");
     let line = page.lines().find_map(|line| line.strip_prefix(&start));
-    let value = line.with_context(|| format!("{name} is not shown"))?;
+    let value = line.with_context(|| format!("{name} is not exported"))?;
     Ok(value.trim().parse()?)
 }

@@ -33,8 +33,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     }
     let last = NodeName::Broker(3);
     cluster.kill(last)?;
-    let folder = cluster.replica_dir(last, TOPIC, 0)?;
-    std::fs::remove_dir_all(&folder).with_context(|| folder.display().to_string())?;
+    let dir = cluster.replica_dir(last, TOPIC, 0)?;
+    std::fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
 
     cluster.restart(last).await?;
     let others_led = "the other partitions to be led by broker 3";
@@ -52,17 +52,20 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         lost.eligible_leader_replicas == [BrokerId(2)],
         "only broker 2 has every acknowledged record: {lost:?}"
     );
-    let out = cluster.out_of_service(last).await?;
-    ensure!(out == [format!("{TOPIC}-0")], "{out:?}");
-    ensure!(!folder.exists(), "an empty log was begun");
+    let out_of_service = cluster.out_of_service(last).await?;
+    ensure!(
+        out_of_service == [format!("{TOPIC}-0")],
+        "{out_of_service:?}"
+    );
+    ensure!(!dir.exists(), "the broker created an empty log");
 
     cluster.restart(NodeName::Broker(2)).await?;
     cluster.restart(NodeName::Broker(1)).await?;
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
     workload.wait_for_progress(20).await?;
     workload.finish().await?;
-    let out = cluster.out_of_service(last).await?;
-    ensure!(out.is_empty(), "{out:?}");
+    let out_of_service = cluster.out_of_service(last).await?;
+    ensure!(out_of_service.is_empty(), "{out_of_service:?}");
     let all = [1, 2, 3].map(NodeName::Broker);
     let batches = cluster.compare_replicas(TOPIC, 4, &all)?;
     ensure!(batches > 0, "no batch was compared");

@@ -28,7 +28,7 @@ const MEMBERS: u64 = 10;
 /// A member expires after this long without a request.
 const SESSION: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);
-/// Records in a request of the producer.
+/// The number of records in each produce request.
 const RECORDS_PER_REQUEST: u64 = 8;
 
 /// The records that the members have processed.
@@ -40,7 +40,7 @@ struct Store {
     written: BTreeMap<u64, Instant>,
     /// When each value was processed.
     processed: BTreeMap<u64, Instant>,
-    repetitions: usize,
+    redeliveries: usize,
     /// Gaps and duplicates detected so far.
     violations: Vec<String>,
     /// Set once members should stop leaving and dying.
@@ -56,11 +56,12 @@ impl Store {
         let (partition, offset) = (record.partition, record.offset);
         let next = self.next.entry(partition).or_default();
         if offset < *next {
-            self.repetitions += 1;
+            self.redeliveries += 1;
             return;
         }
         if offset > *next {
-            let gap = format!("partition {partition} goes on at {offset}, not at {next}");
+            let gap =
+                format!("partition {partition} continues at offset {offset}, expected {next}");
             self.violations.push(gap);
         }
         *next = offset + 1;
@@ -76,8 +77,8 @@ impl Store {
         self.producer_is_done && written.all(|value| self.processed.contains_key(value))
     }
 
-    /// The longest time from an acknowledgement to the end of the record's processing.
-    fn longest_wait(&self) -> Duration {
+    /// Returns the longest time between a record's acknowledgement and its processing.
+    fn max_processing_delay(&self) -> Duration {
         let waits = self.written.iter().filter_map(|(value, written)| {
             let processed = self.processed.get(value)?;
             Some(processed.saturating_duration_since(*written))
@@ -107,21 +108,22 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         Ok(store.lock().has_everything().then_some(()))
     })
     .await?;
-    while let Some(ended) = clients.join_next().await {
-        ended??;
+    while let Some(result) = clients.join_next().await {
+        result??;
     }
     let store = store.lock();
     eprintln!(
-        "{} records, {} of them given out again; the longest that one waited was {:.1} s",
+        "{} records, {} redeliveries, maximum processing delay {:.1} s",
         store.processed.len(),
-        store.repetitions,
-        store.longest_wait().as_secs_f32()
+        store.redeliveries,
+        store.max_processing_delay().as_secs_f32()
     );
     ensure!(store.violations.is_empty(), "{:?}", store.violations);
     Ok(())
 }
 
-/// Kills one broker after the other. Each time the group has to go on without it.
+/// Repeatedly kills a random broker, waits for the group to make progress without it, and restarts
+/// it.
 async fn kill_brokers(cluster: &mut Cluster, store: &Shared) -> Result<()> {
     let mut rng = StdRng::seed_from_u64(SEED);
     let progress = async |records: usize| {
@@ -207,7 +209,7 @@ async fn member(slot: u64, rest: Rest, store: Shared) -> Result<()> {
             0 => drop(consumer.leave().await),
             // The member dies without leaving the group.
             1 => {}
-            // It was paused for longer than its session, and commits what it read before that.
+            // The member pauses for longer than its session timeout, then commits stale offsets.
             _ => {
                 sleep(SESSION + SESSION / 2).await;
                 let _ = consumer.commit(last).await;

@@ -9,13 +9,13 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 const GUIDE: &str = include_str!("../../../docs/operations.md");
 
 #[test]
-fn every_metric_is_explained() {
+fn metrics_have_help_text_and_documented_metrics_exist() {
     scenario(&ClusterSpec::new(1, 1), run);
 }
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
     commit_an_offset(cluster).await?;
-    let (mut shown, mut unexplained) = (BTreeSet::new(), Vec::new());
+    let (mut exported, mut missing_help) = (BTreeSet::new(), Vec::new());
     for name in [NodeName::Broker(1), NodeName::Controller(1)] {
         let address = cluster.node(name)?.address().to_owned();
         // Send one request first, so that the request metrics have samples.
@@ -27,19 +27,21 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         let helps: BTreeMap<&str, &str> = helps.filter_map(|help| help.split_once(' ')).collect();
         let samples = page.lines().filter(|line| !line.starts_with('#'));
         for name in samples.filter_map(|line| line.split(['{', ' ']).next()) {
-            // A histogram has three kinds of samples under one explanation.
+            // The three series of a histogram share one help text.
             let parts = ["_bucket", "_sum", "_count"];
             let family = parts.iter().find_map(|part| name.strip_suffix(part));
             let help = helps.get(name).or_else(|| helps.get(family?));
             if help.is_none_or(|help| help.split(' ').count() < 2) {
-                unexplained.push(name.to_owned());
+                missing_help.push(name.to_owned());
             }
-            shown.insert(name.to_owned());
+            exported.insert(name.to_owned());
         }
     }
-    ensure!(shown.len() > 50, "only {shown:?} were found");
-    ensure!(unexplained.is_empty(), "no help text for {unexplained:?}");
-    let missing: Vec<&str> = documented().filter(|name| !shown.contains(*name)).collect();
+    ensure!(exported.len() > 50, "only {exported:?} were found");
+    ensure!(missing_help.is_empty(), "no help text for {missing_help:?}");
+    let missing: Vec<&str> = documented()
+        .filter(|name| !exported.contains(*name))
+        .collect();
     ensure!(
         missing.is_empty(),
         "documented metrics are not exported: {missing:?}"
@@ -62,14 +64,14 @@ async fn commit_an_offset(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Every name of a metric that stands in the guide.
+/// Returns every metric name mentioned in the operations guide.
 fn documented() -> impl Iterator<Item = &'static str> {
-    let starts = [
+    let prefixes = [
         "trimaran_broker_",
         "trimaran_controller_",
         "kafka_consumergroup_",
     ];
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     let words = GUIDE.split(move |letter| !is_part(letter));
-    words.filter(move |word| starts.iter().any(|start| word.starts_with(start)))
+    words.filter(move |word| prefixes.iter().any(|start| word.starts_with(start)))
 }

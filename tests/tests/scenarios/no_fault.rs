@@ -13,10 +13,13 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new("quiet")).await?;
     workload.wait_for_progress(100).await?;
     let (verdict, _) = workload.finish().await?;
-    ensure!(verdict.unknown == 0, "nothing broke, and yet: {verdict}");
+    ensure!(
+        verdict.unknown == 0,
+        "unknown outcomes in a run without faults: {verdict}"
+    );
     ensure!(
         verdict.read >= verdict.acked / 2,
-        "consumers saw too little: {verdict}"
+        "consumers read too few records: {verdict}"
     );
     let brokers = [1, 2, 3].map(NodeName::Broker);
     let batches = cluster.compare_replicas("quiet", 4, &brokers)?;

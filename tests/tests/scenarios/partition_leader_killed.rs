@@ -1,4 +1,4 @@
-//! SIGKILL to the broker that leads a partition, again and again, under load.
+//! Repeatedly kills a partition leader under load.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn killing_the_leader_of_a_partition_under_load_loses_nothing() {
 }
 
 #[test]
-fn killing_the_leader_under_producers_that_send_again_loses_nothing() {
+fn leader_kill_with_retrying_producers_loses_nothing() {
     scenario(
         &ClusterSpec::three_and_three(),
         async |cluster: &mut Cluster| {
@@ -32,7 +32,7 @@ fn killing_the_leader_under_producers_that_send_again_loses_nothing() {
 }
 
 #[test]
-fn killing_the_leader_under_producers_with_keys_stores_everything_once() {
+fn leader_kill_with_idempotency_keys_creates_no_duplicates() {
     scenario(
         &ClusterSpec::three_and_three(),
         async |cluster: &mut Cluster| {
@@ -50,9 +50,7 @@ async fn kill_leaders(cluster: &mut Cluster, plan: WorkloadPlan) -> Result<Verdi
     for round in 0..rounds {
         let admin = workload.admin();
         let partition = admin.partition(workload.topic(), round % 4).await?;
-        let leader = partition
-            .leader
-            .context("no leader while nothing is broken")?;
+        let leader = partition.leader.context("no leader in a healthy cluster")?;
         cluster.kill(NodeName::Broker(leader.0))?;
         workload.wait_for_progress(20).await?;
         let after = admin.partition(workload.topic(), round % 4).await?;

@@ -12,7 +12,7 @@ use trimaran_tests::workload::{Workload, WorkloadPlan};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The one that misses writes, the one that is killed, the one that hangs.
+/// The ids of the broker that misses writes, the broker that is killed, and the broker that hangs.
 const LAGGING: u32 = 1;
 const KILLED: u32 = 2;
 const HUNG: u32 = 3;
@@ -28,7 +28,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let (admin, topic) = (workload.admin(), workload.topic().to_owned());
     cluster.node_mut(NodeName::Broker(LAGGING))?.pause()?;
     admin.wait_for_isr_without(&topic, LAGGING, TIMEOUT).await?;
-    // These are the writes that it lacks.
+    // The lagging broker misses these writes.
     workload.wait_for_progress(20).await?;
 
     cluster.kill(NodeName::Broker(KILLED))?;
@@ -43,12 +43,12 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     admin
         .wait_for_broker(LAGGING, BrokerState::Active, TIMEOUT)
         .await?;
-    does_not_lead(&admin, &topic).await?;
+    assert_lagging_broker_does_not_lead(&admin, &topic).await?;
     cluster.restart(NodeName::Broker(KILLED)).await?;
     admin
         .wait_for_broker(KILLED, BrokerState::Active, TIMEOUT)
         .await?;
-    does_not_lead(&admin, &topic).await?;
+    assert_lagging_broker_does_not_lead(&admin, &topic).await?;
 
     cluster.node_mut(NodeName::Broker(HUNG))?.resume()?;
     workload.wait_for_progress(20).await?;
@@ -56,14 +56,15 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// While the replica is in no ISR, it leads nothing.
-async fn does_not_lead(admin: &Admin, topic: &str) -> Result<()> {
+/// Checks that the lagging broker leads a partition only if it has rejoined an ISR with other
+/// members.
+async fn assert_lagging_broker_does_not_lead(admin: &Admin, topic: &str) -> Result<()> {
     for partition in admin.topic(topic).await?.partitions {
         let leads = partition.leader.is_some_and(|leader| leader.0 == LAGGING);
-        let in_sync_by_right = partition.isr.len() > 1;
+        let isr_has_other_members = partition.isr.len() > 1;
         ensure!(
-            !leads || in_sync_by_right,
-            "a replica that lacks writes leads: {partition:?}"
+            !leads || isr_has_other_members,
+            "a replica with missing writes is the leader: {partition:?}"
         );
     }
     Ok(())

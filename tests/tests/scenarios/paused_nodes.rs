@@ -22,8 +22,8 @@ fn paused_brokers_leave_and_rejoin_the_isr_without_data_loss() {
         for is_leader in [false, true] {
             let partition = admin.partition(TOPIC, 0).await?;
             let mut replicas = partition.replicas.iter();
-            let of_role = replicas.find(|it| (Some(**it) == partition.leader) == is_leader);
-            let hung = of_role.context("no replica has this role")?.0;
+            let replica = replicas.find(|it| (Some(**it) == partition.leader) == is_leader);
+            let hung = replica.context("no replica has this role")?.0;
             hang_broker(cluster, &mut workload, hung).await?;
             let after = admin.partition(TOPIC, 0).await?;
             ensure!(
@@ -46,35 +46,38 @@ fn paused_controllers_do_not_block_writes() {
             let other = (1..=3).find(|id| *id != active).context("a follower")?;
             for hung in [other, active] {
                 let name = NodeName::Controller(hung);
-                let began = Instant::now();
+                let paused_at = Instant::now();
                 cluster.node_mut(name)?.pause()?;
                 workload.wait_for_progress(50).await?;
                 let next = admin.active_controller_other_than(hung, TIMEOUT).await?;
-                create_one(&admin, &format!("without-{hung}")).await?;
-                sleep_until(began + pause_duration()).await;
+                create_topic_with_retries(&admin, &format!("without-{hung}")).await?;
+                sleep_until(paused_at + pause_duration()).await;
                 cluster.node_mut(name)?.resume()?;
                 workload.wait_for_progress(20).await?;
-                ensure!(next != hung, "{hung} hung and was active");
+                ensure!(
+                    next != hung,
+                    "controller {hung} is still active while paused"
+                );
             }
             finish_and_verify(cluster, workload).await
         },
     );
 }
 
-/// How long a node hangs.
+/// Returns how long a node stays paused.
 fn pause_duration() -> Duration {
     Duration::from_secs(if is_long_run() { 10 } else { 4 })
 }
 
 async fn hang_broker(cluster: &mut Cluster, workload: &mut Workload, hung: u32) -> Result<()> {
     let admin = workload.admin();
-    let began = Instant::now();
+    let paused_at = Instant::now();
     cluster.node_mut(NodeName::Broker(hung))?.pause()?;
     admin.wait_for_isr_without(TOPIC, hung, TIMEOUT).await?;
     let fenced = admin.wait_for_broker(hung, BrokerState::Fenced, TIMEOUT);
     fenced.await?;
     workload.wait_for_progress(50).await?;
-    sleep_until(began + pause_duration()).await;
+    sleep_until(paused_at + pause_duration()).await;
 
     cluster.node_mut(NodeName::Broker(hung))?.resume()?;
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
@@ -83,8 +86,8 @@ async fn hang_broker(cluster: &mut Cluster, workload: &mut Workload, hung: u32) 
     workload.wait_for_progress(20).await
 }
 
-/// A change that needs the quorum.
-async fn create_one(admin: &Admin, topic: &str) -> Result<()> {
+/// Creates a topic, to show that the quorum can still commit changes.
+async fn create_topic_with_retries(admin: &Admin, topic: &str) -> Result<()> {
     trimaran_tests::until(&format!("{topic} to be created"), TIMEOUT, async || {
         let cluster = admin.cluster_id().await?;
         let response = admin.try_create(&cluster, topic, 1, 3, &[]).await?;

@@ -27,7 +27,8 @@ fn health_reports_brokers_ahead_of_the_recovered_quorum() {
     scenario(&spec, run_with_stale_survivor);
 }
 
-/// The controller that is left lacks the last change, which the brokers have.
+/// Recovers the quorum from a controller that lacks the latest changes, which the brokers have
+/// already applied.
 async fn run_with_stale_survivor(cluster: &mut Cluster) -> Result<()> {
     let admin = Admin::new(Rest::new(
         cluster.http().clone(),
@@ -46,9 +47,9 @@ async fn run_with_stale_survivor(cluster: &mut Cluster) -> Result<()> {
         node.kill()?;
         node.wipe()?;
     }
-    let folder = cluster.node(SURVIVOR)?.data_path().to_owned();
-    let done = recover(&folder, &["--yes"])?;
-    ensure!(done.status.success(), "{done:?}");
+    let dir = cluster.node(SURVIVOR)?.data_path().to_owned();
+    let result = recover(&dir, &["--yes"])?;
+    ensure!(result.status.success(), "{result:?}");
     cluster.restart(SURVIVOR).await?;
 
     let output = until("health to name the brokers", TIMEOUT, async || {
@@ -77,9 +78,9 @@ fn health(cluster: &Cluster) -> Result<(Option<i32>, String)> {
     let mut command = Command::new(find_binary("trimaran")?);
     let servers = cluster.broker_addresses().join(",");
     command.args(["health", "--server", &servers]);
-    let done = command.stdin(Stdio::null()).output()?;
-    let output = String::from_utf8_lossy(&done.stdout).into_owned();
-    Ok((done.status.code(), output))
+    let result = command.stdin(Stdio::null()).output()?;
+    let output = String::from_utf8_lossy(&result.stdout).into_owned();
+    Ok((result.status.code(), output))
 }
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
@@ -92,15 +93,15 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         node.kill()?;
         node.wipe()?;
     }
-    let folder = cluster.node(SURVIVOR)?.data_path().to_owned();
-    let while_it_runs = recover(&folder, &["--yes"])?;
+    let dir = cluster.node(SURVIVOR)?.data_path().to_owned();
+    let while_running = recover(&dir, &["--yes"])?;
     ensure!(
-        !while_it_runs.status.success(),
-        "it runs: {while_it_runs:?}"
+        !while_running.status.success(),
+        "recovery succeeded while the controller was running: {while_running:?}"
     );
     cluster.node_mut(SURVIVOR)?.terminate(TIMEOUT).await?;
 
-    let output = recover(&folder, &["--dry-run"])?;
+    let output = recover(&dir, &["--dry-run"])?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     ensure!(output.status.success(), "{output:?}");
     for part in [
@@ -111,14 +112,14 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     ] {
         ensure!(text.contains(part), "no {part:?} in {text}");
     }
-    let unconfirmed = recover(&folder, &[])?;
+    let unconfirmed = recover(&dir, &[])?;
     ensure!(unconfirmed.status.code() == Some(1), "{unconfirmed:?}");
-    let done = recover(&folder, &["--yes"])?;
-    ensure!(done.status.success(), "{done:?}");
-    let again = recover(&folder, &["--yes"])?;
+    let result = recover(&dir, &["--yes"])?;
+    ensure!(result.status.success(), "{result:?}");
+    let second_recovery = recover(&dir, &["--yes"])?;
     ensure!(
-        !again.status.success(),
-        "nothing is lost any more: {again:?}"
+        !second_recovery.status.success(),
+        "a second recovery succeeded: {second_recovery:?}"
     );
 
     cluster.restart(SURVIVOR).await?;
@@ -126,10 +127,10 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     for new in [1, 2] {
         join(cluster, &admin, new).await?;
     }
-    // The one that was left is not needed any more.
+    // The quorum no longer depends on the surviving controller.
     cluster.kill(SURVIVOR)?;
-    let another = admin.active_controller_other_than(3, TIMEOUT).await?;
-    ensure!(another < 3, "led by {another}");
+    let active = admin.active_controller_other_than(3, TIMEOUT).await?;
+    ensure!(active < 3, "led by {active}");
     admin.create_topic("after", 1, 3, &[]).await?;
     workload.wait_for_progress(20).await?;
     cluster.restart(SURVIVOR).await?;
@@ -137,14 +138,15 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The third controller has every change, so that nothing has to be lost here.
+/// Waits until controller 3 has applied every change, so that the recovery loses nothing.
 async fn wait_for_survivor_to_catch_up(cluster: &Cluster, admin: &Admin) -> Result<()> {
     let url = format!("http://{}/v1/quorum", cluster.node(SURVIVOR)?.address());
-    until("controller 3 to have all", TIMEOUT, async || {
-        let own = cluster.http().get(&url).send().await?.bytes().await?;
-        let own: trimaran_api::controller::QuorumStatus = serde_json::from_slice(&own)?;
+    until("controller 3 to catch up", TIMEOUT, async || {
+        let survivor_status = cluster.http().get(&url).send().await?.bytes().await?;
+        let survivor_status: trimaran_api::controller::QuorumStatus =
+            serde_json::from_slice(&survivor_status)?;
         let quorum = admin.quorum().await?;
-        Ok((own.applied_index >= quorum.applied_index).then_some(()))
+        Ok((survivor_status.applied_index >= quorum.applied_index).then_some(()))
     })
     .await
 }
@@ -167,7 +169,7 @@ async fn check_accepts_changes(
     })
     .await?;
     workload.wait_for_progress(20).await?;
-    // A leader that dies is replaced again.
+    // Leader failover works again.
     let leader = admin.partition(TOPIC, 0).await?.leader;
     let leader = NodeName::Broker(leader.context("no leader")?.0);
     cluster.kill(leader)?;
@@ -176,7 +178,7 @@ async fn check_accepts_changes(
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await
 }
 
-/// Starts a controller with an empty folder and makes it a voter.
+/// Starts a controller with an empty data directory and adds it as a voter.
 async fn join(cluster: &mut Cluster, admin: &Admin, id: u32) -> Result<()> {
     let node = cluster.node_mut(NodeName::Controller(id))?;
     let address = node.address().to_owned();
@@ -190,9 +192,9 @@ async fn join(cluster: &mut Cluster, admin: &Admin, id: u32) -> Result<()> {
     .await
 }
 
-fn recover(folder: &Path, flags: &[&str]) -> Result<Output> {
+fn recover(dir: &Path, flags: &[&str]) -> Result<Output> {
     let mut command = Command::new(find_binary("trimaran")?);
-    command.args(["quorum", "recover"]).arg(folder).args(flags);
-    let done = command.stdin(Stdio::null()).output();
-    done.context("cannot run trimaran")
+    command.args(["quorum", "recover"]).arg(dir).args(flags);
+    let result = command.stdin(Stdio::null()).output();
+    result.context("cannot run trimaran")
 }

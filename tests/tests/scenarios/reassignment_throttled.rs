@@ -41,14 +41,14 @@ fn throttled_by(setting: &str) {
 async fn run(cluster: &mut Cluster, setting: &str) -> Result<()> {
     let (rest, admin) = cluster.clients()?;
     for (topic, brokers) in [(MOVED, [1, 2]), (BUSY, [1, 3])] {
-        let both = [("min.insync.replicas", "2")];
-        admin.create_topic(topic, 1, 2, &both).await?;
-        let now = admin.partition(topic, 0).await?.replicas;
-        if !now.iter().map(|it| it.0).eq(brokers) {
+        let configs = [("min.insync.replicas", "2")];
+        admin.create_topic(topic, 1, 2, &configs).await?;
+        let replicas = admin.partition(topic, 0).await?.replicas;
+        if !replicas.iter().map(|it| it.0).eq(brokers) {
             admin.reassign(topic, 0, &brokers).await?;
         }
         admin.wait_for_replicas(topic, 0, &brokers, TIMEOUT).await?;
-        led_by_first(&admin, topic).await?;
+        make_broker_1_leader(&admin, topic).await?;
     }
     fill(&rest, MOVED, MOVED_RECORDS).await?;
     let base = format!("/v3/clusters/{}/broker-configs", admin.cluster_id().await?);
@@ -57,15 +57,18 @@ async fn run(cluster: &mut Cluster, setting: &str) -> Result<()> {
     ensure!(set.is_success(), "{set}");
     admin.reassign(MOVED, 0, &[1, 2, 3]).await?;
 
-    let began = Instant::now();
+    let started = Instant::now();
     fill(&rest, BUSY, BUSY_RECORDS).await?;
-    let took = began.elapsed().as_secs_f64();
+    let took = started.elapsed().as_secs_f64();
     let throttled = (BUSY_RECORDS * RECORD_BYTES / BYTES_PER_SECOND) as f64;
     ensure!(took < throttled / 2.0, "in-sync replicas took {took:.1} s");
     let busy = admin.partition(BUSY, 0).await?;
-    ensure!(busy.isr.len() == 2, "one fell out: {busy:?}");
+    ensure!(busy.isr.len() == 2, "a replica left the ISR: {busy:?}");
     let moved = admin.partition(MOVED, 0).await?;
-    ensure!(moved.isr.len() == 2, "nothing slowed the move: {moved:?}");
+    ensure!(
+        moved.isr.len() == 2,
+        "the reassignment was not throttled: {moved:?}"
+    );
 
     let unset = rest.delete(&format!("{base}/{setting}")).await?;
     ensure!(unset.is_success(), "{unset}");
@@ -73,7 +76,7 @@ async fn run(cluster: &mut Cluster, setting: &str) -> Result<()> {
     admin.wait_for_replicas(MOVED, 0, &all, TIMEOUT).await
 }
 
-async fn led_by_first(admin: &Admin, topic: &str) -> Result<()> {
+async fn make_broker_1_leader(admin: &Admin, topic: &str) -> Result<()> {
     let cluster = admin.cluster_id().await?;
     let path = format!("/v3/clusters/{cluster}/topics/{topic}/partitions/0/election");
     until(&format!("broker 1 to lead {topic}"), TIMEOUT, async || {

@@ -17,10 +17,10 @@ fn a_partition_moves_to_a_new_broker_and_nothing_is_lost() {
 
 #[test]
 fn reassignment_survives_source_and_target_failures() {
-    scenario(&ClusterSpec::new(3, 4), deaths);
+    scenario(&ClusterSpec::new(3, 4), run_with_failures);
 }
 
-/// The brokers of a partition, its leader first, and the one that has nothing of it.
+/// Returns the replicas of a partition, leader first, and the one broker that has no replica of it.
 fn hosts(partition: &PartitionStatus) -> Result<([u32; 3], u32)> {
     let leader = partition.leader.context("no leader")?.0;
     let mut hosts: Vec<u32> = partition.replicas.iter().map(|it| it.0).collect();
@@ -34,7 +34,7 @@ fn hosts(partition: &PartitionStatus) -> Result<([u32; 3], u32)> {
 }
 
 async fn run(cluster: &mut Cluster) -> Result<()> {
-    // It joins when the topic is there already.
+    // Stop broker 4, so that it joins after the topic has been created.
     let new = NodeName::Broker(4);
     cluster.node_mut(new)?.terminate(TIMEOUT).await?;
     let (_, admin) = cluster.clients()?;
@@ -49,8 +49,9 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         .await?;
 
     let topic = admin.topic(TOPIC).await?;
-    let is_without = |it: &&PartitionStatus| it.replicas.iter().all(|broker| broker.0 != 4);
-    let moving = topic.partitions.iter().find(is_without);
+    let is_not_on_new_broker =
+        |it: &&PartitionStatus| it.replicas.iter().all(|broker| broker.0 != 4);
+    let moving = topic.partitions.iter().find(is_not_on_new_broker);
     let moving = moving.context("every partition is on broker 4 already")?;
     let partition = moving.partition.0;
     let ([leader, second, third], _) = hosts(moving)?;
@@ -62,8 +63,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     workload.wait_for_progress(20).await?;
     // The reassignment removed the old replica, so its files must be deleted.
     let old = NodeName::Broker(leader);
-    let gone = format!("the old replica on {old} to be deleted");
-    trimaran_tests::until(&gone, TIMEOUT, async || {
+    let description = format!("the old replica on {old} to be deleted");
+    trimaran_tests::until(&description, TIMEOUT, async || {
         Ok(cluster
             .replica_dir(old, TOPIC, partition)
             .is_err()
@@ -74,7 +75,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     compare(cluster, partition, &to)
 }
 
-async fn deaths(cluster: &mut Cluster) -> Result<()> {
+async fn run_with_failures(cluster: &mut Cluster) -> Result<()> {
     // Two of four brokers die, and some partitions are on both.
     let plan = WorkloadPlan::new(TOPIC).config("min.insync.replicas", 1);
     let mut workload = Workload::start(cluster, plan).await?;
@@ -90,8 +91,8 @@ async fn deaths(cluster: &mut Cluster) -> Result<()> {
     admin.reassign(TOPIC, 0, &to).await?;
     cluster.kill(receiver)?;
     workload.wait_for_progress(20).await?;
-    let still = admin.partition(TOPIC, 0).await?;
-    ensure!(still.leader.is_some_and(|it| it.0 == leader), "{still:?}");
+    let status = admin.partition(TOPIC, 0).await?;
+    ensure!(status.leader.is_some_and(|it| it.0 == leader), "{status:?}");
     // The source broker dies too, and the next leader continues the replication.
     cluster.kill(NodeName::Broker(leader))?;
     workload.wait_for_progress(20).await?;

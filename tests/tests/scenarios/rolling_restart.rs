@@ -29,7 +29,7 @@ async fn restart_brokers_and_check_outcomes(cluster: &mut Cluster) -> Result<()>
     for round in 0..2 {
         for name in [1, 2, 3].map(NodeName::Broker) {
             let status = cluster.node_mut(name)?.terminate(TIMEOUT).await?;
-            ensure!(status.success(), "{name} ended with {status} on SIGTERM");
+            ensure!(status.success(), "{name} exited with {status} on SIGTERM");
             workload.wait_for_progress(10).await?;
             cluster.restart(name).await?;
             admin
@@ -53,7 +53,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let admin = workload.admin();
     for name in cluster.names() {
         let status = cluster.node_mut(name)?.terminate(TIMEOUT).await?;
-        ensure!(status.success(), "{name} ended with {status} on SIGTERM");
+        ensure!(status.success(), "{name} exited with {status} on SIGTERM");
         workload.wait_for_progress(10).await?;
         cluster.restart(name).await?;
         if matches!(name, NodeName::Broker(_)) {

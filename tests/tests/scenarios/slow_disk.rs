@@ -62,7 +62,7 @@ async fn describe_cluster_state(admin: &Admin, topic: &str) -> Result<String> {
     Ok(text)
 }
 
-/// Changes a setting that means nothing here.
+/// Changes a topic setting that does not affect the test, to force a metadata write.
 async fn change_topic(cluster: &Cluster, admin: &Admin, topic: &str, number: u64) -> Result<()> {
     let broker = admin.rest().any_broker();
     let cluster_id = admin.cluster_id().await?;

@@ -15,10 +15,10 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, find_binary, scenario};
 use trimaran_tests::until;
 use trimaran_types::{Offset, PartitionIndex};
 
-/// The topic from which superseded records may be gone.
+/// The compacted topic, in which superseded records may be missing.
 const COMPACTED: &str = "compacted";
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Where an archive is unpacked, in the cluster's folder.
+/// The subdirectory of the cluster's directory into which the archive is unpacked.
 const UNPACKED: &str = "stored";
 /// Maximum number of missing records listed in an error.
 const REPORTED_MAX: usize = 5;
@@ -76,7 +76,8 @@ fn open(format: u16, ending: &str) {
         let spec = ClusterSpec::three_and_three()
             .broker_setting("log.initial.task.delay.ms", 86_400_000)
             .broker_setting("offsets.retention.minutes", i32::MAX);
-        let mut cluster = Cluster::start_on(&spec, |cluster| unpack(cluster, archive)).await?;
+        let mut cluster =
+            Cluster::start_with_data(&spec, |cluster| unpack(cluster, archive)).await?;
         let outcome = read_and_write(&mut cluster, archive, format).await;
         if outcome.is_err() {
             cluster.keep_directory();
@@ -92,11 +93,11 @@ async fn read_and_write(cluster: &mut Cluster, archive: &str, format: u16) -> Re
         let end = expected.last().map_or(0, |record| record.offset + 1);
         let (topic, partition) = topic_partition;
         let what = format!("{topic}-{partition} to be readable up to {end}");
-        let found = until(&what, TIMEOUT, async || {
+        let actual = until(&what, TIMEOUT, async || {
             read(&rest, topic_partition, end).await
         })
         .await?;
-        missing.extend(differences(expected, &found));
+        missing.extend(differences(expected, &actual));
         let what = format!("a new record in {topic}-{partition}");
         until(&what, TIMEOUT, async || {
             append(&rest, topic_partition, end).await
@@ -168,35 +169,39 @@ async fn raise_level(rest: &Rest, stored_level: u16) -> Result<()> {
         let brokers = listed.brokers.into_iter();
         Ok(brokers.map(|broker| broker.kafka_address).collect())
     };
-    let early = addresses().await?;
+    let before_upgrade = addresses().await?;
     ensure!(
-        stored_level > 1 || early.iter().all(Option::is_none),
-        "{early:?}"
+        stored_level > 1 || before_upgrade.iter().all(Option::is_none),
+        "{before_upgrade:?}"
     );
     let raised: UpdateFeaturesResponse = rest.post(path, &json!({})).await?.success()?;
     ensure!(raised.to.0 >= 2, "{raised:?}");
-    until("every broker's address for Kafka", TIMEOUT, async || {
-        let all_there = addresses().await?.iter().all(Option::is_some);
-        Ok(all_there.then_some(()))
-    })
+    until(
+        "every broker to register its Kafka address",
+        TIMEOUT,
+        async || {
+            let all_registered = addresses().await?.iter().all(Option::is_some);
+            Ok(all_registered.then_some(()))
+        },
+    )
     .await
 }
 
-/// Puts each node's data where the cluster has it.
+/// Unpacks `archive` and moves each node's data into its data directory.
 fn unpack(cluster: &Cluster, archive: &str) -> Result<()> {
-    let folder = cluster.path().join(UNPACKED);
-    std::fs::create_dir(&folder)?;
+    let dir = cluster.path().join(UNPACKED);
+    std::fs::create_dir(&dir)?;
     let unpacked = Command::new("tar")
         .arg("-xzf")
         .arg(archives().join(archive))
         .arg("-C")
-        .arg(&folder)
+        .arg(&dir)
         .status()
         .context("tar cannot be run")?;
     ensure!(unpacked.success(), "tar cannot unpack {archive}");
     for name in cluster.names() {
         std::fs::rename(
-            folder.join("data").join(name.to_string()),
+            dir.join("data").join(name.to_string()),
             cluster.node(name)?.data_path(),
         )
         .with_context(|| format!("{archive} has no data of {name}"))?;
@@ -204,7 +209,7 @@ fn unpack(cluster: &Cluster, archive: &str) -> Result<()> {
     Ok(())
 }
 
-/// The expected records of each partition, in the order of their offsets.
+/// Returns the expected records of each partition, in offset order.
 fn expected(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Vec<StoredRecord>>> {
     let text = std::fs::read_to_string(cluster.path().join(UNPACKED).join("expected.ndjson"))?;
     let mut expected: BTreeMap<TopicPartition, Vec<StoredRecord>> = BTreeMap::new();
@@ -213,7 +218,10 @@ fn expected(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Vec<StoredReco
         let topic_partition = (record.topic.clone(), record.partition);
         expected.entry(topic_partition).or_default().push(record);
     }
-    ensure!(!expected.is_empty(), "the archive expects nothing");
+    ensure!(
+        !expected.is_empty(),
+        "the archive lists no expected records"
+    );
     Ok(expected)
 }
 
@@ -221,7 +229,7 @@ fn archives() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("data/stored")
 }
 
-/// Every record of a partition below `end`; none while it is not readable that far.
+/// Reads a partition up to `end`. Fails if its end offset is still below `end`.
 async fn read(
     rest: &Rest,
     (topic, partition): &TopicPartition,
@@ -229,7 +237,7 @@ async fn read(
 ) -> Result<Option<BTreeMap<i64, StoredRecord>>> {
     let bounds = end_offset(rest, rest.any_broker(), topic, PartitionIndex(*partition)).await?;
     ensure!(bounds.end_offset >= Offset(end), "{bounds:?}");
-    let mut found = BTreeMap::new();
+    let mut actual = BTreeMap::new();
     let mut position = bounds.beginning_offset.0;
     while position < end {
         let query = format!("offset={position}&timeout=0&max_bytes=4000000");
@@ -237,18 +245,18 @@ async fn read(
         let records: Vec<StoredRecord> = rest.get(&path).await?.success()?;
         let Some(last) = records.last() else { break };
         position = last.offset + 1;
-        found.extend(records.into_iter().map(|record| (record.offset, record)));
+        actual.extend(records.into_iter().map(|record| (record.offset, record)));
     }
-    Ok(Some(found))
+    Ok(Some(actual))
 }
 
 /// Describes each expected record that is missing or changed.
-fn differences(expected: &[StoredRecord], found: &BTreeMap<i64, StoredRecord>) -> Vec<String> {
+fn differences(expected: &[StoredRecord], actual: &BTreeMap<i64, StoredRecord>) -> Vec<String> {
     let newest: BTreeMap<&Option<String>, i64> = expected
         .iter()
         .map(|record| (&record.key, record.offset))
         .collect();
-    let difference = |record: &StoredRecord| match found.get(&record.offset) {
+    let difference = |record: &StoredRecord| match actual.get(&record.offset) {
         Some(same) if same == record => None,
         Some(other) => Some(format!("{record:?} is now {other:?}")),
         None if record.topic == COMPACTED && newest[&record.key] != record.offset => None,

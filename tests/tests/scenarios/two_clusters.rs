@@ -22,7 +22,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut other = Cluster::start(&ClusterSpec::new(3, 4)).await?;
     let rest = Rest::new(other.http().clone(), other.broker_addresses(), 1)?;
     let theirs = Admin::new(rest).cluster_id().await?;
-    ensure!(ours != theirs, "two clusters drew one id");
+    ensure!(ours != theirs, "both clusters generated the same id");
 
     let outcome = async {
         other.stop_all().await?;
@@ -55,17 +55,21 @@ async fn foreign_broker(cluster: &Cluster, other: &mut Cluster, ids: [&str; 2]) 
     let status = node.wait_for_exit(TIMEOUT).await?;
     ensure!(
         !status.success(),
-        "a broker of another cluster ended with success"
+        "a broker of another cluster exited successfully"
     );
     let log = node.log();
     let logs_both_ids = log
         .lines()
         .any(|line| ids.iter().all(|id| line.contains(id)));
-    ensure!(logs_both_ids, "no line of its log names both clusters");
+    ensure!(
+        logs_both_ids,
+        "the broker logged no line with both cluster ids"
+    );
     Ok(())
 }
 
-/// The other cluster's controller 3, with its disk, under the configuration of ours.
+/// Starts controller 3 of the other cluster with its own data and this cluster's configuration, and
+/// checks that it is rejected.
 async fn foreign_controller(
     cluster: &mut Cluster,
     other: &mut Cluster,
@@ -80,16 +84,19 @@ async fn foreign_controller(
     let data = node.data_path().display().to_string();
     node.use_config(config);
     node.add_arguments(set("metadata.log.dir", &data));
-    let seen_before = node.log().len();
+    let log_length_before = node.log().len();
     node.start()?;
     let http = cluster.http().clone();
     until(
         "the controller of another cluster to be rejected",
         TIMEOUT,
         async || {
-            ensure!(is_ready(&http, &address).await.is_err(), "it became ready");
+            ensure!(
+                is_ready(&http, &address).await.is_err(),
+                "the controller of another cluster became ready"
+            );
             let log = node.log();
-            let new_lines = log.get(seen_before..).unwrap_or_default();
+            let new_lines = log.get(log_length_before..).unwrap_or_default();
             Ok(ids.iter().all(|id| new_lines.contains(id)).then_some(()))
         },
     )

@@ -50,14 +50,17 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
             "a leader was elected without permission: {status:?}"
         );
     }
-    by_command(cluster, &admin).await?;
-    by_setting(&rest, &admin).await?;
+    elect_by_command(cluster, &admin).await?;
+    elect_by_setting(&rest, &admin).await?;
 
     // The complete replica returns as a follower.
     cluster.restart(NodeName::Broker(3)).await?;
     for (topic, ends) in [(BY_COMMAND, 2..=2), (BY_SETTING, 1..=2)] {
         let offset = append(&rest, topic).await?;
-        ensure!(ends.contains(&offset), "{topic} goes on at {offset}");
+        ensure!(
+            ends.contains(&offset),
+            "{topic} continues at unexpected offset {offset}"
+        );
         admin.wait_for_full_isr(topic, TIMEOUT).await?;
         let all = [1, 2, 3].map(NodeName::Broker);
         let compared = async || cluster.compare_partition(topic, 0, &all).map(Some);
@@ -66,16 +69,17 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Broker 2 has more than broker 1, though the latter is the first replica or was started first.
-async fn by_command(cluster: &Cluster, admin: &Admin) -> Result<()> {
+/// Runs an unclean election with the CLI. Broker 2 must win because its log is longer, even though
+/// broker 1 started first and may be the preferred replica.
+async fn elect_by_command(cluster: &Cluster, admin: &Admin) -> Result<()> {
     let server = format!("http://{}", cluster.node(NodeName::Broker(1))?.address());
     let partition = format!("{BY_COMMAND}-0");
     let elect = |flags: &[&str], succeeds: bool| {
         let mut command = Command::new(find_binary("trimaran")?);
         command.args(["--server", &server, "--output", "json", "elect", &partition]);
-        let done = command.args(flags).stdin(Stdio::null()).output()?;
-        ensure!(done.status.success() == succeeds, "{flags:?}: {done:?}");
-        let elected: Value = serde_json::from_slice(&done.stdout)?;
+        let output = command.args(flags).stdin(Stdio::null()).output()?;
+        ensure!(output.status.success() == succeeds, "{flags:?}: {output:?}");
+        let elected: Value = serde_json::from_slice(&output.stdout)?;
         elected
             .get(0)
             .cloned()
@@ -96,7 +100,7 @@ async fn by_command(cluster: &Cluster, admin: &Admin) -> Result<()> {
     // reported.
     let election = elect(&["--unclean", &partition], false)?;
     ensure!(expected(&election), "{election}");
-    leads_alone(admin, BY_COMMAND, &[2]).await?;
+    wait_for_leader_among(admin, BY_COMMAND, &[2]).await?;
     let other = admin.partition(BY_SETTING, 0).await?;
     ensure!(
         other.leader.is_none(),
@@ -110,7 +114,7 @@ async fn by_command(cluster: &Cluster, admin: &Admin) -> Result<()> {
     Ok(())
 }
 
-async fn by_setting(rest: &Rest, admin: &Admin) -> Result<()> {
+async fn elect_by_setting(rest: &Rest, admin: &Admin) -> Result<()> {
     let topics = format!("/v3/clusters/{}/topics", admin.cluster_id().await?);
     let setting = json!({ "data": [
         { "name": "unclean.leader.election.enable", "value": "true" }
@@ -118,10 +122,10 @@ async fn by_setting(rest: &Rest, admin: &Admin) -> Result<()> {
     let path = format!("{topics}/{BY_SETTING}/configs:alter");
     let altered = rest.post(&path, &setting).await?;
     ensure!(altered.is_success(), "{altered}");
-    leads_alone(admin, BY_SETTING, &[1, 2]).await
+    wait_for_leader_among(admin, BY_SETTING, &[1, 2]).await
 }
 
-async fn leads_alone(admin: &Admin, topic: &str, leaders: &[u32]) -> Result<()> {
+async fn wait_for_leader_among(admin: &Admin, topic: &str, leaders: &[u32]) -> Result<()> {
     until(&format!("a leader of {topic}"), TIMEOUT, async || {
         let status = admin.partition(topic, 0).await?;
         let leader = status.leader.unwrap_or(BrokerId(0));
@@ -131,7 +135,7 @@ async fn leads_alone(admin: &Admin, topic: &str, leaders: &[u32]) -> Result<()> 
     .await
 }
 
-/// Appends a record until it is acknowledged; its offset.
+/// Retries an append until it is acknowledged, and returns its offset.
 async fn append(rest: &Rest, topic: &str) -> Result<i64> {
     let record = json!({ "records": [{ "value": "AAAA" }] });
     let path = format!("/topics/{topic}/partitions/0");

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::workspace::{metadata, root};
 
-/// An entry of the workspace's list.
+/// An entry of `[workspace.dependencies]`.
 struct WorkspaceDependency {
     name: String,
-    /// Whether a comment stands above it.
+    /// Whether the preceding line is a comment.
     is_explained: bool,
 }
 

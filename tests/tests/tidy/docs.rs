@@ -14,11 +14,16 @@ struct Page {
 
 fn pages() -> Vec<Page> {
     let mut pages = Vec::new();
-    for folder in ["", "deploy", "docs", "docs/adr"] {
-        for entry in std::fs::read_dir(root().join(folder)).expect("a folder of pages") {
-            let path = entry.expect("an entry of a folder").path();
+    for dir in ["", "deploy", "docs", "docs/adr"] {
+        for entry in
+            std::fs::read_dir(root().join(dir)).expect("the docs directory should be readable")
+        {
+            let path = entry
+                .expect("the directory entry should be readable")
+                .path();
             if path.extension().is_some_and(|extension| extension == "md") {
-                let text = std::fs::read_to_string(&path).expect("a page is text");
+                let text =
+                    std::fs::read_to_string(&path).expect("the page should be readable UTF-8");
                 pages.push(Page { path, text });
             }
         }
@@ -28,10 +33,10 @@ fn pages() -> Vec<Page> {
 }
 
 fn page(name: &str) -> String {
-    std::fs::read_to_string(root().join(name)).expect("a page is there")
+    std::fs::read_to_string(root().join(name)).expect("the file should be readable")
 }
 
-/// The code spans of a text, without its blocks of code.
+/// Returns the inline code spans of `text`, skipping fenced code blocks.
 fn code_spans(text: &str) -> impl Iterator<Item = &str> {
     let outside = text.split("```").step_by(2);
     outside.flat_map(|prose| prose.split('`').skip(1).step_by(2))
@@ -118,8 +123,8 @@ fn messages_quoted_in_the_guide_exist_in_the_source() {
         .split_once("## What to do when")
         .expect("the guide has this table");
     let (table, _) = rest.split_once("\n## ").expect("another section follows");
-    let seen = table.lines().filter_map(|row| row.split(" | ").next());
-    let messages: Vec<&str> = seen
+    let symptoms = table.lines().filter_map(|row| row.split(" | ").next());
+    let messages: Vec<&str> = symptoms
         .flat_map(|cell| cell.split('"').skip(1).step_by(2))
         .collect();
     assert!(!messages.is_empty(), "the table quotes no message");

@@ -5,12 +5,12 @@
 
 use super::sources::{Source, sources};
 
-/// Longest body, in lines that are neither blank nor comments.
+/// Maximum lines in a function body, excluding blank lines and comments.
 const FUNCTION_LINES_MAX: usize = 70;
 
 /// Functions exempt from the limit, as `path: name`. Do not add entries.
 const EXCEPTIONS: &[&str] = &[
-    // Tables of cases: data, one row a rule.
+    // These functions are tables of test cases.
     "controller/src/decide/brokers/control_state.rs: transitions_match_the_kip_631_state_table",
     "controller/src/decide/partitions/alter/alter_test.rs: each_invalid_alteration_returns_its_error",
     "metadata/src/properties_test.rs: record",
@@ -27,7 +27,7 @@ struct Function {
 #[test]
 fn no_function_is_too_long() {
     let mut long = Vec::new();
-    let mut known = Vec::new();
+    let mut exempt = Vec::new();
     for source in sources() {
         for function in functions(&source) {
             let name = format!("{}: {}", source.path.display(), function.name);
@@ -35,7 +35,7 @@ fn no_function_is_too_long() {
                 continue;
             }
             if EXCEPTIONS.contains(&name.as_str()) {
-                known.push(name);
+                exempt.push(name);
             } else {
                 long.push(format!("{name} has {} lines", function.lines));
             }
@@ -48,7 +48,7 @@ fn no_function_is_too_long() {
     );
     let stale: Vec<_> = EXCEPTIONS
         .iter()
-        .filter(|name| !known.iter().any(|it| it == *name))
+        .filter(|name| !exempt.iter().any(|it| it == *name))
         .collect();
     assert!(
         stale.is_empty(),
@@ -76,7 +76,7 @@ fn functions(source: &Source) -> Vec<Function> {
     functions
 }
 
-/// The name of the function that begins in `line`.
+/// Returns the name of the function declared on `line`, if any.
 fn function_name(line: &str) -> Option<String> {
     let mut words = line.split_whitespace();
     let first_other = words.find(|word| {
@@ -90,7 +90,7 @@ fn function_name(line: &str) -> Option<String> {
     Some(rest.split(['(', '<']).next()?.to_owned())
 }
 
-/// The lines between the braces of the function whose signature begins `lines`.
+/// Returns the body of the function whose signature starts at the first of `lines`.
 fn body<'a>(lines: &'a [&'a str], indent: usize) -> Option<&'a [&'a str]> {
     let opens = lines
         .iter()
@@ -114,9 +114,9 @@ fn functions_are_found_and_measured() {
         path: "x.rs".into(),
         text: text.to_owned(),
     };
-    let found: Vec<(String, usize)> = functions(&source)
+    let measured: Vec<(String, usize)> = functions(&source)
         .into_iter()
         .map(|it| (it.name, it.lines))
         .collect();
-    assert_eq!(found, [("one".to_owned(), 1), ("two".to_owned(), 5)]);
+    assert_eq!(measured, [("one".to_owned(), 1), ("two".to_owned(), 5)]);
 }

@@ -1,6 +1,7 @@
 //! Failures known from real clusters, each with the tests that guard against it.
 //!
-//! Rename a test here too. This check fails if a listed test no longer exists.
+//! When you rename one of these tests, update the list. The check fails if a listed test no longer
+//! exists.
 
 use super::sources::{Source, sources};
 
@@ -59,7 +60,7 @@ const HAZARDS: &[(&str, &[&str])] = &[
         "a recreated topic receives operations meant for the deleted one",
         &[
             "deleted_topic_can_be_recreated_with_the_same_name",
-            "a_topic_that_went_while_the_broker_was_down_is_deleted_at_its_start",
+            "topic_deleted_during_downtime_is_removed_at_startup",
         ],
     ),
     (
@@ -76,7 +77,7 @@ const HAZARDS: &[(&str, &[&str])] = &[
     ),
     (
         "records are deleted up to the middle of a batch, and a follower rejects the batch",
-        &["a_new_replica_begins_inside_a_batch_if_the_leader_does"],
+        &["new_replica_adopts_a_log_start_offset_inside_a_batch"],
     ),
     (
         "compaction removes a producer's last batch, or records that an open transaction may \
@@ -88,7 +89,7 @@ const HAZARDS: &[(&str, &[&str])] = &[
     ),
     (
         "a busy controller processes heartbeats late and fences all brokers at once",
-        &["the_longest_silent_one_in_service_is_overdue"],
+        &["oldest_expired_returns_unfenced_broker_with_oldest_contact"],
     ),
     (
         "a broker is unfenced, or loses its registration, while it is still recovering its logs",
@@ -124,8 +125,8 @@ fn every_hazard_has_its_tests() {
 fn has_test(source: &Source, name: &str) -> bool {
     let head = format!("fn {name}(");
     let lines: Vec<&str> = source.text.lines().collect();
-    let mut found = (0..lines.len()).filter(|at| lines[*at].contains(&head));
-    found.any(|at| {
+    let mut definitions = (0..lines.len()).filter(|at| lines[*at].contains(&head));
+    definitions.any(|at| {
         let above = lines[..at].iter().rev();
         let mut attributes = above.take_while(|line| line.trim().starts_with("#["));
         attributes.any(|line| line.contains("test]") || line.contains("::test("))
@@ -138,17 +139,17 @@ fn has_test_matches_only_test_functions() {
         path: "x.rs".into(),
         text: text.to_owned(),
     };
-    for runs in [
+    for test_source in [
         "#[test]\nfn it() {}",
         "#[tokio::test]\n#[ignore]\nasync fn it() {}",
     ] {
-        assert!(has_test(&source(runs), "it"), "{runs}");
+        assert!(has_test(&source(test_source), "it"), "{test_source}");
     }
-    for idle in [
+    for other_source in [
         "fn it() {}",
         "#[test]\nfn its() {}",
         "#[test]\nfn a() {}\nfn it() {}",
     ] {
-        assert!(!has_test(&source(idle), "it"), "{idle}");
+        assert!(!has_test(&source(other_source), "it"), "{other_source}");
     }
 }

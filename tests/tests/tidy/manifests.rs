@@ -1,9 +1,9 @@
-//! Every crate opts into the workspace's lints and stays out of registries.
+//! Checks that every crate inherits the workspace lints and sets `publish = false`.
 
 use super::workspace::metadata;
 
 #[test]
-fn every_crate_takes_the_lints_of_the_workspace() {
+fn every_crate_inherits_workspace_lints_and_is_unpublished() {
     let metadata = metadata();
     for package in metadata.workspace_packages() {
         let manifest = std::fs::read_to_string(&package.manifest_path).expect("a manifest");
@@ -13,7 +13,7 @@ fn every_crate_takes_the_lints_of_the_workspace() {
             .any(|pair| pair == ["[lints]", "workspace = true"]);
         assert!(
             opted,
-            "{} does not take the workspace's lints",
+            "{} does not inherit the workspace lints",
             package.name
         );
         assert!(

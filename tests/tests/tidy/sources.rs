@@ -8,20 +8,20 @@ use super::workspace::{metadata, root};
 pub(crate) struct Source {
     /// The path relative to the workspace root.
     pub(crate) path: PathBuf,
-    /// Its text.
+    /// The file's contents.
     pub(crate) text: String,
 }
 
-/// Every `.rs` file below every member's folder.
+/// Returns every `.rs` file of every workspace member.
 pub(crate) fn sources() -> Vec<Source> {
     let metadata = metadata();
     let mut sources = Vec::new();
     for package in metadata.workspace_packages() {
-        let folder = package
+        let dir = package
             .manifest_path
             .parent()
-            .expect("a manifest lies in a folder");
-        collect(folder.as_std_path(), &mut sources);
+            .expect("a manifest should have a parent directory");
+        collect(dir.as_std_path(), &mut sources);
     }
     assert!(
         sources.len() > 50,
@@ -31,15 +31,18 @@ pub(crate) fn sources() -> Vec<Source> {
     sources
 }
 
-fn collect(folder: &Path, sources: &mut Vec<Source>) {
-    for entry in std::fs::read_dir(folder).expect("a folder of the workspace") {
-        let path = entry.expect("an entry of the workspace").path();
+fn collect(dir: &Path, sources: &mut Vec<Source>) {
+    for entry in std::fs::read_dir(dir).expect("the source directory should be readable") {
+        let path = entry
+            .expect("the directory entry should be readable")
+            .path();
         if path.is_dir() {
             if path.file_name().is_some_and(|name| name != "target") {
                 collect(&path, sources);
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = std::fs::read_to_string(&path).expect("a source file is text");
+            let text =
+                std::fs::read_to_string(&path).expect("the source file should be readable UTF-8");
             let path = path.strip_prefix(root()).unwrap_or(&path).to_owned();
             sources.push(Source { path, text });
         }

@@ -23,11 +23,11 @@ const BANNED: &[(&str, &str)] = &[
     (concat!("db", "g!("), "for local debugging only"),
     (
         concat!("#[al", "low("),
-        "use #[expect(.., reason)], which ends when its reason ends",
+        "use #[expect(.., reason)], which warns once it is no longer needed",
     ),
     (
         concat!("#![al", "low("),
-        "use #[expect(.., reason)], which ends when its reason ends",
+        "use #[expect(.., reason)], which warns once it is no longer needed",
     ),
     (concat!("FIX", "ME"), "open an issue"),
     (concat!("TO", "DO"), "open an issue"),
@@ -85,11 +85,11 @@ fn no_file_has_a_vague_name() {
 
 #[test]
 fn no_banned_word_is_used() {
-    let mut found = Vec::new();
+    let mut violations = Vec::new();
     for source in sources() {
         for (number, line) in source.text.lines().enumerate() {
             for (word, why) in BANNED.iter().filter(|(word, _)| line.contains(word)) {
-                found.push(format!(
+                violations.push(format!(
                     "{}:{}: {word} ({why})",
                     source.path.display(),
                     number + 1
@@ -97,5 +97,5 @@ fn no_banned_word_is_used() {
             }
         }
     }
-    assert!(found.is_empty(), "{}", found.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }

@@ -6,19 +6,20 @@ use cargo_metadata::{Metadata, MetadataCommand, Package};
 
 /// Returns the workspace's root directory.
 pub(crate) fn root() -> PathBuf {
-    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
-    own.parent()
-        .expect("this crate lies in the workspace's folder")
+    let crate_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+    crate_dir
+        .parent()
+        .expect("this crate should be inside the workspace directory")
         .to_owned()
 }
 
-/// The members and their dependencies, as their manifests name them.
+/// Returns the workspace members and their declared dependencies.
 pub(crate) fn metadata() -> Metadata {
     MetadataCommand::new()
         .manifest_path(root().join("Cargo.toml"))
         .no_deps()
         .exec()
-        .expect("cargo describes its own workspace")
+        .expect("cargo metadata should succeed")
 }
 
 /// Returns a member's name without the `trimaran-` prefix.

@@ -65,7 +65,7 @@ pub struct TopicConfigFailure {
 pub struct PartitionOffsetsData {
     /// `KafkaPartitionWithOffsets`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,

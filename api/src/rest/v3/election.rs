@@ -26,7 +26,7 @@ pub struct ElectionBody {
 pub struct ElectionData {
     /// `KafkaLeaderElection`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,

@@ -63,7 +63,7 @@ pub struct GroupOverview {
 pub struct GroupData {
     /// `KafkaConsumerGroup`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster id.
     pub cluster_id: ClusterId,
@@ -107,7 +107,7 @@ pub enum MemberProtocolV3 {
 pub struct GroupMemberData {
     /// `KafkaConsumer`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -138,7 +138,7 @@ pub struct GroupMemberData {
 pub struct MemberAssignmentData {
     /// `KafkaConsumerAssignment`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -161,7 +161,7 @@ pub struct MemberAssignmentData {
 pub struct LagData {
     /// `KafkaConsumerLag`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -192,7 +192,7 @@ pub struct LagData {
 pub struct LagSummaryData {
     /// `KafkaConsumerGroupLagSummary`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -227,7 +227,7 @@ pub struct GroupOffsetData {
     pub next_offset: Offset,
     /// Client metadata stored with the offset.
     pub metadata: String,
-    /// When it was committed, in milliseconds.
+    /// The commit timestamp in milliseconds.
     pub committed_at: Timestamp,
 }
 

@@ -56,7 +56,7 @@ pub struct PlannedReassignment {
 pub struct ReassignmentData {
     /// `KafkaReassignment`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster id.
     pub cluster_id: ClusterId,
@@ -78,6 +78,6 @@ pub struct ReassignmentData {
     /// replicated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seconds_left: Option<u64>,
-    /// All replicas.
+    /// Link to the partition's replicas.
     pub replicas: Link,
 }

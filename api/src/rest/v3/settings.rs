@@ -19,7 +19,7 @@ pub enum ConfigSource {
     DynamicDefaultBrokerConfig,
     /// Set in the broker's configuration file.
     StaticBrokerConfig,
-    /// Built in.
+    /// The built-in default.
     DefaultConfig,
 }
 
@@ -30,7 +30,7 @@ pub struct ConfigSynonym {
     pub name: String,
     /// The value in that source.
     pub value: Option<String>,
-    /// Where it is set.
+    /// The source that defines this value.
     pub source: ConfigSource,
 }
 
@@ -68,7 +68,7 @@ impl SettingData {
     ) -> Self {
         let source = synonyms
             .first()
-            .map_or(ConfigSource::DefaultConfig, |nearest| nearest.source);
+            .map_or(ConfigSource::DefaultConfig, |effective| effective.source);
         Self {
             name,
             value,
@@ -87,7 +87,7 @@ impl SettingData {
 pub struct TopicConfigData {
     /// `KafkaTopicConfig`.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster id.
     pub cluster_id: ClusterId,
@@ -103,7 +103,7 @@ pub struct TopicConfigData {
 pub struct BrokerConfigData {
     /// `KafkaBrokerConfig`, or `KafkaClusterConfig` for a cluster-wide setting.
     pub kind: String,
-    /// Links.
+    /// The resource's URL and name.
     pub metadata: Metadata,
     /// The cluster.
     pub cluster_id: ClusterId,
@@ -148,7 +148,7 @@ pub struct AlterConfigEntry {
     /// The new value; omitted for `DELETE`. Numbers and booleans are converted to strings.
     #[serde(default, deserialize_with = "lenient::setting_value")]
     pub value: Option<String>,
-    /// Default `SET`.
+    /// The operation to apply. Defaults to `SET`.
     #[serde(default, deserialize_with = "lenient::or_default")]
     pub operation: ConfigOperation,
 }

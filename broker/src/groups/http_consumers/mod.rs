@@ -1,16 +1,18 @@
-//! HTTP consumers: members that send no heartbeats of their own, because what speaks for them is a
-//! client that comes by now and then.
+//! HTTP consumers: group members that send no heartbeats, because their clients connect only
+//! intermittently.
 //!
-//! The coordinator keeps them: how they read, what they want, where they stand. It sends their
-//! heartbeats itself, at once, so a rebalance among them is over before anybody is answered. All of it
-//! is in the groups' log, so a consumer goes on under its id wherever its group is coordinated.
+//! The coordinator holds each consumer's settings, subscription and positions. It generates their
+//! heartbeats without delay, so a rebalance among HTTP consumers completes before any response is
+//! sent. This state is persisted in the groups' log, so a consumer keeps its id when its group
+//! moves to another coordinator.
 //!
-//! Two kinds of state are persisted, and must not be confused. A *commit* stores an offset for the group, and
-//! every later member sees it. A *checkpoint* stores the consumer instance with its positions, and only serves
-//! to continue that instance at another coordinator.
+//! Two kinds of state are persisted, and must not be confused. A *commit* stores an offset for the
+//! group, and every later member sees it. A *checkpoint* stores the consumer instance with its
+//! positions, and is used only to resume that instance on another coordinator.
 //!
-//! A poll acknowledges the records of the previous poll, and automatic commits cover only acknowledged records.
-//! A stream acknowledges nothing, so its records are committed only on request.
+//! A poll acknowledges the records of the previous poll, and automatic commits cover only
+//! acknowledged records. A stream acknowledges nothing, so its records are committed only on
+//! request.
 
 mod consumer;
 mod lifecycle;
@@ -84,11 +86,11 @@ impl HttpConsumers {
 
     fn names(&self) -> Vec<ConsumerName> {
         let group_names = |(group, consumers): (&GroupId, &BTreeMap<String, HttpConsumer>)| {
-            let of_group = consumers.keys().map(|instance| ConsumerName {
+            let names_in_group = consumers.keys().map(|instance| ConsumerName {
                 group: group.clone(),
                 instance: instance.clone(),
             });
-            of_group.collect::<Vec<_>>()
+            names_in_group.collect::<Vec<_>>()
         };
         self.by_group.iter().flat_map(group_names).collect()
     }
@@ -101,7 +103,7 @@ impl HttpConsumers {
         self.by_group.get_mut(&name.group)?.get_mut(&name.instance)
     }
 
-    /// Notes that a request has just used this consumer.
+    /// Records that a request has just used this consumer.
     fn mark_used(&mut self, name: &ConsumerName) {
         if self.recently_used.last() != Some(name) {
             self.recently_used.push(name.clone());
@@ -147,8 +149,8 @@ impl HttpConsumers {
 
     /// Recomputes the earliest expiry time. Later requests can only postpone it.
     fn recompute_next_expiry(&mut self) {
-        let all = self.by_group.values().flat_map(BTreeMap::values);
-        self.next_expiry = all.map(HttpConsumer::expires_at).min();
+        let consumers = self.by_group.values().flat_map(BTreeMap::values);
+        self.next_expiry = consumers.map(HttpConsumer::expires_at).min();
     }
 }
 

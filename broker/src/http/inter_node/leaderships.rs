@@ -1,4 +1,4 @@
-//! A leader asks whether this broker's metadata shows that the leader was replaced.
+//! Handles a leader's request to check whether this broker's metadata shows a newer leader.
 
 use axum::Json;
 use axum::extract::Query;
@@ -17,8 +17,10 @@ pub(super) async fn leaderships(
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let image = service.image();
     let newer = (image.position.next_offset > query.metadata_end).then(|| {
-        let led = image.partitions_led_by(query.leader);
-        led.map(|it| (it.id(), it.state.leader_epoch)).collect()
+        let led_partitions = image.partitions_led_by(query.leader);
+        led_partitions
+            .map(|partition| (partition.id(), partition.state.leader_epoch))
+            .collect()
     });
     Ok(Json(LeadershipsResponse { newer }))
 }

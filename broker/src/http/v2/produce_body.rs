@@ -32,7 +32,10 @@ pub(super) fn parse(body: &[u8], format: EmbeddedFormat) -> Result<Vec<Draft<'_>
             |record_error| record_error.to_api_error(None),
         )
     })?;
-    let BoundedList { items: kept, count } = body.records;
+    let BoundedList {
+        items: records,
+        count,
+    } = body.records;
     if count == 0 {
         return Err(ApiError::new(
             422,
@@ -45,7 +48,8 @@ pub(super) fn parse(body: &[u8], format: EmbeddedFormat) -> Result<Vec<Draft<'_>
             format!("the request has {count} records, the limit is {REQUEST_RECORDS_MAX}"),
         ));
     }
-    kept.into_iter()
+    records
+        .into_iter()
         .enumerate()
         .map(|(index, record)| {
             record
@@ -70,7 +74,7 @@ struct RecordJson<'a> {
     timestamp: Option<&'a RawValue>,
     headers: Option<&'a RawValue>,
     /// The first unknown field of the record.
-    unknown: Option<String>,
+    unknown_field: Option<String>,
 }
 
 /// The allowed fields of a record. The last two are not in Confluent's API, but other REST proxies
@@ -159,7 +163,7 @@ impl<'de> Deserialize<'de> for RecordJson<'de> {
                         RecordField::Headers => (&mut record.headers, 4, "headers"),
                         RecordField::Other(name) => {
                             map.next_value::<IgnoredAny>()?;
-                            record.unknown.get_or_insert(name);
+                            record.unknown_field.get_or_insert(name);
                             continue;
                         }
                     };
@@ -186,7 +190,7 @@ struct HeaderJson<'a> {
 
 impl<'a> RecordJson<'a> {
     fn into_draft(self, format: EmbeddedFormat) -> Result<Draft<'a>, RecordError> {
-        if let Some(name) = self.unknown {
+        if let Some(name) = self.unknown_field {
             return Err(RecordError::unknown_field(&name, RECORD_FIELDS));
         }
         let draft = Draft {
@@ -221,7 +225,7 @@ fn decode_key(
 
 /// Returns the bytes to store for a key or value. JSON is stored exactly as it was sent.
 fn decode_embedded<'a>(
-    what: &'static str,
+    field_name: &'static str,
     raw: Option<&'a RawValue>,
     format: EmbeddedFormat,
 ) -> Result<Option<Cow<'a, [u8]>>, RecordError> {
@@ -229,13 +233,13 @@ fn decode_embedded<'a>(
     let bytes = match format {
         EmbeddedFormat::Json => Cow::Borrowed(raw.get().as_bytes()),
         EmbeddedFormat::Text => {
-            string_bytes(raw).ok_or_else(|| malformed(what, "expected a JSON string"))?
+            string_bytes(raw).ok_or_else(|| malformed(field_name, "expected a JSON string"))?
         }
         EmbeddedFormat::Binary => {
             let decoded = string(raw).and_then(|text| decode_base64(&text));
             Cow::Owned(decoded.ok_or_else(|| {
                 malformed(
-                    what,
+                    field_name,
                     "it is not a base64 string; for JSON values send \
                      Content-Type: application/vnd.kafka.json.v2+json",
                 )

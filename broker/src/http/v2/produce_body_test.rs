@@ -158,7 +158,7 @@ fn json_keys_are_canonicalised_and_values_are_not() {
 
 #[test]
 fn each_invalid_body_has_its_error_code_and_message() {
-    let many = format!(
+    let too_many_records = format!(
         r#"{{"records":[{}]}}"#,
         vec!["{}"; REQUEST_RECORDS_MAX + 1].join(",")
     );
@@ -184,7 +184,7 @@ fn each_invalid_body_has_its_error_code_and_message() {
         ),
         (r#"{"records":[]}"#, JSON, 422, "empty"),
         ("{}", JSON, 422, "empty"),
-        (&many, JSON, 422, "10000"),
+        (&too_many_records, JSON, 422, "10000"),
         (&deep, JSON, 400, ""),
         (&deep_object, JSON, 400, ""),
         (&headers, JSON, 422, "1000"),

@@ -9,7 +9,7 @@ use trimaran_api::controller::AlterTopicConfigsRequest;
 use trimaran_api::rest::{
     AlterTopicsConfigsBody, TopicConfigChanges, TopicConfigFailure, TopicConfigFailures,
 };
-use trimaran_metadata::settings::{foreign_setting, topic_setting};
+use trimaran_metadata::settings::{removed_setting, topic_setting};
 use trimaran_types::TopicName;
 
 use super::cluster_request::ClusterRequest;
@@ -97,7 +97,7 @@ async fn apply_changes(
         configs: changes.entries.clone(),
         validate_only: changes.validate_only,
     };
-    let exists = |name: &str| topic_setting(name).is_some() || foreign_setting(name).is_some();
+    let exists = |name: &str| topic_setting(name).is_some() || removed_setting(name).is_some();
     let changed = alter_topic_configs(service, topic, &request).await;
     changed.map_err(|error| changes.adjust_error(error, exists))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use trimaran_api::rest::{ConfigSource, SettingData};
-use trimaran_metadata::settings::{ValueType, about, broker_setting, value_type};
+use trimaran_metadata::settings::{ValueType, broker_setting, descriptions, value_type};
 
 use super::config_resource::{ConfigResource, ResolvedResource};
 use crate::http::setting_values::{TopicInheritance, UNLIMITED};
@@ -150,7 +150,8 @@ fn write_setting(reply: &mut Writer, version: i16, setting: &SettingData, includ
     });
     if version >= 3 {
         reply.i8(type_id(value_type(&setting.name)));
-        let documentation = about::description(&setting.name).filter(|_| include.documentation);
+        let documentation =
+            descriptions::description(&setting.name).filter(|_| include.documentation);
         reply.nullable_string(documentation);
     }
 }

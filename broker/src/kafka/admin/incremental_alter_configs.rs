@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use trimaran_api::controller::ConfigEntry;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{
-    SettingScope, ValueType, broker_setting, foreign_setting, topic_setting,
+    SettingScope, ValueType, broker_setting, removed_setting, topic_setting,
     topic_setting_by_cluster_name, value_type,
 };
 use trimaran_types::KafkaError;
@@ -81,7 +81,7 @@ fn is_no_op(owner: &ResolvedResource, change: &Change) -> bool {
     let name = change.name.as_str();
     let can_be_set = match owner {
         ResolvedResource::Topic(_) => {
-            topic_setting(name).is_some() || foreign_setting(name).is_some()
+            topic_setting(name).is_some() || removed_setting(name).is_some()
         }
         ResolvedResource::Broker(_) => {
             broker_setting(name).is_some_and(|it| it.reach == SettingScope::OneBroker)

@@ -23,11 +23,11 @@ struct HeartbeatRequest {
     rack: Option<String>,
     /// -1 means unchanged.
     rebalance_timeout_ms: i32,
-    names: Option<Vec<String>>,
+    topic_names: Option<Vec<String>>,
     /// An empty string clears the pattern.
     pattern: Option<String>,
     assignor: Option<String>,
-    /// One element for each topic.
+    /// The partitions that the member owns, grouped by topic.
     owned: Option<Vec<Vec<TopicIdPartition>>>,
 }
 
@@ -39,7 +39,7 @@ fn read_request(body: &mut Reader, version: i16) -> Result<HeartbeatRequest, Dec
         instance: body.nullable_string()?,
         rack: body.nullable_string()?,
         rebalance_timeout_ms: body.i32()?,
-        names: body.nullable_array(Reader::string)?,
+        topic_names: body.nullable_array(Reader::string)?,
         pattern: if version >= 1 {
             body.nullable_string()?
         } else {
@@ -53,10 +53,10 @@ fn read_request(body: &mut Reader, version: i16) -> Result<HeartbeatRequest, Dec
 
 fn read_owned(body: &mut Reader) -> Result<Vec<TopicIdPartition>, DecodeError> {
     let topic_id = TopicId::from_uuid(body.uuid()?);
-    let numbers = body.array(Reader::i32)?;
+    let indexes = body.array(Reader::i32)?;
     // Ignore negative indexes, which cannot identify a partition.
-    let partitions = numbers.into_iter().filter_map(|number| {
-        let partition = PartitionIndex(u32::try_from(number).ok()?);
+    let partitions = indexes.into_iter().filter_map(|index| {
+        let partition = PartitionIndex(u32::try_from(index).ok()?);
         Some(TopicIdPartition {
             topic_id,
             partition,
@@ -81,7 +81,7 @@ pub(crate) async fn handle(
     let result = match validate(&parsed) {
         Err(error) => Err(error),
         Ok(_) if epoch < MemberEpoch::JOIN => leave(context, &parsed).await.map(|()| None),
-        Ok(assignor) => self::parsed(context, &request, parsed, assignor)
+        Ok(assignor) => self::send_heartbeat(context, &request, parsed, assignor)
             .await
             .map(Some),
     };
@@ -96,7 +96,9 @@ pub(crate) async fn handle(
         Err(_) => 0,
     });
     let response = result.ok().flatten();
-    let interval = response.as_ref().map_or(0, |it| it.heartbeat_interval_ms);
+    let interval = response
+        .as_ref()
+        .map_or(0, |response| response.heartbeat_interval_ms);
     reply.i32(i32::try_from(interval).unwrap_or(i32::MAX));
     match response.filter(|response| is_full || response.assignment_changed) {
         None => reply.i8(-1),
@@ -111,11 +113,11 @@ pub(crate) async fn handle(
 
 impl HeartbeatRequest {
     const fn has_subscription(&self) -> bool {
-        self.names.is_some() || self.pattern.is_some()
+        self.topic_names.is_some() || self.pattern.is_some()
     }
 }
 
-/// The checks that need no group state. Returns the assignor that the member asks for.
+/// Runs the checks that need no group state, and returns the assignor that the member requested.
 fn validate(parsed: &HeartbeatRequest) -> Result<Option<AssignorName>, ResponseError> {
     let is_blank = |text: &str| text.chars().all(|character| character <= ' ');
     let is_join = parsed.epoch == MemberEpoch::JOIN;
@@ -128,7 +130,7 @@ fn validate(parsed: &HeartbeatRequest) -> Result<Option<AssignorName>, ResponseE
         (parsed.rack.as_deref().is_some_and(is_blank), "the rack id is empty"),
         (is_join && parsed.rebalance_timeout_ms == -1, "a joining member must send its rebalance timeout"),
         (is_join && !owns_nothing, "a joining member must send an empty list of partitions"),
-        (is_join && !parsed.has_subscription(), "a joining member must send what it subscribes to"),
+        (is_join && !parsed.has_subscription(), "a joining member must send its subscription"),
         (parsed.epoch == MemberEpoch::LEFT_TEMPORARILY && parsed.instance.is_none(), "epoch -2 needs an instance id"),
         (parsed.epoch < MemberEpoch::LEFT_TEMPORARILY, "the member epoch is below -2"),
     ];
@@ -145,7 +147,8 @@ fn validate(parsed: &HeartbeatRequest) -> Result<Option<AssignorName>, ResponseE
     assignor.transpose()
 }
 
-/// For this request, a classic group that cannot be converted is a group that does not exist.
+/// Converts a coordinator error for the response. A classic group that cannot be converted is
+/// reported as `GROUP_ID_NOT_FOUND`.
 fn heartbeat_error(error: &CoordinationError) -> ResponseError {
     let code = match error {
         CoordinationError::Group(GroupError::ProtocolMismatch { .. }) => {
@@ -167,7 +170,7 @@ fn parse_member_id(id: &str) -> Result<MemberId, ResponseError> {
         .map_err(|error| ResponseError::new(KafkaError::InvalidRequest, error.to_string()))
 }
 
-fn with_message(error: KafkaError) -> ResponseError {
+fn response_error_for(error: KafkaError) -> ResponseError {
     let message = match error {
         KafkaError::NotCoordinator => "this broker does not coordinate the group",
         KafkaError::InvalidGroupId => "the group id is empty or too long",
@@ -178,32 +181,32 @@ fn with_message(error: KafkaError) -> ResponseError {
 
 async fn leave(context: &Context, parsed: &HeartbeatRequest) -> Result<(), ResponseError> {
     let (group, coordinator_handle) =
-        local_coordinator(context, &parsed.group).map_err(with_message)?;
+        local_coordinator(context, &parsed.group).map_err(response_error_for)?;
     let leave = Leave {
         group,
         member: parse_member_id(&parsed.member)?,
-        instance: parse_instance_id(parsed.instance.as_deref()).map_err(with_message)?,
+        instance: parse_instance_id(parsed.instance.as_deref()).map_err(response_error_for)?,
         temporary: parsed.epoch == MemberEpoch::LEFT_TEMPORARILY,
     };
-    let left = coordinator_handle.call(move |shard| shard.consumer_leave(&leave));
-    left.await.map_err(|error| heartbeat_error(&error))
+    let response = coordinator_handle.call(move |shard| shard.consumer_leave(&leave));
+    response.await.map_err(|error| heartbeat_error(&error))
 }
 
-async fn parsed(
+async fn send_heartbeat(
     context: &Context,
     request: &Request,
     parsed: HeartbeatRequest,
     assignor: Option<AssignorName>,
 ) -> Result<HeartbeatReply, ResponseError> {
     let (group, coordinator_handle) =
-        local_coordinator(context, &parsed.group).map_err(with_message)?;
+        local_coordinator(context, &parsed.group).map_err(response_error_for)?;
     let change = subscription_change(&parsed)?;
     let timeout_ms = Some(parsed.rebalance_timeout_ms).filter(|ms| *ms != -1);
     let heartbeat = Heartbeat {
         group,
         member: parse_member_id(&parsed.member)?,
         epoch: parsed.epoch,
-        instance: parse_instance_id(parsed.instance.as_deref()).map_err(with_message)?,
+        instance: parse_instance_id(parsed.instance.as_deref()).map_err(response_error_for)?,
         rack: parsed.rack,
         client: client_identity(context, request),
         subscription: None,
@@ -218,10 +221,12 @@ async fn parsed(
 }
 
 fn subscription_change(parsed: &HeartbeatRequest) -> Result<SubscriptionChange, ResponseError> {
-    // An illegal name is a topic that does not exist. It never will, so the subscription need not keep it.
-    let names = parsed.names.as_ref().map(|names| {
-        let legal = names.iter().filter_map(|name| TopicName::new(name).ok());
-        legal.collect()
+    // An invalid name can never match a topic, so it is dropped from the subscription.
+    let topic_names = parsed.topic_names.as_ref().map(|topic_names| {
+        let valid_names = topic_names
+            .iter()
+            .filter_map(|name| TopicName::new(name).ok());
+        valid_names.collect()
     });
     let pattern = parsed.pattern.as_deref().map(|text| match text {
         "" => Ok(None),
@@ -230,5 +235,8 @@ fn subscription_change(parsed: &HeartbeatRequest) -> Result<SubscriptionChange, 
     let pattern = pattern.transpose().map_err(|error| {
         ResponseError::new(KafkaError::InvalidRegularExpression, error.to_string())
     })?;
-    Ok(SubscriptionChange { names, pattern })
+    Ok(SubscriptionChange {
+        names: topic_names,
+        pattern,
+    })
 }

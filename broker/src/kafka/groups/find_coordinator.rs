@@ -27,8 +27,12 @@ pub(crate) async fn handle(
     mut request: Request,
     reply: &mut Writer,
 ) -> HandlerResult {
-    let (version, (kind, keys)) = (request.version, request.read(read_request)?);
-    let results = join_all(keys.iter().map(|key| find_coordinator(context, kind, key))).await;
+    let (version, (key_type, keys)) = (request.version, request.read(read_request)?);
+    let results = join_all(
+        keys.iter()
+            .map(|key| find_coordinator(context, key_type, key)),
+    )
+    .await;
     if version >= 1 {
         reply.i32(0);
     }
@@ -57,11 +61,11 @@ fn read_request(body: &mut Reader, version: i16) -> Result<(i8, Vec<String>), De
     if version < FIRST_BATCHED_VERSION {
         keys.push(body.string()?);
     }
-    let kind = if version >= 1 { body.i8()? } else { GROUP };
+    let key_type = if version >= 1 { body.i8()? } else { GROUP };
     if version >= FIRST_BATCHED_VERSION {
         keys = body.array(Reader::string)?;
     }
-    Ok((kind, keys))
+    Ok((key_type, keys))
 }
 
 fn write_endpoint(reply: &mut Writer, result: &Result<Endpoint, ResponseError>) {
@@ -76,16 +80,16 @@ fn write_endpoint(reply: &mut Writer, result: &Result<Endpoint, ResponseError>) 
 
 async fn find_coordinator(
     context: &Context,
-    kind: i8,
+    key_type: i8,
     key: &str,
 ) -> Result<Endpoint, ResponseError> {
     let service = &context.service;
-    let broker = match kind {
+    let broker = match key_type {
         GROUP => coordinator_broker_id(service, service.groups().find(key).await?),
         TRANSACTION => coordinator_broker_id(service, service.transactions().find(key).await?),
         _ => {
             let message = format!(
-                "coordinator type {kind} is unknown: expected 0 (group) or 1 (transaction)"
+                "coordinator type {key_type} is unknown: expected 0 (group) or 1 (transaction)"
             );
             return Err(ResponseError::new(KafkaError::InvalidRequest, message));
         }

@@ -38,8 +38,8 @@ use crate::kafka::{Context, Request};
 /// The maximum stored length of a client id. Longer ids are truncated.
 const CLIENT_ID_BYTES_MAX: usize = 255;
 
-/// What a client may do with a group while there are no ACLs: the bits of the operations `READ_DESCRIPTION` (3),
-/// `DELETE` (6), `DESCRIBE` (8), `DESCRIBE_CONFIGS` (10) and `ALTER_CONFIGS` (11).
+/// The operations allowed on a group in the absence of ACLs, as a bit set: READ (3), DELETE (6),
+/// DESCRIBE (8), DESCRIBE_CONFIGS (10) and ALTER_CONFIGS (11).
 const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
 /// Validates a group id, and returns the group's coordinator if it runs on this broker.
@@ -53,7 +53,8 @@ pub(super) fn local_coordinator(
     coordinator_allowing_empty_id(context, group)
 }
 
-/// [`local_coordinator`] for the requests in which Kafka accepts the empty group id.
+/// Returns the group's coordinator as [`local_coordinator`] does, but accepts an empty group id,
+/// which Kafka allows in some requests.
 fn coordinator_allowing_empty_id(
     context: &Context,
     group: &str,
@@ -63,7 +64,7 @@ fn coordinator_allowing_empty_id(
     Ok((id, handle.ok_or(KafkaError::NotCoordinator)?))
 }
 
-/// The `AuthorizedOperations` field of a described group.
+/// Returns the `AuthorizedOperations` field of a described group.
 const fn authorized_operations(is_included: bool) -> i32 {
     if is_included {
         ALL_OPERATIONS
@@ -72,7 +73,7 @@ const fn authorized_operations(is_included: bool) -> i32 {
     }
 }
 
-/// A member's address in the form that Kafka reports, with a leading slash.
+/// Formats a member's address as Kafka does, with a leading slash.
 fn client_host(client_identity: &Client) -> String {
     match client_identity.host.parse::<std::net::IpAddr>() {
         Ok(address) => format!("/{address}"),
@@ -112,8 +113,8 @@ impl CoordinationError {
         }
     }
 
-    /// The error of a commit whose request version cannot report an unknown group.
-    pub(super) fn for_old_commits(&self) -> KafkaError {
+    /// Converts the error for commit requests whose version cannot report an unknown group.
+    pub(super) fn to_legacy_commit_error(&self) -> KafkaError {
         match self {
             Self::Group(GroupError::UnknownGroup { .. }) => KafkaError::IllegalGeneration,
             error => error.to_member_error(),

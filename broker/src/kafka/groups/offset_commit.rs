@@ -69,7 +69,7 @@ async fn commit(
     let rejected = coordinator_handle.call(move |shard| shard.commit_offsets(&commit, options));
     rejected.await.map_err(|error| {
         if options.predates_member_epochs {
-            error.for_old_commits()
+            error.to_legacy_commit_error()
         } else {
             error.to_admin_error()
         }

@@ -20,13 +20,13 @@ pub(crate) async fn handle(
     })?;
     let image = context.service.image();
     let partitions = RequestedPartitions::new(&topics, &image);
-    let refusals = delete(context, &group, partitions.existing()).await;
-    reply.i16(error_code(&refusals));
+    let errors = delete(context, &group, partitions.existing()).await;
+    reply.i16(error_code(&errors));
     reply.i32(0);
-    if refusals.is_ok() {
-        partitions.write_results(reply, &refusals);
+    if errors.is_ok() {
+        partitions.write_results(reply, &errors);
     } else {
-        // After an error of the whole group, the array of topics is empty.
+        // A group-level error is followed by an empty topics array.
         reply.i32(0);
     }
     Ok(())
@@ -38,7 +38,10 @@ async fn delete(
     partitions: Vec<(TopicPartition, ())>,
 ) -> PartitionErrors {
     let (group, coordinator_handle) = local_coordinator(context, group)?;
-    let partitions: Vec<_> = partitions.into_iter().map(|(it, ())| it).collect();
+    let partitions: Vec<_> = partitions
+        .into_iter()
+        .map(|(partition, ())| partition)
+        .collect();
     let rejected =
         coordinator_handle.call(move |shard| shard.delete_partition_offsets(&group, &partitions));
     rejected.await.map_err(|error| error.to_admin_error())

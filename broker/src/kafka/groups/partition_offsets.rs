@@ -9,7 +9,7 @@ use trimaran_types::{KafkaError, Offset, TopicPartition};
 use super::parse_partition;
 use crate::kafka::{DecodeError, Reader, Writer, error_code};
 
-/// Topic names with partition numbers, and a value for each partition.
+/// Topic names with partition indexes, and a value for each partition.
 pub(in crate::kafka) type ByTopic<T> = Vec<(String, Vec<(i32, T)>)>;
 
 /// The partitions that the coordinator rejected individually, or the error for all of them.
@@ -28,20 +28,21 @@ pub(in crate::kafka) fn read(
 }
 
 fn read_offset(body: &mut Reader, has_epoch: bool) -> Result<(i32, OffsetToCommit), DecodeError> {
-    let (index, next) = (body.i32()?, Offset(body.i64()?));
+    let (index, next_offset) = (body.i32()?, Offset(body.i64()?));
     let leader_epoch = if has_epoch { body.i32()? } else { -1 };
     Ok((
         index,
         OffsetToCommit {
-            next_offset: next,
+            next_offset,
             leader_epoch: Some(leader_epoch).filter(|epoch| *epoch != -1),
             metadata: body.nullable_string()?.unwrap_or_default(),
         },
     ))
 }
 
-/// The partitions of a request, looked up in the metadata. As in Kafka, one that does not exist gets
-/// `UNKNOWN_TOPIC_OR_PARTITION` whatever happens to the rest, and the coordinator never sees it.
+/// The partitions of a request, resolved against the metadata. As in Kafka, an unknown partition
+/// always gets `UNKNOWN_TOPIC_OR_PARTITION`, regardless of other errors, and is not passed to the
+/// coordinator.
 pub(in crate::kafka) struct RequestedPartitions<'a, T> {
     topics: &'a ByTopic<T>,
     image: &'a MetadataImage,
@@ -57,7 +58,7 @@ impl<'a, T: Clone> RequestedPartitions<'a, T> {
             .filter(|partition| self.image.resolve_partition_id(partition).is_some())
     }
 
-    /// The partitions that exist, with their values.
+    /// Returns the partitions that exist, with their values.
     pub(in crate::kafka) fn existing(&self) -> Vec<(TopicPartition, T)> {
         let existing = self.topics.iter().flat_map(|(topic, partitions)| {
             let topic_partitions = partitions.iter();
@@ -68,17 +69,25 @@ impl<'a, T: Clone> RequestedPartitions<'a, T> {
     }
 
     /// Writes an error code for each partition. Topics without partitions are left out.
-    pub(in crate::kafka) fn write_results(&self, reply: &mut Writer, refusals: &PartitionErrors) {
-        let rejected = refusals.iter().flatten();
-        let errors: BTreeMap<_, _> = rejected.map(|it| (&it.partition, it.error)).collect();
+    pub(in crate::kafka) fn write_results(
+        &self,
+        reply: &mut Writer,
+        partition_errors: &PartitionErrors,
+    ) {
+        let rejected = partition_errors.iter().flatten();
+        let errors: BTreeMap<_, _> = rejected
+            .map(|offset| (&offset.partition, offset.error))
+            .collect();
         let result = |topic: &str, index| {
             let partition = self.find(topic, index);
             let partition = partition.ok_or(KafkaError::UnknownTopicOrPartition)?;
-            refusals.as_ref().map_err(|error| *error)?;
+            partition_errors.as_ref().map_err(|error| *error)?;
             errors.get(&partition).map_or(Ok(()), |error| Err(*error))
         };
         let topics = self.topics.iter();
-        let topics: Vec<_> = topics.filter(|(_, it)| !it.is_empty()).collect();
+        let topics: Vec<_> = topics
+            .filter(|(_, partitions)| !partitions.is_empty())
+            .collect();
         reply.structs(topics, |reply, (topic, partitions)| {
             reply.string(topic);
             reply.structs(partitions, |reply, (index, _)| {

@@ -11,19 +11,19 @@ use crate::kafka::leader_hint::{current_leader, node_endpoints};
 use crate::kafka::topics::TopicRef;
 use crate::kafka::{Context, ResponseError, Writer};
 
-/// Most record errors in one response, apart from the first one of each partition.
+/// Maximum number of record errors in one response, not counting the first error of each partition.
 pub(super) const RECORD_ERRORS_MAX: usize = 100_000;
 
-const STORAGE_ERROR_FROM: i16 = 4;
-const LOG_START_OFFSET_FROM: i16 = 5;
-/// KIP-467.
-const RECORD_ERRORS_FROM: i16 = 8;
-/// KIP-951.
-const CURRENT_LEADER_FROM: i16 = 10;
+const STORAGE_ERROR_MIN_VERSION: i16 = 4;
+const LOG_START_OFFSET_MIN_VERSION: i16 = 5;
+/// The first version with per-record errors (KIP-467).
+const RECORD_ERRORS_MIN_VERSION: i16 = 8;
+/// The first version that reports the current leader (KIP-951).
+const CURRENT_LEADER_MIN_VERSION: i16 = 10;
 
 /// The result for one partition of the request.
 pub(super) struct PartitionResult {
-    /// `None` if the batch was rejected before the partition was involved.
+    /// The partition's id, or `None` if the batch was rejected before it reached the partition.
     pub(super) partition: Option<TopicIdPartition>,
     pub(super) outcome: Result<Appended, Failure>,
 }
@@ -47,15 +47,15 @@ impl From<ResponseError> for Failure {
 
 impl Failure {
     /// Lists as many of the invalid records as `budget` still allows, and at least one.
-    pub(super) fn of_validation(error: ValidationError, budget: &AtomicUsize) -> Self {
+    pub(super) fn from_validation_error(error: ValidationError, budget: &AtomicUsize) -> Self {
         let cause = ResponseError::new(error.kafka_error(), error.to_string());
         let ValidationError::Records { mut rejected, .. } = error else {
             return cause.into();
         };
         // The appends of a request run on one task, so the two steps do not race.
-        let left = budget.load(Ordering::Relaxed);
-        budget.store(left.saturating_sub(rejected.len()), Ordering::Relaxed);
-        rejected.truncate(left.max(1));
+        let remaining = budget.load(Ordering::Relaxed);
+        budget.store(remaining.saturating_sub(rejected.len()), Ordering::Relaxed);
+        rejected.truncate(remaining.max(1));
         rejected.shrink_to_fit();
         let records = rejected;
         Self { cause, records }
@@ -82,8 +82,8 @@ pub(super) fn write(
             reply.i32(*index);
             write_result(context, reply, version, &result);
             let error = result.outcome.err().map(|failure| failure.cause.error);
-            let is_redirected =
-                version >= CURRENT_LEADER_FROM && error == Some(KafkaError::NotLeaderOrFollower);
+            let is_redirected = version >= CURRENT_LEADER_MIN_VERSION
+                && error == Some(KafkaError::NotLeaderOrFollower);
             let partition = result.partition.filter(|_| is_redirected);
             let state = partition.and_then(|partition| image.partition(partition));
             leaders.extend(state.and_then(|state| state.leader));
@@ -97,26 +97,27 @@ pub(super) fn write(
 
 fn write_result(context: &Context, reply: &mut Writer, version: i16, result: &PartitionResult) {
     let (appended, failure) = (result.outcome.as_ref().ok(), result.outcome.as_ref().err());
-    let error =
-        failure.map(|it| downgrade_storage_error(it.cause.error, version >= STORAGE_ERROR_FROM));
+    let error = failure.map(|failure| {
+        downgrade_storage_error(failure.cause.error, version >= STORAGE_ERROR_MIN_VERSION)
+    });
     reply.i16(error.map_or(0, KafkaError::code));
     reply.i64(
         appended
-            .and_then(|it| it.base_offset)
+            .and_then(|appended| appended.base_offset)
             .map_or(-1, |offset| offset.0),
     );
     reply.i64(
         appended
-            .and_then(|it| it.log_append_time)
+            .and_then(|appended| appended.log_append_time)
             .map_or(-1, |time| time.0),
     );
-    if version >= LOG_START_OFFSET_FROM {
+    if version >= LOG_START_OFFSET_MIN_VERSION {
         let local = context.service.router().local();
         let partition = result.partition.filter(|_| has_log_start_offset(error));
         let state = partition.and_then(|partition| local.replica_state(partition).ok());
         reply.i64(state.map_or(-1, |state| state.offsets.log_start.0));
     }
-    if version >= RECORD_ERRORS_FROM {
+    if version >= RECORD_ERRORS_MIN_VERSION {
         let records = failure.map_or(&[][..], |failure| &failure.records);
         reply.structs(records, |reply, record| {
             reply.i32(record.index.cast_signed());
@@ -126,8 +127,9 @@ fn write_result(context: &Context, reply: &mut Writer, version: i16, result: &Pa
     }
 }
 
-/// Kafka omits the log start offset with these errors. With the others, an idempotent producer uses it to tell lost
-/// records from deleted ones.
+/// Returns whether a result with `error` includes the log start offset. Kafka omits it for the
+/// listed errors. Otherwise, an idempotent producer uses it to distinguish lost records from
+/// deleted ones.
 const fn has_log_start_offset(error: Option<KafkaError>) -> bool {
     !matches!(
         error,

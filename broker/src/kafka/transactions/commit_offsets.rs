@@ -94,7 +94,7 @@ async fn commit(
         let written = coordinator_handle
             .call(move |shard| shard.commit_in_transaction(producer, &request, checked));
         let written = written.await;
-        match written.map_err(|error| to_abortable_error(error.for_old_commits()))? {
+        match written.map_err(|error| to_abortable_error(error.to_legacy_commit_error()))? {
             TransactionalCommit::Written(rejected) => return Ok(rejected),
             TransactionalCommit::NeedsVerification(ended) => {
                 verify_transaction(context, version, parsed).await?;

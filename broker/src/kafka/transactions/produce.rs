@@ -46,7 +46,7 @@ impl Transaction<'_> {
             let local = service.router().local();
             let appended = local.append_from(author, id, batches.clone(), acks, timeout);
             let mark = match appended.await {
-                Err(PartitionError::UnverifiedTransaction { mark, .. }) => mark,
+                Err(PartitionError::UnverifiedTransaction { guard: mark, .. }) => mark,
                 result => return Ok(result?),
             };
             let request = TransactionPartition {

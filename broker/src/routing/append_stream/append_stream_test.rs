@@ -87,14 +87,11 @@ impl Leader {
         }
     }
 
-    async fn result(&mut self, id: u64, respond: Result<AppendResponse, ApiError>) {
+    async fn respond(&mut self, id: u64, result: Result<AppendResponse, ApiError>) {
         let mut output = BytesMut::new();
-        AppendResponseFrame {
-            id,
-            result: respond,
-        }
-        .encode(&mut output)
-        .unwrap();
+        AppendResponseFrame { id, result }
+            .encode(&mut output)
+            .unwrap();
         self.stream.write_all(&output).await.unwrap();
     }
 }
@@ -119,8 +116,8 @@ async fn out_of_order_responses_are_matched_to_their_appends() {
         let api_error = ApiError::kafka(KafkaError::NotEnoughReplicas, "too few");
         for frame in [second, first] {
             match &frame.batches[..] {
-                b"good" => leader.result(frame.id, Ok(appended_at(7))).await,
-                _ => leader.result(frame.id, Err(api_error.clone())).await,
+                b"good" => leader.respond(frame.id, Ok(appended_at(7))).await,
+                _ => leader.respond(frame.id, Err(api_error.clone())).await,
             }
         }
         leader
@@ -154,7 +151,7 @@ async fn broken_stream_gives_unknown_outcome_and_reconnects() {
     let leader = async {
         let mut leader = fixture.accept("101 Switching Protocols").await;
         let frame = leader.next_frame().await;
-        leader.result(frame.id, Ok(appended_at(1))).await;
+        leader.respond(frame.id, Ok(appended_at(1))).await;
         leader
     };
     // An append that races with the closing of the old stream reports that it was not sent.

@@ -22,7 +22,7 @@ fn with_bumped_epoch(image: &MetadataImage) -> MetadataImage {
 
 /// Returns whether the router still waits for a slow leader after the metadata changes to
 /// `changed`.
-async fn is_waited_for(policy: AbandonPolicy, changed: MetadataImage) -> bool {
+async fn keeps_waiting_after_change(policy: AbandonPolicy, changed: MetadataImage) -> bool {
     let (sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let cluster_id = trimaran_types::ClusterId::from_uuid(uuid(1));
     let remote = Remote::new(reqwest::Client::new(), cluster_id);
@@ -48,17 +48,17 @@ async fn is_waited_for(policy: AbandonPolicy, changed: MetadataImage) -> bool {
 #[tokio::test(start_paused = true)]
 async fn append_is_abandoned_only_when_another_broker_leads() {
     let led_by = |leader| image("t", &[leader]);
-    let later = with_bumped_epoch(&led_by(Some(2)));
+    let bumped_epoch = with_bumped_epoch(&led_by(Some(2)));
     for (changed, append_waits, read_waits) in [
-        (later, true, true),
+        (bumped_epoch, true, true),
         (led_by(None), true, false),
         (led_by(Some(3)), false, false),
         (MetadataImage::default(), false, false),
     ] {
         let text = format!("{:?}", changed.partition(partition(1, 0)));
-        let waits = is_waited_for(AbandonPolicy::OnNewLeader, changed.clone()).await;
+        let waits = keeps_waiting_after_change(AbandonPolicy::OnNewLeader, changed.clone()).await;
         assert_eq!(waits, append_waits, "append, {text}");
-        let waits = is_waited_for(AbandonPolicy::OnLeadershipLoss, changed).await;
+        let waits = keeps_waiting_after_change(AbandonPolicy::OnLeadershipLoss, changed).await;
         assert_eq!(waits, read_waits, "read, {text}");
     }
 }
@@ -110,14 +110,14 @@ fn remote_and_local_errors(error: KafkaError, outcome: Outcome) -> [RoutingError
 #[test]
 fn not_leader_error_is_retried_only_if_nothing_was_written() {
     let may_retry = |error, outcome| {
-        remote_and_local_errors(error, outcome).map(|it| failed_append(it).may_retry)
+        remote_and_local_errors(error, outcome).map(|error| failed_append(error).may_retry)
     };
     let deposed = KafkaError::NotLeaderOrFollower;
     assert_eq!(may_retry(deposed, Outcome::NothingWritten), [true; 2]);
     assert_eq!(may_retry(deposed, Outcome::Unknown), [false; 2]);
     let too_few = KafkaError::NotEnoughReplicas;
     assert_eq!(may_retry(too_few, Outcome::NothingWritten), [false; 2]);
-    let without_outcome = ApiError::kafka(deposed, "a word on the records is missing");
+    let without_outcome = ApiError::kafka(deposed, "the write outcome is missing");
     assert!(!failed_append(CallError::Refused(without_outcome)).may_retry);
 }
 
@@ -140,7 +140,7 @@ fn reads_are_retried_after_timeouts_and_leadership_errors() {
     assert!(failed_idempotent_request(CallError::TimedOut { address: address() }).may_retry);
     let may_retry = |error| {
         remote_and_local_errors(error, Outcome::NothingWritten)
-            .map(|it| failed_idempotent_request(it).may_retry)
+            .map(|error| failed_idempotent_request(error).may_retry)
     };
     assert_eq!(may_retry(KafkaError::NotLeaderOrFollower), [true; 2]);
     assert_eq!(may_retry(KafkaError::OffsetOutOfRange), [false; 2]);

@@ -7,7 +7,7 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
 use super::BadLine;
 
-/// Bytes read at once.
+/// Maximum number of bytes per read from the input.
 const READ_BYTES: usize = 64 * 1024;
 
 /// Size of the output buffer. No supported encoding expands a byte to more than three.
@@ -22,7 +22,7 @@ pub(super) struct DecodedText<R> {
     text: Buffer,
     is_started: bool,
     at_eof: bool,
-    failed: Option<DecodeError>,
+    error: Option<DecodeError>,
 }
 
 /// A buffer whose unread bytes are `start..end`.
@@ -71,7 +71,7 @@ impl<R: Read> DecodedText<R> {
             text: Buffer::new(TEXT_BYTES),
             is_started: false,
             at_eof: false,
-            failed: None,
+            error: None,
         }
     }
 
@@ -86,7 +86,7 @@ impl<R: Read> DecodedText<R> {
         self.at_eof = read == 0;
         if !self.is_started {
             self.is_started = true;
-            self.failed = detect_unsupported_format(self.raw.filled(), self.has_explicit_encoding);
+            self.error = detect_unsupported_format(self.raw.filled(), self.has_explicit_encoding);
         }
         Ok(())
     }
@@ -97,11 +97,12 @@ impl<R: Read> DecodedText<R> {
         let (result, read, written) =
             self.decoder
                 .decode_to_utf8_without_replacement(raw, &mut self.text.bytes, self.at_eof);
-        if let DecoderResult::Malformed(bad, consumed_after) = result {
-            let at = read.saturating_sub(usize::from(bad) + usize::from(consumed_after));
-            self.failed = Some(DecodeError::Byte {
+        if let DecoderResult::Malformed(malformed_len, consumed_after) = result {
+            let malformed_index =
+                read.saturating_sub(usize::from(malformed_len) + usize::from(consumed_after));
+            self.error = Some(DecodeError::Byte {
                 encoding: self.decoder.encoding().name(),
-                byte: raw.get(at).copied().unwrap_or_default(),
+                byte: raw.get(malformed_index).copied().unwrap_or_default(),
             });
         }
         self.raw.start += read;
@@ -112,7 +113,7 @@ impl<R: Read> DecodedText<R> {
 impl<R: Read> BufRead for DecodedText<R> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.text.filled().is_empty() {
-            if let Some(cause) = self.failed {
+            if let Some(cause) = self.error {
                 return Err(io::Error::new(ErrorKind::InvalidData, cause));
             }
             if self.at_eof {
@@ -121,7 +122,7 @@ impl<R: Read> BufRead for DecodedText<R> {
             if self.raw.filled().is_empty() {
                 self.read_more()?;
             }
-            if self.failed.is_none() {
+            if self.error.is_none() {
                 self.decode();
             }
         }
@@ -142,8 +143,8 @@ impl<R: Read> Read for DecodedText<R> {
 }
 
 /// Detects compressed files, archives and unsupported encodings from the first bytes.
-fn detect_unsupported_format(first: &[u8], has_explicit_encoding: bool) -> Option<DecodeError> {
-    let (what, fix) = match first {
+fn detect_unsupported_format(prefix: &[u8], has_explicit_encoding: bool) -> Option<DecodeError> {
+    let (what, fix) = match prefix {
         [0x1f, 0x8b, ..] => (
             "compressed (gzip)",
             "gunzip -c FILE | trimaran produce TOPIC",
@@ -189,12 +190,12 @@ mod tests {
     use encoding_rs::{UTF_16LE, WINDOWS_1252};
 
     /// A reader that returns one byte at a time, like a slow pipe.
-    struct Slow<'a>(&'a [u8]);
+    struct OneByteReader<'a>(&'a [u8]);
 
-    impl Read for Slow<'_> {
+    impl Read for OneByteReader<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-            let one = self.0.len().min(1).min(buffer.len());
-            self.0.read(&mut buffer[..one])
+            let length = self.0.len().min(1).min(buffer.len());
+            self.0.read(&mut buffer[..length])
         }
     }
 
@@ -206,11 +207,11 @@ mod tests {
                 .map_err(|error| unreadable(1, &error))?;
             Ok(text)
         };
-        let whole = read(&mut &*bytes);
-        if whole.is_ok() {
-            assert_eq!(read(&mut Slow(bytes)), whole);
+        let result = read(&mut &*bytes);
+        if result.is_ok() {
+            assert_eq!(read(&mut OneByteReader(bytes)), result);
         }
-        whole
+        result
     }
 
     fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {

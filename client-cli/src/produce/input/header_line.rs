@@ -4,9 +4,9 @@ use std::io::BufRead;
 
 use super::BadLine;
 use super::decoded::unreadable;
-use crate::produce::bad_line::shown;
+use crate::produce::bad_line::excerpt;
 
-/// The longest header line.
+/// Maximum length of the header line, in bytes.
 const HEADER_BYTES_MAX: usize = 1024 * 1024;
 
 /// Field delimiters that spreadsheets commonly use.
@@ -79,16 +79,16 @@ impl HeaderLine {
 
 /// Reads the next line, including its terminator. A quoted line break does not end the line.
 fn read_line<B: BufRead>(input: &mut B, number: u64) -> Result<Vec<u8>, BadLine> {
-    let failed = |error| unreadable(number, &error);
+    let to_bad_line = |error| unreadable(number, &error);
     let (mut text, mut is_quoted) = (Vec::new(), false);
     let mut byte = [0];
-    while input.read(&mut byte).map_err(failed)? > 0 {
+    while input.read(&mut byte).map_err(to_bad_line)? > 0 {
         text.push(byte[0]);
         match byte[0] {
             b'"' => is_quoted = !is_quoted,
             b'\n' if !is_quoted => break,
             b'\r' if !is_quoted => {
-                if input.fill_buf().map_err(failed)?.starts_with(b"\n") {
+                if input.fill_buf().map_err(to_bad_line)?.starts_with(b"\n") {
                     input.consume(1);
                     text.push(b'\n');
                 }
@@ -117,7 +117,7 @@ fn detect_delimiter<B: BufRead>(
     input: &mut B,
 ) -> Result<u8, BadLine> {
     match (delimiters(header).as_slice(), expected) {
-        (found, Some(expected)) if found.contains(&expected) => return Ok(expected),
+        (candidates, Some(expected)) if candidates.contains(&expected) => return Ok(expected),
         ([], _) => {}
         ([other, ..], Some(expected)) => {
             return Err(BadLine::Table {
@@ -131,13 +131,13 @@ fn detect_delimiter<B: BufRead>(
                      if there is only one column",
             });
         }
-        ([one], None) => return Ok(*one),
-        ([one, other, ..], None) => {
+        ([candidate], None) => return Ok(*candidate),
+        ([candidate, other, ..], None) => {
             return Err(BadLine::Table {
                 line: number,
                 cause: format!(
                     "the header has {:?} and {:?}, and either may separate the fields",
-                    char::from(*one),
+                    char::from(*candidate),
                     char::from(*other)
                 ),
                 fix: "specify the delimiter, for instance --delimiter ';'",
@@ -148,18 +148,19 @@ fn detect_delimiter<B: BufRead>(
         .fill_buf()
         .map_err(|error| unreadable(number + 1, &error))?;
     for (text, line) in buffered.split(|byte| *byte == b'\n').zip(number + 1..) {
-        let found = delimiters(text).into_iter();
-        let mut found = found.filter(|one| expected.is_none_or(|expected| expected == *one));
-        if let Some(delimiter) = found.next() {
+        let candidates = delimiters(text).into_iter();
+        let mut candidates =
+            candidates.filter(|candidate| expected.is_none_or(|expected| expected == *candidate));
+        if let Some(delimiter) = candidates.next() {
             let text = String::from_utf8_lossy(strip_line_ending(text));
             let header = String::from_utf8_lossy(strip_line_ending(header));
             return Err(BadLine::Table {
                 line,
                 cause: format!(
                     "'{}' has {:?}, the header '{}' in line {number} has not",
-                    shown(&text),
+                    excerpt(&text),
                     char::from(delimiter),
-                    shown(&header)
+                    excerpt(&header)
                 ),
                 fix: "if the header is on a later line, use --skip-lines N; if there is only one \
                      column, use --delimiter ';' or another character that the data does not \
@@ -173,14 +174,15 @@ fn detect_delimiter<B: BufRead>(
 /// Returns the delimiters that occur outside quotes in `line`.
 fn delimiters(line: &[u8]) -> Vec<u8> {
     let mut is_quoted = false;
-    let mut seen = [false; DELIMITERS.len()];
+    let mut present = [false; DELIMITERS.len()];
     for byte in line {
         is_quoted ^= *byte == b'"';
-        if !is_quoted && let Some(index) = DELIMITERS.iter().position(|one| one == byte) {
-            seen[index] = true;
+        if !is_quoted && let Some(index) = DELIMITERS.iter().position(|candidate| candidate == byte)
+        {
+            present[index] = true;
         }
     }
-    let all = DELIMITERS.into_iter().zip(seen);
-    all.filter_map(|(one, is_present)| is_present.then_some(one))
+    let all = DELIMITERS.into_iter().zip(present);
+    all.filter_map(|(candidate, is_present)| is_present.then_some(candidate))
         .collect()
 }

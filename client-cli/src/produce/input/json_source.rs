@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use super::text_lines::TextLines;
 use super::{BadLine, StopReason};
 use crate::one_line::one_line;
-use crate::produce::bad_line::shown;
+use crate::produce::bad_line::excerpt;
 
 /// The remainder of a line after a value.
 pub(super) type Rest = String;
@@ -91,7 +91,7 @@ struct Source<'a, B> {
 
 impl<'a, B: BufRead> Source<'a, B> {
     fn new(mut text: String, lines: &'a mut TextLines<B>, position: &'a ParsePosition) -> Self {
-        let preview = shown(&text);
+        let preview = excerpt(&text);
         text.push('\n');
         Self {
             preview,

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use super::json_source::{Rest, elements, value};
 use super::text_lines::TextLines;
 use super::{BadLine, InputFormat, InputOptions, KeySource, RecordCallback, StopReason};
-use crate::produce::bad_line::shown;
+use crate::produce::bad_line::excerpt;
 use crate::produce::{Datum, ProduceRecord};
 use crate::record_json::{self, CopiedRecord};
 
@@ -81,7 +81,7 @@ impl RecordEmitter<'_, '_> {
         let line = lines.number();
         let is_array = value.get().starts_with('[');
         if self.plan.format == Some(InputFormat::JsonArray) && !is_array {
-            let text = shown(value.get());
+            let text = excerpt(value.get());
             return Err(BadLine::NoArray { line, text });
         }
         if !is_array || self.plan.format.is_some() {

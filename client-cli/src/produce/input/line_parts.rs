@@ -4,7 +4,7 @@ use std::io::BufRead;
 
 use super::text_lines::TextLines;
 use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
-use crate::produce::bad_line::shown;
+use crate::produce::bad_line::excerpt;
 use crate::produce::property::Property;
 use crate::produce::{Datum, Header, ProduceRecord};
 
@@ -26,14 +26,14 @@ pub(super) struct HeaderParts {
     pub(super) delimiter: String,
     /// Separates one header from the next.
     pub(super) separator: String,
-    /// Between a header's key and its value.
+    /// Separates a header's key from its value.
     pub(super) key_separator: String,
 }
 
 /// How the text of a key is interpreted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum KeyFormat {
-    /// JSON, as the keys of --key-field are.
+    /// JSON, like the keys extracted by --key-field.
     #[default]
     Json,
     /// A JSON string without its quotes.
@@ -50,7 +50,7 @@ impl KeyFormat {
             Self::JsonString => Ok(Datum::json_string(text)),
             Self::Json => Datum::json(text, line).map_err(|_| BadLine::KeyNotJson {
                 line,
-                key: shown(text),
+                key: excerpt(text),
             }),
         }
     }
@@ -97,7 +97,7 @@ impl LineParts {
         self.key_separator.is_some() || self.headers.is_some()
     }
 
-    /// Whether lines have more than a value.
+    /// Returns whether a key separator, header syntax or null marker is configured.
     pub(super) fn is_used(&self) -> bool {
         self.key_separator.is_some() || self.headers.is_some() || self.null_marker.is_some()
     }
@@ -110,45 +110,45 @@ impl LineParts {
 /// Reads one record per line. Blank lines are skipped, except in plain text input.
 pub(super) fn read<B: BufRead>(
     mut lines: TextLines<B>,
-    plan: &InputOptions,
+    options: &InputOptions,
     is_json: bool,
     on_record: &mut RecordCallback<'_>,
 ) -> Result<(), StopReason> {
-    let is_plain_text = !is_json && !plan.parts.is_used();
+    let is_plain_text = !is_json && !options.parts.is_used();
     while let Some(text) = lines.next()? {
         if text.trim_ascii().is_empty() && !is_plain_text {
             continue;
         }
         let (text, line) = (text.to_owned(), lines.number());
-        if text.len() > plan.limit.record_bytes() {
+        if text.len() > options.limit.record_bytes() {
             return Err(BadLine::TooLong { line }.into());
         }
-        on_record((line, record(&text, line, plan, is_json)?))?;
+        on_record((line, parse_record(&text, line, options, is_json)?))?;
     }
     Ok(())
 }
 
-fn record(
+fn parse_record(
     text: &str,
     line: u64,
-    plan: &InputOptions,
+    options: &InputOptions,
     is_json: bool,
 ) -> Result<ProduceRecord, BadLine> {
-    let parts = &plan.parts;
+    let parts = &options.parts;
     let (mut headers, mut rest) = (Vec::new(), text);
-    if let Some(form) = &parts.headers {
-        let (all, remainder) = split(rest, &form.delimiter, "headers", line)?;
+    if let Some(syntax) = &parts.headers {
+        let (header_list, remainder) = split(rest, &syntax.delimiter, "headers", line)?;
         rest = remainder;
-        for header in all
-            .split(form.separator.as_str())
+        for header in header_list
+            .split(syntax.separator.as_str())
             .filter(|it| !it.is_empty())
         {
-            let (key, value) = split(header, &form.key_separator, "header's key", line)?;
+            let (key, value) = split(header, &syntax.key_separator, "header's key", line)?;
             let value = parts.unless_null(value).map(str::as_bytes);
             headers.push(Header::new(key.to_owned(), value));
         }
     }
-    let key = match (&parts.key_separator, &plan.keys) {
+    let key = match (&parts.key_separator, &options.keys) {
         (Some(separator), _) => {
             let (key, remainder) = split(rest, separator, "key", line)?;
             rest = remainder;
@@ -163,7 +163,7 @@ fn record(
         true => Datum::json(value, line),
         false => Ok(Datum::Text(value.to_owned())),
     });
-    let headers = headers.into_iter().chain(plan.headers.iter().cloned());
+    let headers = headers.into_iter().chain(options.headers.iter().cloned());
     Ok(ProduceRecord::keyed(key, value.transpose()?, line)?.with_headers(headers))
 }
 
@@ -178,7 +178,7 @@ fn split<'a>(
             line,
             what,
             separator: separator.to_owned(),
-            text: shown(text),
+            text: excerpt(text),
         })
 }
 
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
     use crate::produce::input::InputFormat;
 
-    fn plan(format: Option<InputFormat>, parts: LineParts) -> InputOptions {
+    fn options_with(format: Option<InputFormat>, parts: LineParts) -> InputOptions {
         InputOptions {
             parts,
             ..InputOptions::with_format(format)
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn every_text_line_is_a_value_including_blank_lines() {
-        let plan = plan(Some(InputFormat::Text), LineParts::default());
+        let plan = options_with(Some(InputFormat::Text), LineParts::default());
         assert_eq!(
             plan.parse_valid("a \"b\"\r\n\r\nNULL"),
             [
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn parses_key_separator_and_null_marker() {
-        let text = plan(Some(InputFormat::Text), parts(":", KeyFormat::Text));
+        let text = options_with(Some(InputFormat::Text), parts(":", KeyFormat::Text));
         assert_eq!(
             text.parse_valid("k:a:b\n\nk:NULL\nNULL:x\n"),
             [
@@ -231,29 +231,30 @@ mod tests {
                 line(4, r#"{"value":"x"}"#)
             ]
         );
-        let (found, bad) = text.records("k:v\nno key\n");
-        assert_eq!(found.len(), 1);
+        let (records, error) = text.records("k:v\nno key\n");
+        assert_eq!(records.len(), 1);
         assert_eq!(
-            bad.unwrap().to_string(),
+            error.unwrap().to_string(),
             "line 2 has no \":\" after its key: 'no key'"
         );
     }
 
     #[test]
     fn unquoted_key_requires_text_or_json_string_format() {
-        let (found, bad) = plan(None, parts("\t", KeyFormat::Json)).records("7\t{\"a\":1}\nk\t1\n");
-        assert_eq!(found, [line(1, r#"{"key":7,"value":{"a":1}}"#)]);
-        let bad = bad.unwrap();
-        assert_eq!(bad.to_string(), "line 2: the key 'k' is not JSON");
-        assert!(bad.fix().contains("--key-format text"));
-        let (_, bad) = plan(None, parts("\t", KeyFormat::Json)).records("7\tnull\n");
-        assert!(bad.unwrap().fix().contains("--null-marker null"));
+        let (records, error) =
+            options_with(None, parts("\t", KeyFormat::Json)).records("7\t{\"a\":1}\nk\t1\n");
+        assert_eq!(records, [line(1, r#"{"key":7,"value":{"a":1}}"#)]);
+        let error = error.unwrap();
+        assert_eq!(error.to_string(), "line 2: the key 'k' is not JSON");
+        assert!(error.fix().contains("--key-format text"));
+        let (_, error) = options_with(None, parts("\t", KeyFormat::Json)).records("7\tnull\n");
+        assert!(error.unwrap().fix().contains("--null-marker null"));
         for (format, expected) in [
             (KeyFormat::JsonString, r#"{"key":"k","value":1}"#),
             (KeyFormat::Text, r#"{"key":"aw==","value":"MQ=="}"#),
         ] {
             assert_eq!(
-                plan(None, parts("\t", format)).parse_valid("k\t1"),
+                options_with(None, parts("\t", format)).parse_valid("k\t1"),
                 [line(1, expected)]
             );
         }
@@ -264,7 +265,7 @@ mod tests {
         let mut with_headers = parts("\t", KeyFormat::Text);
         let properties = ["parse.headers=true".parse().unwrap()];
         with_headers.headers = LineParts::from_properties(&properties).headers;
-        let plan = plan(Some(InputFormat::Text), with_headers);
+        let plan = options_with(Some(InputFormat::Text), with_headers);
         assert_eq!(
             plan.parse_valid("a:hi,n:NULL\tk\tv\n\tk\tv"),
             [

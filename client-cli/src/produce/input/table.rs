@@ -13,13 +13,13 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::decoded::unreadable;
 use super::header_line::{HeaderLine, LineEnd};
 use super::{BadLine, InputOptions, KeySource, RecordCallback, StopReason};
-use crate::produce::bad_line::shown;
+use crate::produce::bad_line::excerpt;
 
 /// Sentinel appended to the input. If a quote is never closed, the sentinel ends up in the last
 /// field.
-const END: &str = "\u{1}\u{1}\u{1}";
+const END_SENTINEL: &str = "\u{1}\u{1}\u{1}";
 
-/// The most column names that an error lists.
+/// Maximum number of column names listed in an error.
 const LISTED_COLUMNS_MAX: usize = 100;
 
 /// Options for parsing a table.
@@ -35,20 +35,20 @@ pub(crate) struct TableOptions {
 /// the input format.
 pub(super) fn read<B: BufRead>(
     mut input: B,
-    plan: &InputOptions,
+    options: &InputOptions,
     format_delimiter: Option<u8>,
-    take: &mut RecordCallback<'_>,
+    on_record: &mut RecordCallback<'_>,
 ) -> Result<(), StopReason> {
     let TableOptions {
         delimiter,
         skip_lines,
-    } = plan.table;
+    } = options.table;
     let Some(header) = HeaderLine::read(&mut input, skip_lines, delimiter, format_delimiter)?
     else {
         return Ok(());
     };
-    let remaining_bytes = Rc::new(Cell::new(plan.limit.line_bytes()));
-    let end = format!("\n{END}\n");
+    let remaining_bytes = Rc::new(Cell::new(options.limit.line_bytes()));
+    let end = format!("\n{END_SENTINEL}\n");
     let input = Cursor::new(header.text).chain(input).chain(end.as_bytes());
     let input = BoundedReader {
         input,
@@ -62,7 +62,7 @@ pub(super) fn read<B: BufRead>(
             .from_reader(input),
         fields: StringRecord::new(),
         remaining_bytes,
-        row_bytes_max: plan.limit.line_bytes(),
+        row_bytes_max: options.limit.line_bytes(),
         lines_before: header.line - 1,
         line_end: header.end,
         count: 0,
@@ -71,16 +71,16 @@ pub(super) fn read<B: BufRead>(
         return Ok(());
     };
     let columns = columns(&rows.fields, line)?;
-    if let KeySource::Field(field) = &plan.keys {
+    if let KeySource::Field(field) = &options.keys {
         check_key_column(&rows.fields, field, line)?;
     }
     while let Some(line) = rows.next()? {
         if rows.fields.iter().any(|field| !field.trim().is_empty()) {
-            let object = object(&columns, &rows.fields, line, plan)?;
-            if object.get().len() > plan.limit.record_bytes() {
+            let object = row_to_json(&columns, &rows.fields, line, options)?;
+            if object.get().len() > options.limit.record_bytes() {
                 return Err(BadLine::TooLong { line }.into());
             }
-            take((line, plan.record(line, object)?))?;
+            on_record((line, options.record(line, object)?))?;
         }
     }
     Ok(())
@@ -115,18 +115,18 @@ impl<R: Read> Rows<R> {
         })?;
         self.count += 1;
         let last = self.fields.iter().next_back().unwrap_or_default();
-        if !is_row || self.fields.len() == 1 && last == END {
+        if !is_row || self.fields.len() == 1 && last == END_SENTINEL {
             return Ok(None);
         }
-        let breaks = self.fields.as_slice().matches('\n').count() as u64;
+        let line_breaks = self.fields.as_slice().matches('\n').count() as u64;
         // The parser stops after the first byte of a line ending, and counts lines by LF.
-        let at = self.lines_before + self.rows.position().line() - breaks;
-        if last.trim_end().ends_with(END) {
-            return Err(unclosed_quote_error(at));
+        let parser_line = self.lines_before + self.rows.position().line() - line_breaks;
+        if last.trim_end().ends_with(END_SENTINEL) {
+            return Err(unclosed_quote_error(parser_line));
         }
         Ok(Some(match self.line_end {
-            LineEnd::Lf => at - 1,
-            LineEnd::CrLf => at,
+            LineEnd::Lf => parser_line - 1,
+            LineEnd::CrLf => parser_line,
             LineEnd::Cr => self.lines_before + self.count,
         }))
     }
@@ -147,7 +147,7 @@ fn columns(header: &StringRecord, line: u64) -> Result<Vec<Option<String>>, BadL
         if !name.is_empty() && names.iter().take(index).any(|other| other == name) {
             return Err(BadLine::Table {
                 line,
-                cause: format!("two columns are named '{}'", shown(name)),
+                cause: format!("two columns are named '{}'", excerpt(name)),
                 fix: "rename one of them in the header line",
             });
         }
@@ -164,7 +164,7 @@ fn check_key_column(header: &StringRecord, field: &str, line: u64) -> Result<(),
         return Ok(());
     }
     let listed = names.iter().take(LISTED_COLUMNS_MAX);
-    let mut listed: Vec<_> = listed.map(|name| format!("'{}'", shown(name))).collect();
+    let mut listed: Vec<_> = listed.map(|name| format!("'{}'", excerpt(name))).collect();
     if names.len() > listed.len() {
         listed.push(format!("and {} more", names.len() - listed.len()));
     }
@@ -172,19 +172,19 @@ fn check_key_column(header: &StringRecord, field: &str, line: u64) -> Result<(),
         line,
         cause: format!(
             "the header has no column '{}' to take the key from; its columns are {}",
-            shown(field),
+            excerpt(field),
             listed.join(", ")
         ),
-        fix: "give --key-field one of these names; if the header is further down: --skip-lines N; \
-              if the columns were not split: --delimiter",
+        fix: "set --key-field to one of these names; if the header is on a later line, use \
+             --skip-lines N; if the columns were not split, use --delimiter",
     })
 }
 
-fn object(
+fn row_to_json(
     columns: &[Option<String>],
     fields: &StringRecord,
     line: u64,
-    plan: &InputOptions,
+    options: &InputOptions,
 ) -> Result<Box<RawValue>, BadLine> {
     if fields.len() < columns.len() {
         return Err(BadLine::Table {
@@ -203,7 +203,7 @@ fn object(
             }
             return Err(BadLine::Table {
                 line,
-                cause: format!("'{}' is in a column without a name", shown(text)),
+                cause: format!("'{}' is in a column without a name", excerpt(text)),
                 fix: "name the column in the header line; if the header is further down, use \
                      --skip-lines N; if the field contains the delimiter, put it in quotes",
             });
@@ -211,7 +211,7 @@ fn object(
         if text.starts_with('"') && field.starts_with([' ', '\t']) {
             return Err(BadLine::Table {
                 line,
-                cause: format!("there is a space before the quote of '{}'", shown(text)),
+                cause: format!("there is a space before the quote of '{}'", excerpt(text)),
                 fix: "remove the space so that the field is parsed as quoted",
             });
         }
@@ -220,13 +220,13 @@ fn object(
         }
         object.push_str(name);
         object.push(':');
-        match plan.parts.unless_null(text) {
+        match options.parts.unless_null(text) {
             Some(text) => object.push_str(&json_string(text)),
             None => object.push_str("null"),
         }
     }
     object.push('}');
-    Ok(RawValue::from_string(object).expect("strings between names are a JSON object"))
+    Ok(RawValue::from_string(object).expect("the object is built from valid JSON strings"))
 }
 
 fn json_string(text: &str) -> String {
@@ -259,9 +259,9 @@ mod tests {
         InputOptions::with_format(Some(InputFormat::Csv)).parse_valid(text)
     }
 
-    fn bad(text: &str) -> (usize, BadLine) {
-        let (records, bad) = InputOptions::with_format(Some(InputFormat::Csv)).records(text);
-        (records.len(), bad.expect(text))
+    fn parse_invalid(text: &str) -> (usize, BadLine) {
+        let (records, error) = InputOptions::with_format(Some(InputFormat::Csv)).records(text);
+        (records.len(), error.expect(text))
     }
 
     const TABLE: &str = "id,name,price\n1,Müller,1.50\n007,\"a, \"\"b\"\"\",2\n";
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn ambiguous_tables_are_rejected_with_a_suggested_fix() {
-        for (text, good, line, part) in [
+        for (text, valid_rows, line, part) in [
             ("a;b,c\n1;2,3\n", 0, 1, "--delimiter"),
             ("name\nMüller, Hans\n", 0, 2, "--delimiter"),
             ("# Exported\n# by me\na,b\n1,2\n", 0, 3, "--skip-lines"),
@@ -331,8 +331,8 @@ mod tests {
             ("a,b\n1,2\n3, \"4, 5\"\n", 1, 3, "space"),
             ("a,b\n1,2\n3,\"4\n5,6\n", 1, 3, "close"),
         ] {
-            let (records, error) = bad(text);
-            assert_eq!(records, good, "{text:?}");
+            let (records, error) = parse_invalid(text);
+            assert_eq!(records, valid_rows, "{text:?}");
             assert!(
                 error.to_string().starts_with(&format!("line {line}: ")),
                 "{text:?}: {error}"
@@ -352,42 +352,42 @@ mod tests {
             assert_eq!(read(text), (row(expected), None));
         }
         for (text, line) in [("a;b\n1;2\n", 1), ("# by me\na\tb\n1\t2\n", 2)] {
-            let (records, bad) = read(text);
+            let (records, error) = read(text);
             assert!(records.is_empty(), "{records:?}");
-            let bad = bad.unwrap();
+            let error = error.unwrap();
             assert!(
-                bad.to_string().starts_with(&format!("line {line}: ")),
-                "{bad}"
+                error.to_string().starts_with(&format!("line {line}: ")),
+                "{error}"
             );
-            assert!(bad.fix().contains("--delimiter"), "{bad:?}");
+            assert!(error.fix().contains("--delimiter"), "{error:?}");
         }
     }
 
     #[test]
     fn an_unknown_key_field_is_reported_with_the_columns() {
-        let mut plan = InputOptions::with_format(Some(InputFormat::Csv));
-        plan.keys = KeySource::Field("ID".to_owned());
-        let (records, bad) = plan.records(TABLE);
+        let mut options = InputOptions::with_format(Some(InputFormat::Csv));
+        options.keys = KeySource::Field("ID".to_owned());
+        let (records, error) = options.records(TABLE);
         assert!(records.is_empty());
         assert_eq!(
-            bad.unwrap().to_string(),
+            error.unwrap().to_string(),
             "line 1: the header has no column 'ID' to take the key from; its columns are 'id', \
              'name', 'price'"
         );
         let wide: Vec<_> = (0..103).map(|column| format!("c{column}")).collect();
-        let (_, bad) = plan.records(&format!("{0}\n{0}\n", wide.join(",")));
-        assert!(bad.unwrap().to_string().ends_with("'c99', and 3 more"));
+        let (_, error) = options.records(&format!("{0}\n{0}\n", wide.join(",")));
+        assert!(error.unwrap().to_string().ends_with("'c99', and 3 more"));
     }
 
     #[test]
     fn skip_lines_delimiter_and_null_marker_are_applied() {
-        let mut plan = InputOptions::with_format(Some(InputFormat::Csv));
-        plan.table.skip_lines = 2;
-        plan.table.delimiter = Some(b':');
-        plan.parts.null_marker = Some("NA".to_owned());
-        plan.keys = crate::produce::input::KeySource::Field("a".to_owned());
+        let mut options = InputOptions::with_format(Some(InputFormat::Csv));
+        options.table.skip_lines = 2;
+        options.table.delimiter = Some(b':');
+        options.parts.null_marker = Some("NA".to_owned());
+        options.keys = crate::produce::input::KeySource::Field("a".to_owned());
         assert_eq!(
-            plan.parse_valid("Report, old\n\na:b,c\n1:NA\n"),
+            options.parse_valid("Report, old\n\na:b,c\n1:NA\n"),
             [(4, r#"{"key":"1","value":{"a":"1","b,c":null}}"#.to_owned())]
         );
         assert!(rows("").is_empty() && rows("a,b\n").is_empty());

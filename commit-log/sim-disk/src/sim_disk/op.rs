@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The number of a file or directory; the root is 0.
+/// The id of a file or directory, like an inode number. The root directory is 0.
 pub type Node = usize;
 
 pub type Names = BTreeMap<String, Node>;
@@ -49,7 +49,7 @@ pub enum Op {
     },
 }
 
-/// Contents: files by number, directories by number.
+/// The contents of a disk: file data and directory entries, both keyed by node id.
 #[derive(Debug, Clone, Default)]
 pub struct Tree {
     pub files: BTreeMap<Node, Arc<Vec<u8>>>,

@@ -61,7 +61,7 @@ impl SyncMonitor {
     /// Sets the observer. Only the first call takes effect.
     pub(super) fn set(&self, observer: Observer) {
         if self.0.set(observer).is_err() {
-            tracing::error!("syncs are observed twice; the first observer stays");
+            tracing::error!("a sync observer is already set; ignoring the new one");
         }
     }
 
@@ -79,7 +79,7 @@ impl SyncMonitor {
                 ?log,
                 ?took,
                 waited,
-                "a sync took long: the disk is slow or busy"
+                "slow sync: the disk is slow or busy"
             );
         }
         if let Some(observer) = self.0.get() {

@@ -38,7 +38,7 @@ pub(in crate::dir) fn retire_distrusted_logs(
             tracing::warn!(
                 log = entry.name,
                 kept_as = %target.display(),
-                "a log may lack synced records, and is copied again from its leader"
+                "a log may have lost synced records and will be replicated again from its leader"
             );
             disk.rename(&logs_dir.join(&entry.name), &target)?;
         }

@@ -7,9 +7,9 @@ use std::ops::Range;
 
 use trimaran_types::Offset;
 
-/// A segment to be copied.
+/// The offset range and size of a segment to be compacted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Member {
+pub(super) struct SegmentExtent {
     pub base: Offset,
     pub end: Offset,
     pub bytes: u64,
@@ -24,20 +24,20 @@ pub(super) struct GroupBounds {
 }
 
 /// Splits `members` into consecutive, non-empty groups.
-pub(super) fn groups(members: &[Member], bounds: GroupBounds) -> Vec<Range<usize>> {
+pub(super) fn groups(members: &[SegmentExtent], bounds: GroupBounds) -> Vec<Range<usize>> {
     let mut groups = Vec::new();
     let mut start = 0;
     let mut bytes = 0_u64;
-    for (at, member) in members.iter().enumerate() {
+    for (index, member) in members.iter().enumerate() {
         let combined_bytes = bytes.saturating_add(member.bytes);
         let entries = combined_bytes / bounds.interval_bytes.max(1) + 1;
         let offset_span = member.end.distance_from(members[start].base);
         let fits = combined_bytes <= bounds.segment_bytes
             && entries < bounds.entries_max
             && offset_span <= i64::from(i32::MAX);
-        if at > start && !fits {
-            groups.push(start..at);
-            start = at;
+        if index > start && !fits {
+            groups.push(start..index);
+            start = index;
             bytes = 0;
         }
         bytes = bytes.saturating_add(member.bytes);
@@ -58,10 +58,10 @@ mod tests {
         interval_bytes: 10,
     };
 
-    fn members(parts: &[(i64, i64, u64)]) -> Vec<Member> {
+    fn members(parts: &[(i64, i64, u64)]) -> Vec<SegmentExtent> {
         parts
             .iter()
-            .map(|&(base, end, bytes)| Member {
+            .map(|&(base, end, bytes)| SegmentExtent {
                 base: Offset(base),
                 end: Offset(end),
                 bytes,
@@ -78,12 +78,12 @@ mod tests {
 
     #[test]
     fn groups_are_limited_by_index_entries_and_relative_offsets() {
-        let few = GroupBounds {
+        let small_index = GroupBounds {
             entries_max: 7,
             ..BOUNDS
         };
         let parts = members(&[(0, 1, 40), (1, 2, 19), (2, 3, 1)]);
-        assert_eq!(groups(&parts, few), [0..2, 2..3]);
+        assert_eq!(groups(&parts, small_index), [0..2, 2..3]);
         let offset_span = i64::from(i32::MAX);
         let wide = members(&[
             (7, 8, 1),

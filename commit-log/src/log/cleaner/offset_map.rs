@@ -47,7 +47,7 @@ impl OffsetMap {
         }
     }
 
-    /// Empties the map and makes space for `keys` keys, or as many as it may hold.
+    /// Empties the map and sizes it for `keys` keys, up to its memory limit.
     pub(super) fn clear_for(&mut self, keys: u64) {
         let keys = usize::try_from(keys).unwrap_or(usize::MAX);
         let target_slots =
@@ -74,13 +74,13 @@ impl OffsetMap {
     /// Records `offset` as the latest offset of `key`.
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> Result<(), MapFull> {
         let hash = self.hash(key);
-        let at = self.find(hash);
-        let is_new = self.slots[at][2] == 0;
+        let index = self.find(hash);
+        let is_new = self.slots[index][2] == 0;
         if is_new && (self.keys + 1) * 10 > self.size * LOAD_FACTOR_TENTHS {
             return Err(MapFull);
         }
         self.keys += usize::from(is_new);
-        self.slots[at] = [hash[0], hash[1], offset.0.unsigned_abs() + 1];
+        self.slots[index] = [hash[0], hash[1], offset.0.unsigned_abs() + 1];
         Ok(())
     }
 
@@ -104,8 +104,8 @@ impl OffsetMap {
     }
 
     fn hash(&self, key: &[u8]) -> [u64; 2] {
-        [0, 1].map(|which: usize| {
-            let mut hasher = self.secrets[which].build_hasher();
+        [0, 1].map(|secret_index: usize| {
+            let mut hasher = self.secrets[secret_index].build_hasher();
             hasher.write(key);
             hasher.finish()
         })
@@ -115,20 +115,20 @@ impl OffsetMap {
     /// slot.
     fn find(&self, hash: [u64; 2]) -> usize {
         let size = self.size as u64;
-        let mut at = (hash[0] % size) as usize;
-        // Coprime to the size, which is prime, so that every slot is visited.
+        let mut index = (hash[0] % size) as usize;
+        // The step is coprime to the prime table size, so the probe sequence visits every slot.
         let step = (hash[1] % (size - 1)) as usize + 1;
         loop {
-            let slot = self.slots[at];
+            let slot = self.slots[index];
             if slot[2] == 0 || (slot[0] == hash[0] && slot[1] == hash[1]) {
-                return at;
+                return index;
             }
-            at = (at + step) % self.size;
+            index = (index + step) % self.size;
         }
     }
 }
 
-/// The largest prime number up to `number`, which is at least 2.
+/// Returns the largest prime that is at most `number`. `number` must be at least 2.
 fn prime_at_most(number: usize) -> usize {
     let is_prime = |n: usize| {
         (2..)

@@ -6,7 +6,7 @@ use trimaran_records::RecordBatch;
 use trimaran_types::{Offset, Timestamp};
 
 use super::filter::{BatchFilter, RecordCounts};
-use super::group::{GroupBounds, Member, groups};
+use super::group::{GroupBounds, SegmentExtent, groups};
 use super::group_copier::GroupCopier;
 use super::offset_map::OffsetMap;
 use super::planning::sealed;
@@ -280,11 +280,11 @@ impl PassContext<'_> {
         next.chain([self.plan.end_offset])
     }
 
-    fn members(&self, sources: &[SegmentView]) -> Vec<Member> {
+    fn members(&self, sources: &[SegmentView]) -> Vec<SegmentExtent> {
         sources
             .iter()
             .zip(self.end_offsets(sources))
-            .map(|(source, end)| Member {
+            .map(|(source, end)| SegmentExtent {
                 base: source.base,
                 end,
                 bytes: source.bytes,

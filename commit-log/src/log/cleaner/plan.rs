@@ -25,11 +25,11 @@ pub struct CleanPlan {
     pub first_dirty: Offset,
     /// The exclusive end offset of the pass.
     pub end_offset: Offset,
-    /// Bytes of the segments below the first dirty offset.
+    /// The total size of the segments below the first dirty offset.
     pub clean_bytes: u64,
-    /// Bytes of the other segments that could be cleaned.
+    /// The total size of the cleanable segments that contain dirty records.
     pub dirty_bytes: u64,
-    /// A dirty record is older than `max.compaction.lag.ms`.
+    /// Whether a dirty record is older than `max.compaction.lag.ms`.
     pub is_overdue: bool,
     /// The log's truncation count when the plan was made.
     pub(super) truncations: u64,
@@ -38,14 +38,14 @@ pub struct CleanPlan {
 impl CleanPlan {
     /// Returns the dirty fraction of the cleanable bytes, from 0 to 1.
     pub fn dirty_ratio(&self) -> f64 {
-        let all = self.clean_bytes.saturating_add(self.dirty_bytes);
-        if all == 0 {
+        let total_bytes = self.clean_bytes.saturating_add(self.dirty_bytes);
+        if total_bytes == 0 {
             return 0.0;
         }
-        self.dirty_bytes as f64 / all as f64
+        self.dirty_bytes as f64 / total_bytes as f64
     }
 
-    /// Whether the log should be cleaned now.
+    /// Returns whether the log should be cleaned now.
     pub fn is_due(&self, settings: &CompactionSettings) -> bool {
         self.dirty_bytes > 0 && (self.is_overdue || self.dirty_ratio() > settings.dirty_ratio_min)
     }
@@ -64,8 +64,8 @@ pub(super) fn first_dirty(
     log_end: Offset,
 ) -> Offset {
     checkpoint
-        .filter(|at| *at <= log_end)
-        .map_or(log_start, |at| at.max(log_start))
+        .filter(|offset| *offset <= log_end)
+        .map_or(log_start, |offset| offset.max(log_start))
 }
 
 /// Plans a pass over the sealed segments, given oldest first. Returns `None` if nothing is dirty.
@@ -76,7 +76,8 @@ pub(super) fn plan(
     settings: &CompactionSettings,
     now: Timestamp,
 ) -> Option<CleanPlan> {
-    let age_ms = |at: Timestamp| u64::try_from(now.0.saturating_sub(at.0)).unwrap_or(0);
+    let age_ms =
+        |timestamp: Timestamp| u64::try_from(now.0.saturating_sub(timestamp.0)).unwrap_or(0);
     let mut result = CleanPlan {
         first_dirty,
         end_offset: first_dirty,
@@ -133,7 +134,8 @@ mod tests {
     #[test]
     fn whole_segments_below_the_limit_are_counted() {
         let settings = CompactionSettings::default();
-        // first dirty, limit, expected: clean bytes, dirty bytes, before
+        // Each row holds the first dirty offset, the limit, and the expected clean bytes, dirty
+        // bytes and end offset.
         let table = [
             (0, 30, Some((0, 700, 30))),
             (0, 29, Some((0, 300, 20))),
@@ -192,8 +194,8 @@ mod tests {
             ..half
         };
         assert!(!half.is_due(&settings) && more.is_due(&settings));
-        let all = [("a", half), ("b", more), ("c", half)];
-        assert_eq!(filthiest(all).map(|(name, _)| name), Some("b"));
+        let plans = [("a", half), ("b", more), ("c", half)];
+        assert_eq!(filthiest(plans).map(|(name, _)| name), Some("b"));
     }
 
     #[test]

@@ -1,10 +1,11 @@
-//! [`CompactionSettings`] of a topic and [`CleanerSettings`] of a broker, under Kafka's names.
+//! The per-topic [`CompactionSettings`] and the per-broker [`CleanerSettings`]. Each field names
+//! the Kafka setting that it implements.
 
 /// When and how a topic's logs are compacted.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CompactionSettings {
-    /// `min.cleanable.dirty.ratio`: a log is cleaned when more than this part of it is dirty;
-    /// 0 to 1, default 0.5.
+    /// `min.cleanable.dirty.ratio`: a log is cleaned when more than this fraction of it is dirty; 0
+    /// to 1, default 0.5.
     pub dirty_ratio_min: f64,
     /// `min.compaction.lag.ms`: a segment with a record younger than this is not cleaned; default
     /// 0.

@@ -1,5 +1,5 @@
-//! Reports valid batches that are not contiguous with what follows them. Inspection must not call a
-//! batch good if readers reject it or the next start truncates it. In each function, `last` is the
+//! Reports valid batches that are not contiguous with what follows them. Inspection must not report
+//! a batch as valid if readers reject it or recovery truncates it. In each function, `last` is the
 //! file position and base offset of the batch in question.
 
 use std::io;
@@ -14,7 +14,7 @@ use crate::segment::successor::Successor;
 type LastBatch = Option<(u64, Offset)>;
 
 /// Reports the batch before an offset gap, unless the log allows gaps.
-pub(super) fn before_gap(
+pub(super) fn check_before_gap(
     segment: &InspectedSegment<'_>,
     last: LastBatch,
     (end, next_offset): (Offset, Offset),
@@ -25,7 +25,7 @@ pub(super) fn before_gap(
 
 /// Reports the batch before a corrupt region, unless the next start truncates that region and so
 /// makes it the last batch.
-pub(super) fn before_damage(
+pub(super) fn check_before_damage(
     segment: &InspectedSegment<'_>,
     last: LastBatch,
     (position, end): (u64, Offset),
@@ -46,7 +46,7 @@ pub(super) fn before_damage(
 
 /// Reports the last batch of a segment if it does not end where the next segment starts, unless the
 /// next start removes that segment.
-pub(super) fn at_end(
+pub(super) fn check_segment_end(
     segment: &InspectedSegment<'_>,
     last: LastBatch,
     end: Offset,

@@ -29,14 +29,14 @@ pub enum Problem {
     Batch {
         /// The kind of corruption.
         cause: Damage,
-        /// Bytes from there to the end of the file.
+        /// The number of bytes from the batch to the end of the file.
         bytes_left: u64,
     },
     /// The file ends in preallocated zeros. A log truncates them when it is closed, or opened after
     /// a crash.
     #[error("{bytes} bytes of preallocated space after the data")]
     Preallocated {
-        /// How many zeros there are.
+        /// The number of zero bytes.
         bytes: u64,
     },
     /// Some bytes are durable only in the journal. The next start replays them, and inspection read
@@ -47,7 +47,7 @@ pub enum Problem {
         bytes: u64,
     },
     /// Recovery reports the log as corrupt, for a reason that no other finding covers.
-    #[error("the next start calls the log damaged: {cause}")]
+    #[error("recovery will report the log as damaged: {cause}")]
     RecoveryFails {
         /// The kind of corruption.
         cause: Damage,
@@ -56,14 +56,17 @@ pub enum Problem {
     /// can cause this.
     #[error("offsets {from} to {before} (excluded) are absent between two segments")]
     Hole {
-        /// Where the segment before ends.
+        /// The end offset of the previous segment.
         from: Offset,
-        /// Where this one begins.
+        /// The base offset of this segment.
         before: Offset,
     },
     /// Offsets are missing before a batch. This is expected after compaction (which creates the
     /// `gaps-allowed` marker) and below the log start offset; otherwise it is data loss.
-    #[error("offsets {from} to {before} (excluded) are absent: right only in a compacted topic")]
+    #[error(
+        "offsets {from} to {before} (excluded) are absent: this is expected only in a compacted \
+         topic"
+    )]
     Gap {
         /// The first absent offset.
         from: Offset,
@@ -73,10 +76,10 @@ pub enum Problem {
     /// A valid batch is not contiguous with what follows it. Offsets have no checksum, so either
     /// one may be wrong, and readers receive neither batch.
     #[error(
-        "the batch ends before offset {end}, after it {}: its own offset may be the wrong one",
+        "the batch ends before offset {end}, but {}: the batch's own offset may be the wrong one",
         match found {
-            Some(found) => format!("comes offset {found}"),
-            None => "the file ends too early".to_owned(),
+            Some(found) => format!("the next batch starts at offset {found}"),
+            None => "the next batch header is truncated".to_owned(),
         }
     )]
     NotContiguous {
@@ -88,24 +91,28 @@ pub enum Problem {
     /// The log ends before its recovery point or its stored flushed end offset.
     #[error("the log ends at offset {end} but was synced up to {synced_end}")]
     EndsTooEarly {
-        /// Where the good batches end.
+        /// The end offset of the valid batches.
         end: Offset,
         /// The higher of the recovery point and the flushed end offset.
         synced_end: Offset,
     },
     /// The transaction index has invalid entries, so readers cannot determine which records were
     /// committed.
-    #[error("not what was written: an entry cannot be, or is not greater than the one before it")]
+    #[error(
+        "the transaction index is corrupt: an entry is invalid or is not greater than the one \
+         before it"
+    )]
     AbortedTransactions,
-    /// A snapshot of the producers with a wrong checksum, or cut short.
-    #[error("no good snapshot of producers")]
+    /// A producer snapshot has an invalid checksum or is truncated.
+    #[error("the producer snapshot is corrupt or truncated")]
     Snapshot,
     /// The log has no segments.
     #[error(
-        "no segment is there{}",
+        "the log has no segments{}",
         match synced_end {
-            Some(end) => format!(", but the log was begun, and synced up to offset {end}"),
-            None => " and no partition.metadata: no log, or one that is gone".to_owned(),
+            Some(end) => format!(", but it was created and synced up to offset {end}"),
+            None => ", and partition.metadata is missing: the directory is not a log, or its files \
+                 were lost".to_owned(),
         }
     )]
     NoSegments {
@@ -121,7 +128,7 @@ pub enum Problem {
     /// An index entry is not greater than the previous one.
     #[error("entry {number} is not greater than the one before it")]
     NotIncreasing {
-        /// Counted from 0.
+        /// The zero-based index of the entry.
         number: u64,
     },
     /// An offset index entry points to no batch that ends with its offset.
@@ -130,7 +137,7 @@ pub enum Problem {
          such batch"
     )]
     NoSuchBatch {
-        /// Counted from 0.
+        /// The zero-based index of the entry.
         number: u64,
         /// The entry's position.
         position: u32,
@@ -144,24 +151,27 @@ pub enum Problem {
         largest.map_or_else(|| "no batch ends there".to_owned(), |largest| format!("it is {}", largest.0))
     )]
     WrongTimestamp {
-        /// Counted from 0.
+        /// The zero-based index of the entry.
         number: u64,
         /// The entry's timestamp.
         timestamp: Timestamp,
         /// The entry's offset.
         last: Offset,
-        /// The largest one; `None` when no batch ends with that offset.
+        /// The actual largest timestamp, or `None` if no batch ends with that offset.
         largest: Option<Timestamp>,
     },
     /// A small text file cannot be parsed.
-    #[error("not readable as such a file")]
+    #[error("the file cannot be parsed")]
     Unreadable,
     /// A required file is missing.
-    #[error("missing, although there are segments")]
+    #[error("the file is missing, although the log has segments")]
     Missing,
     /// A batch's epoch differs from the checkpoint. Recovery trusts the checkpoint below the
     /// recovery point and rebuilds it above.
-    #[error("epochs of the batches are missing in it, the first one starts at offset {start}")]
+    #[error(
+        "the epoch checkpoint does not match the batches; the first mismatching epoch starts at \
+         offset {start}"
+    )]
     EpochsDiffer {
         /// The start offset of the first mismatching epoch.
         start: Offset,

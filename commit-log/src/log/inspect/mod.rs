@@ -55,7 +55,7 @@ pub enum InspectEvent<'a> {
     },
     /// A batch with a valid checksum.
     Batch {
-        /// Where it starts in its file.
+        /// The batch's position in the segment file.
         position: u64,
         /// Its header.
         header: &'a BatchHeader,
@@ -66,14 +66,14 @@ pub enum InspectEvent<'a> {
     OffsetEntry {
         /// The last offset of the batch that it points to.
         last: Offset,
-        /// Where that batch starts.
+        /// The position of that batch in the segment file.
         position: u32,
     },
     /// An entry of a time index.
     TimeEntry {
         /// The largest timestamp up to this batch.
         timestamp: Timestamp,
-        /// The last offset of the batch that has it.
+        /// The last offset of the batch that contains this timestamp.
         last: Offset,
     },
     /// An aborted transaction whose marker is in the segment.
@@ -82,7 +82,7 @@ pub enum InspectEvent<'a> {
     Snapshot {
         /// The file.
         file: &'a Path,
-        /// How many producers it has.
+        /// The number of producers in the snapshot.
         producers: usize,
     },
     /// A producer in a snapshot.

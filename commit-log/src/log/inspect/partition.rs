@@ -18,28 +18,28 @@ use crate::disk::{Disk, DiskEntry, OpenMode, atomic_file};
 use crate::segment::names::{GAPS_ALLOWED, PARTITION_METADATA, SegmentFile};
 use crate::segment::partition_metadata;
 
-/// What a partition's directory holds.
+/// A summary of the contents of a partition's directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionSummary {
     /// The directory.
     pub dir: PathBuf,
-    /// The topic's id, when it is readable.
+    /// The topic id, if `partition.metadata` is readable.
     pub topic_id: Option<TopicId>,
-    /// How many segments there are.
+    /// The number of segments.
     pub segments: usize,
     /// The number of valid batches.
     pub batches: u64,
-    /// Records in good batches.
+    /// The number of records in valid batches.
     pub records: u64,
-    /// Bytes of good batches.
+    /// The total size of the valid batches.
     pub bytes: u64,
     /// The base offset of the first segment; `None` when there is none.
     pub start: Option<Offset>,
-    /// The end of the good batches.
+    /// The end offset of the valid batches.
     pub end: Option<Offset>,
     /// The highest severity found, or `None` if there are no findings.
     pub worst: Option<Severity>,
-    /// `false` when the caller ended it early.
+    /// Whether the inspection ran to completion. `false` if the caller stopped it early.
     pub is_complete: bool,
 }
 
@@ -71,7 +71,7 @@ pub struct Checkpointed {
     pub flushed_end: Option<Offset>,
     /// The log start offset. Anything missing below it was deleted.
     pub log_start: Option<Offset>,
-    /// Bytes of the log that are in the journal only; see [`crate::ReadThroughJournal`].
+    /// The number of log bytes that exist only in the journal; see [`crate::ReadThroughJournal`].
     pub journalled_bytes: u64,
     /// Whether the directory was shut down cleanly, which rules out torn tails and preallocated
     /// space.
@@ -122,7 +122,7 @@ pub fn inspect_partition(
 ) -> io::Result<PartitionSummary> {
     let DryRun {
         files,
-        outcome: start,
+        outcome: recovery,
     } = DryRun::run(disk, dir, checkpointed)?;
     let entries = files.list(dir)?;
     let gaps_allowed = entries.iter().any(|entry| entry.name == GAPS_ALLOWED);
@@ -143,7 +143,7 @@ pub fn inspect_partition(
         disk: files.as_ref(),
         dir,
         checkpointed,
-        start: &start,
+        recovery: &recovery,
         segments: &segments,
         gaps_allowed,
     };
@@ -204,7 +204,7 @@ struct PartitionInspector<'a> {
     disk: &'a dyn Disk,
     dir: &'a Path,
     checkpointed: &'a Checkpointed,
-    start: &'a RecoveryOutcome,
+    recovery: &'a RecoveryOutcome,
     segments: &'a BTreeMap<Offset, u64>,
     gaps_allowed: bool,
 }
@@ -250,7 +250,7 @@ impl PartitionInspector<'_> {
         epochs::inspect(
             disk,
             dir,
-            (progress, self.checkpointed, self.start),
+            (progress, self.checkpointed, self.recovery),
             reporter,
         )?;
         self.report_recovery_failure(reporter)
@@ -258,7 +258,7 @@ impl PartitionInspector<'_> {
 
     /// Reports that recovery would fail, unless damage has already been reported.
     fn report_recovery_failure(&self, reporter: &mut Reporter<'_, '_>) -> Result<(), InspectStop> {
-        match self.start {
+        match self.recovery {
             RecoveryOutcome::Corrupt(corruption) if reporter.worst < Some(Severity::Damage) => {
                 reporter.report(corruption.finding())
             }
@@ -291,7 +291,7 @@ impl PartitionInspector<'_> {
             bytes,
             next,
             checkpointed: self.checkpointed,
-            start: self.start,
+            start: self.recovery,
             gaps_allowed: self.gaps_allowed,
         };
         let mut scanned = ScannedBatches::default();

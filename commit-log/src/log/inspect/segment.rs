@@ -159,7 +159,8 @@ pub(super) fn scan_segment(
         let header = *batch.header();
         if header.base_offset > expected {
             let gap = gap(segment, position, expected, header.base_offset);
-            let before = contiguity::before_gap(segment, last, (expected, header.base_offset));
+            let before =
+                contiguity::check_before_gap(segment, last, (expected, header.base_offset));
             let mut findings = before.into_iter().chain([gap]);
             findings.try_for_each(|finding| reporter.report(finding))?;
         }
@@ -181,7 +182,7 @@ pub(super) fn scan_segment(
     // Even an empty segment's base offset advances the log end.
     progress.end = Some(expected.max(segment.base));
     progress.stopped_early = false;
-    if let Some(finding) = contiguity::at_end(segment, last, expected) {
+    if let Some(finding) = contiguity::check_segment_end(segment, last, expected) {
         reporter.report(finding)?;
     }
     Ok(true)
@@ -204,7 +205,7 @@ fn findings_at_stop(
         progress.end = Some(expected.max(segment.base));
         return Ok(vec![preallocated]);
     }
-    let before = contiguity::before_damage(segment, last, (position, expected))?;
+    let before = contiguity::check_before_damage(segment, last, (position, expected))?;
     let finding = finding(segment, position, expected, cause)?;
     Ok(before.into_iter().chain([finding]).collect())
 }

@@ -18,10 +18,10 @@ pub enum OpenError {
     /// The directory is out of service.
     #[error(transparent)]
     DirFailed(#[from] DirFailed),
-    /// A setting out of bounds.
+    /// A setting is out of bounds.
     #[error(transparent)]
     Config(#[from] InvalidLogConfig),
-    /// Bytes that were synced are damaged or gone. The replica must be fetched again.
+    /// Synced bytes are corrupt or missing. The replica must be fetched again.
     #[error("{} is corrupt at position {position}, offset {offset}: {cause}", file.display())]
     Corrupt {
         /// The file, or the directory.
@@ -33,12 +33,12 @@ pub enum OpenError {
         /// The kind of corruption.
         cause: Damage,
     },
-    /// The directory is gone although records in it were synced.
+    /// The directory is missing although records in it were synced.
     #[error("{} does not exist, but was synced up to offset {recovery_point}", dir.display())]
     Missing {
         /// The directory.
         dir: PathBuf,
-        /// Up to where it was synced.
+        /// The offset up to which the log was synced.
         recovery_point: Offset,
     },
     /// The directory belongs to another topic, possibly one with the same name.

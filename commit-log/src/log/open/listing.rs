@@ -12,17 +12,17 @@ use crate::disk::DiskEntry;
 use crate::disk::atomic_file::TEMPORARY_SUFFIX;
 use crate::segment::names::{DELETED_SUFFIX, SegmentFile};
 
-/// What is in a log's directory.
+/// The files in a log's directory, grouped by kind.
 #[derive(Debug, Default)]
 pub(in crate::log) struct Listing {
-    /// Base offset and bytes of each segment.
+    /// The size of each segment, by base offset.
     pub segments: BTreeMap<Offset, u64>,
-    /// Bytes of each index.
+    /// The size of each offset index, by base offset.
     pub offset_indexes: BTreeMap<Offset, u64>,
     pub time_indexes: BTreeMap<Offset, u64>,
-    /// Bytes of each index of aborted transactions.
+    /// The size of each aborted transaction index, by base offset.
     pub aborted: BTreeMap<Offset, u64>,
-    /// Where the log ended when each snapshot of its producers was taken.
+    /// The log end offsets at which producer snapshots were taken.
     pub snapshots: BTreeSet<Offset>,
 }
 
@@ -33,7 +33,7 @@ pub(super) fn list_and_clean_up(
     entries: Vec<DiskEntry>,
 ) -> Result<Listing, OpenError> {
     let mut listing = Listing::default();
-    let (mut leftovers, mut large) = (Vec::new(), Vec::new());
+    let (mut leftovers, mut large_leftovers) = (Vec::new(), Vec::new());
     for entry in entries.into_iter().filter(|entry| !entry.is_dir) {
         match SegmentFile::parse(&entry.name) {
             Some((SegmentFile::Log, base)) => listing.segments.insert(base, entry.bytes),
@@ -49,7 +49,7 @@ pub(super) fn list_and_clean_up(
             None => {
                 let is_deleted = entry.name.ends_with(DELETED_SUFFIX);
                 if is_deleted && context.remover.is_large(entry.bytes) {
-                    large.push(dir.join(entry.name));
+                    large_leftovers.push(dir.join(entry.name));
                 } else if is_deleted || entry.name.ends_with(TEMPORARY_SUFFIX) {
                     leftovers.push(dir.join(entry.name));
                 }
@@ -76,10 +76,10 @@ pub(super) fn list_and_clean_up(
             .remove_file(&path)
             .map_err(write_error_at(context, &path))?;
     }
-    if !large.is_empty() {
+    if !large_leftovers.is_empty() {
         // The previous process may have exited before the renames were durable.
         sync_dir(context, dir).map_err(write_error_at(context, dir))?;
-        context.remover.enqueue(large);
+        context.remover.enqueue(large_leftovers);
     }
     Ok(listing)
 }

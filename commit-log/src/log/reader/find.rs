@@ -13,7 +13,7 @@ use crate::segment::names::SegmentFile;
 
 pub(crate) struct LocatedBatch {
     pub segment: SegmentView,
-    /// Where the segment ends: the next one's base, or the log's end.
+    /// The segment's end offset: the next segment's base offset, or the log end offset.
     pub segment_end: Offset,
     pub positioned: PositionedHeader,
     /// The leader epochs of the records up to the segment's end.
@@ -39,12 +39,12 @@ enum IndexHint {
 
 impl LookupPlan {
     fn new(state: &ReadState, from: Offset) -> Self {
-        let at = state
+        let segment_index = state
             .segments
             .partition_point(|segment| segment.base <= from)
             .saturating_sub(1);
-        let segment = state.segments[at];
-        let next_base = state.segments.get(at + 1).map(|next| next.base);
+        let segment = state.segments[segment_index];
+        let next_base = state.segments.get(segment_index + 1).map(|next| next.base);
         Self {
             segment,
             next_base,
@@ -100,15 +100,16 @@ pub(crate) fn find_batch(shared: &Shared, from: Offset) -> Result<Option<Located
         }));
     }
     let segment = &plan.segment;
-    let missing = |cause| shared.corruption_error(segment.base, (segment.bytes, from), cause);
+    let missing_batch_error =
+        |cause| shared.corruption_error(segment.base, (segment.bytes, from), cause);
     match plan.next_base {
         // Even with gaps allowed, the last batch of a sealed segment extends to the next segment.
-        Some(found) => Err(missing(Damage::SegmentNotContiguous {
+        Some(found) => Err(missing_batch_error(Damage::SegmentNotContiguous {
             expected: from,
             found,
         })),
         None if from >= plan.log_end => Ok(None),
-        None => Err(missing(Damage::EndsTooEarly {
+        None => Err(missing_batch_error(Damage::EndsTooEarly {
             end: from,
             synced_end: plan.log_end,
         })),

@@ -46,9 +46,9 @@ pub enum ReadError {
     OutOfRange {
         /// The requested offset.
         offset: Offset,
-        /// First offset of the log.
+        /// The log start offset.
         log_start: Offset,
-        /// First offset after the log.
+        /// The log end offset.
         log_end: Offset,
     },
     /// The stored data is corrupt.
@@ -107,32 +107,32 @@ impl LogReader {
         Self { shared }
     }
 
-    /// The first offset that can be read.
+    /// Returns the log start offset, which is the first readable offset.
     #[must_use]
     pub fn log_start(&self) -> Offset {
         self.shared.read().log_start
     }
 
-    /// Bytes of all segments, without indexes.
+    /// Returns the total size of all segments, excluding their indexes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let state = self.shared.read();
         state.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    /// The first offset after the log.
+    /// Returns the log end offset.
     #[must_use]
     pub fn log_end(&self) -> Offset {
         self.shared.read().log_end
     }
 
-    /// A snapshot of the log's leader epochs.
+    /// Returns a snapshot of the log's leader epochs.
     #[must_use]
     pub fn epochs(&self) -> EpochCache {
         self.shared.read().epochs.clone()
     }
 
-    /// The latest leader epoch; `None` when there is none.
+    /// Returns the latest leader epoch, if any.
     #[must_use]
     pub fn last_epoch(&self) -> Option<LeaderEpoch> {
         self.shared.read().epochs.latest()

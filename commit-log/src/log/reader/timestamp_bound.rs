@@ -79,7 +79,7 @@ pub(super) fn matches_batch(shared: &Shared, segment: &SegmentView, entry: TimeE
 
 /// Returns the last time index entry of a sealed segment, which holds its largest timestamp, or
 /// `None` if the index is missing or wrong.
-fn last_time(shared: &Shared, segment: &SegmentView) -> Option<TimeEntry> {
+fn last_time_entry(shared: &Shared, segment: &SegmentView) -> Option<TimeEntry> {
     let file = shared.file(segment, SegmentFile::TimeIndex, OpenMode::Existing);
     let last = last_in_file::<TimeEntry>(file.ok()?.as_ref()).ok()??;
     matches_batch(shared, segment, last).then_some(last)
@@ -91,7 +91,7 @@ pub(crate) fn largest_timestamp(
     shared: &Shared,
     segment: &SegmentView,
 ) -> Result<Option<Timestamp>, HeaderIterError> {
-    if let Some(last) = last_time(shared, segment) {
+    if let Some(last) = last_time_entry(shared, segment) {
         return Ok(Some(last.timestamp));
     }
     let file = shared.file(segment, SegmentFile::Log, OpenMode::Existing);
@@ -103,7 +103,7 @@ impl TimestampBound {
     /// Returns the bound for a whole sealed segment that ends at `end`, or `None` if its index is
     /// missing or wrong.
     pub(super) fn for_segment(shared: &Shared, segment: &SegmentView, end: Offset) -> Option<Self> {
-        last_time(shared, segment).map(|last| Self::new(segment, last, end))
+        last_time_entry(shared, segment).map(|last| Self::new(segment, last, end))
     }
 
     /// Returns the bound for a segment's indexed batches that end at or before `end`. Returns
@@ -126,13 +126,13 @@ impl TimestampBound {
             Some(time) => time,
             None => time_in_file(shared, segment, pending.times_written, offset)?,
         };
-        let reached = segment.base.plus(i64::from(offset.last));
-        let located = find_batch(shared, reached).ok()??;
+        let indexed_last = segment.base.plus(i64::from(offset.last));
+        let located = find_batch(shared, indexed_last).ok()??;
         let offset_matches = located.segment.id == segment.id
-            && located.positioned.header.last_offset() == reached
+            && located.positioned.header.last_offset() == indexed_last
             && located.positioned.position == u64::from(offset.position);
         (offset_matches && matches_batch(shared, segment, time))
-            .then(|| Self::new(segment, time, reached.next()))
+            .then(|| Self::new(segment, time, indexed_last.next()))
     }
 
     fn new(segment: &SegmentView, entry: TimeEntry, end: Offset) -> Self {
@@ -152,17 +152,17 @@ fn time_in_file(
     count: Option<usize>,
     offset: OffsetEntry,
 ) -> Option<TimeEntry> {
-    let in_file = (SegmentFile::TimeIndex, count);
+    let index_file = (SegmentFile::TimeIndex, count);
     let is_before = |entry: TimeEntry| entry.relative_offset <= offset.last;
-    let (time, next) = floor_and_next_in(shared, segment, in_file, is_before)?;
+    let (time, next) = floor_and_next_in(shared, segment, index_file, is_before)?;
     let next_matches = next.is_none_or(|next| matches_batch(shared, segment, next));
     time.filter(|_| next_matches)
 }
 
 /// Returns the last entry that satisfies `is_at_most`, which must hold for a prefix of the entries.
 fn floor<E: IndexEntry>(entries: &[E], is_at_most: impl Fn(&E) -> bool) -> Option<E> {
-    let at = entries.partition_point(is_at_most).checked_sub(1)?;
-    entries.get(at).copied()
+    let index = entries.partition_point(is_at_most).checked_sub(1)?;
+    entries.get(index).copied()
 }
 
 /// Returns the last entry in an index file that satisfies `is_at_most`. An error yields `None`.

@@ -110,7 +110,7 @@ impl Recovery<'_> {
                 .pending
                 .extend(scanned.indexer.clone().take_time_entry());
             self.report.indexes_rebuilt += 1;
-        } else if self.clean && prefix.closing.is_some() && offsets.pending.is_empty() {
+        } else if self.clean_shutdown && prefix.closing.is_some() && offsets.pending.is_empty() {
             let mut indexer = scanned.indexer.clone();
             if indexer.take_time_entry() == prefix.closing {
                 scanned.indexer = indexer;

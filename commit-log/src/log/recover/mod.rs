@@ -47,14 +47,14 @@ use crate::segment::index::{IndexTail, Indexer, OffsetEntry, TimeEntry};
 use crate::segment::names::SegmentFile;
 use crate::segment::scan::{ScanResult, ScanRules, scan};
 
-/// What recovery did.
+/// A summary of the work done by recovery.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
-    /// Bytes whose checksums were verified.
+    /// The number of bytes whose checksums were verified.
     pub scanned_bytes: u64,
-    /// Batches in them.
+    /// The number of batches whose checksums were verified.
     pub scanned_batches: u64,
-    /// Segments whose indexes were rebuilt from their batches.
+    /// The number of segments whose indexes were rebuilt from their batches.
     pub indexes_rebuilt: u64,
     /// The number of preallocated zero bytes that were truncated.
     pub preallocated_bytes: u64,
@@ -67,11 +67,11 @@ pub struct RecoveryReport {
 pub struct TornTail {
     /// The file that was truncated; later segments were removed.
     pub file: std::path::PathBuf,
-    /// Where it was truncated.
+    /// The file position of the truncation.
     pub position: u64,
     /// The log end offset after the truncation.
     pub offset: Offset,
-    /// Bytes that were truncated, those of removed segments and preallocated space included.
+    /// The number of bytes truncated, including removed segments and preallocated space.
     pub bytes: u64,
     /// The problem with the truncated bytes.
     pub cause: Damage,
@@ -100,7 +100,7 @@ pub(super) struct Recovery<'a> {
     context: &'a LogContext,
     dir: &'a Path,
     config: &'a LogConfig,
-    clean: bool,
+    clean_shutdown: bool,
     /// Indexes and epochs below this offset are durable, so the scan starts here.
     recovery_point: Offset,
     synced: SyncedEnd,
@@ -131,7 +131,7 @@ impl<'a> Recovery<'a> {
             context,
             dir,
             config,
-            clean: params.clean_shutdown,
+            clean_shutdown: params.clean_shutdown,
             recovery_point: params.recovery_point,
             synced,
             log_start: params.log_start.unwrap_or(Offset::ZERO),
@@ -151,13 +151,13 @@ impl<'a> Recovery<'a> {
     }
 
     pub(super) fn run(mut self) -> Result<RecoveredState, OpenError> {
-        let target = match (self.full_scan, self.clean) {
+        let target = match (self.full_scan, self.clean_shutdown) {
             (true, _) => Offset::ZERO,
             (false, true) => Offset(i64::MAX),
             (false, false) => self.recovery_point,
         };
-        self.first_live_segment = self.segment_of(self.log_start);
-        if !self.clean {
+        self.first_live_segment = self.segment_index_for(self.log_start);
+        if !self.clean_shutdown {
             // The epoch checkpoint is stale beyond the recovery point, so the scan rebuilds those
             // epochs, except any below the log start offset.
             self.epochs.truncate_from(self.recovery_point);
@@ -170,27 +170,27 @@ impl<'a> Recovery<'a> {
             .saturating_sub(1)
             .max(self.first_live_segment);
         self.truncate_preallocated_before(first)?;
-        for at in self.first_live_segment..first {
-            self.restore_indexes(at)?;
+        for segment_index in self.first_live_segment..first {
+            self.restore_indexes(segment_index)?;
         }
-        let mut at = first;
+        let mut segment_index = first;
         loop {
-            let (base, bytes) = self.segments[at];
+            let (base, bytes) = self.segments[segment_index];
             let path = SegmentFile::Log.path(self.dir, base);
             let file = self.open(&path)?;
-            if !self.clean {
+            if !self.clean_shutdown {
                 file.drop_page_cache();
             }
-            let next = self.segments.get(at + 1).map(|(base, _)| *base);
+            let next = self.segments.get(segment_index + 1).map(|(base, _)| *base);
             // If the segment ends at the recovery point, none of its index entries may be durable.
-            let is_sealed = !self.clean && next.is_some_and(|next| next <= target);
-            let prefix = if at == first && !is_sealed {
+            let is_sealed = !self.clean_shutdown && next.is_some_and(|next| next <= target);
+            let prefix = if segment_index == first && !is_sealed {
                 self.retained_prefix(file.as_ref(), base, bytes, target)?
             } else {
                 IndexPrefix::empty(base)
             };
-            let check_epochs = at == first && !self.full_scan;
-            if check_epochs && !self.epochs_match_below(prefix.expected, (at, &file))? {
+            let check_epochs = segment_index == first && !self.full_scan;
+            if check_epochs && !self.epochs_match_below(prefix.expected, (segment_index, &file))? {
                 return self.rerun_with_full_scan();
             }
             let (prefix, mut scanned) =
@@ -201,22 +201,22 @@ impl<'a> Recovery<'a> {
             self.apply_scan(&prefix, &scanned);
             if check_epochs
                 && self.starts_new_epoch(&prefix, &scanned)
-                && !self.epochs_match_before(prefix.expected, (at, &file))?
+                && !self.epochs_match_before(prefix.expected, (segment_index, &file))?
             {
                 return self.rerun_with_full_scan();
             }
-            self.remove_if_torn(at, file.as_ref(), &path, &scanned)?;
-            let is_last = at + 1 == self.segments.len();
+            self.remove_if_torn(segment_index, file.as_ref(), &path, &scanned)?;
+            let is_last = segment_index + 1 == self.segments.len();
             let was_truncated =
                 self.report.torn_tail.is_some() || self.report.preallocated_bytes > 0;
-            if !self.clean && (scanned.end > self.recovery_point || was_truncated) {
+            if !self.clean_shutdown && (scanned.end > self.recovery_point || was_truncated) {
                 file.sync_data().map_err(|e| self.sync_error(&path, &e))?;
             }
             let (offsets, times) = self.write_indexes(base, &prefix, &mut scanned, is_last)?;
             if is_last {
                 return self.finish(scanned, offsets, times);
             }
-            at += 1;
+            segment_index += 1;
         }
     }
 
@@ -226,8 +226,8 @@ impl<'a> Recovery<'a> {
         tracing::warn!(
             dir = %self.dir.display(),
             epochs = ?self.epochs.entries(),
-            "the list of leader epochs contradicts the records and is made again from them: check \
-             the disk"
+            "the leader epoch checkpoint contradicts the records and will be rebuilt from them: \
+             check the disk"
         );
         self.epochs = EpochCache::default();
         self.full_scan = true;
@@ -235,7 +235,7 @@ impl<'a> Recovery<'a> {
         self.run()
     }
 
-    fn segment_of(&self, offset: Offset) -> usize {
+    fn segment_index_for(&self, offset: Offset) -> usize {
         self.segments
             .partition_point(|(base, _)| *base <= offset)
             .saturating_sub(1)
@@ -309,7 +309,7 @@ impl<'a> Recovery<'a> {
                 },
             });
         }
-        if !self.clean {
+        if !self.clean_shutdown {
             // The previous process may have exited between creating a segment and syncing the
             // directory.
             sync_dir(self.context, self.dir).map_err(write_error_at(self.context, self.dir))?;

@@ -32,7 +32,7 @@ impl Recovery<'_> {
             None => end >= self.synced.at_least,
             Some((next, _)) => *next == end || *next <= self.log_start,
         };
-        if self.clean || !has_all_records {
+        if self.clean_shutdown || !has_all_records {
             return Ok(false);
         }
         let path = SegmentFile::Log.path(self.dir, base);
@@ -62,7 +62,7 @@ impl Recovery<'_> {
         let Some(at) = first.checked_sub(1) else {
             return Ok(());
         };
-        if self.clean || self.segments[first].0 != scan_start {
+        if self.clean_shutdown || self.segments[first].0 != scan_start {
             return Ok(());
         }
         let (base, bytes) = self.segments[at];

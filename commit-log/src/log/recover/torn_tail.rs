@@ -54,7 +54,7 @@ impl Recovery<'_> {
             offset: expected,
             cause: cause.clone(),
         };
-        if self.clean || expected < self.synced.at_least {
+        if self.clean_shutdown || expected < self.synced.at_least {
             return Err(corrupt());
         }
         // A complete but out-of-order batch is not a partial write, unless its first bytes were in

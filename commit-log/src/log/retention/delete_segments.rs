@@ -17,7 +17,7 @@ use crate::log::shared::SegmentView;
 use crate::segment::names::SegmentFile;
 
 /// The maximum number of segments per call, so that renames do not block the owner for long.
-const SEGMENTS_AT_ONCE: usize = 64;
+const SEGMENTS_PER_CALL_MAX: usize = 64;
 
 /// The reason why segments could not be deleted.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +49,7 @@ impl Log {
         self.context().health.check()?;
         let start = durable_start.min(self.log_start);
         if self.oldest_deletable(start).is_none() {
-            self.flush.deleted_up_to(start);
+            self.flush.record_deletion_up_to(start);
             return Ok(None);
         }
         let dir_handle = self.open_dir_handle()?;
@@ -63,7 +63,7 @@ impl Log {
             delay_ms: self.config.file_delete_delay_ms,
             is_last_round: false,
         };
-        while deleted.segments < SEGMENTS_AT_ONCE {
+        while deleted.segments < SEGMENTS_PER_CALL_MAX {
             let Some(segment) = self.hide_oldest(start) else {
                 deleted.is_last_round = true;
                 break;
@@ -84,7 +84,7 @@ impl Log {
             deleted.segments += 1;
             deleted.bytes += segment.bytes;
         }
-        self.flush.deleted_up_to(start);
+        self.flush.record_deletion_up_to(start);
         Ok((deleted.segments > 0).then_some(deleted))
     }
 
@@ -123,8 +123,9 @@ impl Log {
             );
             let context = self.context();
             let rename = || context.disk.rename(&from, &to);
-            // A longer name may need a block in the directory.
-            // An index may be missing; a whole directory may have been renamed by hand.
+            // The longer name may need a new directory block, so the rename may use the space
+            // reserve. A missing file is ignored: an index may not exist, or an operator may have
+            // renamed the directory.
             if ignore_not_found(context.reserve.with_reserve(0, rename))?.is_some() {
                 renamed.push(to);
             }

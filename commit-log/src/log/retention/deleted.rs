@@ -32,7 +32,7 @@ impl DeletedSegments {
         self.segments
     }
 
-    /// Returns their size, excluding indexes.
+    /// Returns the total size of the segments in bytes, excluding indexes.
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }

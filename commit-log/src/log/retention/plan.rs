@@ -5,9 +5,9 @@ use trimaran_types::{Offset, Timestamp};
 /// The properties of a segment that retention needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SegmentInfo {
-    /// First offset after it.
+    /// The first offset after the segment.
     pub end: Offset,
-    /// Its size, without indexes.
+    /// The size of the segment, excluding indexes.
     pub bytes: u64,
     /// The largest timestamp of its records; `None` when they have none.
     pub largest_timestamp: Option<Timestamp>,
@@ -23,7 +23,7 @@ pub(crate) struct RetentionLimits {
     pub high_watermark: Offset,
     /// `retention.ms`.
     pub age_ms_max: Option<u64>,
-    /// Bytes of all segments together.
+    /// The total size of all segments.
     pub bytes: u64,
     /// `retention.bytes`.
     pub bytes_max: Option<u64>,
@@ -43,16 +43,17 @@ impl SegmentInfo {
         let record_time = self
             .largest_timestamp
             .filter(|record_time| record_time.0 >= 0);
-        let youngest = match (record_time, self.modified_at) {
-            (Some(record_time), Some(written)) if record_time > now => written,
-            (record_time, written) => record_time.or(written)?,
+        let newest = match (record_time, self.modified_at) {
+            (Some(record_time), Some(modified_at)) if record_time > now => modified_at,
+            (record_time, modified_at) => record_time.or(modified_at)?,
         };
-        Some(u64::try_from(now.0.saturating_sub(youngest.0)).unwrap_or(0))
+        Some(u64::try_from(now.0.saturating_sub(newest.0)).unwrap_or(0))
     }
 
-    /// Whether only the largest timestamp makes the segment expire, so that a wrong value would delete it early.
+    /// Returns whether the segment is expired by its largest timestamp but not by its modification
+    /// time, so that a wrong timestamp would delete it early.
     pub(crate) fn expires_by_timestamp_alone(&self, age_ms_max: u64, now: Timestamp) -> bool {
-        let is_expired = |facts: &Self| facts.age_ms(now).is_some_and(|age| age > age_ms_max);
+        let is_expired = |segment: &Self| segment.age_ms(now).is_some_and(|age| age > age_ms_max);
         let by_write_time = Self {
             largest_timestamp: None,
             ..*self
@@ -79,7 +80,7 @@ pub(crate) fn plan(
         if segment.bytes == 0 || segment.end > limits.high_watermark {
             break;
         }
-        let is_below = segment.end <= limits.log_start;
+        let is_below_start = segment.end <= limits.log_start;
         let is_excess = limits.bytes_max.is_some() && excess >= segment.bytes;
         let is_old = || {
             let age_ms = segment.age_ms(now);
@@ -87,7 +88,7 @@ pub(crate) fn plan(
                 .age_ms_max
                 .is_some_and(|age_ms_max| age_ms.is_some_and(|age_ms| age_ms > age_ms_max))
         };
-        if !(is_below || is_excess || is_old()) {
+        if !(is_below_start || is_excess || is_old()) {
             break;
         }
         excess = excess.saturating_sub(segment.bytes);
@@ -106,11 +107,11 @@ mod tests {
     fn segments(table: &[(i64, u64, i64, i64)]) -> Vec<SegmentInfo> {
         table
             .iter()
-            .map(|(end, bytes, largest, written)| SegmentInfo {
+            .map(|(end, bytes, largest, modified_at)| SegmentInfo {
                 end: Offset(*end),
                 bytes: *bytes,
                 largest_timestamp: Some(Timestamp(*largest)),
-                modified_at: (*written >= 0).then_some(Timestamp(*written)),
+                modified_at: (*modified_at >= 0).then_some(Timestamp(*modified_at)),
             })
             .collect()
     }
@@ -132,34 +133,42 @@ mod tests {
 
     #[test]
     fn future_timestamp_falls_back_to_the_modification_time() {
-        let long = 900_000;
+        let long_ago_ms = 900_000;
         let far_future = i64::MAX;
-        let aged = limits(0, 30, Some(500), None);
+        let age_limits = limits(0, 30, Some(500), None);
         let table = [
             ("written long ago", (far_future, NOW.0 - 501), true),
             ("written just now", (far_future, NOW.0 - 500), false),
             (
-                "a little ahead, written long ago",
-                (NOW.0 + 5, NOW.0 - long),
+                "timestamp slightly in the future, written long ago",
+                (NOW.0 + 5, NOW.0 - long_ago_ms),
                 true,
             ),
             (
                 "old records, fetched again today",
-                (NOW.0 - long, NOW.0),
+                (NOW.0 - long_ago_ms, NOW.0),
                 true,
             ),
             (
                 "fresh records, written while the clock was behind",
-                (NOW.0 - 100, NOW.0 - long),
+                (NOW.0 - 100, NOW.0 - long_ago_ms),
                 false,
             ),
-            ("both ahead of this clock", (far_future, NOW.0 + 1), false),
+            (
+                "timestamp and modification time both in the future",
+                (far_future, NOW.0 + 1),
+                false,
+            ),
             ("no timestamp, written long ago", (-1, NOW.0 - 501), true),
             ("no timestamp, written just now", (-1, NOW.0), false),
             ("no timestamp and no modification time", (-1, -1), false),
         ];
-        for (case, (largest, written), is_deleted) in table {
-            let planned = plan(segments(&[(10, 300, largest, written)]), &aged, NOW);
+        for (case, (largest, modified_at), is_deleted) in table {
+            let planned = plan(
+                segments(&[(10, 300, largest, modified_at)]),
+                &age_limits,
+                NOW,
+            );
             assert_eq!(planned.is_some(), is_deleted, "{case}");
         }
     }

@@ -1,6 +1,6 @@
-//! [`Log::apply_retention`]: the log start rises as the settings ask.
+//! [`Log::apply_retention`] advances the log start offset according to the retention settings.
 //!
-//! It only reads segment files; see [`Log::delete_segments`] for what follows.
+//! It removes no segment files; [`Log::delete_segments`] does that afterwards.
 
 use std::io;
 
@@ -15,8 +15,9 @@ use crate::segment::header_iter::HeaderIterError;
 use crate::segment::names::SegmentFile;
 use crate::segment::open_files::SegmentId;
 
-/// The bytes of records that one call may read itself. It runs on the task that serves the partition, so it leaves
-/// more to [`LogReader::scan_for_retention`](crate::LogReader::scan_for_retention).
+/// The maximum number of record bytes that one call scans inline. The call runs on the partition's
+/// owner task, so larger scans are left to
+/// [`LogReader::scan_for_retention`](crate::LogReader::scan_for_retention).
 const INLINE_SCAN_BYTES: u64 = 256 * 1024;
 
 /// The cached timestamps of the segment that is next to expire.
@@ -61,16 +62,18 @@ impl Log {
         let segments = self.shared.read().segments.clone();
         let mut oldest = self.oldest_age;
         let (mut scan_budget, mut unscanned) = (INLINE_SCAN_BYTES, None);
-        let infos = segments.iter().enumerate().map(|(at, segment)| {
-            let end = segments.get(at + 1).map_or(self.log_end, |next| next.base);
-            let facts = self.segment_info(segment, end, &limits, &mut oldest);
-            let verified = self.verify_age(segment, facts, &limits, now, &mut scan_budget);
+        let infos = segments.iter().enumerate().map(|(index, segment)| {
+            let end = segments
+                .get(index + 1)
+                .map_or(self.log_end, |next| next.base);
+            let info = self.segment_info(segment, end, &limits, &mut oldest);
+            let verified = self.verify_age(segment, info, &limits, now, &mut scan_budget);
             unscanned = verified.is_none().then_some(*segment);
             // A segment of unknown age does not expire.
             verified.unwrap_or(SegmentInfo {
                 largest_timestamp: None,
                 modified_at: None,
-                ..facts
+                ..info
             })
         });
         let planned = plan(infos, &limits, now);
@@ -104,7 +107,7 @@ impl Log {
         oldest.bytes > 0 && end <= self.log_start
     }
 
-    /// Bytes of all segments, without indexes.
+    /// Returns the total size of all segments in bytes, excluding indexes.
     pub fn bytes(&self) -> u64 {
         let state = self.shared.read();
         state.segments.iter().map(|segment| segment.bytes).sum()
@@ -148,22 +151,24 @@ impl Log {
     fn verify_age(
         &self,
         segment: &SegmentView,
-        facts: SegmentInfo,
+        info: SegmentInfo,
         limits: &RetentionLimits,
         now: Timestamp,
         budget: &mut u64,
     ) -> Option<SegmentInfo> {
-        let is_in_doubt = |age_ms_max| facts.expires_by_timestamp_alone(age_ms_max, now);
-        if facts.end > limits.high_watermark || !limits.age_ms_max.is_some_and(is_in_doubt) {
-            return Some(facts);
+        let needs_verification = |age_ms_max| info.expires_by_timestamp_alone(age_ms_max, now);
+        if info.end > limits.high_watermark || !limits.age_ms_max.is_some_and(needs_verification) {
+            return Some(info);
         }
-        let allowed = usize::try_from(*budget).unwrap_or(usize::MAX);
+        let scan_bytes_max = usize::try_from(*budget).unwrap_or(usize::MAX);
         *budget = budget.saturating_sub(segment.bytes);
         // After a read error, the background scan retries and reports it.
-        let largest = self.shared.largest_record_timestamp(segment, allowed);
+        let largest = self
+            .shared
+            .largest_record_timestamp(segment, scan_bytes_max);
         Some(SegmentInfo {
             largest_timestamp: Some(largest.ok()??),
-            ..facts
+            ..info
         })
     }
 

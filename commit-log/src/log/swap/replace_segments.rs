@@ -1,19 +1,25 @@
-//! [`Log::replace_segments`]: a cleaned segment takes the place of those it was made from.
+//! [`Log::replace_segments`] replaces a run of source segments with the segment that the cleaner
+//! produced from them.
 //!
-//! A stop at any step, and any order in which the names reach the disk between two syncs of the
-//! directory, leaves either the old segments or the new one. The steps, for a segment at base `B`:
+//! The swap is crash-safe: a crash at any step leaves either the old segments or the new one,
+//! regardless of the order in which renames reach the disk between two directory syncs. For a
+//! segment with base offset `B`, the steps are:
 //!
-//! 0. The purged end is raised if tombstones or markers go, and the journal forgets the log.
-//! 1. The cleaner has written `B.*.cleaned` and synced the files and the directory.
-//! 2. `B.txnindex` if there is one, `B.index`, `B.timeindex`, then `B.log` go from `.cleaned` to `.swap`; the directory is
-//!    synced. From here on the new one wins: what is left to do is done at the next start.
-//! 3. Behind the readers' lock: the other old files become `.deleted`, the others but `B.timeindex.swap`
-//!    take their names, readers see the new segment. The directory is synced.
-//! 4. `B.timeindex.swap` takes its name. Until then its presence tells a start that step 3 may be
-//!    half done: a missing time index costs a reader nothing but time.
+//! 0. The purged end offset is advanced if tombstones or markers are removed, and the log's entries
+//!    are purged from the journal.
+//! 1. The cleaner has already written `B.*.cleaned` and synced the files and the directory.
+//! 2. `B.txnindex` (if present), `B.index`, `B.timeindex` and finally `B.log` are renamed from
+//!    `.cleaned` to `.swap`, and the directory is synced. This commits the swap: after a crash,
+//!    recovery completes the remaining steps.
+//! 3. While readers are locked out, the other old files are renamed to `.deleted`, all `.swap`
+//!    files except `B.timeindex.swap` get their final names, and the new segment is published. The
+//!    directory is then synced.
+//! 4. `B.timeindex.swap` gets its final name. Until then, its presence shows recovery that step 3
+//!    may be incomplete. The time index serves this purpose because its absence only slows readers
+//!    down.
 //!
-//! The new segment's last batch reaches as far as the old segments did, so the file itself says
-//! which segments it has replaced.
+//! The new segment's last batch ends at the same offset as the old segments, so recovery can
+//! determine from the file alone which segments it replaces.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -44,12 +50,13 @@ pub enum ReplaceError {
         /// The I/O error.
         cause: String,
     },
-    /// The purged end could not be written for lack of space or descriptors; nothing was done.
+    /// The purged end offset could not be written because disk space or file descriptors are
+    /// exhausted. Nothing was changed.
     #[error("cannot record removed tombstones in {}: {cause}", dir.display())]
     PurgeNotRecorded {
         /// The log's directory.
         dir: PathBuf,
-        /// The system's error.
+        /// The I/O error.
         cause: String,
     },
     /// The log was truncated since the segments were read, or they are missing or not durable.
@@ -76,8 +83,8 @@ impl ReplacedFiles {
                 tracing::warn!(
                     file = %path.display(),
                     %error,
-                    "cannot remove a file that compaction has replaced, which takes space until \
-                     the next start"
+                    "cannot remove a file that compaction has replaced; it occupies disk space \
+                     until the next start"
                 );
             }
         }
@@ -98,7 +105,7 @@ impl Log {
         cleaned: &CleanedSegment,
     ) -> Result<ReplacedFiles, ReplaceError> {
         self.context().health.check()?;
-        let first = self.check_replaceable(cleaned)?;
+        let first_index = self.check_replaceable(cleaned)?;
         let base = cleaned.base();
         let dir_handle = self.open_dir_for_swap()?;
         self.record_purge(cleaned.purged_end())
@@ -117,7 +124,7 @@ impl Log {
                 .file(&cleaned.sources()[0], SegmentFile::Log, OpenMode::Existing);
         let swapped = self
             .commit(cleaned, dir_handle.as_ref())
-            .and_then(|()| self.install(cleaned, first, dir_handle.as_ref()))
+            .and_then(|()| self.install(cleaned, first_index, dir_handle.as_ref()))
             .and_then(|obsolete_files| self.install_time_index(base).map(|()| obsolete_files));
         let obsolete_files = swapped.map_err(|error| {
             self.context()
@@ -169,25 +176,28 @@ impl Log {
     fn check_replaceable(&self, cleaned: &CleanedSegment) -> Result<usize, ReplaceError> {
         let state = self.shared.read();
         let sources = cleaned.sources();
-        let first = state
+        let first_index = state
             .segments
             .iter()
             .position(|view| view.id == sources[0].id)
             .ok_or(ReplaceError::Changed)?;
         let next = state
             .segments
-            .get(first + sources.len())
+            .get(first_index + sources.len())
             .ok_or(ReplaceError::Changed)?;
-        let same = state.segments[first..first + sources.len()]
+        let is_unchanged = state.segments[first_index..first_index + sources.len()]
             .iter()
             .zip(sources)
             .all(|(current, original)| {
                 current.id == original.id && current.bytes == original.bytes
             });
         let is_durable = next.base <= self.flush.flushed_end;
-        if same && is_durable && state.truncations == cleaned.truncations() && self.config.compacted
+        if is_unchanged
+            && is_durable
+            && state.truncations == cleaned.truncations()
+            && self.config.compacted
         {
-            Ok(first)
+            Ok(first_index)
         } else {
             Err(ReplaceError::Changed)
         }
@@ -219,7 +229,7 @@ impl Log {
     fn install(
         &self,
         cleaned: &CleanedSegment,
-        first: usize,
+        first_index: usize,
         dir_handle: &dyn DiskDir,
     ) -> io::Result<Vec<PathBuf>> {
         let mut obsolete_files = Vec::new();
@@ -228,11 +238,16 @@ impl Log {
         state.generation += 1;
         let swapped = self.rename_all(cleaned, &mut obsolete_files);
         if swapped.is_ok() {
-            publish_segment(&mut state, cleaned, first, self.context().files.next_id());
+            publish_segment(
+                &mut state,
+                cleaned,
+                first_index,
+                self.context().files.next_id(),
+            );
             // Evict the tail cache, which would otherwise keep serving removed records.
             let end = state
                 .segments
-                .get(first + 1)
+                .get(first_index + 1)
                 .map_or(cleaned.base(), |next| next.base);
             self.shared
                 .with_tail(&mut state, |tail| tail.evict_before(end));
@@ -300,7 +315,7 @@ const COMMIT_ORDER: [SegmentFile; 3] = [
 fn publish_segment(
     state: &mut ReadState,
     cleaned: &CleanedSegment,
-    first: usize,
+    first_index: usize,
     id: crate::segment::open_files::SegmentId,
 ) {
     let view = SegmentView {
@@ -316,6 +331,6 @@ fn publish_segment(
             .sealed_txn_checksums
             .insert(cleaned.base(), cleaned.aborted());
     }
-    let sources = first..first + cleaned.sources().len();
+    let sources = first_index..first_index + cleaned.sources().len();
     state.segments.splice(sources, [view]);
 }

@@ -85,10 +85,10 @@ impl Log {
             !state.offsets.pending.is_empty() || !state.aborted.pending.is_empty()
         };
         // A sealed segment may need a sync even if all records are flushed.
-        let untouched =
+        let is_already_synced =
             self.active.file.is_none() && self.flush.is_all_synced(self.log_end) && !has_pending;
         self.write_epochs()?;
-        if !untouched {
+        if !is_already_synced {
             let dir_handle = self.context().open_dir(self.dir());
             let dir_handle = dir_handle.map_err(|source| self.close_error(source))?;
             self.truncate_preallocated()
@@ -155,7 +155,7 @@ impl Log {
         }
     }
 
-    /// The index of aborted transactions of the active segment, if it has one.
+    /// Returns the active segment's aborted transaction index, if it has one.
     fn aborted_file(&self) -> Option<io::Result<Arc<dyn DiskFile>>> {
         let has_aborted = self.shared.read().aborted.written.entries > 0;
         has_aborted.then(|| self.index_file(SegmentFile::TxnIndex))

@@ -52,7 +52,7 @@ pub(crate) struct FlushState {
 /// A sealed segment that may not be synced yet.
 #[derive(Debug)]
 struct UnsyncedSegment {
-    /// Counted from 1.
+    /// The sequence number of the seal, starting at 1.
     number: u64,
     end: Offset,
     files: Vec<Arc<dyn DiskFile>>,
@@ -95,12 +95,12 @@ impl FlushState {
         self.sealed.push(UnsyncedSegment { number, end, files });
     }
 
-    /// The preallocated space of the active segment was truncated.
-    pub(crate) const fn preallocation_truncated(&mut self) {
+    /// Records that the preallocated space of the active segment was truncated.
+    pub(crate) const fn record_preallocation_truncation(&mut self) {
         self.preallocation_truncations += 1;
     }
 
-    /// Whether a truncation of preallocated space waits for a sync.
+    /// Returns whether a truncation of preallocated space is not yet synced.
     pub(crate) const fn has_unsynced_truncation(&self) -> bool {
         self.preallocation_truncations > self.preallocation_truncations_synced
     }
@@ -116,7 +116,7 @@ impl FlushState {
     }
 
     /// Records a truncation to `end`, which invalidates all running flushes.
-    pub(crate) fn truncated(&mut self, end: Offset) {
+    pub(crate) fn record_truncation(&mut self, end: Offset) {
         self.truncations += 1;
         self.unsynced.reset();
         self.flushed_end = self.flushed_end.min(end);
@@ -126,13 +126,13 @@ impl FlushState {
     }
 
     /// Returns whether a flush must sync more than the appended bytes.
-    pub(crate) const fn needs_more_than_bytes(&self) -> bool {
+    pub(crate) const fn needs_file_sync(&self) -> bool {
         self.dir_changes != self.dir_changes_synced
             || !self.sealed.is_empty()
             || self.has_unsynced_truncation()
     }
 
-    /// Whether no file has anything to sync.
+    /// Returns whether all files and the directory are synced up to `log_end`.
     pub(crate) fn is_all_synced(&self, log_end: Offset) -> bool {
         self.file_end >= log_end
             && self.dir_changes == self.dir_changes_synced
@@ -141,13 +141,13 @@ impl FlushState {
     }
 
     /// Records that the segments ending at or below `end` were deleted and need no sync.
-    pub(crate) fn deleted_up_to(&mut self, end: Offset) {
+    pub(crate) fn record_deletion_up_to(&mut self, end: Offset) {
         self.sealed.retain(|sealed| sealed.end > end);
     }
 
-    /// The log was emptied and starts at `start`, durably.
-    pub(crate) fn restarted(&mut self, start: Offset) {
-        self.truncated(Offset(i64::MIN));
+    /// Records that the log was durably emptied and now starts at `start`.
+    pub(crate) fn record_restart(&mut self, start: Offset) {
+        self.record_truncation(Offset(i64::MIN));
         self.flushed_end = start;
         self.file_end = start;
         self.checkpointed_end = Offset::ZERO;
@@ -196,9 +196,9 @@ impl Log {
     #[must_use]
     pub fn begin_flush(&mut self) -> Option<FlushRequest> {
         let state = &self.flush;
-        let has_all =
+        let is_fully_flushed =
             state.flushed_end >= self.log_end && state.dir_changes == state.dir_changes_synced;
-        if has_all && !state.has_unsynced_truncation() {
+        if is_fully_flushed && !state.has_unsynced_truncation() {
             return None;
         }
         let mut request = self.flush_request(false);

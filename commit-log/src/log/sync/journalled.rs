@@ -116,7 +116,7 @@ impl Log {
         if !unsynced.journal.is_contended() {
             return None;
         }
-        if flush.needs_more_than_bytes() || flush.flushed_end < unsynced.buffered_from {
+        if flush.needs_file_sync() || flush.flushed_end < unsynced.buffered_from {
             return None;
         }
         Some(PendingEntry {

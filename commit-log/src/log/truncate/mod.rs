@@ -134,7 +134,7 @@ impl Log {
         self.log_start = offset;
         self.log_end = offset;
         self.active = ActiveSegment::new(view, Indexer::new(offset, None), self.context());
-        self.flush.restarted(offset);
+        self.flush.record_restart(offset);
         self.discard_journal_buffer(offset);
         self.producers = ProducerStates::default();
         self.active.file = Some(file);
@@ -227,7 +227,7 @@ impl Log {
         drop(state);
         self.log_end = end;
         self.log_start = self.log_start.min(end);
-        self.flush.truncated(end);
+        self.flush.record_truncation(end);
         self.discard_journal_buffer(end);
         removed
     }

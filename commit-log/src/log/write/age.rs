@@ -16,36 +16,36 @@ use trimaran_types::{Offset, Timestamp};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SegmentStartTime {
     /// The owner's clock when the first batch was written.
-    written: Timestamp,
+    written_at: Timestamp,
     /// The effective timestamp of the first batch.
-    stamped: Timestamp,
+    first_timestamp: Timestamp,
 }
 
 impl SegmentStartTime {
     /// Creates the start time of a segment whose first batch is written now.
     pub(crate) fn new(first: &BatchHeader, now: Timestamp) -> Self {
         Self {
-            written: now,
-            stamped: effective_timestamp(first, now),
+            written_at: now,
+            first_timestamp: effective_timestamp(first, now),
         }
     }
 
     /// Creates the start time of a recovered segment, for which only the first batch's timestamp is
     /// available.
     pub(crate) fn recovered(first: &BatchHeader, now: Timestamp) -> Self {
-        let stamped = effective_timestamp(first, now);
+        let first_timestamp = effective_timestamp(first, now);
         Self {
-            written: stamped,
-            stamped,
+            written_at: first_timestamp,
+            first_timestamp,
         }
     }
 
     /// Returns the segment's age at the append of `next`.
     pub(crate) fn age_ms(self, next: &BatchHeader, now: Timestamp) -> u64 {
-        let by_clock = now.0.saturating_sub(self.written.0);
+        let by_clock = now.0.saturating_sub(self.written_at.0);
         let by_records = effective_timestamp(next, now)
             .0
-            .saturating_sub(self.stamped.0);
+            .saturating_sub(self.first_timestamp.0);
         u64::try_from(by_clock.max(by_records)).unwrap_or(0)
     }
 }
@@ -91,37 +91,45 @@ mod tests {
         let mut builder = BatchBuilder::new(TimestampType::CreateTime);
         builder
             .push(Timestamp(timestamp), None, Some(b"x"), &[])
-            .expect("it is small");
+            .expect("the record fits in the batch");
         *builder.build().expect("one record").header()
     }
 
     #[test]
     fn age_follows_both_record_timestamps_and_the_clock() {
         const NOW: i64 = 1_000_000;
-        let age = |first: i64, next: i64, passed: i64| {
+        let age = |first: i64, next: i64, elapsed_ms: i64| {
             let start_time = SegmentStartTime::new(&batch(first), Timestamp(NOW));
-            start_time.age_ms(&batch(next), Timestamp(NOW + passed))
+            start_time.age_ms(&batch(next), Timestamp(NOW + elapsed_ms))
         };
         let table = [
-            ("both are stamped now", (NOW, NOW, 0), 0),
+            ("both timestamps equal the clock", (NOW, NOW, 0), 0),
             ("time passes", (NOW, NOW + 7, 7), 7),
             ("old records of different times", (100, 900, 0), 800),
-            ("the later one came first", (900, 100, 0), 0),
+            ("timestamps out of order", (900, 100, 0), 0),
             (
-                "old records of one time, for a long time",
+                "old records with equal timestamps, appended far apart",
                 (100, 100, 500),
                 500,
             ),
-            ("the next one is in the future", (NOW, NOW + 5000, 3), 3),
-            ("the next one is at the end of time", (NOW, i64::MAX, 3), 3),
-            ("the first one was in the future", (i64::MAX, NOW + 3, 3), 3),
+            (
+                "the next timestamp is in the future",
+                (NOW, NOW + 5000, 3),
+                3,
+            ),
+            ("the next timestamp is i64::MAX", (NOW, i64::MAX, 3), 3),
+            (
+                "the first timestamp was in the future",
+                (i64::MAX, NOW + 3, 3),
+                3,
+            ),
             ("both are in the future", (NOW + 50, NOW + 90, 3), 3),
             ("no timestamps", (-1, -1, 3), 3),
             ("no timestamp, then one", (-1, NOW - 80, 3), 3),
             ("the clock goes back", (NOW, NOW - 100, -100), 0),
         ];
-        for (case, (first, next, passed), expected) in table {
-            assert_eq!(age(first, next, passed), expected, "{case}");
+        for (case, (first, next, elapsed_ms), expected) in table {
+            assert_eq!(age(first, next, elapsed_ms), expected, "{case}");
         }
     }
 

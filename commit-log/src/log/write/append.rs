@@ -85,10 +85,10 @@ pub enum AppendError {
         /// The log's latest epoch.
         latest: Option<LeaderEpoch>,
     },
-    /// Larger than `max.message.bytes` or than a segment.
+    /// The batch is larger than `max.message.bytes` or the segment size.
     #[error("batch has {bytes} bytes, the limit is {bytes_max}")]
     BatchTooLarge {
-        /// The batch's bytes.
+        /// The size of the batch.
         bytes: usize,
         /// The limit.
         bytes_max: usize,
@@ -163,19 +163,19 @@ impl Log {
         }
         let segment_bytes = usize::try_from(self.config.segment_bytes).unwrap_or(usize::MAX);
         let bytes_max = self.config.batch_bytes_max.min(segment_bytes);
-        let mut next = self.log_end;
+        let mut next_offset = self.log_end;
         let mut planner = RunPlanner::new(self, now);
         let mut groups: Vec<UnstampedRun> = Vec::new();
         let mut appended_batches = Vec::with_capacity(batches.len());
         let mut validator = AppendValidator::new(&self.producers, origin);
         for (number, batch) in batches.into_iter().enumerate() {
-            check_produced(number, &batch, bytes_max, next)?;
+            validate_produced_batch(number, &batch, bytes_max, next_offset)?;
             let batch = match self.config.timestamp_type {
                 TimestampType::CreateTime => batch,
                 TimestampType::LogAppendTime => batch.with_append_time(now),
             };
             let header = BatchHeader {
-                base_offset: next,
+                base_offset: next_offset,
                 leader_epoch: Some(epoch),
                 ..*batch.header()
             };
@@ -193,7 +193,7 @@ impl Log {
                 continue;
             }
             appended_batches.push(AppendedBatch::from_header(&header));
-            if planner.starts_run(&header, next) {
+            if planner.starts_run(&header, next_offset) {
                 groups.push(UnstampedRun {
                     rolls: planner.last_rolls(),
                     headers: Vec::new(),
@@ -202,17 +202,22 @@ impl Log {
                 });
             }
             let group = groups.last_mut().expect("the first batch starts a run");
-            next = header.next_offset();
+            next_offset = header.next_offset();
             group.producers.extend(producer);
             group.headers.push(header);
             group.batches.push(batch);
         }
         let runs = groups.into_iter().map(|group| group.stamp(epoch)).collect();
         let bytes = self.write_runs(runs, now, true)?;
-        Ok(self.appended(next, appended_batches, bytes))
+        Ok(self.build_append_info(next_offset, appended_batches, bytes))
     }
 
-    fn appended(&self, end_before: Offset, batches: Vec<AppendedBatch>, bytes: u64) -> AppendInfo {
+    fn build_append_info(
+        &self,
+        end_before: Offset,
+        batches: Vec<AppendedBatch>,
+        bytes: u64,
+    ) -> AppendInfo {
         AppendInfo {
             base_offset: batches.first().map_or(end_before, |batch| batch.base),
             end: self.log_end,
@@ -237,7 +242,7 @@ impl Log {
     ) -> Result<AppendInfo, AppendError> {
         self.context().health.check()?;
         if bytes.is_empty() {
-            return Ok(self.appended(self.log_end, Vec::new(), 0));
+            return Ok(self.build_append_info(self.log_end, Vec::new(), 0));
         }
         let log_start = self.log_start;
         let Some(batch_start) = self.straddling_batch_base(&bytes) else {
@@ -278,26 +283,26 @@ impl Log {
         // Drop a trailing epoch without records: its leader wrote nothing, and the current leader
         // may send records of earlier epochs.
         self.epochs.truncate_from(self.log_end);
-        let mut next = self.log_end;
-        let mut latest = self.latest_epoch();
+        let mut next_offset = self.log_end;
+        let mut latest_epoch = self.latest_epoch();
         let mut planner = RunPlanner::new(self, now);
         let mut runs: Vec<Run> = Vec::new();
         let mut appended_batches = Vec::new();
-        let (mut at, mut has_gap) = (0, false);
+        let (mut position, mut has_gap) = (0, false);
         for (number, batch) in split(bytes.clone()).enumerate() {
             let invalid = |cause| AppendError::Invalid { number, cause };
             let batch = batch.map_err(|error| invalid(error.into()))?;
             let (header, epoch) =
-                check_order(*batch.header(), next, latest, true).map_err(invalid)?;
-            has_gap |= header.base_offset > next;
-            let end = at + header.total_bytes();
-            if planner.starts_run(&header, next) {
+                check_order(*batch.header(), next_offset, latest_epoch, true).map_err(invalid)?;
+            has_gap |= header.base_offset > next_offset;
+            let end = position + header.total_bytes();
+            if planner.starts_run(&header, next_offset) {
                 let rolls = planner.last_rolls();
                 runs.push(Run {
                     rolls,
-                    base: next,
+                    base: next_offset,
                     headers: Vec::new(),
-                    bytes: bytes.slice(at..at),
+                    bytes: bytes.slice(position..position),
                     producers: Vec::new(),
                 });
             }
@@ -307,22 +312,22 @@ impl Log {
             run.headers.push(header);
             run.producers.extend(read_producer_batch(&header, &batch));
             appended_batches.push(AppendedBatch::from_header(&header));
-            (at, next, latest) = (end, header.next_offset(), Some(epoch));
+            (position, next_offset, latest_epoch) = (end, header.next_offset(), Some(epoch));
         }
         if has_gap {
             self.allow_leader_gaps()?;
         }
         let bytes = self.write_runs(runs, now, false)?;
         self.expire_producers(now);
-        Ok(self.appended(next, appended_batches, bytes))
+        Ok(self.build_append_info(next_offset, appended_batches, bytes))
     }
 }
 
-fn check_produced(
+fn validate_produced_batch(
     number: usize,
     batch: &RecordBatch,
     bytes_max: usize,
-    next: Offset,
+    next_offset: Offset,
 ) -> Result<(), AppendError> {
     let invalid = |error: BatchError| AppendError::Invalid {
         number,
@@ -345,9 +350,9 @@ fn check_produced(
         }));
     }
     // Keep offsets below `i64::MAX`, so that the log end offset is always representable.
-    if next.0 >= i64::MAX - 1 - i64::from(delta) {
+    if next_offset.0 >= i64::MAX - 1 - i64::from(delta) {
         return Err(invalid(BatchError::OffsetOutOfBounds {
-            base_offset: next.0,
+            base_offset: next_offset.0,
             last_offset_delta: delta,
         }));
     }

@@ -94,7 +94,7 @@ impl Log {
                 file.truncate(end)?;
                 tracing::debug!(
                     dir = %self.dir().display(), %error,
-                    "cannot preallocate space; the log goes on without"
+                    "cannot preallocate space; continuing without preallocation"
                 );
                 self.flush_sizes.reset();
                 Ok(None)
@@ -108,7 +108,7 @@ impl Log {
         self.truncate_preallocated_after(self.active.bytes)?;
         if self.active.preallocated.bytes() > 0 {
             self.active.preallocated.release_all();
-            self.flush.preallocation_truncated();
+            self.flush.record_preallocation_truncation();
         }
         Ok(())
     }

@@ -19,8 +19,8 @@ pub struct AbortedTransaction {
     pub last_stable: Offset,
 }
 
-/// Kafka's entry, big-endian: version i16, producer id i64, first offset i64, last offset i64, last
-/// stable offset i64 (`AbortedTxn.java`).
+/// Uses Kafka's big-endian entry format (`AbortedTxn.java`): version i16, producer id i64, first
+/// offset i64, last offset i64, last stable offset i64.
 impl IndexEntry for AbortedTransaction {
     const BYTES: usize = 34;
 
@@ -38,12 +38,13 @@ impl IndexEntry for AbortedTransaction {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (version, rest) = bytes.split_first_chunk()?;
-        let number = |at: usize| Some(i64::from_be_bytes(*rest.get(at..)?.first_chunk()?));
+        let read_i64 =
+            |position: usize| Some(i64::from_be_bytes(*rest.get(position..)?.first_chunk()?));
         let entry = Self {
-            producer: ProducerId(number(0)?),
-            first: Offset(number(8)?),
-            last: Offset(number(16)?),
-            last_stable: Offset(number(24)?),
+            producer: ProducerId(read_i64(0)?),
+            first: Offset(read_i64(8)?),
+            last: Offset(read_i64(16)?),
+            last_stable: Offset(read_i64(24)?),
         };
         let is_plausible = i16::from_be_bytes(*version) == VERSION
             && entry.producer.0 >= 0
@@ -73,13 +74,17 @@ mod tests {
         let mut bytes = Vec::new();
         entry.encode(&mut bytes);
         assert_eq!(AbortedTransaction::decode(&bytes), Some(entry));
-        for (at, value) in [(1, 1), (2, 0x80), (10, 0x80), (17, 9), (26, 0x80)] {
+        for (position, value) in [(1, 1), (2, 0x80), (10, 0x80), (17, 9), (26, 0x80)] {
             let mut damaged = bytes.clone();
-            damaged[at] = value;
-            if at == 17 {
+            damaged[position] = value;
+            if position == 17 {
                 damaged[16..18].copy_from_slice(&[9, 9]);
             }
-            assert_eq!(AbortedTransaction::decode(&damaged), None, "byte {at}");
+            assert_eq!(
+                AbortedTransaction::decode(&damaged),
+                None,
+                "byte {position}"
+            );
         }
     }
 }

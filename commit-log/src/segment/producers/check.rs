@@ -31,7 +31,8 @@ pub(crate) enum AppendDecision {
 pub enum ProducerStateError {
     /// An earlier batch is missing, or the batch is too old to be recognised as a duplicate.
     #[error(
-        "producer {producer} in epoch {epoch} sent sequence {actual}, its last one here is {last}"
+        "out-of-order sequence: producer {producer} in epoch {epoch} sent sequence {actual}, but \
+         its last sequence is {last}"
     )]
     OutOfOrderSequence {
         /// The producer.
@@ -44,7 +45,7 @@ pub enum ProducerStateError {
         last: Sequence,
     },
     /// The producer has been fenced by a higher epoch.
-    #[error("producer {producer} has epoch {actual}, the log has seen epoch {latest}")]
+    #[error("producer {producer} has epoch {actual}, but the latest epoch in the log is {latest}")]
     FencedEpoch {
         /// The producer.
         producer: ProducerId,
@@ -54,7 +55,10 @@ pub enum ProducerStateError {
         latest: ProducerEpoch,
     },
     /// The marker comes from a deposed transaction coordinator.
-    #[error("producer {producer}: marker of coordinator epoch {actual}, the log has seen {latest}")]
+    #[error(
+        "marker for producer {producer} has coordinator epoch {actual}, but the latest is \
+         {latest}"
+    )]
     FencedCoordinator {
         /// The producer.
         producer: ProducerId,

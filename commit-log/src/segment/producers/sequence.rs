@@ -10,31 +10,33 @@ impl Sequence {
     /// No sequence number. Used for markers, and for a producer that has sent nothing in its epoch.
     pub const NONE: Self = Self(-1);
 
-    /// The number `count` records later (`DefaultRecordBatch.incrementSequence`).
+    /// Returns the sequence number `count` records later, like Kafka's
+    /// `DefaultRecordBatch.incrementSequence`.
     #[must_use]
     pub const fn plus(self, count: u32) -> Self {
-        const NUMBERS: i64 = 1 << 31;
+        const MODULUS: i64 = 1 << 31;
         let sum = self.0 as i64 + count as i64;
         // The remainder is below 2^31, so it fits an `i32`.
         #[expect(clippy::cast_possible_truncation, reason = "the remainder fits")]
-        let wrapped = if sum < 0 { sum } else { sum % NUMBERS } as i32;
+        let wrapped = if sum < 0 { sum } else { sum % MODULUS } as i32;
         Self(wrapped)
     }
 
-    /// The number `count` records earlier (`DefaultRecordBatch.decrementSequence`).
+    /// Returns the sequence number `count` records earlier, like Kafka's
+    /// `DefaultRecordBatch.decrementSequence`.
     #[must_use]
     pub const fn minus(self, count: u32) -> Self {
-        const NUMBERS: i64 = 1 << 31;
+        const MODULUS: i64 = 1 << 31;
         if self.0 < 0 {
             return self;
         }
         let difference = self.0 as i64 - count as i64;
         #[expect(clippy::cast_possible_truncation, reason = "the remainder fits")]
-        let wrapped = difference.rem_euclid(NUMBERS) as i32;
+        let wrapped = difference.rem_euclid(MODULUS) as i32;
         Self(wrapped)
     }
 
-    /// Whether `next` is the number right after this one; 0 follows [`Sequence::NONE`].
+    /// Returns whether `next` directly follows this sequence number. 0 follows [`Sequence::NONE`].
     #[must_use]
     pub const fn is_followed_by(self, next: Self) -> bool {
         next.0 >= 0 && self.plus(1).0 == next.0
@@ -52,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_wrap_to_zero_both_ways() {
+    fn sequence_wraps_in_both_directions() {
         let last = Sequence(i32::MAX);
         assert_eq!(last.plus(1), Sequence(0));
         assert_eq!(Sequence(i32::MAX - 2).plus(4), Sequence(1));
@@ -66,9 +68,13 @@ mod tests {
         assert!(!Sequence(3).is_followed_by(Sequence(3)));
         assert!(!Sequence(3).is_followed_by(Sequence(0)));
         assert!(!Sequence(-2).is_followed_by(Sequence(-1)));
-        for at in [0, 1, 5, i32::MAX - 1, i32::MAX] {
-            for by in [0, 1, 2, 1000, i32::MAX.unsigned_abs()] {
-                assert_eq!(Sequence(at).plus(by).minus(by), Sequence(at), "{at} {by}");
+        for start in [0, 1, 5, i32::MAX - 1, i32::MAX] {
+            for count in [0, 1, 2, 1000, i32::MAX.unsigned_abs()] {
+                assert_eq!(
+                    Sequence(start).plus(count).minus(count),
+                    Sequence(start),
+                    "{start} {count}"
+                );
             }
         }
     }

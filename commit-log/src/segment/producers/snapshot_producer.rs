@@ -12,7 +12,7 @@ pub struct SnapshotProducer {
     pub producer: ProducerId,
     /// Its latest epoch.
     pub epoch: ProducerEpoch,
-    /// The last sequence number in that epoch; [`Sequence::NONE`] without a batch.
+    /// The last sequence number in that epoch, or [`Sequence::NONE`] if the epoch has no batch.
     pub last_sequence: Sequence,
     /// The first and last offset of its last data batch in that epoch, if any.
     pub last_batch: Option<(Offset, Offset)>,

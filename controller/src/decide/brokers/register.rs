@@ -17,13 +17,14 @@ use crate::decide::budget::RecordBudget;
 use crate::decide::partitions::{RestartLoss, departure_changes};
 use crate::decide::{Decision, DecisionError, FollowUp};
 
-/// Ids below are reserved by KIP-858 for "unassigned", "lost" and "migrating".
+/// KIP-858 reserves the directory ids below this value, for example for "unassigned", "lost" and
+/// "migrating".
 const RESERVED_DIRECTORY_IDS: u128 = 100;
 /// The maximum number of log directories per broker.
 const DIRECTORIES_MAX: usize = 64;
-/// Longest `host:port`: a DNS name of 253 characters, a colon, five digits, brackets.
+/// The maximum length of `host:port`: a 253-character DNS name, a colon, five digits and brackets.
 const ADDRESS_LENGTH_MAX: usize = 261;
-/// Longest name of a rack.
+/// The maximum length of a rack name.
 const RACK_LENGTH_MAX: usize = 255;
 
 /// The inputs to a registration that are in neither the request nor the image.
@@ -81,10 +82,10 @@ pub(super) fn register_with_budget(
         ));
     }
     budget.try_reserve(&record.clone().into());
-    let after = view_after(view, &record.clone().into())?;
+    let updated_view = view_after(view, &record.clone().into())?;
     let (loss, reason) = possible_loss(request, existing);
     let (changes, is_complete) =
-        departure_changes(&after, request.broker_id, loss, reason, &mut budget);
+        departure_changes(&updated_view, request.broker_id, loss, reason, &mut budget);
     let mut records: Vec<MetadataRecord> = changes.into_iter().map(Into::into).collect();
     if !is_complete {
         let response = RegisterOutcome {
@@ -180,12 +181,15 @@ fn possible_loss(
     }
 }
 
-fn check_cluster(request: &RegisterBrokerRequest, ours: ClusterId) -> Result<(), DecisionError> {
+fn check_cluster(
+    request: &RegisterBrokerRequest,
+    own_cluster: ClusterId,
+) -> Result<(), DecisionError> {
     match request.cluster_id {
-        Some(theirs) if theirs != ours => Err(DecisionError::new(
+        Some(theirs) if theirs != own_cluster => Err(DecisionError::new(
             KafkaError::InconsistentClusterId,
             format!(
-                "broker {} belongs to cluster {theirs}, this is {ours}",
+                "broker {} belongs to cluster {theirs}, but this is cluster {own_cluster}",
                 request.broker_id
             ),
         )),

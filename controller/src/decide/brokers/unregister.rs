@@ -17,15 +17,15 @@ pub fn unregister(view: &MetadataImage, broker: BrokerId) -> Result<Decision<()>
     let hosted = view.partitions_hosted_on(broker).count();
     if hosted > 0 {
         let message = format!(
-            "broker {broker} has replicas of {hosted} partitions; move them to others first: trimaran broker \
-             drain {broker}"
+            "broker {broker} has replicas of {hosted} partitions; move them to other brokers \
+             first: trimaran broker drain {broker}"
         );
         return Err(DecisionError::new(KafkaError::InvalidRequest, message));
     }
     if !registration.fenced {
         return Err(DecisionError::new(
             KafkaError::InvalidRequest,
-            format!("broker {broker} is in service; stop it before it is unregistered"),
+            format!("broker {broker} is in service; stop it before unregistering it"),
         ));
     }
     let record = UnregisterBroker {

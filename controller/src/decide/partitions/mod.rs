@@ -1,12 +1,16 @@
-//! Decisions about partitions: who is in the ISR, and who leads.
+//! Decisions about partition ISRs and leaders.
 //!
-//! `alter` judges what a leader asks for. `broker_changes` finds the partitions that a broker's coming or
-//! going touches, `damage` those that it reports as damaged, `free_space` those that it cannot append to.
-//! `isolation` replaces leaders that the other replicas cannot reach.
-//! `reassign` begins to move replicas, and takes that back; `preferred` gives leaderships back.
-//! `unclean` has partitions go on with what is left of them.
-//! All leave the making of the change to `change_builder`, the one place that turns a wanted ISR into
-//! a record, and that asks `election` for a leader.
+//! - `alter` validates the ISR changes that leaders request.
+//! - `broker_changes` updates the partitions affected when a broker joins or leaves.
+//! - `damage` handles replicas that a broker reports as corrupt or missing.
+//! - `free_space` moves leadership away from replicas on full disks.
+//! - `isolation` replaces leaders that the other replicas cannot reach.
+//! - `reassign` starts and cancels reassignments.
+//! - `preferred` returns leadership to the preferred replicas.
+//! - `unclean` runs unclean leader elections on an operator's request.
+//!
+//! All of them use `change_builder`, the only module that turns a target ISR into a record. It
+//! calls `election` to choose the leader.
 
 mod alter;
 mod broker_changes;

@@ -97,8 +97,8 @@ fn check_metadata_version(view: &MetadataImage) -> Result<(), DecisionError> {
         return Ok(());
     }
     let message = format!(
-        "moving partitions needs metadata.version 2, and the cluster is at {level}; once every node has \
-         the new release: trimaran features upgrade"
+        "moving partitions needs metadata.version 2, and the cluster is at {level}; upgrade all \
+         nodes, then run: trimaran features upgrade"
     );
     Err(DecisionError::new(KafkaError::UnsupportedVersion, message))
 }
@@ -115,7 +115,7 @@ fn check_planned_brokers(
     }
     let active: Vec<BrokerId> = active.into_iter().collect();
     Err(stale_plan_error(format!(
-        "the plan was made for brokers {} in service, and now there are {}",
+        "the plan assumes active brokers {}, but now there are {}",
         format_broker_ids(planned_for),
         format_broker_ids(&active)
     )))
@@ -160,16 +160,16 @@ fn reassignment_change(
         && *from != state.replicas
     {
         return Err(stale_plan_error(format!(
-            "the plan was made when {name} was on brokers {}, and now it is on {}",
+            "the plan assumes that {name} is on brokers {}, but now it is on {}",
             format_broker_ids(from),
             format_broker_ids(&state.replicas)
         )));
     }
-    let Some(to) = &reassignment.to else {
+    let Some(target) = &reassignment.to else {
         return cancel_reassignment(view, partition_ref, name).map(Some);
     };
     if state.is_reassigning() {
-        if state.target_replicas().eq(to.iter().copied()) {
+        if state.target_replicas().eq(target.iter().copied()) {
             return Ok(None);
         }
         if reassignment.from.is_some() {
@@ -184,24 +184,24 @@ fn reassignment_change(
                 message,
             ));
         }
-    } else if *to == state.replicas {
+    } else if *target == state.replicas {
         return Ok(None);
     }
-    check_target(view, partition_ref, name, to)?;
-    for broker in to
+    check_target(view, partition_ref, name, target)?;
+    for broker in target
         .iter()
         .filter(|replica| !state.replicas.contains(replica))
     {
         check_receiver(view, full_replicas, *broker, name)?;
     }
-    start_reassignment(view, partition_ref, (name, to), load).map(Some)
+    start_reassignment(view, partition_ref, (name, target), load).map(Some)
 }
 
 fn check_target(
     view: &MetadataImage,
     partition_ref: PartitionRef<'_>,
     name: &str,
-    to: &[BrokerId],
+    target: &[BrokerId],
 ) -> Result<(), DecisionError> {
     let reject = |message| {
         Err(DecisionError::new(
@@ -210,14 +210,14 @@ fn check_target(
         ))
     };
     let state = partition_ref.state;
-    if to.is_empty() || to.len() > usize::from(REPLICATION_FACTOR_MAX) {
-        let count = to.len();
+    if target.is_empty() || target.len() > usize::from(REPLICATION_FACTOR_MAX) {
+        let count = target.len();
         return reject(format!(
             "{name} would have {count} replicas, expected 1 to {REPLICATION_FACTOR_MAX}"
         ));
     }
-    for (index, broker) in to.iter().enumerate() {
-        if to.iter().take(index).any(|earlier| earlier == broker) {
+    for (index, broker) in target.iter().enumerate() {
+        if target.iter().take(index).any(|earlier| earlier == broker) {
             return reject(format!("broker {broker} is listed twice for {name}"));
         }
         if view.brokers.get(*broker).is_none() {
@@ -225,8 +225,8 @@ fn check_target(
         }
     }
     let minimum = view.min_insync_replicas(&partition_ref.topic.name, state);
-    if to.len() < minimum {
-        let count = to.len();
+    if target.len() < minimum {
+        let count = target.len();
         return reject(format!(
             "{name} would have {count} replicas, and its min.insync.replicas is {minimum}"
         ));
@@ -270,35 +270,35 @@ fn check_receiver(
 fn start_reassignment(
     view: &MetadataImage,
     partition_ref: PartitionRef<'_>,
-    (name, to): (&str, &[BrokerId]),
+    (name, target): (&str, &[BrokerId]),
     load: &mut DirectoryLoad<'_>,
 ) -> Result<PartitionChange, DecisionError> {
-    let (old, adding) = (partition_ref.state, &partition_ref.state.adding_replicas);
+    let (current_state, adding) = (partition_ref.state, &partition_ref.state.adding_replicas);
     let dropped = adding
         .iter()
-        .filter(|replica| !to.contains(replica))
+        .filter(|replica| !target.contains(replica))
         .copied();
     let dropped: Vec<BrokerId> = dropped.collect();
     check_removable(view, partition_ref, name, &dropped)?;
-    let original = old
+    let original = current_state
         .replicas
         .iter()
         .filter(|replica| !adding.contains(replica));
     let original: Vec<BrokerId> = original.copied().collect();
     let to_remove = original
         .iter()
-        .filter(|replica| !to.contains(replica))
+        .filter(|replica| !target.contains(replica))
         .copied();
     let removing_replicas: Vec<BrokerId> = to_remove.collect();
-    let to_add = to
+    let to_add = target
         .iter()
         .filter(|replica| !original.contains(replica))
         .copied();
     let adding_replicas: Vec<BrokerId> = to_add.collect();
-    let replicas: Vec<BrokerId> = to.iter().chain(&removing_replicas).copied().collect();
+    let replicas: Vec<BrokerId> = target.iter().chain(&removing_replicas).copied().collect();
     let directory = |broker: &BrokerId| {
-        let assigned = old.directory_of(*broker);
-        assigned.or_else(|| load.take_emptiest(*broker))
+        let assigned = current_state.directory_of(*broker);
+        assigned.or_else(|| load.assign_least_loaded(*broker))
     };
     let directories: Option<Vec<_>> = replicas.iter().map(directory).collect();
     let directories = directories.ok_or_else(|| {
@@ -310,7 +310,7 @@ fn start_reassignment(
         directories,
         adding_replicas,
         removing_replicas,
-        ..without_replicas(old, &dropped)
+        ..without_replicas(current_state, &dropped)
     };
     let reason = ChangeReason::Reassigned;
     let reassigning = PartitionRef {
@@ -330,7 +330,7 @@ fn start_reassignment(
             reason,
         )
     });
-    Ok(rebase_change(old, reassigning_state, change))
+    Ok(rebase_change(current_state, reassigning_state, change))
 }
 
 /// Cancels a reassignment: retains the original replicas and removes those being added.
@@ -369,8 +369,9 @@ fn check_removable(
     let minimum = view.min_insync_replicas(&partition_ref.topic.name, state);
     if remaining_isr < minimum && remaining_isr < state.isr.len() {
         let message = format!(
-            "without the new replicas {name} has {remaining_isr} in sync, and its min.insync.replicas is \
-             {minimum}; start the brokers that it was on first"
+            "without the new replicas, {name} would have {remaining_isr} in-sync replicas, but \
+             its min.insync.replicas is {minimum}; start the brokers of its original replicas \
+             first"
         );
         return Err(DecisionError::new(KafkaError::NotEnoughReplicas, message));
     }

@@ -21,9 +21,9 @@ impl ReplicaLayout {
     /// more than `GAP_MIN`.
     pub(super) fn balance_bytes(&mut self) {
         while let Some(swap) = self.next_swap() {
-            self.replace(swap.large, swap.from, swap.to);
+            self.move_replica(swap.large, swap.from, swap.to);
             if let Some(small) = swap.small {
-                self.replace(small, swap.to, swap.from);
+                self.move_replica(small, swap.to, swap.from);
             }
         }
     }
@@ -50,7 +50,7 @@ impl ReplicaLayout {
     fn best_swap(&self, from: BrokerId, to: BrokerId, gap: u64, gap_min: u64) -> Option<Swap> {
         let bytes = |index: usize| self.partition(index).bytes;
         let mut counterparts: Vec<(u64, Option<usize>)> = self
-            .held_by(to)
+            .hosted_by(to)
             .filter(|index| self.can_move_replica(*index, to, from))
             .map(|index| (bytes(index), Some(index)))
             .collect();
@@ -59,7 +59,7 @@ impl ReplicaLayout {
         }
         counterparts.sort_unstable();
         let mut best: Option<((u64, u64), Swap)> = None;
-        let candidates = self.held_by(from).filter(|index| bytes(*index) > 0);
+        let candidates = self.hosted_by(from).filter(|index| bytes(*index) > 0);
         for large in candidates.filter(|index| self.can_move_replica(*index, from, to)) {
             // Ideally half the gap moves, so try the two counterparts closest to the size that
             // achieves this.

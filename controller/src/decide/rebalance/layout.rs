@@ -12,8 +12,8 @@ pub(super) struct PlannedPartition {
     pub(super) topic_id: TopicId,
     pub(super) topic: TopicName,
     pub(super) partition: PartitionIndex,
-    pub(super) before: Vec<BrokerId>,
-    /// The preferred leader first.
+    pub(super) original_replicas: Vec<BrokerId>,
+    /// The planned replicas, with the preferred leader first.
     pub(super) replicas: Vec<BrokerId>,
     /// The size of one replica.
     pub(super) bytes: u64,
@@ -28,12 +28,12 @@ struct BrokerReplicas {
     preferred: BTreeSet<usize>,
 }
 
-/// All partitions, and all brokers that may take some.
+/// The planned assignment of all partitions, and the brokers that can receive replicas.
 #[derive(Debug, Clone)]
 pub(super) struct ReplicaLayout {
     partitions: Vec<PlannedPartition>,
-    held: BTreeMap<BrokerId, BrokerReplicas>,
-    /// The brokers that may take replicas.
+    hosted: BTreeMap<BrokerId, BrokerReplicas>,
+    /// The brokers that can receive replicas.
     usable: BTreeSet<BrokerId>,
     racks: BTreeMap<BrokerId, Option<String>>,
     moved: BTreeSet<usize>,
@@ -47,14 +47,17 @@ impl ReplicaLayout {
         is_excluded: impl Fn(BrokerId) -> bool,
         moves_max: usize,
     ) -> Self {
-        let sizes = request.sizes.iter().map(|it| (it.partition, it.bytes));
+        let sizes = request
+            .sizes
+            .iter()
+            .map(|size| (size.partition, size.bytes));
         let sizes: BTreeMap<TopicIdPartition, u64> = sizes.collect();
         let usable = view.brokers.iter().filter(|broker| {
             broker.is_active() && !broker.directories.is_empty() && !is_excluded(broker.broker_id)
         });
-        let mut spread = Self {
+        let mut layout = Self {
             partitions: Vec::new(),
-            held: BTreeMap::new(),
+            hosted: BTreeMap::new(),
             usable: usable.map(|broker| broker.broker_id).collect(),
             racks: view
                 .brokers
@@ -66,28 +69,28 @@ impl ReplicaLayout {
         };
         for partition_ref in view.partitions() {
             let replicas: Vec<BrokerId> = partition_ref.state.target_replicas().collect();
-            let index = spread.partitions.len();
+            let index = layout.partitions.len();
             for replica in &replicas {
-                spread.held(*replica).replicas.insert(index);
+                layout.broker_replicas_mut(*replica).replicas.insert(index);
             }
             if let Some(first) = replicas.first() {
-                spread.held(*first).preferred.insert(index);
+                layout.broker_replicas_mut(*first).preferred.insert(index);
             }
-            spread.partitions.push(PlannedPartition {
+            layout.partitions.push(PlannedPartition {
                 topic_id: partition_ref.topic.topic_id,
                 topic: partition_ref.topic.name.clone(),
                 partition: partition_ref.partition,
-                before: partition_ref.state.replicas.clone(),
+                original_replicas: partition_ref.state.replicas.clone(),
                 replicas,
                 bytes: sizes.get(&partition_ref.id()).copied().unwrap_or(0),
                 is_pinned: cannot_move(view, partition_ref.state, request.without),
             });
         }
-        spread
+        layout
     }
 
-    fn held(&mut self, broker: BrokerId) -> &mut BrokerReplicas {
-        self.held.entry(broker).or_default()
+    fn broker_replicas_mut(&mut self, broker: BrokerId) -> &mut BrokerReplicas {
+        self.hosted.entry(broker).or_default()
     }
 
     pub(super) fn brokers(&self) -> impl Iterator<Item = BrokerId> {
@@ -107,50 +110,57 @@ impl ReplicaLayout {
     }
 
     pub(super) fn replicas_on(&self, broker: BrokerId) -> usize {
-        self.held.get(&broker).map_or(0, |held| held.replicas.len())
+        self.hosted
+            .get(&broker)
+            .map_or(0, |hosted| hosted.replicas.len())
     }
 
     pub(super) fn preferred_on(&self, broker: BrokerId) -> usize {
-        self.held
+        self.hosted
             .get(&broker)
-            .map_or(0, |held| held.preferred.len())
+            .map_or(0, |hosted| hosted.preferred.len())
     }
 
     pub(super) fn bytes_on(&self, broker: BrokerId) -> u64 {
-        self.held_by(broker)
+        self.hosted_by(broker)
             .map(|index| self.partitions[index].bytes)
             .sum()
     }
 
     /// Returns the indexes of the partitions that a broker hosts.
-    pub(super) fn held_by(&self, broker: BrokerId) -> impl Iterator<Item = usize> {
-        let held = self.held.get(&broker);
-        held.into_iter()
-            .flat_map(|held| held.replicas.iter().copied())
+    pub(super) fn hosted_by(&self, broker: BrokerId) -> impl Iterator<Item = usize> {
+        let hosted = self.hosted.get(&broker);
+        hosted
+            .into_iter()
+            .flat_map(|hosted| hosted.replicas.iter().copied())
     }
 
     /// Returns the indexes of the partitions whose preferred leader is `broker`.
     pub(super) fn led_by(&self, broker: BrokerId) -> impl Iterator<Item = usize> {
-        let held = self.held.get(&broker);
-        held.into_iter()
-            .flat_map(|held| held.preferred.iter().copied())
+        let hosted = self.hosted.get(&broker);
+        hosted
+            .into_iter()
+            .flat_map(|hosted| hosted.preferred.iter().copied())
     }
 
-    /// The partitions that the plan changes.
+    /// Returns the partitions that the plan changes.
     pub(super) fn moves(&self) -> impl Iterator<Item = &PlannedPartition> {
-        let changed =
-            |placed: &&PlannedPartition| placed.replicas != placed.before && !placed.is_pinned;
+        let changed = |partition: &&PlannedPartition| {
+            partition.replicas != partition.original_replicas && !partition.is_pinned
+        };
         self.partitions.iter().filter(changed)
     }
 
     /// Returns whether the plan has reached its move limit.
-    pub(super) fn is_full(&self) -> bool {
+    pub(super) fn is_at_move_limit(&self) -> bool {
         self.moved.len() >= self.moves_max
     }
 
-    /// Whether this partition may be changed.
+    /// Returns whether the plan may change the partition: it is not pinned, and changing it does
+    /// not exceed the move limit.
     pub(super) fn may_change(&self, index: usize) -> bool {
-        !self.partitions[index].is_pinned && (self.moved.contains(&index) || !self.is_full())
+        !self.partitions[index].is_pinned
+            && (self.moved.contains(&index) || !self.is_at_move_limit())
     }
 
     /// Returns whether a replica may move: `to` must not host the partition, and rack diversity
@@ -158,52 +168,61 @@ impl ReplicaLayout {
     pub(super) fn can_move_replica(&self, index: usize, from: BrokerId, to: BrokerId) -> bool {
         self.may_change(index)
             && !self.partitions[index].replicas.contains(&to)
-            && (self.has_in_rack_of(index, from, from) || !self.has_in_rack_of(index, from, to))
+            && (self.has_other_replica_in_rack(index, from, from)
+                || !self.has_other_replica_in_rack(index, from, to))
     }
 
-    /// Whether another replica of the partition than the one on `from` is in the rack of `broker`.
-    pub(super) fn has_in_rack_of(&self, index: usize, from: BrokerId, broker: BrokerId) -> bool {
+    /// Returns whether the partition has a replica in the rack of `broker`, ignoring the replica on
+    /// `from`.
+    pub(super) fn has_other_replica_in_rack(
+        &self,
+        index: usize,
+        from: BrokerId,
+        broker: BrokerId,
+    ) -> bool {
         let rack = self.racks.get(&broker);
         let mut replicas = self.partitions[index].replicas.iter();
-        replicas.any(|it| *it != from && self.racks.get(it) == rack)
+        replicas.any(|replica| *replica != from && self.racks.get(replica) == rack)
     }
 
-    /// Moves one replica; the new one takes its place in the order.
-    pub(super) fn replace(&mut self, index: usize, from: BrokerId, to: BrokerId) {
+    /// Moves a replica from `from` to `to`, preserving its position in the replica list.
+    pub(super) fn move_replica(&mut self, index: usize, from: BrokerId, to: BrokerId) {
         let replicas = &mut self.partitions[index].replicas;
-        let Some(position) = replicas.iter().position(|it| *it == from) else {
+        let Some(position) = replicas.iter().position(|replica| *replica == from) else {
             return;
         };
         replicas[position] = to;
         self.moved.insert(index);
-        self.held(from).replicas.remove(&index);
-        self.held(to).replicas.insert(index);
+        self.broker_replicas_mut(from).replicas.remove(&index);
+        self.broker_replicas_mut(to).replicas.insert(index);
         if position == 0 {
-            self.held(from).preferred.remove(&index);
-            self.held(to).preferred.insert(index);
+            self.broker_replicas_mut(from).preferred.remove(&index);
+            self.broker_replicas_mut(to).preferred.insert(index);
         }
     }
 
-    /// Puts a replica first in the order.
-    pub(super) fn prefer(&mut self, index: usize, leader: BrokerId) {
+    /// Makes `leader` the preferred leader by swapping it with the first replica.
+    pub(super) fn set_preferred_leader(&mut self, index: usize, leader: BrokerId) {
         let replicas = &mut self.partitions[index].replicas;
-        let Some(position) = replicas.iter().position(|it| *it == leader) else {
+        let Some(position) = replicas.iter().position(|replica| *replica == leader) else {
             return;
         };
-        let before = replicas[0];
+        let previous_leader = replicas[0];
         replicas.swap(0, position);
         self.moved.insert(index);
-        self.held(before).preferred.remove(&index);
-        self.held(leader).preferred.insert(index);
+        self.broker_replicas_mut(previous_leader)
+            .preferred
+            .remove(&index);
+        self.broker_replicas_mut(leader).preferred.insert(index);
     }
 }
 
 /// Returns whether the partition must not move. A reassignment completes only if all remaining
 /// replicas are on active brokers.
 fn cannot_move(view: &MetadataImage, state: &PartitionState, without: Option<BrokerId>) -> bool {
-    let stay = |broker: &&BrokerId| Some(**broker) != without;
-    let mut staying = state.replicas.iter().filter(stay);
+    let is_remaining = |broker: &&BrokerId| Some(**broker) != without;
+    let mut remaining = state.replicas.iter().filter(is_remaining);
     state.is_reassigning()
         || state.leader.is_none()
-        || staying.any(|broker| !view.brokers.is_active(*broker))
+        || remaining.any(|broker| !view.brokers.is_active(*broker))
 }

@@ -11,7 +11,7 @@ impl ReplicaLayout {
     pub(super) fn balance_leaders(&mut self) {
         while let Some(chain) = self.next_chain() {
             for (index, leader) in chain {
-                self.prefer(index, leader);
+                self.set_preferred_leader(index, leader);
             }
         }
     }

@@ -76,7 +76,7 @@ fn plan_with_limit(
     let moves = layout.moves().map(|placed| PlannedReassignment {
         topic_name: placed.topic.clone(),
         partition_id: placed.partition,
-        from: Some(placed.before.clone()),
+        from: Some(placed.original_replicas.clone()),
         replicas: Some(placed.replicas.clone()),
     });
     let registered = view.brokers.iter().map(|broker| {
@@ -98,7 +98,7 @@ fn plan_with_limit(
             data: moves.collect(),
             validate_only: false,
         },
-        has_more: layout.is_full(),
+        has_more: layout.is_at_move_limit(),
         brokers: registered.collect(),
         stuck,
     })

@@ -17,23 +17,24 @@ impl ReplicaLayout {
             return Vec::new();
         };
         let mut stuck = Vec::new();
-        let held: Vec<usize> = self.held_by(broker).collect();
-        for index in held {
-            if self.is_full() {
+        let hosted: Vec<usize> = self.hosted_by(broker).collect();
+        for index in hosted {
+            if self.is_at_move_limit() {
                 break;
             }
-            let placed = self.partition(index);
-            let name = format!("{}-{}", placed.topic, placed.partition);
-            let why = if !self.may_change(index) {
-                "it is being moved, has no leader, or another of its brokers is out of service"
+            let planned = self.partition(index);
+            let name = format!("{}-{}", planned.topic, planned.partition);
+            let reason = if !self.may_change(index) {
+                "it is being moved, has no leader, or has another replica on a broker that is \
+                 out of service"
             } else if let Some(to) = self.best_destination(index, broker) {
-                self.replace(index, broker, to);
+                self.move_replica(index, broker, to);
                 continue;
             } else {
                 "every other broker in service has it already"
             };
             if stuck.len() < STUCK_MAX {
-                stuck.push(format!("{name}: {why}"));
+                stuck.push(format!("{name}: {reason}"));
             }
         }
         stuck
@@ -43,14 +44,14 @@ impl ReplicaLayout {
     /// fewest replicas.
     fn best_destination(&self, index: usize, from: BrokerId) -> Option<BrokerId> {
         let replicas = &self.partition(index).replicas;
-        let candidates = self.brokers().filter(|it| !replicas.contains(it));
+        let candidates = self.brokers().filter(|broker| !replicas.contains(broker));
         candidates.min_by_key(|to| {
-            let shares_rack = self.has_in_rack_of(index, from, *to);
+            let shares_rack = self.has_other_replica_in_rack(index, from, *to);
             (shares_rack, self.replicas_on(*to), *to)
         })
     }
 
-    /// Moves a replica from a rack that has two of a partition to a rack that has none.
+    /// Moves replicas from racks that host several replicas of a partition to racks that host none.
     pub(super) fn use_all_racks(&mut self) {
         for index in 0..self.partition_count() {
             loop {
@@ -58,33 +59,35 @@ impl ReplicaLayout {
                     break;
                 }
                 let replicas = self.partition(index).replicas.clone();
-                let usable = replicas.into_iter().filter(|it| self.is_usable(*it));
-                let better = usable.filter_map(|from| {
+                let usable = replicas
+                    .into_iter()
+                    .filter(|broker| self.is_usable(*broker));
+                let candidate_moves = usable.filter_map(|from| {
                     let to = self.best_destination(index, from)?;
-                    let gain = self.has_in_rack_of(index, from, from)
-                        && !self.has_in_rack_of(index, from, to);
-                    gain.then(|| (Reverse(self.replicas_on(from)), from, to))
+                    let improves_rack_spread = self.has_other_replica_in_rack(index, from, from)
+                        && !self.has_other_replica_in_rack(index, from, to);
+                    improves_rack_spread.then(|| (Reverse(self.replicas_on(from)), from, to))
                 });
-                let Some((_, from, to)) = better.min() else {
+                let Some((_, from, to)) = candidate_moves.min() else {
                     break;
                 };
-                self.replace(index, from, to);
+                self.move_replica(index, from, to);
             }
         }
     }
 
-    /// Moves replicas from brokers with many to brokers with few, as long as one has at least two more
-    /// than the other.
+    /// Moves replicas from more loaded to less loaded brokers while their replica counts differ by
+    /// at least two.
     pub(super) fn balance_replicas(&mut self) {
         let mut by_topic: BTreeMap<(BrokerId, TopicId), usize> = BTreeMap::new();
         for broker in self.brokers().collect::<Vec<_>>() {
-            for index in self.held_by(broker) {
+            for index in self.hosted_by(broker) {
                 let topic = self.partition(index).topic_id;
                 *by_topic.entry((broker, topic)).or_default() += 1;
             }
         }
         while let Some((index, from, to)) = self.next_move(&by_topic) {
-            self.replace(index, from, to);
+            self.move_replica(index, from, to);
             let topic = self.partition(index).topic_id;
             if let Some(count) = by_topic.get_mut(&(from, topic)) {
                 *count -= 1;
@@ -111,14 +114,14 @@ impl ReplicaLayout {
                     by_topic.get(&(broker, topic)).copied().unwrap_or(0)
                 };
                 let candidates = self
-                    .held_by(*from)
+                    .hosted_by(*from)
                     .filter(|index| self.can_move_replica(*index, *from, *to));
-                let worst = candidates.min_by_key(|index| {
+                let most_skewed = candidates.min_by_key(|index| {
                     let gap = topic_replica_count(*from, *index)
                         .saturating_sub(topic_replica_count(*to, *index));
                     (Reverse(gap), *index)
                 });
-                if let Some(index) = worst {
+                if let Some(index) = most_skewed {
                     return Some((index, *from, *to));
                 }
             }

@@ -15,7 +15,7 @@ use crate::decide::{Decision, DecisionError, FollowUp};
 pub struct AlteredBrokerConfigs {
     /// The settings after the change.
     pub configs: BrokerConfigs,
-    /// Elections may be due.
+    /// The caller's next action, because the change may allow leader elections.
     pub follow_up: FollowUp,
 }
 
@@ -38,8 +38,8 @@ pub fn alter_broker_configs(
         ));
     }
     let changes = validate_broker_configs(&request.configs, broker)?;
-    let is_about_lags = touches_lags(&changes);
-    let current = configs_of(view, broker).configs;
+    let changes_lag_settings = touches_lags(&changes);
+    let current = broker_configs(view, broker).configs;
     let changed = changes
         .into_iter()
         .filter(|change| current.get(&change.name) != change.value.as_ref());
@@ -58,7 +58,7 @@ pub fn alter_broker_configs(
         after,
         mut follow_up,
     } = consequences(view, records, None)?;
-    if is_about_lags {
+    if changes_lag_settings {
         for topic in after.topics.iter() {
             check_lags(&after, &topic.name)?;
         }
@@ -69,13 +69,13 @@ pub fn alter_broker_configs(
         follow_up = FollowUp::Nothing;
     }
     let response = AlteredBrokerConfigs {
-        configs: configs_of(&after, broker),
+        configs: broker_configs(&after, broker),
         follow_up,
     };
     Ok(Decision { records, response })
 }
 
-fn configs_of(view: &MetadataImage, broker: Option<BrokerId>) -> BrokerConfigs {
+fn broker_configs(view: &MetadataImage, broker: Option<BrokerId>) -> BrokerConfigs {
     let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
     let configs = match broker {
         Some(id) => view.configs.broker(id).map(owned).collect(),
@@ -96,8 +96,8 @@ fn check_size(records: &[MetadataRecord]) -> Result<(), DecisionError> {
     }
     Err(DecisionError::new(
         KafkaError::PolicyViolation,
-        "more partitions wait for their in-sync replicas than one change of the metadata log can \
-         hold; start their brokers first",
+        "the change affects too many partitions with missing in-sync replicas to fit into one \
+         metadata log entry; start their brokers first",
     ))
 }
 

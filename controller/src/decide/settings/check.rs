@@ -2,14 +2,14 @@
 
 use trimaran_api::controller::ConfigEntry;
 use trimaran_metadata::settings::{
-    self, BrokerSetting, InvalidValue, SettingScope, broker_setting, foreign_setting, topic_setting,
+    self, BrokerSetting, InvalidValue, SettingScope, broker_setting, removed_setting, topic_setting,
 };
 use trimaran_types::{BrokerId, KafkaError};
 
 use super::hint;
 use crate::decide::DecisionError;
 
-/// The longest string of Kafka's protocol, and therefore the longest value.
+/// The maximum length of a setting's value, which is the maximum string length in Kafka's protocol.
 const VALUE_BYTES_MAX: usize = 32_767;
 
 /// A validated setting change.
@@ -25,21 +25,21 @@ pub(in crate::decide) struct Change {
 pub(in crate::decide) fn validate_topic_configs(
     entries: &[ConfigEntry],
 ) -> Result<Vec<Change>, DecisionError> {
-    check(entries, |name, value| {
+    validate_entries(entries, |name, value| {
         if let Some(setting) = topic_setting(name) {
             let normalized = value.map(|value| setting.values.normalise(value));
             return normalized
                 .transpose()
                 .map_err(|error| invalid_value_error(name, &error));
         }
-        let Some(setting) = foreign_setting(name) else {
+        let Some(setting) = removed_setting(name) else {
             return Err(hint::unknown_topic_setting(name));
         };
         let Some(value) = value else { return Ok(None) };
         let normalized = setting.normalise(value).ok_or_else(|| {
-            let (shown, reason) = (hint::shorten(value), setting.reason);
+            let (truncated_value, reason) = (hint::shorten(value), setting.reason);
             invalid(format!(
-                "{name} cannot be '{shown}': {reason}; leave it out"
+                "{name} cannot be '{truncated_value}': {reason}; remove the setting"
             ))
         })?;
         Ok(Some(normalized))
@@ -51,7 +51,7 @@ pub(super) fn validate_broker_configs(
     entries: &[ConfigEntry],
     broker: Option<BrokerId>,
 ) -> Result<Vec<Change>, DecisionError> {
-    check(entries, |name, value| {
+    validate_entries(entries, |name, value| {
         let setting = broker_setting(name).ok_or_else(|| {
             if settings::STATIC_BROKER_SETTINGS.contains(&name) {
                 return invalid(format!(
@@ -61,8 +61,8 @@ pub(super) fn validate_broker_configs(
             }
             if settings::CONTROLLER_SETTINGS.contains(&name) {
                 return invalid(format!(
-                    "{name} is a setting of controllers, which cannot change while they run: set it in \
-                     their configuration files and restart them, one at a time"
+                    "{name} is a controller setting and cannot be changed at runtime: set it in \
+                     the controllers' configuration files and restart them one at a time"
                 ));
             }
             hint::unknown_broker_setting(name)
@@ -87,7 +87,7 @@ fn check_scope(setting: &BrokerSetting, broker: Option<BrokerId>) -> Result<(), 
 }
 
 /// Validates each entry with `validate`, which returns the normalised value.
-fn check(
+fn validate_entries(
     entries: &[ConfigEntry],
     validate: impl Fn(&str, Option<&str>) -> Result<Option<String>, DecisionError>,
 ) -> Result<Vec<Change>, DecisionError> {

@@ -10,9 +10,10 @@ use crate::decide::{DecisionError, FollowUp};
 const LAG_MIN: &str = "min.compaction.lag.ms";
 const LAG_MAX: &str = "max.compaction.lag.ms";
 
-/// The cluster once settings have changed.
+/// The effects of a setting change on the cluster.
 pub(in crate::decide) struct Consequences {
-    /// The settings' records, and those that have to be in the same entry.
+    /// The setting records, followed by the partition changes that must be committed in the same
+    /// entry.
     pub(in crate::decide) records: Vec<MetadataRecord>,
     /// The image after the records are applied.
     pub(in crate::decide) after: MetadataImage,

@@ -8,60 +8,69 @@ use trimaran_metadata::settings::{
 use super::check::invalid;
 use crate::decide::DecisionError;
 
-/// How much of a wrong name or value an error repeats, in characters.
+/// The maximum number of characters of an invalid name or value that an error quotes.
 const SHOWN_CHARACTERS_MAX: usize = 64;
 
-/// Kafka has these in other units for brokers, and people expect them on topics.
-const UNITS: &[&str] = &[".days", ".hours", ".minutes", ".seconds"];
+/// Suffixes of time units other than milliseconds. Kafka has broker settings in such units, so
+/// users also try them on topics.
+const TIME_UNIT_SUFFIXES: &[&str] = &[".days", ".hours", ".minutes", ".seconds"];
 
 /// Returns the error for an unknown topic setting.
 pub(super) fn unknown_topic_setting(name: &str) -> DecisionError {
-    let of_cluster = topic_setting_by_cluster_name(name).or_else(|| in_other_unit(name));
-    let suggestion = match of_cluster {
+    let matching_setting =
+        topic_setting_by_cluster_name(name).or_else(|| millisecond_equivalent(name));
+    let suggestion = match matching_setting {
         Some(setting) => Some(setting.name),
         None => nearest(name, TOPIC_SETTINGS.iter().map(|setting| setting.name)),
     };
-    unknown("topic setting", name, suggestion)
+    unknown_setting_error("topic setting", name, suggestion)
 }
 
 /// Returns the error for an unknown broker setting.
 pub(super) fn unknown_broker_setting(name: &str) -> DecisionError {
-    let of_topic = topic_setting(name).or_else(|| in_other_unit(name));
-    let suggestion = match of_topic {
+    let matching_setting = topic_setting(name).or_else(|| millisecond_equivalent(name));
+    let suggestion = match matching_setting {
         Some(setting) => setting.cluster_name,
         None => {
-            let running = broker_settings().map(|setting| setting.name);
-            nearest(name, running.chain(STATIC_BROKER_SETTINGS.iter().copied()))
+            let dynamic_names = broker_settings().map(|setting| setting.name);
+            nearest(
+                name,
+                dynamic_names.chain(STATIC_BROKER_SETTINGS.iter().copied()),
+            )
         }
     };
-    unknown("setting of brokers", name, suggestion)
+    unknown_setting_error("broker setting", name, suggestion)
 }
 
-/// `log.retention.hours` and `retention.hours` are both `retention.ms`.
-fn in_other_unit(name: &str) -> Option<&'static TopicSetting> {
-    let stem = UNITS.iter().find_map(|unit| name.strip_suffix(unit))?;
+/// Returns the millisecond setting that corresponds to a name in another time unit. For example,
+/// `log.retention.hours` and `retention.hours` both map to `retention.ms`.
+fn millisecond_equivalent(name: &str) -> Option<&'static TopicSetting> {
+    let stem = TIME_UNIT_SUFFIXES
+        .iter()
+        .find_map(|unit| name.strip_suffix(unit))?;
     let in_ms = format!("{stem}.ms");
     topic_setting(&in_ms).or_else(|| topic_setting_by_cluster_name(&in_ms))
 }
 
 /// Returns the closest name, but only if it is similar enough: a wrong hint is worse than none.
-fn nearest(name: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
+fn nearest(name: &str, candidate: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let name: String = shorten(name).to_lowercase().replace(['_', '-'], ".");
-    let distances = known.map(|known| (strsim::damerau_levenshtein(known, &name), known));
-    let (distance, known) = distances.min()?;
-    (distance * 3 <= known.len()).then_some(known)
+    let distances =
+        candidate.map(|candidate| (strsim::damerau_levenshtein(candidate, &name), candidate));
+    let (distance, closest) = distances.min()?;
+    (distance * 3 <= closest.len()).then_some(closest)
 }
 
-fn unknown(what: &str, name: &str, suggestion: Option<&str>) -> DecisionError {
-    let is_in_other_unit = in_other_unit(name).is_some();
+fn unknown_setting_error(kind: &str, name: &str, suggestion: Option<&str>) -> DecisionError {
+    let is_in_other_unit = millisecond_equivalent(name).is_some();
     let name = shorten(name);
     invalid(match suggestion {
         // Name the unit, because reusing the same number would delete records too early.
         Some(suggestion) if is_in_other_unit => {
-            format!("unknown {what} '{name}'; here it is '{suggestion}', in milliseconds")
+            format!("unknown {kind} '{name}'; use '{suggestion}', in milliseconds")
         }
-        Some(suggestion) => format!("unknown {what} '{name}'; did you mean '{suggestion}'?"),
-        None => format!("unknown {what} '{name}'"),
+        Some(suggestion) => format!("unknown {kind} '{name}'; did you mean '{suggestion}'?"),
+        None => format!("unknown {kind} '{name}'"),
     })
 }
 
@@ -85,7 +94,9 @@ mod tests {
             ("x.ms", None),
             ("no.such.setting", None),
         ] {
-            let expected = suggestion.map_or(String::new(), |it| format!("; did you mean '{it}'?"));
+            let expected = suggestion.map_or(String::new(), |name_hint| {
+                format!("; did you mean '{name_hint}'?")
+            });
             let message = unknown_topic_setting(name).message;
             assert_eq!(message, format!("unknown topic setting '{name}'{expected}"));
         }
@@ -106,7 +117,7 @@ mod tests {
             ("log.roll.hours", "log.roll.ms"),
         ] {
             let message = unknown_broker_setting(name).message;
-            let expected = format!("here it is '{suggestion}', in milliseconds");
+            let expected = format!("use '{suggestion}', in milliseconds");
             assert!(message.ends_with(&expected), "{message}");
         }
         let message = unknown_topic_setting("log.retention.hours").message;

@@ -36,7 +36,7 @@ pub fn add_partitions(
         Some(assignments) => {
             assignment::validate_added_assignments(view, new, replicas, assignments)?
         }
-        None => assignment::place(view, requested - current, replicas, seed)?,
+        None => assignment::place_replicas(view, requested - current, replicas, seed)?,
     };
     let mut load = DirectoryLoad::new(view);
     let mut records: Vec<MetadataRecord> = Vec::with_capacity(assignments.len());

@@ -1,4 +1,4 @@
-//! [`alter_topic_configs`]: new values for a topic's settings.
+//! [`alter_topic_configs`]: changes a topic's settings.
 
 use trimaran_api::controller::{AlterTopicConfigsRequest, TopicStatus};
 use trimaran_metadata::record::{Config, ConfigResourceType};
@@ -15,7 +15,7 @@ use crate::decide::{Decision, DecisionError, FollowUp};
 /// The result of changing a topic's settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlteredConfigs {
-    /// The topic as it will be.
+    /// The topic's status after the change.
     pub topic: TopicStatus,
     /// `ElectLeaderless` if a leaderless partition allows unclean elections.
     pub follow_up: FollowUp,
@@ -39,11 +39,11 @@ pub fn alter_topic_configs(
         ));
     }
     let changes = validate_topic_configs(&request.configs)?;
-    let is_about_lags = touches_lags(&changes);
+    let changes_lag_settings = touches_lags(&changes);
     let is_changed = |change: &Change| {
-        let mut set = view.configs.topic(name);
-        let known = set.find(|(known, _)| *known == change.name);
-        known.map(|(_, value)| value) != change.value.as_deref()
+        let mut overrides = view.configs.topic(name);
+        let current = overrides.find(|(current, _)| *current == change.name);
+        current.map(|(_, value)| value) != change.value.as_deref()
     };
     let records: Vec<MetadataRecord> = changes
         .into_iter()
@@ -62,12 +62,13 @@ pub fn alter_topic_configs(
         after,
         mut follow_up,
     } = consequences(view, records, Some(name))?;
-    if is_about_lags {
+    if changes_lag_settings {
         check_lags(&after, name)?;
     }
     check_size(name, &records)?;
     let topic = after.topics.by_name(name).ok_or_else(|| {
-        let message = format!("topic {name} vanished while it was changed");
+        let message =
+            format!("internal error: topic {name} is missing after changing its settings");
         DecisionError::new(KafkaError::UnknownServerError, message)
     })?;
     if request.validate_only {
@@ -117,15 +118,15 @@ mod tests {
             ("segment.ms", None),
         ]);
         let decision = alter_topic_configs(&cluster.image, &name, &changes).unwrap();
-        // What was not set needs no record to be unset.
+        // Resetting `segment.ms`, which was never set, produces no record.
         assert_eq!(decision.records.len(), 2);
-        let only_checked = AlterTopicConfigsRequest {
+        let dry_run_request = AlterTopicConfigsRequest {
             validate_only: true,
             ..changes.clone()
         };
-        let checked = alter_topic_configs(&cluster.image, &name, &only_checked).unwrap();
+        let dry_run = alter_topic_configs(&cluster.image, &name, &dry_run_request).unwrap();
         assert_eq!(
-            (checked.records, &checked.response),
+            (dry_run.records, &dry_run.response),
             (vec![], &decision.response)
         );
         let status = cluster.commit(decision).topic;
@@ -133,12 +134,12 @@ mod tests {
             status.configs,
             [("retention.ms".to_owned(), "2".to_owned())].into()
         );
-        let again = alter_topic_configs(&cluster.image, &name, &changes).unwrap();
-        assert_eq!(again.records, vec![]);
+        let repeated = alter_topic_configs(&cluster.image, &name, &changes).unwrap();
+        assert_eq!(repeated.records, vec![]);
     }
 
     #[test]
-    fn mistakes_change_nothing() {
+    fn unknown_topic_and_invalid_settings_are_rejected() {
         let mut cluster = TestCluster::with_brokers(1);
         cluster.create_topic("t", &[&[1]], &[]);
         let name = |text| TopicName::new(text).unwrap();
@@ -180,14 +181,14 @@ mod tests {
         );
         let decision = alter_topic_configs(&cluster.image, &name, &max("50")).unwrap();
         cluster.commit(decision);
-        // The other way round, too.
+        // Raising the minimum above the maximum is rejected too.
         let min = request(&[("min.compaction.lag.ms", Some("51"))]);
         expect_error(alter_topic_configs(&cluster.image, &name, &min));
-        let neither = request(&[
+        let raise_min_and_reset_max = request(&[
             ("min.compaction.lag.ms", Some("70")),
             ("max.compaction.lag.ms", None),
         ]);
-        assert!(alter_topic_configs(&cluster.image, &name, &neither).is_ok());
+        assert!(alter_topic_configs(&cluster.image, &name, &raise_min_and_reset_max).is_ok());
     }
 
     #[test]
@@ -216,8 +217,8 @@ mod tests {
         cluster.set_isr("t", 0, &[1]);
         cluster.fence(1);
         // The broker restarts and may have lost unsynced records.
-        let request_of_one = cluster.register_request(1);
-        cluster.register(&request_of_one);
+        let registration = cluster.register_request(1);
+        cluster.register(&registration);
         let state = cluster.state("t", 0);
         assert_eq!(
             (state.leader, &state.eligible_leader_replicas),
@@ -225,14 +226,14 @@ mod tests {
         );
         let name = TopicName::new("t").unwrap();
         let unclean = request(&[("unclean.leader.election.enable", Some("true"))]);
-        let checked = AlterTopicConfigsRequest {
+        let dry_run = AlterTopicConfigsRequest {
             validate_only: true,
             ..unclean.clone()
         };
         let retention = request(&[("retention.ms", Some("2"))]);
         for (request, expected) in [
             (&retention, FollowUp::Nothing),
-            (&checked, FollowUp::Nothing),
+            (&dry_run, FollowUp::Nothing),
             (&unclean, FollowUp::ElectLeaderless),
             // Repeating the request triggers the follow-up again.
             (&unclean, FollowUp::ElectLeaderless),

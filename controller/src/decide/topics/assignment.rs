@@ -17,7 +17,7 @@ const PARTITIONS_DEFAULT: i64 = 1;
 /// The value with which Kafka clients request the default.
 const USE_DEFAULT: i64 = -1;
 
-/// The replicas of partition 0, 1, .., each with its preferred leader first.
+/// Returns the replicas of each partition in index order, with the preferred leader first.
 pub(super) fn assign(
     view: &MetadataImage,
     request: &CreateTopicRequest,
@@ -31,10 +31,11 @@ pub(super) fn assign(
             {
                 return Err(DecisionError::new(
                     KafkaError::InvalidRequest,
-                    "give either assignments, or a number of partitions and a replication factor",
+                    "specify either assignments, or a number of partitions and a replication \
+                     factor, but not both",
                 ));
             }
-            as_requested(view, assignments)
+            validate_explicit_assignments(view, assignments)
         }
         None => assign_automatically(view, request, seed),
     }
@@ -71,11 +72,12 @@ fn assign_automatically(
                 format!("{partitions} partitions, {expected}"),
             )
         })?;
-    place(view, partitions, usize::from(replicas), seed)
+    place_replicas(view, partitions, usize::from(replicas), seed)
 }
 
-/// Brokers for `partitions` new partitions of `replicas` replicas, each with its preferred leader first.
-pub(super) fn place(
+/// Chooses `replicas` brokers for each of `partitions` new partitions, with the preferred leader
+/// first.
+pub(super) fn place_replicas(
     view: &MetadataImage,
     partitions: u32,
     replicas: usize,
@@ -85,11 +87,11 @@ pub(super) fn place(
     (0..partitions)
         .map(|_| placer.next(replicas))
         .collect::<Result<_, _>>()
-        .map_err(|error| invalid_factor(format!("{error}{}", cordoned(view))))
+        .map_err(|error| invalid_factor(format!("{error}{}", cordoned_brokers_hint(view))))
 }
 
 /// Returns an error suffix that lists the cordoned brokers, if any.
-fn cordoned(view: &MetadataImage) -> String {
+fn cordoned_brokers_hint(view: &MetadataImage) -> String {
     let brokers = view.brokers.iter().map(|broker| broker.broker_id);
     let cordoned = brokers.filter(|broker| view.is_cordoned(*broker));
     let cordoned: Vec<String> = cordoned.map(|broker| broker.to_string()).collect();
@@ -107,8 +109,9 @@ fn invalid_factor(message: String) -> DecisionError {
 }
 
 fn cluster_default(view: &MetadataImage, key: &str, built_in: i64) -> i64 {
-    let set = view.configs.cluster().find(|(name, _)| *name == key);
-    set.and_then(|(_, value)| value.parse().ok())
+    let entry = view.configs.cluster().find(|(name, _)| *name == key);
+    entry
+        .and_then(|(_, value)| value.parse().ok())
         .unwrap_or(built_in)
 }
 
@@ -125,7 +128,7 @@ fn usable_brokers(view: &MetadataImage) -> Vec<UsableBroker> {
         .collect()
 }
 
-fn as_requested(
+fn validate_explicit_assignments(
     view: &MetadataImage,
     assignments: &BTreeMap<PartitionIndex, Vec<BrokerId>>,
 ) -> Result<Vec<Vec<BrokerId>>, DecisionError> {
@@ -140,14 +143,16 @@ fn as_requested(
     for (expected, (partition, replicas)) in (0..).zip(assignments) {
         if partition.0 != expected {
             return Err(invalid_assignment(format!(
-                "assignment of partition {partition} found where partition {expected} comes next"
+                "assignments must be consecutive: found partition {partition}, expected \
+                 partition {expected}"
             )));
         }
         let factor = *factor.get_or_insert(replicas.len());
         if replicas.len() != factor {
-            let found = replicas.len();
+            let actual = replicas.len();
             return Err(invalid_assignment(format!(
-                "partition {partition} has {found} replicas, the ones before have {factor}"
+                "partition {partition} has {actual} replicas, but the preceding partitions have \
+                 {factor}"
             )));
         }
         check_replicas(view, *partition, replicas)?;
@@ -172,9 +177,10 @@ pub(super) fn validate_added_assignments(
     }
     for (partition, replicas) in new.map(PartitionIndex).zip(assignments) {
         if replicas.len() != factor {
-            let found = replicas.len();
+            let actual = replicas.len();
             return Err(invalid_assignment(format!(
-                "partition {partition} has {found} replicas, the ones before have {factor}"
+                "partition {partition} has {actual} replicas, but the preceding partitions have \
+                 {factor}"
             )));
         }
         check_replicas(view, partition, replicas)?;
@@ -213,7 +219,7 @@ fn check_replicas(
             )));
         }
     }
-    if let Some(cordoned) = replicas.iter().find(|it| view.is_cordoned(**it)) {
+    if let Some(cordoned) = replicas.iter().find(|replica| view.is_cordoned(**replica)) {
         return Err(invalid_assignment(format!(
             "partition {partition} names broker {cordoned}, which is cordoned and gets no new replicas"
         )));

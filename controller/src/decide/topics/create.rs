@@ -1,4 +1,4 @@
-//! [`create_topic`]: a topic, its partitions and its settings, all in one entry.
+//! [`create_topic`]: creates a topic with its partitions and settings in a single metadata log entry.
 
 use trimaran_api::controller::{CreateTopicRequest, CreateTopicResponse};
 use trimaran_metadata::record::{Config, ConfigResourceType, Partition, Topic};
@@ -26,7 +26,7 @@ pub fn create_topic(
 ) -> Result<Decision<CreateTopicResponse>, DecisionError> {
     let name = check_name(view, &request.name)?;
     let settings = validate_topic_configs(&request.configs)?;
-    let is_about_lags = touches_lags(&settings);
+    let changes_lag_settings = touches_lags(&settings);
     let assignments = assignment::assign(view, request, seed)?;
     let mut records = vec![MetadataRecord::from(Topic {
         name: name.clone(),
@@ -36,8 +36,8 @@ pub fn create_topic(
     for (partition, replicas) in (0..).map(PartitionIndex).zip(assignments) {
         records.push(new_partition(&mut load, topic_id, partition, replicas)?.into());
     }
-    let set = settings.into_iter().filter(|it| it.value.is_some());
-    records.extend(set.map(|setting| {
+    let overrides = settings.into_iter().filter(|change| change.value.is_some());
+    records.extend(overrides.map(|setting| {
         MetadataRecord::from(Config {
             resource_type: ConfigResourceType::Topic,
             resource_name: name.to_string(),
@@ -46,17 +46,18 @@ pub fn create_topic(
         })
     }));
     check_size(&name, &records)?;
-    let impossible = |cause: String| DecisionError::new(KafkaError::UnknownServerError, cause);
+    let internal_error = |cause: String| DecisionError::new(KafkaError::UnknownServerError, cause);
     let after = view
         .replay_pending(&records)
-        .map_err(|cause| impossible(cause.to_string()))?;
-    if is_about_lags {
+        .map_err(|cause| internal_error(cause.to_string()))?;
+    if changes_lag_settings {
         check_lags(&after, &name)?;
     }
-    let topic = after
-        .topics
-        .get(topic_id)
-        .ok_or_else(|| impossible(format!("topic {name} vanished while it was created")))?;
+    let topic = after.topics.get(topic_id).ok_or_else(|| {
+        internal_error(format!(
+            "internal error: topic {name} is missing after its creation"
+        ))
+    })?;
     let response = CreateTopicResponse {
         topic: topic_status(&after, topic),
     };
@@ -79,8 +80,8 @@ fn check_name(view: &MetadataImage, name: &str) -> Result<TopicName, DecisionErr
         Some(existing) => Err(DecisionError::new(
             KafkaError::InvalidTopicException,
             format!(
-                "topic '{name}' collides with the existing topic '{existing}': metrics do not \
-                 tell '.' from '_'"
+                "topic '{name}' collides with the existing topic '{existing}': metric names do \
+                 not distinguish '.' from '_'"
             ),
         )),
     }
@@ -95,7 +96,7 @@ pub(super) fn new_partition(
 ) -> Result<Partition, DecisionError> {
     let directories: Vec<DirectoryId> = replicas
         .iter()
-        .filter_map(|replica| load.take_emptiest(*replica))
+        .filter_map(|replica| load.assign_least_loaded(*replica))
         .collect();
     let isr: Vec<BrokerId> = replicas
         .iter()
@@ -115,7 +116,8 @@ pub(super) fn new_partition(
     })
 }
 
-/// A topic is created, or changed, whole or not at all, so it must fit into one entry (Kafka: POLICY_VIOLATION).
+/// Checks that the records fit into one entry, because a topic is created or changed atomically.
+/// Like Kafka, fails with POLICY_VIOLATION otherwise.
 pub(super) fn check_size(
     name: &TopicName,
     records: &[MetadataRecord],
@@ -126,7 +128,7 @@ pub(super) fn check_size(
     }
     Err(DecisionError::new(
         KafkaError::PolicyViolation,
-        format!("topic '{name}' has more replicas than one change of the metadata log can hold"),
+        format!("topic '{name}' has too many replicas to fit into one metadata log entry"),
     ))
 }
 

@@ -1,4 +1,4 @@
-//! [`delete_topic`]: the end of a topic, its partitions and its settings.
+//! [`delete_topic`]: deletes a topic with its partitions and settings.
 
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::record::RemoveTopic;
@@ -6,11 +6,11 @@ use trimaran_types::{KafkaError, TopicId, TopicName};
 
 use crate::decide::{Decision, DecisionError};
 
-/// Deletes the topic of this name and returns its id. With `expected_id`, a newer topic of the same name
-/// is left alone.
+/// Deletes the named topic and returns its id. `expected_id` prevents the deletion of a newer topic
+/// with the same name.
 ///
 /// # Errors
-/// The topic does not exist, or its id is not `expected_id`.
+/// Fails if the topic does not exist, or its id is not `expected_id`.
 pub fn delete_topic(
     view: &MetadataImage,
     name: &TopicName,

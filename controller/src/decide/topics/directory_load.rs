@@ -1,7 +1,8 @@
-//! [`DirectoryLoad`]: which directory of a broker gets its next new replica.
+//! [`DirectoryLoad`] chooses the log directory for a broker's new replica.
 //!
-//! The one with the fewest replicas, as Kafka's brokers choose; of several, the first that the
-//! broker has registered. Brokers with one directory, nearly all, cost nothing.
+//! Like a Kafka broker, it chooses the directory with the fewest replicas. Ties go to the directory
+//! that the broker registered first. Nothing is counted in the common case of a broker with a
+//! single directory.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +28,12 @@ impl<'a> DirectoryLoad<'a> {
         self.view
     }
 
-    /// The directory for one more replica on this broker; `None` when the broker has none.
-    pub(in crate::decide) fn take_emptiest(&mut self, broker: BrokerId) -> Option<DirectoryId> {
+    /// Assigns one new replica to the broker's least loaded directory and returns that directory,
+    /// or `None` if the broker has no directory.
+    pub(in crate::decide) fn assign_least_loaded(
+        &mut self,
+        broker: BrokerId,
+    ) -> Option<DirectoryId> {
         let directories = &self.view.brokers.get(broker)?.directories;
         if directories.len() < 2 {
             return directories.first().copied();
@@ -37,14 +42,14 @@ impl<'a> DirectoryLoad<'a> {
         let counts = self
             .counts
             .entry(broker)
-            .or_insert_with(|| count(view, broker, directories));
-        let emptiest = counts.iter_mut().min_by_key(|(_, replicas)| *replicas)?;
-        emptiest.1 += 1;
-        Some(emptiest.0)
+            .or_insert_with(|| count_replicas(view, broker, directories));
+        let least_loaded = counts.iter_mut().min_by_key(|(_, replicas)| *replicas)?;
+        least_loaded.1 += 1;
+        Some(least_loaded.0)
     }
 }
 
-fn count(
+fn count_replicas(
     view: &MetadataImage,
     broker: BrokerId,
     directories: &[DirectoryId],

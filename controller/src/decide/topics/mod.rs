@@ -15,4 +15,4 @@ pub use alter_configs::alter_topic_configs;
 pub use create::create_topic;
 pub use delete::delete_topic;
 pub(super) use directory_load::DirectoryLoad;
-pub use status::{topic_status, topic_status_with};
+pub use status::{single_partition_topic_status, topic_status};

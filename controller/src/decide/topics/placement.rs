@@ -1,10 +1,10 @@
-//! [`Placer`]: which brokers get a new topic's replicas (Kafka's `StripedReplicaPlacer`,
-//! KIP-36).
+//! [`Placer`] chooses the brokers for new partitions, like Kafka's `StripedReplicaPlacer` (KIP-36).
 //!
-//! Each partition takes one broker from each rack in turn, those in service first, and starts one
-//! rack and one broker further than the one before. So leaders and followers spread evenly over
-//! brokers, replicas over racks, and no fenced broker leads. After as many partitions as there are
-//! brokers in service everything is shuffled, or each leader would always have the same followers.
+//! For each partition it takes one broker from each rack in round-robin order, preferring unfenced
+//! brokers. Each partition starts one rack and one broker after the previous one. This spreads
+//! leaders and followers evenly across brokers, and replicas across racks. A fenced broker never
+//! becomes the leader. After as many partitions as there are unfenced brokers, racks and brokers
+//! are shuffled; otherwise each leader would always have the same followers.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +12,16 @@ use trimaran_types::BrokerId;
 
 use super::random::Random;
 
-/// A broker that may get replicas.
+/// A broker that can host new replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct UsableBroker {
     pub(super) id: BrokerId,
     pub(super) rack: Option<String>,
-    /// Out of service now: it may follow and not lead.
+    /// Whether the broker is fenced. A fenced broker may be a follower, but not a leader.
     pub(super) fenced: bool,
 }
 
-/// Hands out the replicas of partition after partition.
+/// Generates replica assignments, one partition at a time.
 pub(super) struct Placer {
     racks: Vec<Rack>,
     broker_count: usize,
@@ -37,7 +37,7 @@ pub(super) enum PlacementError {
     #[error("replication factor {requested} is larger than the {usable} usable brokers")]
     TooFewBrokers { requested: usize, usable: usize },
     #[error("no broker is in service")]
-    NoneInService,
+    AllBrokersFenced,
 }
 
 struct Rack {
@@ -45,16 +45,16 @@ struct Rack {
     fenced: Ring,
 }
 
-/// Brokers that are taken in turn; each epoch starts one broker further.
+/// A round-robin list of brokers. Each epoch (one partition's placement) starts at the next broker.
 struct Ring {
     brokers: Vec<BrokerId>,
     epoch: Option<usize>,
-    taken: usize,
+    used_count: usize,
     offset: usize,
 }
 
 impl Placer {
-    /// A placer over `brokers`; the same seed gives the same placement.
+    /// Creates a placer for `brokers`. The same seed produces the same placement.
     pub(super) fn new(brokers: &[UsableBroker], seed: u64) -> Self {
         let mut random = Random::new(seed);
         let mut by_rack: BTreeMap<Option<&str>, (Vec<BrokerId>, Vec<BrokerId>)> = BTreeMap::new();
@@ -85,7 +85,7 @@ impl Placer {
         }
     }
 
-    /// The replicas of the next partition, its leader first.
+    /// Returns the replicas of the next partition, with the leader first.
     pub(super) fn next(&mut self, replicas: usize) -> Result<Vec<BrokerId>, PlacementError> {
         if replicas > self.broker_count {
             let usable = self.broker_count;
@@ -95,36 +95,38 @@ impl Placer {
             });
         }
         if self.unfenced_count == 0 {
-            return Err(PlacementError::NoneInService);
+            return Err(PlacementError::AllBrokersFenced);
         }
         if self.epoch == self.unfenced_count {
             self.shuffle();
         }
         let count = self.racks.len();
-        let order: Vec<usize> = (0..count)
+        let rack_order: Vec<usize> = (0..count)
             .map(|step| (self.offset + step) % count)
             .collect();
-        let mut placed = Vec::with_capacity(replicas);
-        let leader = order.iter().find_map(|index| {
+        let mut assignment = Vec::with_capacity(replicas);
+        let leader = rack_order.iter().find_map(|index| {
             let leader = self.racks[*index].unfenced.next(self.epoch)?;
             Some((*index, leader))
         });
-        let (leader_rack, leader) = leader.ok_or(PlacementError::NoneInService)?;
-        placed.push(leader);
-        // The rack of the leader has given its broker of the first round.
-        let mut rounds = order.iter().cycle();
+        let (leader_rack, leader) = leader.ok_or(PlacementError::AllBrokersFenced)?;
+        assignment.push(leader);
+        // Skip the leader's rack in the first round, because it has already provided a replica.
+        let mut rack_cycle = rack_order.iter().cycle();
         let mut leader_rack = Some(leader_rack);
-        while placed.len() < replicas {
-            let Some(index) = rounds.next() else { break };
+        while assignment.len() < replicas {
+            let Some(index) = rack_cycle.next() else {
+                break;
+            };
             if leader_rack == Some(*index) {
                 leader_rack = None;
             } else if let Some(follower) = self.racks[*index].next(self.epoch) {
-                placed.push(follower);
+                assignment.push(follower);
             }
         }
         self.epoch += 1;
         self.offset = (self.offset + 1) % count;
-        Ok(placed)
+        Ok(assignment)
     }
 
     fn shuffle(&mut self) {
@@ -152,7 +154,7 @@ impl Ring {
         Self {
             brokers,
             epoch: None,
-            taken: 0,
+            used_count: 0,
             offset,
         }
     }
@@ -161,21 +163,21 @@ impl Ring {
         let count = self.brokers.len();
         if self.epoch != Some(epoch) {
             self.epoch = Some(epoch);
-            self.taken = 0;
+            self.used_count = 0;
             self.offset = (self.offset + 1) % count.max(1);
         }
-        if self.taken >= count {
+        if self.used_count >= count {
             return None;
         }
-        let index = (self.offset + self.taken) % count;
-        self.taken += 1;
+        let index = (self.offset + self.used_count) % count;
+        self.used_count += 1;
         self.brokers.get(index).copied()
     }
 
     fn shuffle(&mut self, random: &mut Random) {
         random.shuffle(&mut self.brokers);
         self.epoch = None;
-        self.taken = 0;
+        self.used_count = 0;
     }
 }
 

@@ -1,6 +1,7 @@
-//! [`Random`]: a small generator, so that a placement is a function of its seed.
+//! [`Random`]: a small pseudo-random number generator that makes replica placement deterministic for a given seed.
 
-/// SplitMix64 (Steele, Lea, Flood 2014): good enough to spread replicas, of no use for secrets.
+/// A SplitMix64 generator (Steele, Lea, Flood 2014). It is adequate for spreading replicas, but not
+/// cryptographically secure.
 #[derive(Debug, Clone)]
 pub(super) struct Random {
     state: u64,
@@ -19,13 +20,13 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `end`; 0 when `end` is 0.
+    /// Returns a number in `0..end`, or 0 if `end` is 0.
     pub(super) fn below(&mut self, end: usize) -> usize {
         let end = (end as u64).max(1);
         usize::try_from(self.next() % end).unwrap_or(0)
     }
 
-    /// Fisher and Yates.
+    /// Shuffles `items` with the Fisher-Yates algorithm.
     pub(super) fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             items.swap(last, self.below(last + 1));

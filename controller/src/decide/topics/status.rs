@@ -1,10 +1,11 @@
-//! [`topic_status`]: a topic as people read it, with the reason of each partition's state.
+//! [`topic_status`] builds a topic's status for API responses, including the reason for each
+//! partition's last change.
 
 use trimaran_api::controller::{PartitionStatus, TopicStatus};
 use trimaran_metadata::{MetadataImage, PartitionState, TopicImage};
 use trimaran_types::PartitionIndex;
 
-/// The topic as it is in `view`.
+/// Returns the status of `topic` in `view`.
 pub fn topic_status(view: &MetadataImage, topic: &TopicImage) -> TopicStatus {
     let partitions = topic.partitions();
     status(
@@ -15,14 +16,14 @@ pub fn topic_status(view: &MetadataImage, topic: &TopicImage) -> TopicStatus {
 }
 
 /// Returns the topic's status with only `partition`, or with no partitions if it does not exist.
-pub fn topic_status_with(
+pub fn single_partition_topic_status(
     view: &MetadataImage,
     topic: &TopicImage,
     partition: PartitionIndex,
 ) -> TopicStatus {
-    let found = topic.partition(partition);
-    let status_of = |state: &PartitionState| partition_status(partition, state);
-    status(view, topic, found.map(status_of).into_iter())
+    let partition_state = topic.partition(partition);
+    let to_status = |state: &PartitionState| partition_status(partition, state);
+    status(view, topic, partition_state.map(to_status).into_iter())
 }
 
 fn status(

@@ -1,21 +1,21 @@
-//! The task's phases, step by step, on a real raft group of one.
+//! Tests the phase transitions of the proposer task on a single-node Raft group.
 
 use super::*;
-use crate::proposer::guard_test::{active, propose, start};
+use crate::proposer::guard_test::{propose, start, wait_until_active};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_chain_begins_while_an_entry_of_another_is_in_flight() {
-    let folder = tempfile::tempdir().unwrap();
-    let running = start(folder.path()).await;
+async fn reactivation_waits_for_abandoned_in_flight_entries() {
+    let data_dir = tempfile::tempdir().unwrap();
+    let running = start(data_dir.path()).await;
     let node = running.node();
-    active(&node).await;
-    let leads = node.leadership();
-    let (leadership, followed) = watch::channel(leads);
+    wait_until_active(&node).await;
+    let as_leader = node.leadership();
+    let (leadership, leadership_rx) = watch::channel(as_leader);
     let (mut task, proposer) = ProposerTask::new(
         node.raft().clone(),
         Arc::clone(node.published()),
         node.clock(),
-        followed,
+        leadership_rx,
         Duration::from_secs(10),
     );
     task.follow_leadership();
@@ -27,7 +27,7 @@ async fn no_chain_begins_while_an_entry_of_another_is_in_flight() {
     leadership.send_replace(Leadership::default());
     task.follow_leadership();
     assert!(matches!(task.phase, Phase::NotLeader));
-    leadership.send_replace(leads);
+    leadership.send_replace(as_leader);
     task.follow_leadership();
     assert!(matches!(task.phase, Phase::Draining { .. }));
     assert_eq!(*task.active_term.borrow(), None);

@@ -1,4 +1,4 @@
-//! Producers that do not wait for the ISR, and a follower that lags.
+//! Tests that a lagging follower throttles producers that do not wait for the ISR.
 
 use futures_util::FutureExt as _;
 use trimaran_types::replica::RequiredAcks;
@@ -11,16 +11,18 @@ use super::fixture::{
 use crate::partition::{AssignedRole, PartitionError};
 
 /// Returns a value that exceeds the lag limit.
-fn large() -> String {
+fn large_value() -> String {
     "x".repeat(usize::try_from(LAG_BYTES_MAX).unwrap())
 }
 
-/// A leader with a follower that has everything but one large record.
-async fn lagging() -> Fixture {
+/// Creates a leader whose follower lags by one large record.
+async fn leader_with_lagging_follower() -> Fixture {
     let fixture = fixture();
     fixture.lead(&[LOCAL, PEER], 0, 1).await;
     fixture.peer_fetches(0, 0, 0).await;
-    let first = fixture.append(&[&large()], RequiredAcks::Leader).await;
+    let first = fixture
+        .append(&[&large_value()], RequiredAcks::Leader)
+        .await;
     assert_eq!(first.unwrap(), Some(Offset(0)));
     fixture
 }
@@ -32,7 +34,7 @@ fn throttled(error: &PartitionError) -> bool {
 
 #[tokio::test]
 async fn throttled_appends_resume_in_order_when_the_follower_catches_up() {
-    let fixture = lagging().await;
+    let fixture = leader_with_lagging_follower().await;
     let texts: Vec<String> = (0..5).map(|number| number.to_string()).collect();
     let appends = texts.iter().map(|text| async {
         let batches = vec![batch(&[text])];
@@ -62,58 +64,59 @@ async fn throttled_appends_resume_in_order_when_the_follower_catches_up() {
 
 #[tokio::test]
 async fn acks_all_appends_are_not_throttled() {
-    let fixture = lagging().await;
-    let held = fixture.append(&["held"], RequiredAcks::Leader);
-    let mut held = Box::pin(held);
-    assert!(held.as_mut().now_or_never().is_none());
-    let waits = fixture.append(&["waits"], RequiredAcks::All);
+    let fixture = leader_with_lagging_follower().await;
+    let throttled_append = fixture.append(&["held"], RequiredAcks::Leader);
+    let mut throttled_append = Box::pin(throttled_append);
+    assert!(throttled_append.as_mut().now_or_never().is_none());
+    let acks_all_append = fixture.append(&["waits"], RequiredAcks::All);
     let follow = async {
         fixture
             .wait_for_status(|status| status.log_end == Offset(2))
             .await;
         fixture.peer_fetches(2, 2, 0).await;
     };
-    let (waited, ()) = tokio::join!(waits, follow);
-    assert_eq!(waited.unwrap(), Some(Offset(1)));
-    assert_eq!(held.await.unwrap(), Some(Offset(2)));
+    let (acks_all_result, ()) = tokio::join!(acks_all_append, follow);
+    assert_eq!(acks_all_result.unwrap(), Some(Offset(1)));
+    assert_eq!(throttled_append.await.unwrap(), Some(Offset(2)));
 }
 
 #[tokio::test]
 async fn throttled_append_times_out_with_nothing_written() {
-    let fixture = lagging().await;
-    let held = fixture
-        .handle
-        .append(vec![batch(&["a"])], RequiredAcks::Leader, SHORT_TIMEOUT);
-    let error = held.await.unwrap_err();
+    let fixture = leader_with_lagging_follower().await;
+    let throttled_append =
+        fixture
+            .handle
+            .append(vec![batch(&["a"])], RequiredAcks::Leader, SHORT_TIMEOUT);
+    let error = throttled_append.await.unwrap_err();
     assert!(throttled(&error), "{error:?}");
     assert_eq!(fixture.handle.status().log_end, Offset(1));
 }
 
 #[tokio::test]
 async fn throttle_ends_when_the_follower_leaves_the_isr() {
-    let fixture = lagging().await;
-    let held = fixture.append(&["a"], RequiredAcks::Leader);
+    let fixture = leader_with_lagging_follower().await;
+    let throttled_append = fixture.append(&["a"], RequiredAcks::Leader);
     let leave = async {
         fixture.peer_fetches(0, 0, 0).await;
-        let mut alone = assignment(AssignedRole::Leader, &[LOCAL], 0, 1);
-        alone.state.partition_epoch = alone.state.partition_epoch.next();
-        assert!(fixture.handle.assign(alone).await);
+        let mut leader_only_isr = assignment(AssignedRole::Leader, &[LOCAL], 0, 1);
+        leader_only_isr.state.partition_epoch = leader_only_isr.state.partition_epoch.next();
+        assert!(fixture.handle.assign(leader_only_isr).await);
     };
-    let (appended, ()) = tokio::join!(held, leave);
+    let (appended, ()) = tokio::join!(throttled_append, leave);
     assert_eq!(appended.unwrap(), Some(Offset(1)));
 }
 
 #[tokio::test]
 async fn throttled_appends_are_rejected_unwritten_on_leader_change() {
-    let fixture = lagging().await;
-    let held = fixture.append(&["a"], RequiredAcks::Leader);
+    let fixture = leader_with_lagging_follower().await;
+    let throttled_append = fixture.append(&["a"], RequiredAcks::Leader);
     let follow = async {
         fixture.peer_fetches(0, 0, 0).await;
         let follower = AssignedRole::Follower { leader: PEER };
         let follow = assignment(follower, &[LOCAL, PEER], 1, 1);
         assert!(fixture.handle.assign(follow).await);
     };
-    let (appended, ()) = tokio::join!(held, follow);
+    let (appended, ()) = tokio::join!(throttled_append, follow);
     let not_leading = Some(trimaran_types::KafkaError::NotLeaderOrFollower);
     let error = appended.unwrap_err();
     assert_eq!(

@@ -8,12 +8,12 @@ use trimaran_types::{LeaderEpoch, Offset};
 use super::super::*;
 use super::fixture::{Fixture, PEER, assignment, batch, gated_fixture};
 
-/// A follower with one record.
-async fn follower(fixture: &Fixture) {
-    let follows = assignment(AssignedRole::Follower { leader: PEER }, &[PEER], 1, 1);
-    assert!(fixture.handle.assign(follows).await);
-    let copied = batch(&["a"]).stamped(Offset(0), LeaderEpoch(1));
-    let next = send_response(fixture, copied.into_bytes(), 0).await;
+/// Makes the replica a follower and replicates one record to it.
+async fn start_follower(fixture: &Fixture) {
+    let follower_assignment = assignment(AssignedRole::Follower { leader: PEER }, &[PEER], 1, 1);
+    assert!(fixture.handle.assign(follower_assignment).await);
+    let replicated = batch(&["a"]).stamped(Offset(0), LeaderEpoch(1));
+    let next = send_response(fixture, replicated.into_bytes(), 0).await;
     assert_eq!(next.await.unwrap().position.unwrap().log_start, Offset(0));
 }
 
@@ -40,14 +40,17 @@ async fn send_response(
 #[tokio::test]
 async fn follower_reports_log_start_only_after_persisting_it() {
     let (fixture, disk) = gated_fixture();
-    follower(&fixture).await;
+    start_follower(&fixture).await;
     disk.close();
     let mut next = send_response(&fixture, bytes::Bytes::new(), 1).await;
     // The local log start offset rises immediately.
     fixture
         .wait_for_status(|status| status.log_start == Offset(1))
         .await;
-    assert!(next.try_recv().is_err(), "the disk has the old start");
+    assert!(
+        next.try_recv().is_err(),
+        "the new log start offset is not persisted yet"
+    );
     disk.open();
     let reported = next.await.unwrap().position.unwrap();
     assert_eq!(reported.log_start, Offset(1));
@@ -59,18 +62,25 @@ async fn follower_reports_log_start_only_after_persisting_it() {
 #[tokio::test]
 async fn fetching_continues_while_the_log_start_is_written() {
     let (fixture, disk) = gated_fixture();
-    let mut follows = assignment(AssignedRole::Follower { leader: PEER }, &[PEER], 1, 1);
+    let mut follower_assignment =
+        assignment(AssignedRole::Follower { leader: PEER }, &[PEER], 1, 1);
     // The gate blocks every sync, so these records must not need one.
-    Arc::make_mut(&mut follows.settings).log.flush_messages = u64::MAX;
-    assert!(fixture.handle.assign(follows).await);
-    let copied = |offset| batch(&["a"]).stamped(Offset(offset), LeaderEpoch(1));
-    let next = send_response(&fixture, copied(0).into_bytes(), 0).await;
+    Arc::make_mut(&mut follower_assignment.settings)
+        .log
+        .flush_messages = u64::MAX;
+    assert!(fixture.handle.assign(follower_assignment).await);
+    let replicated = |offset| batch(&["a"]).stamped(Offset(offset), LeaderEpoch(1));
+    let next = send_response(&fixture, replicated(0).into_bytes(), 0).await;
     assert_eq!(next.await.unwrap().position.unwrap().log_start, Offset(0));
     disk.close();
-    let next = send_response(&fixture, copied(1).into_bytes(), 1).await;
+    let next = send_response(&fixture, replicated(1).into_bytes(), 1).await;
     let position = next.await.unwrap().position.unwrap();
     assert_eq!(position.fetch_offset, Offset(2));
-    assert_eq!(position.log_start, Offset(0), "the disk has the old start");
+    assert_eq!(
+        position.log_start,
+        Offset(0),
+        "the new log start offset is not persisted yet"
+    );
     assert_eq!(fixture.handle.status().log_start, Offset(1));
     disk.open();
     let next = send_response(&fixture, bytes::Bytes::new(), 1).await;
@@ -80,7 +90,7 @@ async fn fetching_continues_while_the_log_start_is_written() {
 #[tokio::test(start_paused = true)]
 async fn failed_log_start_write_is_not_reported_and_does_not_block() {
     let (fixture, disk) = gated_fixture();
-    follower(&fixture).await;
+    start_follower(&fixture).await;
     disk.set_full(true);
     for _ in 0..2 {
         let next = send_response(&fixture, bytes::Bytes::new(), 1).await;
@@ -95,28 +105,28 @@ async fn failed_log_start_write_is_not_reported_and_does_not_block() {
 }
 
 #[tokio::test]
-async fn a_leader_that_becomes_a_follower_has_its_start_written_first() {
+async fn former_leader_persists_log_start_before_fetching() {
     let (fixture, disk) = gated_fixture();
-    follower(&fixture).await;
-    let leads = assignment(AssignedRole::Leader, &[super::fixture::LOCAL], 2, 1);
-    assert!(fixture.handle.assign(leads).await);
+    start_follower(&fixture).await;
+    let leader_assignment = assignment(AssignedRole::Leader, &[super::fixture::LOCAL], 2, 1);
+    assert!(fixture.handle.assign(leader_assignment).await);
     fixture
         .wait_for_status(|status| {
             status.role == PartitionRole::Leader && status.high_watermark == Offset(1)
         })
         .await;
-    let long = std::time::Duration::from_secs(20);
+    let long_timeout = std::time::Duration::from_secs(20);
     assert_eq!(
         fixture
             .handle
-            .delete_records(Offset(1), long)
+            .delete_records(Offset(1), long_timeout)
             .await
             .unwrap(),
         Offset(1)
     );
     disk.close();
-    let follows = assignment(AssignedRole::Follower { leader: PEER }, &[PEER], 3, 1);
-    assert!(fixture.handle.assign(follows).await);
+    let follower_assignment = assignment(AssignedRole::Follower { leader: PEER }, &[PEER], 3, 1);
+    assert!(fixture.handle.assign(follower_assignment).await);
     let (reply, mut next) = oneshot::channel();
     assert!(fixture.handle.send(Event::GetFetchPosition(reply)).await);
     fixture

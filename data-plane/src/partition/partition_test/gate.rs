@@ -17,7 +17,7 @@ enum BlockedOp {
     Reads,
 }
 
-/// Open at first.
+/// A disk rule that blocks syncs or reads while it is closed. It is initially open.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Gate(Arc<State>);
 
@@ -55,7 +55,7 @@ impl Gate {
         self.0.is_full.store(is_full, Ordering::SeqCst);
     }
 
-    /// How many writes have found no free space.
+    /// Returns the number of writes that failed with `ENOSPC`.
     pub(super) fn failed_writes(&self) -> usize {
         self.0.failed_writes.load(Ordering::SeqCst)
     }
@@ -71,12 +71,12 @@ impl Gate {
         }
     }
 
-    fn pass(&self, operation: BlockedOp) -> io::Result<()> {
+    fn wait_until_open(&self, operation: BlockedOp) -> io::Result<()> {
         let closed = self.0.closed.lock().unwrap();
         if *closed == Some(operation) {
             check_blocking_allowed()?;
         }
-        // Not for ever, so that a test that fails ends.
+        // The wait has a timeout, so that a failing test does not hang.
         let waited = self
             .0
             .opened
@@ -96,8 +96,8 @@ impl Rule for Gate {
                 );
                 self.check_space()?;
             }
-            Call::Sync | Call::SyncDir => self.pass(BlockedOp::Syncs)?,
-            Call::Read(..) => self.pass(BlockedOp::Reads)?,
+            Call::Sync | Call::SyncDir => self.wait_until_open(BlockedOp::Syncs)?,
+            Call::Read(..) => self.wait_until_open(BlockedOp::Reads)?,
             _ => {}
         }
         Ok(CallAction::Execute)

@@ -17,9 +17,10 @@ use super::gate::Gate;
 
 #[tokio::test]
 async fn close_waits_for_the_flush_in_flight() {
-    for how in [CloseMode::Discard, CloseMode::Clean] {
+    for mode in [CloseMode::Discard, CloseMode::Clean] {
         let (fixture, gate) = gated_fixture();
-        // Small segments: the flush that follows a roll syncs the directory by its name.
+        // Use small segments, because the flush after a segment roll syncs the directory by its
+        // path.
         let mut small = assignment(AssignedRole::Leader, &[LOCAL], 0, 1);
         Arc::make_mut(&mut small.settings).log.segment_bytes = 1024;
         assert!(fixture.handle.assign(small).await);
@@ -33,14 +34,14 @@ async fn close_waits_for_the_flush_in_flight() {
             appended.unwrap();
         }
         let handle = fixture.handle.clone();
-        let closing = handle.close(how);
+        let closing = handle.close(mode);
         tokio::pin!(closing);
         assert!(
             timeout(SHORT_TIMEOUT, &mut closing).await.is_err(),
-            "{how:?}"
+            "{mode:?}"
         );
         gate.open();
-        assert_eq!(closing.await, Ok(()), "{how:?}");
+        assert_eq!(closing.await, Ok(()), "{mode:?}");
         let dir = fixture.temp_dir.path();
         std::fs::rename(dir.join("flights-0"), dir.join("flights-0.1-delete")).unwrap();
         assert!(fixture.context.health.failure().is_none());
@@ -54,10 +55,10 @@ async fn fetch_position_is_returned_only_after_the_sync() {
     assert!(fixture.handle.assign(assignment(role, &[PEER], 1, 1)).await);
     let initial_position = fixture.position().await;
     gate.close();
-    let copied = batch(&["a"])
+    let replicated = batch(&["a"])
         .stamped(Offset(0), LeaderEpoch(1))
         .into_bytes();
-    let result = fixture.result(0, copied);
+    let result = fixture.result(0, replicated);
     let (reply, _lost) = oneshot::channel();
     let fetched = Fetched {
         position: initial_position,
@@ -75,7 +76,7 @@ async fn fetch_position_is_returned_only_after_the_sync() {
         (position.fetch_offset, position.flushed_end),
         (Offset(1), Offset(1))
     );
-    // Nothing to wait for: at once.
+    // With no sync pending, the owner replies immediately.
     let next = fixture.fetched(position, fixture.result(1, Bytes::new()));
     assert_eq!(next.await.position.unwrap().flushed_end, Offset(1));
 }
@@ -87,11 +88,14 @@ async fn checkpoint_notifies_its_caller_on_completion() {
     fixture.append_one("a").await;
     let (done, ended) = oneshot::channel();
     assert!(fixture.handle.send(Event::Checkpoint(done)).await);
-    assert!(ended.await.is_err(), "dropped when done");
+    assert!(
+        ended.await.is_err(),
+        "the sender is dropped when the checkpoint completes"
+    );
     gate.close();
     let appended = fixture.append(&["b"], RequiredAcks::Leader).await;
     appended.unwrap();
-    // After the flush in flight, not beside it.
+    // The checkpoint must wait for the flush in flight.
     let (done, mut ended) = oneshot::channel();
     assert!(fixture.handle.send(Event::Checkpoint(done)).await);
     assert!(timeout(SHORT_TIMEOUT, &mut ended).await.is_err());
@@ -115,7 +119,7 @@ async fn in_memory(role: AssignedRole) -> (Fixture, Gate) {
 }
 
 #[tokio::test]
-async fn appends_wait_for_a_disk_that_is_far_behind() {
+async fn appends_wait_while_the_unsynced_limit_is_exceeded() {
     let (fixture, gate) = in_memory(AssignedRole::Leader).await;
     fixture
         .wait_for_status(|status| status.role == PartitionRole::Leader)
@@ -144,10 +148,10 @@ async fn appends_wait_for_a_disk_that_is_far_behind() {
 async fn follower_resumes_fetching_after_the_flush() {
     let (fixture, gate) = in_memory(AssignedRole::Follower { leader: PEER }).await;
     let initial_position = fixture.position().await;
-    let copied = batch(&["a"])
+    let replicated = batch(&["a"])
         .stamped(Offset(0), LeaderEpoch(1))
         .into_bytes();
-    let next = fixture.fetched(initial_position, fixture.result(0, copied));
+    let next = fixture.fetched(initial_position, fixture.result(0, replicated));
     tokio::pin!(next);
     assert!(timeout(SHORT_TIMEOUT, &mut next).await.is_err());
     gate.open();

@@ -41,7 +41,7 @@ impl Fixture {
         batch: RecordBatch,
     ) -> VerificationGuard {
         match self.write(origin, batch).await {
-            Err(PartitionError::UnverifiedTransaction { mark, .. }) => mark,
+            Err(PartitionError::UnverifiedTransaction { guard: mark, .. }) => mark,
             other => panic!("{other:?}"),
         }
     }

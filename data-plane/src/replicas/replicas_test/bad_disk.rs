@@ -12,7 +12,7 @@ pub(super) const EIO: i32 = 5;
 pub(super) const EMFILE: i32 = 24;
 pub(super) const ENOSPC: i32 = 28;
 
-/// So long a sync hangs at most, so that a test that fails ends.
+/// The maximum duration of an injected hang, so that a failing test still ends.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The active faults. Errors match files by a substring of the path.
@@ -23,36 +23,36 @@ struct Faults {
     hangs: Option<PathBuf>,
     reads_hang: Option<PathBuf>,
     /// Whether a read is blocked.
-    is_read: bool,
+    is_read_blocked: bool,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct BadDisk(Arc<(Mutex<Faults>, Condvar)>);
 
 impl BadDisk {
-    /// From now on such files and directories cannot be opened or listed.
-    pub(super) fn fail_opens(&self, part: &str, errno: i32) {
-        self.update_faults(|faults| faults.opens = Some((part.to_owned(), errno)));
+    /// Makes opening or listing any matching path fail with `errno`.
+    pub(super) fn fail_opens(&self, path_fragment: &str, errno: i32) {
+        self.update_faults(|faults| faults.opens = Some((path_fragment.to_owned(), errno)));
     }
 
-    /// From now on such files can be opened and not read.
-    pub(super) fn fail_reads(&self, part: &str, errno: i32) {
-        self.update_faults(|faults| faults.reads = Some((part.to_owned(), errno)));
+    /// Makes reads of any matching file fail with `errno`. Opening it still succeeds.
+    pub(super) fn fail_reads(&self, path_fragment: &str, errno: i32) {
+        self.update_faults(|faults| faults.reads = Some((path_fragment.to_owned(), errno)));
     }
 
-    /// From now on this very file is not synced.
+    /// Blocks syncs of exactly this file.
     pub(super) fn hang_syncs(&self, path: &Path) {
         self.update_faults(|faults| faults.hangs = Some(path.to_owned()));
     }
 
-    /// From now on this very file is in no memory, and not read.
+    /// Blocks reads of exactly this file, and treats each as a cache miss.
     pub(super) fn hang_reads(&self, path: &Path) {
         self.update_faults(|faults| faults.reads_hang = Some(path.to_owned()));
     }
 
     /// Returns whether a read is blocked.
-    pub(super) fn is_read(&self) -> bool {
-        self.0.0.lock().unwrap().is_read
+    pub(super) fn is_read_blocked(&self) -> bool {
+        self.0.0.lock().unwrap().is_read_blocked
     }
 
     /// Blocks listings of this directory.
@@ -60,7 +60,7 @@ impl BadDisk {
         self.update_faults(|faults| faults.hangs = Some(path.to_owned()));
     }
 
-    /// All is well again.
+    /// Clears all faults.
     pub(super) fn repair(&self) {
         self.update_faults(|faults| *faults = Faults::default());
     }
@@ -72,7 +72,9 @@ impl BadDisk {
 
     fn check(rule: Option<&(String, i32)>, path: &Path) -> io::Result<()> {
         match rule {
-            Some((part, number)) if path.to_str().unwrap().contains(part) => Err(errno(*number)),
+            Some((path_fragment, number)) if path.to_str().unwrap().contains(path_fragment) => {
+                Err(errno(*number))
+            }
             _ => Ok(()),
         }
     }
@@ -89,7 +91,7 @@ impl Rule for BadDisk {
         }
         if matches!(call, Call::Read(..)) && faults.reads_hang.as_deref() == Some(path) {
             check_blocking_allowed()?;
-            faults.is_read = true;
+            faults.is_read_blocked = true;
             let hangs = |faults: &mut Faults| faults.reads_hang.is_some();
             drop(changed.wait_timeout_while(faults, TIMEOUT, hangs).unwrap());
         } else if matches!(call, Call::Sync | Call::List) {

@@ -36,18 +36,22 @@ async fn append(pair: &Pair, id: TopicIdPartition, batch: RecordBatch, acks: Req
     replicas.append(id, vec![batch], acks, LONG).await.unwrap();
 }
 
-/// A partition led by broker 1: three committed batches, one of them compressed.
-async fn written(pair: &Pair) -> TopicIdPartition {
+/// Creates a partition led by broker 1 with three committed batches, one of them compressed.
+async fn create_filled_partition(pair: &Pair) -> TopicIdPartition {
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.until(ONE, id, |status| status.role == PartitionRole::Leader)
         .await;
     let codec = Codec::Gzip { level: 1 };
-    let packed = compress(
+    let compressed = compress(
         &batch_at(&[40, 90, 30]),
         codec,
         &DecompressLimits::default(),
     );
-    for batch in [batch_at(&[10, 20]), packed.unwrap(), batch_at(&[50, 90])] {
+    for batch in [
+        batch_at(&[10, 20]),
+        compressed.unwrap(),
+        batch_at(&[50, 90]),
+    ] {
         append(pair, id, batch, RequiredAcks::All).await;
     }
     pair.give_lease();
@@ -55,13 +59,13 @@ async fn written(pair: &Pair) -> TopicIdPartition {
 }
 
 #[tokio::test]
-async fn the_leader_finds_the_first_record_and_none_beyond_the_high_watermark() {
+async fn search_returns_the_first_match_below_the_high_watermark() {
     let pair = Pair::start().await;
-    let id = written(&pair).await;
+    let id = create_filled_partition(&pair).await;
     // The latest record stays uncommitted, because broker 2 stops fetching.
     pair.broker(TWO).fetchers.unfollow(id);
     append(&pair, id, batch_at(&[1_000]), RequiredAcks::Leader).await;
-    for (query, found) in [
+    for (query, expected) in [
         (at_least(0), Some((0, 10))),
         (at_least(10), Some((0, 10))),
         (at_least(11), Some((1, 20))),
@@ -76,8 +80,10 @@ async fn the_leader_finds_the_first_record_and_none_beyond_the_high_watermark() 
             (result.log_start, result.high_watermark),
             (Offset(0), Offset(7))
         );
-        let result = result.found.map(|it| (it.offset.0, it.timestamp.0));
-        assert_eq!(result, found, "{query}");
+        let result = result
+            .found
+            .map(|record| (record.offset.0, record.timestamp.0));
+        assert_eq!(result, expected, "{query}");
     }
 }
 
@@ -86,7 +92,7 @@ async fn timestamp_search_requires_confirmed_leadership() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     append(&pair, id, batch_at(&[5]), RequiredAcks::All).await;
-    let at = |broker| {
+    let search_on = |broker| {
         let replicas = Arc::clone(&pair.broker(broker).replicas);
         async move {
             let result = replicas.offsets_by_time(id, TimestampQuery::Max).await;
@@ -96,34 +102,35 @@ async fn timestamp_search_requires_confirmed_leadership() {
         }
     };
     // There is no lease, and the controllers do not respond.
-    assert_eq!(at(ONE).await, Err(KafkaError::OffsetNotAvailable));
+    assert_eq!(search_on(ONE).await, Err(KafkaError::OffsetNotAvailable));
     pair.give_lease();
-    assert_eq!(at(ONE).await, Ok(Some(Offset(0))));
+    assert_eq!(search_on(ONE).await, Ok(Some(Offset(0))));
     let not_leading = Err(KafkaError::NotLeaderOrFollower);
-    assert_eq!(at(TWO).await, not_leading);
-    // Deposed while the search waits for its turn: what it finds then may have been truncated since.
+    assert_eq!(search_on(TWO).await, not_leading);
+    // The leader is deposed while the search waits for a permit. The search must fail, because its
+    // result may have been truncated.
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let all = u32::try_from(RUNNING_MAX).unwrap();
     let permits = replicas
         .searches
         .permits(replicas.get(id).unwrap().directory_id());
-    let taken = permits.acquire_many(all).await.unwrap();
-    let mut search = Box::pin(at(ONE));
+    let held_permits = permits.acquire_many(all).await.unwrap();
+    let mut search = Box::pin(search_on(ONE));
     assert!(poll!(&mut search).is_pending());
     pair.elect(id, TWO);
     pair.until(ONE, id, |status| status.role == PartitionRole::Follower)
         .await;
-    drop(taken);
+    drop(held_permits);
     assert_eq!(search.await, not_leading);
 }
 
 #[tokio::test]
 async fn undecodable_batch_is_reported_with_its_offset() {
     let pair = Pair::start().await;
-    let id = written(&pair).await;
+    let id = create_filled_partition(&pair).await;
     let codec = Codec::Gzip { level: 1 };
-    let packed = compress(&batch_at(&[500; 9]), codec, &DecompressLimits::default()).unwrap();
-    let poison = RecordBatch::assemble(packed.header(), b"this was never gzip").unwrap();
+    let compressed = compress(&batch_at(&[500; 9]), codec, &DecompressLimits::default()).unwrap();
+    let poison = RecordBatch::assemble(compressed.header(), b"this was never gzip").unwrap();
     append(&pair, id, poison, RequiredAcks::All).await;
     let replicas = &pair.broker(ONE).replicas;
     for query in [TimestampQuery::Max, at_least(91)] {
@@ -141,7 +148,7 @@ async fn undecodable_batch_is_reported_with_its_offset() {
 #[tokio::test]
 async fn search_that_finds_corruption_fails_and_rebuilds_the_replica() {
     let mut pair = Pair::start().await;
-    let id = written(&pair).await;
+    let id = create_filled_partition(&pair).await;
     // Append enough that start-up after a clean shutdown does not scan the first record.
     for letter in ["d", "e", "f"] {
         pair.append(ONE, id, &letter.repeat(9_000)).await.unwrap();

@@ -24,8 +24,8 @@ const FAST: LogCleanerConfig = LogCleanerConfig {
     backoff: Duration::from_millis(20),
 };
 
-fn cleaner(pair: &Pair, at: BrokerId, config: LogCleanerConfig) -> Arc<LogCleaner> {
-    LogCleaner::start(Arc::clone(&pair.broker(at).replicas), config).unwrap()
+fn cleaner(pair: &Pair, broker: BrokerId, config: LogCleanerConfig) -> Arc<LogCleaner> {
+    LogCleaner::start(Arc::clone(&pair.broker(broker).replicas), config).unwrap()
 }
 
 async fn stop(cleaner: Arc<LogCleaner>) {
@@ -34,25 +34,25 @@ async fn stop(cleaner: Arc<LogCleaner>) {
     in_time.expect("stopped in time").unwrap();
 }
 
-async fn until(what: &str, holds: impl Fn() -> bool) {
+async fn until(what: &str, condition: impl Fn() -> bool) {
     let reached = async {
-        while !holds() {
+        while !condition() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
     let in_time = tokio::time::timeout(LONG, reached).await;
-    assert!(in_time.is_ok(), "{what}: not in time");
+    assert!(in_time.is_ok(), "timed out waiting for {what}");
 }
 
 /// Returns the value of a cleaner metric.
 fn metric(cleaner: &LogCleaner, name: &str) -> u64 {
-    let shown = cleaner.stats().observations(0);
-    let found = shown.iter().find(|it| it.0 == name);
-    found.expect("shown").2
+    let observations = cleaner.stats().observations(0);
+    let observation = observations.iter().find(|entry| entry.0 == name);
+    observation.expect("shown").2
 }
 
-fn handle(pair: &Pair, at: BrokerId, id: TopicIdPartition) -> PartitionHandle {
-    pair.broker(at).replicas.get(id).unwrap()
+fn handle(pair: &Pair, broker: BrokerId, id: TopicIdPartition) -> PartitionHandle {
+    pair.broker(broker).replicas.get(id).unwrap()
 }
 
 fn keyed(producer: Option<BatchProducer>, key: &str, value: &str) -> RecordBatch {
@@ -68,12 +68,12 @@ fn keyed(producer: Option<BatchProducer>, key: &str, value: &str) -> RecordBatch
 async fn append(pair: &Pair, id: TopicIdPartition, batch: RecordBatch) {
     let replicas = &pair.broker(ONE).replicas;
     // A coordinator append skips transaction verification.
-    let author = AppendOrigin::Coordinator(None);
-    let appended = replicas.append_from(author, id, vec![batch], RequiredAcks::All, LONG);
+    let origin = AppendOrigin::Coordinator(None);
+    let appended = replicas.append_from(origin, id, vec![batch], RequiredAcks::All, LONG);
     appended.await.unwrap();
 }
 
-/// Finishes some segments of superseded records.
+/// Appends superseded records until three more segments are sealed.
 async fn fill(pair: &Pair, id: TopicIdPartition) {
     let before = handle(pair, ONE, id).reader().sealed_segments().len();
     let value = "x".repeat(200);
@@ -82,8 +82,12 @@ async fn fill(pair: &Pair, id: TopicIdPartition) {
     }
 }
 
-/// A compacted topic that broker 1 leads.
-async fn compacted(pair: &Pair, name: &str, replicas: &[BrokerId]) -> TopicIdPartition {
+/// Creates a compacted topic led by broker 1.
+async fn create_compacted_topic(
+    pair: &Pair,
+    name: &str,
+    replicas: &[BrokerId],
+) -> TopicIdPartition {
     let id = pair.create(name, replicas, replicas).await;
     for (name, value) in [
         ("segment.bytes", "1024"),
@@ -93,14 +97,14 @@ async fn compacted(pair: &Pair, name: &str, replicas: &[BrokerId]) -> TopicIdPar
     ] {
         pair.set_config(id, name, value);
     }
-    for at in replicas {
-        pair.until(*at, id, |status| status.needs_keys).await;
+    for broker in replicas {
+        pair.until(*broker, id, |status| status.needs_keys).await;
     }
     id
 }
 
-/// The offsets of the finished part of a log that still have a record.
-fn finished_records(handle: &PartitionHandle) -> usize {
+/// Counts the records that remain in all sealed segments but the last.
+fn sealed_record_count(handle: &PartitionHandle) -> usize {
     let reader = handle.reader();
     let segments = reader.sealed_segments();
     let end = Offset(segments.last().map_or(0, |last| last.base.0));
@@ -120,30 +124,30 @@ fn finished_records(handle: &PartitionHandle) -> usize {
 #[tokio::test]
 async fn open_transaction_does_not_block_compaction_of_other_logs() {
     let pair = Pair::start().await;
-    let other = compacted(&pair, "other", &[ONE]).await;
+    let other = create_compacted_topic(&pair, "other", &[ONE]).await;
     fill(&pair, other).await;
     let first = cleaner(&pair, ONE, FAST);
     until("the first pass", || {
         metric(&first, "log_cleaner_passes") > 0
     })
     .await;
-    assert!(finished_records(&handle(&pair, ONE, other)) < 3);
+    assert!(sealed_record_count(&handle(&pair, ONE, other)) < 3);
     stop(first).await;
-    // Dirty again, but less than one that was never cleaned.
+    // Make the log dirty again, with a lower dirty ratio than a log that was never cleaned.
     fill(&pair, other).await;
-    let before = finished_records(&handle(&pair, ONE, other));
+    let before = sealed_record_count(&handle(&pair, ONE, other));
     assert!(before > 5, "{before}");
-    let held = compacted(&pair, "held", &[ONE]).await;
+    let blocked = create_compacted_topic(&pair, "held", &[ONE]).await;
     let producer = BatchProducer {
         id: ProducerId(5),
         epoch: ProducerEpoch(0),
         base_sequence: 0,
     };
-    append(&pair, held, keyed(Some(producer), "t", "1")).await;
-    fill(&pair, held).await;
+    append(&pair, blocked, keyed(Some(producer), "t", "1")).await;
+    fill(&pair, blocked).await;
     let second = cleaner(&pair, ONE, FAST);
     until("the other log", || {
-        finished_records(&handle(&pair, ONE, other)) < 3
+        sealed_record_count(&handle(&pair, ONE, other)) < 3
     })
     .await;
     stop(second).await;
@@ -152,7 +156,7 @@ async fn open_transaction_does_not_block_compaction_of_other_logs() {
 #[tokio::test]
 async fn corruption_found_by_the_cleaner_rebuilds_the_replica() {
     let mut pair = Pair::start().await;
-    let id = compacted(&pair, "flights", &[ONE, TWO]).await;
+    let id = create_compacted_topic(&pair, "flights", &[ONE, TWO]).await;
     fill(&pair, id).await;
     let end = handle(&pair, ONE, id).status().log_end;
     pair.until(TWO, id, |status| status.high_watermark == end)
@@ -171,9 +175,9 @@ async fn corruption_found_by_the_cleaner_rebuilds_the_replica() {
     })
     .await;
     pair.until_isr(id, &[ONE, TWO]).await;
-    until("the new one to be cleaned", || {
+    until("the recreated replica to be cleaned", || {
         replicas.get(id).is_some_and(|handle| {
-            handle.reader().sealed_segments().len() > 1 && finished_records(&handle) < 3
+            handle.reader().sealed_segments().len() > 1 && sealed_record_count(&handle) < 3
         })
     })
     .await;
@@ -184,9 +188,9 @@ async fn corruption_found_by_the_cleaner_rebuilds_the_replica() {
 
 #[tokio::test]
 async fn close_and_stop_interrupt_a_throttled_cleaner() {
-    for ends_log in [true, false] {
+    for closes_log in [true, false] {
         let pair = Pair::start().await;
-        let id = compacted(&pair, "flights", &[ONE]).await;
+        let id = create_compacted_topic(&pair, "flights", &[ONE]).await;
         pair.set_config(id, "segment.bytes", "262144");
         pair.until(ONE, id, |status| status.batch_bytes_max > 100_000)
             .await;
@@ -194,7 +198,7 @@ async fn close_and_stop_interrupt_a_throttled_cleaner() {
         while handle(&pair, ONE, id).reader().sealed_segments().is_empty() {
             append(&pair, id, keyed(None, "k", &value)).await;
         }
-        // A minute for each read.
+        // At this rate, each read takes a minute.
         let slow = LogCleanerConfig {
             io_bytes_per_second_max: Some(1024),
             ..FAST
@@ -204,7 +208,7 @@ async fn close_and_stop_interrupt_a_throttled_cleaner() {
             metric(&cleaner, "log_cleaner_io_bytes") > 0
         })
         .await;
-        if ends_log {
+        if closes_log {
             let handle = handle(&pair, ONE, id);
             let closed = tokio::time::timeout(LONG, handle.close(CloseMode::Discard)).await;
             closed.expect("closed in time").unwrap();

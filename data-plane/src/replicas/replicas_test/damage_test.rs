@@ -16,8 +16,8 @@ use crate::replicas::quarantine::DAMAGED_LOGS_MAX;
 
 const NAME: &str = "flights-0";
 
-/// A partition led by broker 1, with records.
-async fn written(pair: &Pair, replicas: &[BrokerId]) -> TopicIdPartition {
+/// Creates a partition led by broker 1 with three records.
+async fn create_filled_partition(pair: &Pair, replicas: &[BrokerId]) -> TopicIdPartition {
     let id = pair.create("flights", replicas, replicas).await;
     if replicas.len() == 1 {
         pair.set_config(id, "min.insync.replicas", "1");
@@ -30,8 +30,11 @@ async fn written(pair: &Pair, replicas: &[BrokerId]) -> TopicIdPartition {
 
 /// Creates a partition long enough that start-up after a clean shutdown does not scan its first
 /// record.
-async fn written_long(pair: &Pair, replicas: &[BrokerId]) -> (TopicIdPartition, Vec<String>) {
-    let id = written(pair, replicas).await;
+async fn create_long_partition(
+    pair: &Pair,
+    replicas: &[BrokerId],
+) -> (TopicIdPartition, Vec<String>) {
+    let id = create_filled_partition(pair, replicas).await;
     let mut texts = vec!["a".to_owned(), "b".to_owned(), "c".to_owned()];
     for letter in ["d", "e", "f"] {
         let text = letter.repeat(9_000);
@@ -41,14 +44,14 @@ async fn written_long(pair: &Pair, replicas: &[BrokerId]) -> (TopicIdPartition, 
     (id, texts)
 }
 
-fn held_by(pair: &Pair, at: BrokerId, id: TopicIdPartition) -> Vec<String> {
-    read_all(&pair.broker(at).replicas.get(id).unwrap())
+fn records_on(pair: &Pair, broker: BrokerId, id: TopicIdPartition) -> Vec<String> {
+    read_all(&pair.broker(broker).replicas.get(id).unwrap())
 }
 
 #[tokio::test]
 async fn corrupt_leader_steps_down_and_rejoins_with_all_records() {
     let mut pair = Pair::start().await;
-    let id = written(&pair, &[ONE, TWO]).await;
+    let id = create_filled_partition(&pair, &[ONE, TWO]).await;
     pair.forward_reports(ONE);
     let replicas = std::sync::Arc::clone(&pair.broker(ONE).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
@@ -60,9 +63,9 @@ async fn corrupt_leader_steps_down_and_rejoins_with_all_records() {
     pair.until(TWO, id, |status| status.role == PartitionRole::Leader)
         .await;
     pair.append(TWO, id, "d").await.unwrap();
-    assert_eq!(held_by(&pair, ONE, id), ["a", "b", "c", "d"]);
-    let kept = pair.dirs_ending_in(ONE, "-damaged");
-    assert!(kept.len() == 1 && kept[0].join("00000000000000000000.log").exists());
+    assert_eq!(records_on(&pair, ONE, id), ["a", "b", "c", "d"]);
+    let quarantined = pair.dirs_ending_in(ONE, "-damaged");
+    assert!(quarantined.len() == 1 && quarantined[0].join("00000000000000000000.log").exists());
     pair.until_out_of_service(ONE, &[]).await;
     assert_eq!(
         (
@@ -76,13 +79,13 @@ async fn corrupt_leader_steps_down_and_rejoins_with_all_records() {
 #[tokio::test]
 async fn replica_is_recreated_only_after_leaving_the_isr() {
     let mut pair = Pair::start().await;
-    let id = written(&pair, &[ONE, TWO]).await;
+    let id = create_filled_partition(&pair, &[ONE, TWO]).await;
     let replicas = std::sync::Arc::clone(&pair.broker(TWO).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Failed).await);
     pair.until_out_of_service(TWO, &[NAME]).await;
     let reason = &replicas.out_of_service_reasons()[0];
-    assert!(reason.contains("being told"), "{reason}");
-    // An image that changes something else is no reason to begin.
+    assert!(reason.contains("being reported"), "{reason}");
+    // An unrelated metadata change must not trigger recreation.
     pair.set_config(id, "retention.ms", "1000");
     let mut reports = replicas.reports();
     let reported = reports.wait_for(|report| !report.damaged.is_empty()).await;
@@ -97,14 +100,14 @@ async fn replica_is_recreated_only_after_leaving_the_isr() {
     pair.forward_reports(TWO);
     pair.until_out_of_service(TWO, &[]).await;
     pair.until_isr(id, &[ONE, TWO]).await;
-    assert_eq!(held_by(&pair, TWO, id), ["a", "b", "c"]);
+    assert_eq!(records_on(&pair, TWO, id), ["a", "b", "c"]);
     assert_eq!(replicas.reports().borrow().damaged, vec![]);
 }
 
 #[tokio::test]
 async fn replica_is_recreated_only_in_a_new_leader_epoch() {
     let pair = Pair::start().await;
-    let id = written(&pair, &[ONE, TWO]).await;
+    let id = create_filled_partition(&pair, &[ONE, TWO]).await;
     let replicas = std::sync::Arc::clone(&pair.broker(TWO).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
     // The replica leaves the ISR but the leader epoch is unchanged, so the leader would immediately
@@ -125,13 +128,13 @@ async fn replica_is_recreated_only_in_a_new_leader_epoch() {
     assert!(early.is_none() && pair.dirs_ending_in(TWO, "-damaged").is_empty());
     pair.elect(id, ONE);
     pair.until_isr(id, &[ONE, TWO]).await;
-    assert_eq!(held_by(&pair, TWO, id), ["a", "b", "c"]);
+    assert_eq!(records_on(&pair, TWO, id), ["a", "b", "c"]);
 }
 
 #[tokio::test]
 async fn last_replica_is_preserved_and_leads_again_once_intact() {
     let mut pair = Pair::start().await;
-    let id = written(&pair, &[ONE]).await;
+    let id = create_filled_partition(&pair, &[ONE]).await;
     pair.forward_reports(ONE);
     let replicas = std::sync::Arc::clone(&pair.broker(ONE).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
@@ -156,13 +159,14 @@ async fn last_replica_is_preserved_and_leads_again_once_intact() {
     pair.forward_reports(ONE);
     pair.until(ONE, id, |status| status.role == PartitionRole::Leader)
         .await;
-    assert_eq!(held_by(&pair, ONE, id), ["a", "b", "c"]);
+    assert_eq!(records_on(&pair, ONE, id), ["a", "b", "c"]);
 }
 
-/// A log that vanishes before its first recovery point, in each way that it can.
-async fn vanished(lose: impl FnOnce(&Pair)) {
+/// Checks that a log that `delete_log_dir` removes before its first recovery point is detected as
+/// lost and replicated again.
+async fn check_lost_log_is_rebuilt(lose: impl FnOnce(&Pair)) {
     let mut pair = Pair::start().await;
-    let id = written(&pair, &[ONE, TWO]).await;
+    let id = create_filled_partition(&pair, &[ONE, TWO]).await;
     pair.crash(ONE).await;
     lose(&pair);
     let report = pair.restart(ONE).await;
@@ -171,20 +175,20 @@ async fn vanished(lose: impl FnOnce(&Pair)) {
     assert!(pair.broker(ONE).replicas.get(id).is_none());
     pair.forward_reports(ONE);
     pair.until_isr(id, &[TWO, ONE]).await;
-    assert_eq!(held_by(&pair, ONE, id), ["a", "b", "c"]);
-    // It is as good as any other now.
+    assert_eq!(records_on(&pair, ONE, id), ["a", "b", "c"]);
+    // The recreated log opens normally after a crash.
     pair.crash(ONE).await;
     assert_eq!(pair.restart(ONE).await.opened, 1);
 }
 
 #[tokio::test]
 async fn directory_lost_before_the_first_recovery_point_is_detected() {
-    vanished(|pair| pair.lose(ONE, NAME)).await;
+    check_lost_log_is_rebuilt(|pair| pair.delete_log_dir(ONE, NAME)).await;
 }
 
 #[tokio::test]
 async fn emptied_partition_directory_is_detected() {
-    vanished(|pair| {
+    check_lost_log_is_rebuilt(|pair| {
         let dir = pair.log_dir(ONE, NAME);
         std::fs::remove_dir_all(&dir).unwrap();
         std::fs::create_dir(&dir).unwrap();
@@ -194,7 +198,7 @@ async fn emptied_partition_directory_is_detected() {
 
 #[tokio::test]
 async fn emptied_log_directory_is_detected() {
-    vanished(|pair| {
+    check_lost_log_is_rebuilt(|pair| {
         let logs = pair.log_dir(ONE, "");
         std::fs::remove_dir_all(&logs).unwrap();
         std::fs::create_dir(&logs).unwrap();
@@ -216,7 +220,7 @@ async fn log_that_never_existed_is_created_normally() {
 #[tokio::test]
 async fn read_that_finds_corruption_fails_and_rebuilds_the_replica() {
     let mut pair = Pair::start().await;
-    let (id, texts) = written_long(&pair, &[ONE, TWO]).await;
+    let (id, texts) = create_long_partition(&pair, &[ONE, TWO]).await;
     assert!(pair.stop(ONE).await);
     pair.damage(ONE, NAME);
     // After a clean shutdown nothing is scanned.
@@ -242,14 +246,14 @@ async fn read_that_finds_corruption_fails_and_rebuilds_the_replica() {
     pair.until(TWO, id, |status| status.role == PartitionRole::Leader)
         .await;
     for broker in [ONE, TWO] {
-        assert_eq!(held_by(&pair, broker, id), texts);
+        assert_eq!(records_on(&pair, broker, id), texts);
     }
 }
 
 #[tokio::test]
 async fn last_in_sync_replica_keeps_serving_intact_records() {
     let mut pair = Pair::start().await;
-    let (id, texts) = written_long(&pair, &[ONE]).await;
+    let (id, texts) = create_long_partition(&pair, &[ONE]).await;
     assert!(pair.stop(ONE).await);
     pair.damage(ONE, NAME);
     pair.restart(ONE).await;
@@ -274,10 +278,11 @@ async fn last_in_sync_replica_keeps_serving_intact_records() {
 #[tokio::test]
 async fn log_marked_lost_is_fully_verified_after_a_crash() {
     let mut pair = Pair::start().await;
-    let (id, texts) = written_long(&pair, &[ONE, TWO]).await;
+    let (id, texts) = create_long_partition(&pair, &[ONE, TWO]).await;
     assert!(pair.stop(ONE).await);
     pair.restart(ONE).await;
-    // Below the recovery point that the clean stop has left: no restart looks there.
+    // Corrupt a record below the recovery point of the clean shutdown, where normal recovery does
+    // not scan.
     pair.damage(ONE, NAME);
     let replicas = std::sync::Arc::clone(&pair.broker(ONE).replicas);
     pair.until(ONE, id, |status| status.leader_epoch.is_some())
@@ -292,13 +297,13 @@ async fn log_marked_lost_is_fully_verified_after_a_crash() {
     let opened = pair.restart(ONE).await;
     assert_eq!((opened.opened, opened.refetched), (1, 1));
     pair.until_isr(id, &[TWO, ONE]).await;
-    assert_eq!(held_by(&pair, ONE, id), texts);
+    assert_eq!(records_on(&pair, ONE, id), texts);
 }
 
 #[tokio::test]
 async fn quarantined_logs_are_limited() {
     let mut pair = Pair::start().await;
-    let id = written(&pair, &[ONE, TWO]).await;
+    let id = create_filled_partition(&pair, &[ONE, TWO]).await;
     for number in 0..DAMAGED_LOGS_MAX {
         let dir = pair.log_dir(TWO, &format!("old-{number}.00-damaged"));
         std::fs::create_dir(dir).unwrap();
@@ -307,14 +312,18 @@ async fn quarantined_logs_are_limited() {
     let replicas = std::sync::Arc::clone(&pair.broker(TWO).replicas);
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
     pair.until_isr(id, &[ONE]).await;
-    let waits = async {
+    let limit_reported = async {
         let mentions_limit = |reason: &String| reason.contains("damaged logs are kept already");
         while !replicas.out_of_service_reasons().iter().any(mentions_limit) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    let found = tokio::time::timeout(Duration::from_secs(20), waits).await;
-    assert!(found.is_ok(), "{:?}", replicas.out_of_service_reasons());
+    let wait_result = tokio::time::timeout(Duration::from_secs(20), limit_reported).await;
+    assert!(
+        wait_result.is_ok(),
+        "{:?}",
+        replicas.out_of_service_reasons()
+    );
     assert!(
         pair.log_dir(TWO, NAME)
             .join("00000000000000000000.log")
@@ -322,7 +331,7 @@ async fn quarantined_logs_are_limited() {
     );
     std::fs::remove_dir(pair.log_dir(TWO, "old-7.00-damaged")).unwrap();
     pair.until_isr(id, &[ONE, TWO]).await;
-    assert_eq!(held_by(&pair, TWO, id), ["a", "b", "c"]);
+    assert_eq!(records_on(&pair, TWO, id), ["a", "b", "c"]);
 }
 
 /// In an earlier release one bad journal block could distrust every log of a directory, so no limit
@@ -330,23 +339,24 @@ async fn quarantined_logs_are_limited() {
 #[tokio::test]
 async fn distrusted_logs_are_exempt_from_the_quarantine_limit() {
     let mut pair = Pair::start().await;
-    let id = written(&pair, &[ONE, TWO]).await;
+    let id = create_filled_partition(&pair, &[ONE, TWO]).await;
     pair.crash(TWO).await;
     for number in 0..DAMAGED_LOGS_MAX {
         let dir = pair.log_dir(TWO, &format!("old-{number}.00-damaged"));
         std::fs::create_dir(dir).unwrap();
     }
     let distrust = pair.log_dir(TWO, "flush-journal-distrust");
-    let sealed = |text: String| format!("{text}#crc32c {}\n", crc32c::crc32c(text.as_bytes()));
-    std::fs::write(&distrust, sealed(format!("0\n1\n{NAME}\n"))).unwrap();
+    let with_checksum =
+        |text: String| format!("{text}#crc32c {}\n", crc32c::crc32c(text.as_bytes()));
+    std::fs::write(&distrust, with_checksum(format!("0\n1\n{NAME}\n"))).unwrap();
     pair.restart(TWO).await;
     pair.until_out_of_service(TWO, &[NAME]).await;
     pair.forward_reports(TWO);
     pair.until_out_of_service(TWO, &[]).await;
     pair.until_isr(id, &[ONE, TWO]).await;
-    assert_eq!(held_by(&pair, TWO, id), ["a", "b", "c"]);
+    assert_eq!(records_on(&pair, TWO, id), ["a", "b", "c"]);
     assert_eq!(pair.dirs_ending_in(TWO, "-distrusted").len(), 1);
-    let kept = pair.broker(TWO).replicas.dirs().damaged_logs_kept();
-    assert_eq!(kept, DAMAGED_LOGS_MAX as u64);
+    let quarantined = pair.broker(TWO).replicas.dirs().damaged_logs_kept();
+    assert_eq!(quarantined, DAMAGED_LOGS_MAX as u64);
     assert!(!distrust.exists());
 }

@@ -18,17 +18,17 @@ const LONG: Duration = Duration::from_secs(20);
 impl Pair {
     async fn delete_records(
         &self,
-        at: BrokerId,
+        broker: BrokerId,
         id: TopicIdPartition,
         before: i64,
     ) -> Result<Offset, PartitionError> {
-        let replicas = &self.broker(at).replicas;
+        let replicas = &self.broker(broker).replicas;
         replicas.delete_records(id, Offset(before), LONG).await
     }
 
     async fn read_at(
         &self,
-        at: BrokerId,
+        broker: BrokerId,
         id: TopicIdPartition,
         offset: i64,
     ) -> Result<Vec<i64>, PartitionError> {
@@ -39,7 +39,7 @@ impl Pair {
             wait_ms: 0,
             isolation: Isolation::ReadUncommitted,
         };
-        let records = self.broker(at).replicas.read(id, &query).await?;
+        let records = self.broker(broker).replicas.read(id, &query).await?;
         let batches = split(records.bytes).map(|batch| batch.unwrap());
         Ok(batches
             .flat_map(|batch| batch.records().unwrap())
@@ -57,7 +57,7 @@ fn three_records(text: &str) -> RecordBatch {
     builder.build().unwrap()
 }
 
-/// Batches of three records each.
+/// Appends `batches` batches of three records each.
 async fn fill(pair: &Pair, id: TopicIdPartition, batches: usize) {
     for _ in 0..batches {
         let replicas = &pair.broker(ONE).replicas;
@@ -71,13 +71,13 @@ async fn delete_records_completes_after_all_replicas_apply_it() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 4).await;
-    // Inside of a batch.
+    // Offset 7 is in the middle of a batch.
     assert_eq!(pair.delete_records(ONE, id, 7).await.unwrap(), Offset(7));
     for broker in [ONE, TWO] {
         let status = pair.broker(broker).replicas.get(id).unwrap().status();
         assert_eq!(status.log_start, Offset(7), "{broker}");
     }
-    // Again, and less: nothing changes.
+    // Repeating the deletion, or using a lower offset, changes nothing.
     assert_eq!(pair.delete_records(ONE, id, 7).await.unwrap(), Offset(7));
     assert_eq!(pair.delete_records(ONE, id, 2).await.unwrap(), Offset(7));
     let error = pair.read_at(ONE, id, 6).await.unwrap_err();
@@ -90,9 +90,9 @@ async fn delete_records_completes_after_all_replicas_apply_it() {
         panic!("{error:?}");
     };
     assert_eq!((log_start, high_watermark), (Offset(7), Offset(12)));
-    // The whole batch comes, as with Kafka; the interface leaves the first record out.
+    // As in Kafka, the read returns the whole batch. The front end skips the deleted first record.
     assert_eq!(pair.read_at(ONE, id, 7).await.unwrap()[0], 6);
-    // The next leader starts there, too.
+    // The next leader has the same log start offset.
     pair.elect(id, TWO);
     pair.until(TWO, id, |status| status.role == PartitionRole::Leader)
         .await;
@@ -107,7 +107,7 @@ async fn delete_records_completes_after_all_replicas_apply_it() {
 }
 
 #[tokio::test]
-async fn deleted_records_do_not_come_back_with_a_follower_that_loses_power() {
+async fn deleted_records_stay_deleted_after_a_follower_crash() {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 4).await;
@@ -132,13 +132,13 @@ async fn invalid_deletion_is_rejected_without_effect() {
     let pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 2).await;
-    let kafka = |result: Result<Offset, PartitionError>| result.unwrap_err().kafka_error();
+    let error_code = |result: Result<Offset, PartitionError>| result.unwrap_err().kafka_error();
     assert_eq!(
-        kafka(pair.delete_records(ONE, id, 7).await),
+        error_code(pair.delete_records(ONE, id, 7).await),
         KafkaError::OffsetOutOfRange
     );
     assert_eq!(
-        kafka(pair.delete_records(TWO, id, 1).await),
+        error_code(pair.delete_records(TWO, id, 1).await),
         KafkaError::NotLeaderOrFollower
     );
     pair.set_config(id, "cleanup.policy", "compact");
@@ -146,7 +146,7 @@ async fn invalid_deletion_is_rejected_without_effect() {
         loop {
             match pair.delete_records(ONE, id, 0).await {
                 Ok(_) => tokio::time::sleep(Duration::from_millis(2)).await,
-                result => return kafka(result),
+                result => return error_code(result),
             }
         }
     };
@@ -171,7 +171,7 @@ async fn deletion_times_out_on_a_stalled_follower() {
     );
     assert!(
         pair.read_at(ONE, id, 2).await.is_err(),
-        "gone at the leader"
+        "the leader has already deleted the records"
     );
     // After the follower leaves the ISR, the deletion does not wait for it.
     pair.shrink_isr(id, &[ONE]);
@@ -182,20 +182,20 @@ async fn deletion_times_out_on_a_stalled_follower() {
 }
 
 #[tokio::test]
-async fn a_new_replica_begins_inside_a_batch_if_the_leader_does() {
+async fn new_replica_adopts_a_log_start_offset_inside_a_batch() {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     fill(&pair, id, 3).await;
     assert_eq!(pair.delete_records(ONE, id, 4).await.unwrap(), Offset(4));
     pair.set_isr(id, ONE, &[ONE]);
     assert!(pair.stop(TWO).await);
-    pair.lose(TWO, "flights-0");
+    pair.delete_log_dir(TWO, "flights-0");
     pair.restart(TWO).await;
     pair.until_isr(id, &[ONE, TWO]).await;
     let bounds = |status: &crate::partition::PartitionStatus| (status.log_start, status.log_end);
     pair.until(TWO, id, |status| bounds(status) == (Offset(4), Offset(9)))
         .await;
-    // Its log is whole: it opens again after a crash.
+    // The log is consistent, so it reopens after a crash.
     pair.crash(TWO).await;
     let report = pair.restart(TWO).await;
     assert_eq!((report.opened, report.torn), (1, 0));
@@ -215,10 +215,10 @@ async fn retention_bytes_deletes_segments_on_every_replica() {
         pair.set_config(id, name, value);
     }
     fill(&pair, id, 60).await;
-    let every = Duration::from_millis(5);
+    let interval = Duration::from_millis(5);
     let tasks = [ONE, TWO].map(|broker| {
         let replicas = Arc::clone(&pair.broker(broker).replicas);
-        tokio::spawn(LogRetention::new(replicas, every, every).run())
+        tokio::spawn(LogRetention::new(replicas, interval, interval).run())
     });
     for broker in [ONE, TWO] {
         pair.until(broker, id, |status| status.log_start > Offset(0))
@@ -240,7 +240,7 @@ async fn retention_bytes_deletes_segments_on_every_replica() {
         let settled = tokio::time::timeout(LONG, settled).await;
         assert!(settled.is_ok(), "{broker}: {:?}", files());
     }
-    // The settings reach a running log: nothing may stay now, and the writes go on.
+    // The new setting applies to the open log: all records are deleted, and appends still succeed.
     pair.set_config(id, "retention.bytes", "0");
     let emptied = |status: &crate::partition::PartitionStatus| status.log_start == status.log_end;
     pair.until(ONE, id, emptied).await;
@@ -251,7 +251,7 @@ async fn retention_bytes_deletes_segments_on_every_replica() {
 }
 
 /// Creates a topic with many segments and the given file deletion delay.
-async fn segments(pair: &Pair, delay_ms: &str) -> TopicIdPartition {
+async fn create_segmented_topic(pair: &Pair, delay_ms: &str) -> TopicIdPartition {
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     pair.set_config(id, "segment.bytes", "1024");
     pair.set_config(id, "file.delete.delay.ms", delay_ms);
@@ -261,11 +261,11 @@ async fn segments(pair: &Pair, delay_ms: &str) -> TopicIdPartition {
 
 /// Deletes all records with a one-hour retention interval, and waits until the segments are
 /// removed.
-async fn deleted_at_once(pair: &Pair, id: TopicIdPartition) {
-    let every = Duration::from_secs(3_600);
+async fn delete_all_and_wait_for_removal(pair: &Pair, id: TopicIdPartition) {
+    let interval = Duration::from_secs(3_600);
     let tasks = [ONE, TWO].map(|broker| {
         let replicas = Arc::clone(&pair.broker(broker).replicas);
-        tokio::spawn(LogRetention::new(replicas, every, every).run())
+        tokio::spawn(LogRetention::new(replicas, interval, interval).run())
     });
     assert_eq!(
         pair.delete_records(ONE, id, 180).await.unwrap(),
@@ -273,33 +273,33 @@ async fn deleted_at_once(pair: &Pair, id: TopicIdPartition) {
     );
     for broker in [ONE, TWO] {
         let dir = pair.log_dir(broker, "flights-0");
-        let old = || {
+        let old_segments = || {
             let files = std::fs::read_dir(&dir).unwrap();
             let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
             names
                 .filter(|name| name.contains(".log") && !name.starts_with("00000000000000000180"))
                 .collect::<Vec<_>>()
         };
-        let gone = async {
-            while !old().is_empty() {
+        let removed = async {
+            while !old_segments().is_empty() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        let gone = tokio::time::timeout(LONG, gone).await;
-        assert!(gone.is_ok(), "{broker}: {:?}", old());
+        let removed = tokio::time::timeout(LONG, removed).await;
+        assert!(removed.is_ok(), "{broker}: {:?}", old_segments());
     }
     tasks.iter().for_each(|task| task.abort());
 }
 
 #[tokio::test]
-async fn segments_below_a_deletion_leave_every_replica_at_once() {
+async fn delete_records_removes_segments_promptly_on_every_replica() {
     let pair = Pair::start().await;
-    let id = segments(&pair, "0").await;
-    deleted_at_once(&pair, id).await;
+    let id = create_segmented_topic(&pair, "0").await;
+    delete_all_and_wait_for_removal(&pair, id).await;
 }
 
 #[tokio::test]
-async fn no_file_waits_for_its_removal_on_a_full_disk() {
+async fn full_disk_skips_the_file_delete_delay() {
     let disk = BadDisk::default();
     let mut pair = Pair::start().await;
     pair.disk = Arc::new(RuledDisk::new(disk.clone()));
@@ -307,7 +307,7 @@ async fn no_file_waits_for_its_removal_on_a_full_disk() {
         assert!(pair.stop(broker).await);
         pair.restart(broker).await;
     }
-    let id = segments(&pair, "3600000").await;
+    let id = create_segmented_topic(&pair, "3600000").await;
     disk.fail_opens("reserved-space", ENOSPC);
-    deleted_at_once(&pair, id).await;
+    delete_all_and_wait_for_removal(&pair, id).await;
 }

@@ -1,4 +1,5 @@
-//! Several log directories: one that fails, one that is lost, and a replica in two of them.
+//! Tests brokers with several log directories: a failed directory, a lost directory and a duplicate
+//! replica.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,7 +15,7 @@ use crate::replicas::{DataDirStatus, OpenAllError, Replicas};
 const LONG: Duration = Duration::from_secs(20);
 
 #[tokio::test]
-async fn a_failed_directory_takes_only_its_own_replicas_out() {
+async fn failed_directory_takes_only_its_own_replicas_offline() {
     let pair = Pair::start_with_dirs(1).await;
     let first = pair.create_in("first", 0).await;
     let second = pair.create_in("second", 1).await;
@@ -28,21 +29,24 @@ async fn a_failed_directory_takes_only_its_own_replicas_out() {
     bad.context().health.fail("sync", bad.logs_dir(), &error);
     let reported = failed.wait_for(|failed| *failed == [directory(ONE, 1)]);
     drop(tokio::time::timeout(LONG, reported).await.unwrap().unwrap());
-    let is_news = replicas.failed_dirs().has_changed();
-    assert!(is_news.unwrap(), "a later subscriber also sees the failure");
+    let has_changed = replicas.failed_dirs().has_changed();
+    assert!(
+        has_changed.unwrap(),
+        "a later subscriber also sees the failure"
+    );
     pair.until_out_of_service(ONE, &["second-0"]).await;
     let error = pair.append(ONE, second, "c").await.unwrap_err();
     assert_eq!(error.kafka_error(), KafkaError::KafkaStorageError);
-    // The other directory goes on, and its checkpoints with it.
+    // The other directory keeps working, including its checkpoints.
     pair.append(ONE, first, "c").await.unwrap();
     assert!(!replicas.dirs().have_all_failed());
     let statuses = replicas.dir_statuses();
-    let shown: Vec<_> = statuses
+    let summary: Vec<_> = statuses
         .iter()
         .map(|dir| (dir.failure.is_some(), dir.replicas))
         .collect();
-    assert_eq!(shown, [(false, 1), (true, 1)]);
-    // The partition goes on without it, as the controllers would have it.
+    assert_eq!(summary, [(false, 1), (true, 1)]);
+    // Simulate the controllers moving leadership to the remaining replica.
     pair.set_isr(second, TWO, &[TWO]);
     pair.set_config(second, "min.insync.replicas", "1");
     pair.until(TWO, second, |status| status.role == PartitionRole::Leader)
@@ -63,8 +67,8 @@ async fn unopened_replica_is_listed_until_its_topic_is_deleted() {
     let reasons = replicas.out_of_service_reasons();
     assert!(reasons[0].starts_with("later-0: "), "{reasons:?}");
     assert!(reasons[0].contains("out of service"), "{reasons:?}");
-    let not_made: Vec<usize> = replicas.dir_statuses().iter().map(|d| d.unopened).collect();
-    assert_eq!(not_made, [0, 1]);
+    let unopened: Vec<usize> = replicas.dir_statuses().iter().map(|d| d.unopened).collect();
+    assert_eq!(unopened, [0, 1]);
     pair.delete(id);
     pair.until_out_of_service(ONE, &[]).await;
 }
@@ -94,7 +98,7 @@ async fn the_replicas_of_a_lost_directory_are_fetched_into_another() {
     pair.until(TWO, id, |status| status.role == PartitionRole::Leader)
         .await;
     assert!(pair.stop(ONE).await);
-    // As the controllers do when the directory is not registered again.
+    // Simulate the controllers' response to a registration that omits the directory.
     pair.set_isr(id, TWO, &[TWO]);
     pair.extra_dirs = 0;
     let report = pair.restart(ONE).await;
@@ -105,7 +109,7 @@ async fn the_replicas_of_a_lost_directory_are_fetched_into_another() {
     let replica = pair.broker(ONE).replicas.get(id).unwrap();
     assert_eq!(replica.directory_id(), directory(ONE, 0));
     assert_eq!(read_all(&replica), ["a"]);
-    // The directory comes back with its old copy, which the metadata records as the place still.
+    // The directory returns with its old copy, and the metadata still assigns the replica to it.
     assert!(pair.stop(ONE).await);
     pair.extra_dirs = 1;
     let replicas = Replicas::new(pair.context(ONE), pair.data_dirs(ONE));
@@ -132,7 +136,7 @@ async fn the_replicas_of_a_lost_directory_are_fetched_into_another() {
 }
 
 #[tokio::test]
-async fn a_log_in_a_directory_that_it_does_not_belong_in_is_set_aside_not_served() {
+async fn log_in_the_wrong_directory_is_set_aside_as_a_stray() {
     let mut pair = Pair::start_with_dirs(1).await;
     let id = pair.create_in("second", 1).await;
     pair.append(ONE, id, "a").await.unwrap();

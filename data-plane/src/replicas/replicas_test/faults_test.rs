@@ -20,11 +20,11 @@ use crate::partition::{PartitionRole, PartitionStatus};
 const NAME: &str = "flights-0";
 const LOG: &str = "flights-0/00000000000000000000.log";
 const LONG: Duration = Duration::from_secs(20);
-/// Less than a follower may lag.
+/// A timeout shorter than the maximum follower lag time.
 const SHORT: Duration = Duration::from_secs(5);
 
 /// Creates a topic with three records, the first deleted. Brokers use `disk` from their next start.
-async fn written(disk: &BadDisk) -> (Pair, TopicIdPartition) {
+async fn start_with_records(disk: &BadDisk) -> (Pair, TopicIdPartition) {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
     for text in ["a", "b", "c"] {
@@ -44,7 +44,7 @@ fn has_failed(pair: &Pair) -> bool {
 #[tokio::test]
 async fn log_hit_by_emfile_at_startup_opens_intact_later() {
     let disk = BadDisk::default();
-    let (mut pair, id) = written(&disk).await;
+    let (mut pair, id) = start_with_records(&disk).await;
     pair.set_isr(id, TWO, &[TWO, ONE]);
     for failing_path in [LOG, NAME] {
         assert!(pair.stop(ONE).await);
@@ -67,7 +67,7 @@ async fn log_hit_by_emfile_at_startup_opens_intact_later() {
         assert_eq!(
             (status.log_start, status.log_end),
             (Offset(1), Offset(3)),
-            "what was deleted stays so"
+            "deleted records must stay deleted"
         );
         let read = handle.reader().read(Offset(1), Offset(3), 1 << 20);
         assert!(!read.unwrap().is_empty());
@@ -76,7 +76,7 @@ async fn log_hit_by_emfile_at_startup_opens_intact_later() {
 }
 
 #[tokio::test]
-async fn a_follower_whose_sync_hangs_holds_up_no_other_partition() {
+async fn hung_follower_sync_does_not_block_other_partitions() {
     let disk = BadDisk::default();
     let mut pair = Pair::start().await;
     assert!(pair.stop(TWO).await);
@@ -91,12 +91,14 @@ async fn a_follower_whose_sync_hangs_holds_up_no_other_partition() {
     disk.hang_syncs(&segment);
     let others = async {
         for text in ["b", "c", "d"] {
-            // The follower has the record, and is at its sync.
+            // The follower has appended the record and is blocked in its sync.
             pair.until(TWO, slow, |status| status.log_end == Offset(2))
                 .await;
             let appended = pair.append(ONE, quick, text);
             let in_time = tokio::time::timeout(SHORT, appended).await;
-            in_time.expect("waits for the other one").unwrap();
+            in_time
+                .expect("the hung partition must not block this append")
+                .unwrap();
         }
         let handle = pair.broker(TWO).replicas.get(slow).unwrap();
         assert_eq!(handle.status().flushed_end, Offset(1));
@@ -120,7 +122,7 @@ async fn slow_read_for_a_follower_does_not_block_other_partitions() {
     for text in ["a", "b"] {
         pair.append(ONE, old, text).await.unwrap();
     }
-    // What was written before is not in the new process's memory.
+    // Restart the leader, so that the records are no longer cached.
     pair.disk = Arc::new(RuledDisk::new(disk.clone()));
     assert!(pair.stop(ONE).await);
     pair.restart(ONE).await;
@@ -129,16 +131,16 @@ async fn slow_read_for_a_follower_does_not_block_other_partitions() {
     disk.hang_reads(&pair.log_dir(ONE, "old-0").join("00000000000000000000.log"));
     pair.restart(TWO).await;
     let others = async {
-        while !disk.is_read() {
+        while !disk.is_read_blocked() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
         pair.append(ONE, new, "c").await.unwrap();
-        // The same follower is waited for here.
+        // This append needs an acknowledgement from the follower whose read is blocked.
         let both = pair.create("both", &[ONE, TWO], &[ONE, TWO]).await;
         pair.append(ONE, both, "d").await.unwrap();
     };
     let in_time = tokio::time::timeout(SHORT, others).await;
-    in_time.expect("waits for the disk");
+    in_time.expect("the hung read must not block other partitions");
     disk.repair();
     pair.until(TWO, old, |status| status.log_end == Offset(2))
         .await;
@@ -147,9 +149,9 @@ async fn slow_read_for_a_follower_does_not_block_other_partitions() {
 }
 
 #[tokio::test]
-async fn a_file_that_the_device_cannot_read_takes_one_replica_out_and_no_directory() {
+async fn unreadable_file_fails_its_replica_but_not_the_directory() {
     let disk = BadDisk::default();
-    let (mut pair, id) = written(&disk).await;
+    let (mut pair, id) = start_with_records(&disk).await;
     let other = pair.create("other", &[ONE], &[ONE]).await;
     pair.set_config(other, "min.insync.replicas", "1");
     pair.append(ONE, other, "x").await.unwrap();
@@ -172,7 +174,7 @@ async fn a_file_that_the_device_cannot_read_takes_one_replica_out_and_no_directo
 #[tokio::test]
 async fn read_error_rebuilds_the_replica() {
     let disk = BadDisk::default();
-    let (mut pair, id) = written(&disk).await;
+    let (mut pair, id) = start_with_records(&disk).await;
     assert!(pair.stop(ONE).await);
     pair.restart(ONE).await;
     pair.until(ONE, id, |status| status.role == PartitionRole::Leader)
@@ -199,13 +201,13 @@ async fn read_error_rebuilds_the_replica() {
 async fn log_lost_with_its_checkpoint_stays_lost_across_restarts() {
     let mut pair = Pair::start().await;
     let id = pair.create("flights", &[ONE, TWO], &[ONE, TWO]).await;
-    let kept = pair.create("kept", &[ONE, TWO], &[ONE, TWO]).await;
+    let intact = pair.create("kept", &[ONE, TWO], &[ONE, TWO]).await;
     pair.append(ONE, id, "a").await.unwrap();
-    pair.append(ONE, kept, "b").await.unwrap();
+    pair.append(ONE, intact, "b").await.unwrap();
     pair.crash(ONE).await;
-    pair.lose(ONE, NAME);
-    let notes = pair.log_dir(ONE, "recovery-point-offset-checkpoint");
-    std::fs::remove_file(notes).unwrap();
+    pair.delete_log_dir(ONE, NAME);
+    let checkpoint_file = pair.log_dir(ONE, "recovery-point-offset-checkpoint");
+    std::fs::remove_file(checkpoint_file).unwrap();
     for _ in 0..3 {
         // The loss is not reported to the controllers yet.
         let report = pair.restart(ONE).await;
@@ -223,7 +225,7 @@ async fn log_lost_with_its_checkpoint_stays_lost_across_restarts() {
 }
 
 #[tokio::test]
-async fn a_directory_that_hangs_holds_up_the_checkpoints_of_no_other() {
+async fn hung_directory_does_not_block_checkpoints_in_others() {
     let disk = BadDisk::default();
     let mut pair = Pair::start_with_dirs(1).await;
     pair.disk = Arc::new(RuledDisk::new(disk.clone()));
@@ -262,8 +264,8 @@ async fn hung_directory_does_not_block_log_creation_in_others() {
     pair.restart(TWO).await;
     let hanging = pair.create_in("hanging", 0).await;
     let mut id = pair.create_in("again", 1).await;
-    let points = "logs/recovery-point-offset-checkpoint.tmp";
-    disk.hang_syncs(&pair.dir_path(TWO, 0).join(points));
+    let checkpoint_file = "logs/recovery-point-offset-checkpoint.tmp";
+    disk.hang_syncs(&pair.dir_path(TWO, 0).join(checkpoint_file));
     pair.delete(hanging);
     let new = pair.create_without_waiting_in("new", 0);
     for _ in 0..3 {
@@ -277,20 +279,20 @@ async fn hung_directory_does_not_block_log_creation_in_others() {
 }
 
 #[tokio::test]
-async fn a_replica_that_comes_and_goes_is_not_opened_where_its_old_log_is_being_deleted() {
+async fn reassigned_replica_opens_only_after_its_old_log_is_deleted() {
     let disk = BadDisk::default();
     let mut pair = Pair::start_with_dirs(1).await;
     assert!(pair.stop(TWO).await);
     pair.disk = Arc::new(RuledDisk::new(disk.clone()));
     pair.restart(TWO).await;
     let id = pair.create_in("flights", 0).await;
-    let points = "logs/recovery-point-offset-checkpoint.tmp";
-    disk.hang_syncs(&pair.dir_path(TWO, 0).join(points));
+    let checkpoint_file = "logs/recovery-point-offset-checkpoint.tmp";
+    disk.hang_syncs(&pair.dir_path(TWO, 0).join(checkpoint_file));
     for (number, replicas) in [&[ONE][..], &[ONE, TWO], &[ONE], &[ONE, TWO]]
         .into_iter()
         .enumerate()
     {
-        pair.host_on(id, replicas);
+        pair.reassign(id, replicas);
         // A broker that has this later topic has also applied the reassignment.
         pair.create_in(&format!("later-{number}"), 1).await;
     }
@@ -298,7 +300,7 @@ async fn a_replica_that_comes_and_goes_is_not_opened_where_its_old_log_is_being_
     disk.repair();
     pair.until(TWO, id, |status| status.role == PartitionRole::Follower)
         .await;
-    // One deletion in a directory comes after the other.
+    // Deletions in a directory run in order, so this one completes after all earlier ones.
     let last = pair.create_in("last", 0).await;
     pair.delete(last);
     pair.create_in("last", 0).await;
@@ -320,7 +322,9 @@ async fn follower_with_a_hung_sync_fetches_new_partitions() {
             .await;
         let new = pair.create("new", &[ONE, TWO], &[ONE, TWO]).await;
         let appended = tokio::time::timeout(SHORT, pair.append(ONE, new, "b")).await;
-        appended.expect("waits for the other one").unwrap();
+        appended
+            .expect("the hung partition must not block this append")
+            .unwrap();
         disk.repair();
     };
     let (appended, ()) = tokio::join!(pair.append(ONE, slow, "a"), others);
@@ -337,22 +341,22 @@ async fn hang_checkpoint(
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let task_replicas = Arc::clone(&replicas);
     let checkpoint = tokio::spawn(async move {
-        let mut at_rest = IdleLogs::default();
-        let pending = task_replicas.advance_recovery_points(directory(ONE, 0), &mut at_rest);
+        let mut idle_logs = IdleLogs::default();
+        let pending = task_replicas.advance_recovery_points(directory(ONE, 0), &mut idle_logs);
         pending.await;
     });
-    let moment = Duration::from_millis(100);
+    let probe_timeout = Duration::from_millis(100);
     let probe = || replicas.end_of_epoch(id, LeaderEpoch(0));
-    while tokio::time::timeout(moment, probe()).await.is_ok() {}
+    while tokio::time::timeout(probe_timeout, probe()).await.is_ok() {}
     checkpoint
 }
 
 /// Both partitions share one fetch stream while one owner is blocked.
 #[tokio::test]
-async fn a_leader_whose_checkpoint_hangs_holds_up_no_other_partition() {
-    let (leaders, followers) = (BadDisk::default(), BadDisk::default());
+async fn hung_leader_checkpoint_does_not_block_other_partitions() {
+    let (leader_disk, follower_disk) = (BadDisk::default(), BadDisk::default());
     let mut pair = Pair::start().await;
-    for (id, disk) in [(ONE, &leaders), (TWO, &followers)] {
+    for (id, disk) in [(ONE, &leader_disk), (TWO, &follower_disk)] {
         assert!(pair.stop(id).await);
         pair.disk = Arc::new(RuledDisk::new(disk.clone()));
         pair.restart(id).await;
@@ -363,19 +367,21 @@ async fn a_leader_whose_checkpoint_hangs_holds_up_no_other_partition() {
         pair.append(ONE, id, "a").await.unwrap();
     }
     let segment = pair.log_dir(TWO, "slow-0").join("00000000000000000000.log");
-    followers.hang_syncs(&segment);
+    follower_disk.hang_syncs(&segment);
     let others = async {
         pair.until(TWO, slow, |status| status.log_end == Offset(2))
             .await;
-        let checkpoint = hang_checkpoint(&pair, &leaders, (slow, "slow-0")).await;
+        let checkpoint = hang_checkpoint(&pair, &leader_disk, (slow, "slow-0")).await;
         // The follower now sends a new position to the blocked owner.
-        followers.repair();
+        follower_disk.repair();
         for text in ["b", "c", "d"] {
             let appended = pair.append(ONE, quick, text);
             let in_time = tokio::time::timeout(SHORT, appended).await;
-            in_time.expect("waits for the other one").unwrap();
+            in_time
+                .expect("the hung partition must not block this append")
+                .unwrap();
         }
-        leaders.repair();
+        leader_disk.repair();
         checkpoint.await.unwrap();
     };
     let (appended, ()) = tokio::join!(pair.append(ONE, slow, "b"), others);
@@ -415,7 +421,7 @@ async fn follower_gets_records_appended_after_an_overdue_reply() {
         removed: Vec::new(),
     };
     let pending = replicas.follower_fetch(&mut session, request.clone());
-    let has_records = |it: &FetchPartitionResult| !it.records.is_empty();
+    let has_records = |result: &FetchPartitionResult| !result.records.is_empty();
     assert!(!pending.await.partitions.iter().any(has_records));
     disk.repair();
     checkpoint.await.unwrap();
@@ -429,7 +435,7 @@ async fn follower_gets_records_appended_after_an_overdue_reply() {
         assert!(response.partitions.iter().any(has_records), "{response:?}");
     };
     tokio::select! {
-        appended = pair.append(ONE, id, "b") => panic!("in sync without the follower: {appended:?}"),
+        appended = pair.append(ONE, id, "b") => panic!("acknowledged without the follower: {appended:?}"),
         () = follow => {}
     }
 }
@@ -438,7 +444,7 @@ async fn follower_gets_records_appended_after_an_overdue_reply() {
 #[tokio::test]
 async fn corrupt_log_is_quarantined_once_despite_failed_recreation() {
     let disk = BadDisk::default();
-    let (mut pair, id) = written(&disk).await;
+    let (mut pair, id) = start_with_records(&disk).await;
     assert!(pair.stop(ONE).await);
     pair.restart(ONE).await;
     pair.until(ONE, id, |status| status.leader_epoch.is_some())
@@ -462,8 +468,8 @@ async fn corrupt_log_is_quarantined_once_despite_failed_recreation() {
     };
     for _ in 0..3 {
         let state = image.partition(id).unwrap();
-        let made = replicas.ensure_open(&image, name.clone(), id, state).await;
-        assert!(made.is_none());
+        let opened = replicas.ensure_open(&image, name.clone(), id, state).await;
+        assert!(opened.is_none());
     }
     assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 1);
     disk.repair();

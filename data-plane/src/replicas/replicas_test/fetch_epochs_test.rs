@@ -34,7 +34,7 @@ async fn until_parked(pair: &Pair, id: TopicIdPartition) {
     }
 }
 
-fn registered(pair: &Pair) -> BrokerEpoch {
+fn follower_broker_epoch(pair: &Pair) -> BrokerEpoch {
     pair.image().brokers.get(TWO).unwrap().broker_epoch
 }
 
@@ -80,10 +80,10 @@ fn leads_in(epoch: i32) -> impl Fn(&PartitionStatus) -> bool {
 #[tokio::test]
 async fn parked_fetch_is_fenced_by_a_new_epoch() {
     let (pair, id) = led_by_one().await;
-    let broker_epoch = registered(&pair);
+    let broker_epoch = follower_broker_epoch(&pair);
     let spawn_fetch = |params| spawn_fetch(&pair, id, broker_epoch, params);
     let waiting = spawn_fetch((0, 0, 60_000));
-    // Parked: there is nothing to read.
+    // The fetch is parked because there is nothing to read.
     until_parked(&pair, id).await;
     pair.elect(id, ONE);
     assert_eq!(expect_error(waiting).await, KafkaError::FencedLeaderEpoch);
@@ -113,7 +113,7 @@ async fn parked_fetch_is_fenced_by_a_new_epoch() {
 #[tokio::test]
 async fn fetch_with_a_stale_broker_epoch_is_rejected() {
     let (mut pair, id) = led_by_one().await;
-    let old = registered(&pair);
+    let old = follower_broker_epoch(&pair);
     let waiting = spawn_fetch(&pair, id, old, (0, 0, 60_000));
     until_parked(&pair, id).await;
     pair.crash(TWO).await;
@@ -123,7 +123,7 @@ async fn fetch_with_a_stale_broker_epoch_is_rejected() {
     let late = spawn_fetch(&pair, id, old, (0, 0, 0));
     assert_eq!(expect_error(late).await, KafkaError::StaleBrokerEpoch);
     // The new registration is served.
-    let response = spawn_fetch(&pair, id, registered(&pair), (0, 0, 0))
+    let response = spawn_fetch(&pair, id, follower_broker_epoch(&pair), (0, 0, 0))
         .await
         .unwrap();
     assert!(
@@ -133,13 +133,13 @@ async fn fetch_with_a_stale_broker_epoch_is_rejected() {
 }
 
 #[tokio::test]
-async fn records_that_were_read_while_the_leadership_ended_are_not_sent() {
+async fn records_read_during_a_leader_change_are_not_sent() {
     let (pair, id) = led_by_one().await;
     let append = pair.append(ONE, id, "a");
     let follow = async {
         pair.until(ONE, id, |status| status.flushed_end == Offset(1))
             .await;
-        spawn_fetch(&pair, id, registered(&pair), (0, 1, 0))
+        spawn_fetch(&pair, id, follower_broker_epoch(&pair), (0, 1, 0))
             .await
             .unwrap();
     };
@@ -166,14 +166,19 @@ async fn records_that_were_read_while_the_leadership_ended_are_not_sent() {
     pair.elect(id, ONE);
     pair.until(ONE, id, leads_in(1)).await;
     let rejected = (Some(KafkaError::NotLeaderOrFollower), true);
-    assert_eq!(sent(0).await, rejected, "of the epoch before");
+    assert_eq!(
+        sent(0).await,
+        rejected,
+        "the read belongs to the previous epoch"
+    );
     pair.elect(id, TWO);
     pair.until(ONE, id, |status| status.role == PartitionRole::Follower)
         .await;
-    assert_eq!(sent(1).await, rejected, "of a leader that follows now");
+    assert_eq!(sent(1).await, rejected, "the leader has become a follower");
 }
 
-/// Appends carry no epoch: a broker takes them in the epoch that it leads in, or not at all.
+/// Appends carry no leader epoch. A broker accepts them in its current epoch, and only if it is the
+/// leader.
 #[tokio::test]
 async fn only_the_current_leader_accepts_appends() {
     let (pair, id) = led_by_one().await;
@@ -182,22 +187,22 @@ async fn only_the_current_leader_accepts_appends() {
         let appended = replicas.append(id, vec![batch("a")], acks, LONG).await;
         appended.map_err(|error| (error.kafka_error(), error.outcome()))
     };
-    // It waits for a follower that does not come, and the leadership moves away.
+    // Leadership moves to broker 2 while the append waits for the stopped follower.
     let depose = async {
         pair.until(ONE, id, |status| status.flushed_end == Offset(1))
             .await;
         pair.elect(id, TWO);
     };
     let (first, ()) = tokio::join!(append(RequiredAcks::All), depose);
-    let moved = KafkaError::NotLeaderOrFollower;
-    assert_eq!(first, Err((moved, Outcome::Unknown)));
-    let nothing = Err((moved, Outcome::NothingWritten));
-    assert_eq!(append(RequiredAcks::Leader).await, nothing);
+    let not_leader = KafkaError::NotLeaderOrFollower;
+    assert_eq!(first, Err((not_leader, Outcome::Unknown)));
+    let nothing_written = Err((not_leader, Outcome::NothingWritten));
+    assert_eq!(append(RequiredAcks::Leader).await, nothing_written);
     pair.elect(id, ONE);
     pair.until(ONE, id, leads_in(2)).await;
     let third = append(RequiredAcks::Leader).await.unwrap();
     assert_eq!(third.leader_epoch, LeaderEpoch(2));
-    // A replica that is given up takes nothing more.
+    // A replica that is out of service rejects all appends.
     assert!(replicas.set_damaged(id, DamageCause::Corrupt).await);
-    assert_eq!(append(RequiredAcks::Leader).await, nothing);
+    assert_eq!(append(RequiredAcks::Leader).await, nothing_written);
 }

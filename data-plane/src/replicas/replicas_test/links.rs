@@ -18,12 +18,12 @@ use crate::replicas::{FollowerSession, Replicas};
 /// Runs before each fetch is served.
 pub(super) type Hook = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// The fetches of all followers.
+/// Counters and a hook for the fetches of all followers.
 #[derive(Default)]
 pub(super) struct Fetches {
-    /// How many there were.
+    /// The number of fetch requests.
     pub(super) count: AtomicUsize,
-    /// On how many streams.
+    /// The number of fetch streams opened.
     pub(super) streams: AtomicUsize,
     pub(super) before_response: OnceLock<Hook>,
 }
@@ -51,7 +51,7 @@ impl Links {
         }
     }
 
-    /// From now on these replicas are reached at `address`, for as long as they live.
+    /// Makes `replicas` reachable at `address` until they are dropped.
     pub(super) fn listen(&self, address: &str, replicas: &Arc<Replicas>) {
         let mut brokers = self.brokers.lock();
         brokers.insert(address.to_owned(), Arc::downgrade(replicas));
@@ -73,7 +73,7 @@ impl Network for Links {
                 fetches: Arc::clone(&self.fetches),
             })
         });
-        let unreachable = || RpcError(format!("nobody listens at {address}"));
+        let unreachable = || RpcError(format!("no broker is listening at {address}"));
         std::future::ready(stream.ok_or_else(unreachable)).boxed()
     }
 
@@ -82,10 +82,10 @@ impl Network for Links {
         _broker_epoch: BrokerEpoch,
         proposals: &'a BTreeMap<TopicIdPartition, IsrProposal>,
     ) -> BoxFuture<'a, Result<Vec<(TopicIdPartition, IsrResponse)>, RpcError>> {
-        let decided = proposals
+        let responses = proposals
             .iter()
             .map(|(id, proposal)| (*id, self.quorum.alter(*id, proposal)));
-        std::future::ready(Ok(decided.collect())).boxed()
+        std::future::ready(Ok(responses.collect())).boxed()
     }
 
     /// These controllers never confirm leadership.
@@ -128,8 +128,8 @@ impl FetchStream for Link {
             if let Some(before_response) = self.fetches.before_response.get() {
                 before_response().await;
             }
-            let ended = || RpcError("the broker has ended".to_owned());
-            let leader = self.leader.upgrade().ok_or_else(ended)?;
+            let stopped = || RpcError("the broker has stopped".to_owned());
+            let leader = self.leader.upgrade().ok_or_else(stopped)?;
             let interrupt_handle = self.session.interrupt_handle();
             let fetching = leader.follower_fetch(&mut self.session, request.clone());
             tokio::pin!(fetching);

@@ -53,11 +53,11 @@ pub(super) struct Pair {
     temp_dirs: [tempfile::TempDir; 2],
     brokers: [Option<Broker>; 2],
     lag_time_max: Duration,
-    /// Log directories of each broker beside the first.
+    /// The number of log directories per broker in addition to the first.
     pub(super) extra_dirs: usize,
     /// The disk for brokers that start from now on.
     pub(super) disk: Arc<dyn Disk>,
-    /// Topics whose removal the brokers that start have replayed.
+    /// The topics whose removal a starting broker has replayed from the metadata log.
     pub(super) removed: BTreeSet<TopicId>,
     pub(super) fetches: Arc<Fetches>,
     lease: watch::Sender<Option<Lease>>,
@@ -67,7 +67,7 @@ fn broker_index(id: BrokerId) -> usize {
     usize::try_from(id.0).unwrap() - 1
 }
 
-/// The identity of a broker's log directory.
+/// Returns the id of a broker's log directory.
 pub(super) fn directory(id: BrokerId, number: usize) -> DirectoryId {
     DirectoryId::from_uuid(Uuid::from_u128(
         1_000 + u128::from(id.0) + 100 * number as u128,
@@ -83,7 +83,7 @@ impl Pair {
         Self::start_as(lag_time_max, 0).await
     }
 
-    /// Every broker with so many log directories beside the first.
+    /// Starts both brokers with `extra_dirs` log directories in addition to the first.
     pub(super) async fn start_with_dirs(extra_dirs: usize) -> Self {
         Self::start_as(Duration::from_secs(10), extra_dirs).await
     }
@@ -114,16 +114,20 @@ impl Pair {
 
     /// Grants both brokers a long lease.
     pub(super) fn give_lease(&self) {
-        let given = SessionLease {
+        let granted = SessionLease {
             session_ms: 600_000,
             quorum_age_ms: 0,
             metadata_end: self.image().position.next_offset,
         };
-        let lease = Lease::new(tokio::time::Instant::now(), given, Duration::from_secs(600));
+        let lease = Lease::new(
+            tokio::time::Instant::now(),
+            granted,
+            Duration::from_secs(600),
+        );
         self.lease.send_replace(Some(lease));
     }
 
-    /// Fetches that followers have sent so far.
+    /// Returns the number of fetches that followers have sent.
     pub(super) fn fetches(&self) -> usize {
         self.fetches.count.load(Ordering::Relaxed)
     }
@@ -185,7 +189,7 @@ impl Pair {
         DataDirs::new(dirs, Vec::new()).unwrap()
     }
 
-    /// Where a log directory of a broker is.
+    /// Returns the path of a broker's log directory.
     pub(super) fn dir_path(&self, id: BrokerId, number: usize) -> PathBuf {
         let first = self.temp_dirs[broker_index(id)].path();
         match number {
@@ -221,7 +225,7 @@ impl Pair {
     }
 
     fn register(&self, id: BrokerId, replicas: &Arc<Replicas>) {
-        // The epoch that the context was made with is the last number drawn.
+        // The context's broker epoch is the last number that the quorum generated.
         let last = *self.quorum.changing.lock();
         let address = format!("broker-{id}:{last}");
         self.links.listen(&address, replicas);
@@ -258,11 +262,12 @@ impl Pair {
         }
         let was_clean = broker.replicas.shutdown().await;
         drop(broker.fetchers);
-        released(broker.replicas).await;
+        wait_until_dropped(broker.replicas).await;
         was_clean
     }
 
-    /// Ends a broker as a kill would: nothing is closed and nothing is marked.
+    /// Simulates a crash: stops a broker without closing its logs or writing clean-shutdown
+    /// markers.
     pub(super) async fn crash(&mut self, id: BrokerId) {
         let broker = self.brokers[broker_index(id)].take().expect("running");
         broker.fetchers.stop();
@@ -271,10 +276,10 @@ impl Pair {
             let _ = task.await;
         }
         drop(broker.fetchers);
-        released(broker.replicas).await;
+        wait_until_dropped(broker.replicas).await;
     }
 
-    /// Creates a topic of one partition and waits until both brokers have taken it up.
+    /// Creates a single-partition topic and waits until every replica has been assigned a role.
     pub(super) async fn create(
         &self,
         name: &str,
@@ -289,7 +294,7 @@ impl Pair {
         id
     }
 
-    /// Creates a topic in the brokers' log directories of this number.
+    /// Creates a topic in the log directories with index `number`, and waits for both replicas.
     pub(super) async fn create_in(&self, name: &str, number: usize) -> TopicIdPartition {
         let id = self.create_records(name, &[ONE, TWO], &[ONE, TWO], number);
         for replica in [ONE, TWO] {
@@ -354,7 +359,7 @@ impl Pair {
             .change(&[MetadataRecord::PartitionChange(change)]);
     }
 
-    /// Another ISR under the same leadership.
+    /// Sets the ISR without changing the leader or its epoch.
     pub(super) fn shrink_isr(&self, id: TopicIdPartition, isr: &[BrokerId]) {
         let reason = ChangeReason::Elected;
         let mut change = PartitionChange::new(id.topic_id, id.partition, reason);
@@ -363,8 +368,9 @@ impl Pair {
             .change(&[MetadataRecord::PartitionChange(change)]);
     }
 
-    /// Moves the partition to these brokers, into their first log directories; broker 1 goes on to lead it.
-    pub(super) fn host_on(&self, id: TopicIdPartition, replicas: &[BrokerId]) {
+    /// Reassigns the partition to the first log directories of `replicas`. Broker 1 remains the
+    /// leader.
+    pub(super) fn reassign(&self, id: TopicIdPartition, replicas: &[BrokerId]) {
         let reason = ChangeReason::Reassigned;
         let mut change = PartitionChange::new(id.topic_id, id.partition, reason);
         change.replicas = Some(replicas.to_vec());
@@ -380,7 +386,7 @@ impl Pair {
     }
 
     /// Deletes a log's directory.
-    pub(super) fn lose(&self, id: BrokerId, name: &str) {
+    pub(super) fn delete_log_dir(&self, id: BrokerId, name: &str) {
         std::fs::remove_dir_all(self.log_dir(id, name)).unwrap();
     }
 
@@ -400,15 +406,18 @@ impl Pair {
     }
 
     /// Waits until exactly these replicas of the broker are out of service.
-    pub(super) async fn until_out_of_service(&self, at: BrokerId, names: &[&str]) {
+    pub(super) async fn until_out_of_service(&self, broker_id: BrokerId, names: &[&str]) {
         let reached = async {
-            while self.broker(at).replicas.out_of_service() != names {
+            while self.broker(broker_id).replicas.out_of_service() != names {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
         let in_time = tokio::time::timeout(LONG, reached).await.is_ok();
-        let found = self.broker(at).replicas.out_of_service();
-        assert!(in_time, "broker {at} stays at {found:?}");
+        let out_of_service = self.broker(broker_id).replicas.out_of_service();
+        assert!(
+            in_time,
+            "timed out; broker {broker_id} has these replicas out of service: {out_of_service:?}"
+        );
     }
 
     pub(super) fn set_config(&self, id: TopicIdPartition, name: &str, value: &str) {
@@ -424,17 +433,17 @@ impl Pair {
 
     pub(super) async fn append(
         &self,
-        at: BrokerId,
+        broker_id: BrokerId,
         id: TopicIdPartition,
         text: &str,
     ) -> Result<AppendResponse, PartitionError> {
         let deadline = tokio::time::Instant::now() + LONG;
         loop {
-            let replicas = &self.broker(at).replicas;
+            let replicas = &self.broker(broker_id).replicas;
             let result = replicas
                 .append(id, vec![batch(text)], RequiredAcks::All, LONG)
                 .await;
-            // A test knows of an election before the broker does.
+            // Retry, because the broker may not have applied the election yet.
             let is_early = result.as_ref().is_err_and(|error| {
                 error.kafka_error() == trimaran_types::KafkaError::NotLeaderOrFollower
             }) && self.quorum.image.borrow().partition(id).is_some();
@@ -445,26 +454,30 @@ impl Pair {
         }
     }
 
-    /// Waits until the broker's replica exists and `holds`.
+    /// Waits until the broker's replica exists and its status satisfies `condition`.
     pub(super) async fn until(
         &self,
-        at: BrokerId,
+        broker_id: BrokerId,
         id: TopicIdPartition,
-        holds: impl Fn(&PartitionStatus) -> bool,
+        condition: impl Fn(&PartitionStatus) -> bool,
     ) {
-        let seen = || {
-            self.broker(at)
+        let current_status = || {
+            self.broker(broker_id)
                 .replicas
                 .get(id)
                 .map(|handle| handle.status())
         };
         let reached = async {
-            while !seen().is_some_and(|status| holds(&status)) {
+            while !current_status().is_some_and(|status| condition(&status)) {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
         let in_time = tokio::time::timeout(LONG, reached).await.is_ok();
-        assert!(in_time, "broker {at} stays at {:?}", seen());
+        assert!(
+            in_time,
+            "timed out; broker {broker_id} has status {:?}",
+            current_status()
+        );
     }
 
     pub(super) async fn until_isr(&self, id: TopicIdPartition, isr: &[BrokerId]) {
@@ -473,7 +486,7 @@ impl Pair {
             image.wait_for(|image| image.partition(id).is_some_and(|state| state.isr == isr));
         tokio::time::timeout(LONG, reached)
             .await
-            .expect("in time")
+            .expect("the ISR reaches the expected value in time")
             .unwrap();
     }
 
@@ -492,7 +505,7 @@ impl Pair {
     }
 }
 
-/// Creates a topic of one partition, in the brokers' log directories of this number.
+/// Creates a single-partition topic in the log directories with index `number`.
 pub(super) fn create_topic(
     quorum: &Quorum,
     name: &str,
@@ -532,7 +545,7 @@ pub(super) fn create_topic(
 }
 
 /// Waits until the last reference to `replicas` is dropped, which releases the directory locks.
-async fn released(replicas: Arc<Replicas>) {
+async fn wait_until_dropped(replicas: Arc<Replicas>) {
     let last = Arc::downgrade(&replicas);
     drop(replicas);
     while last.strong_count() > 0 {
@@ -548,7 +561,7 @@ pub(super) fn batch(text: &str) -> RecordBatch {
     builder.build().unwrap()
 }
 
-/// Every record in the replica's log, committed or not.
+/// Returns every record in the replica's log, committed or not.
 pub(super) fn read_all(handle: &PartitionHandle) -> Vec<String> {
     let mut texts = Vec::new();
     let mut from = Offset(0);

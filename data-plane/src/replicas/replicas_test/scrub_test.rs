@@ -14,19 +14,19 @@ use crate::replicas::CorruptionOutcome;
 
 const NAME: &str = "flights-0";
 
-/// Round after round, as fast as it goes.
+/// Runs rounds in quick succession, practically unthrottled.
 const FAST: LogScrubConfig = LogScrubConfig {
     bytes_per_second_max: 1 << 30,
     interval: Duration::from_millis(100),
 };
 
-fn scrub(pair: &Pair, at: BrokerId) -> Arc<LogScrub> {
-    let replicas = Arc::clone(&pair.broker(at).replicas);
+fn scrub(pair: &Pair, broker: BrokerId) -> Arc<LogScrub> {
+    let replicas = Arc::clone(&pair.broker(broker).replicas);
     LogScrub::start(replicas, FAST, Duration::ZERO, 7).unwrap()
 }
 
-/// A partition led by broker 1, with finished segments on each of `replicas`.
-async fn with_finished_segments(
+/// Creates a partition led by broker 1, with sealed segments on each of `replicas`.
+async fn with_sealed_segments(
     pair: &Pair,
     replicas: &[BrokerId],
     isr: &[BrokerId],
@@ -35,11 +35,11 @@ async fn with_finished_segments(
     pair.set_config(id, "segment.bytes", "1024");
     pair.set_config(id, "min.insync.replicas", "1");
     let mut texts = Vec::new();
-    let has_some = |at: &BrokerId| {
-        let handle = pair.broker(*at).replicas.get(id).unwrap();
+    let has_sealed_segments = |broker: &BrokerId| {
+        let handle = pair.broker(*broker).replicas.get(id).unwrap();
         handle.reader().sealed_segments().len() > 2
     };
-    while !replicas.iter().all(has_some) {
+    while !replicas.iter().all(has_sealed_segments) {
         let text = format!("{}-{}", texts.len(), "x".repeat(200));
         pair.append(ONE, id, &text).await.unwrap();
         texts.push(text);
@@ -48,8 +48,8 @@ async fn with_finished_segments(
 }
 
 /// Flips a bit of the first record in the first segment, in place, under a running broker.
-fn rot(pair: &Pair, at: BrokerId) {
-    let path = pair.log_dir(at, NAME).join("00000000000000000000.log");
+fn flip_bit(pair: &Pair, broker: BrokerId) {
+    let path = pair.log_dir(broker, NAME).join("00000000000000000000.log");
     let mut options = std::fs::OpenOptions::new();
     let file = options.read(true).write(true).open(path).unwrap();
     let mut byte = [0];
@@ -57,37 +57,38 @@ fn rot(pair: &Pair, at: BrokerId) {
     file.write_all_at(&[byte[0] ^ 1], 70).unwrap();
 }
 
-async fn until(what: &str, holds: impl Fn() -> bool) {
+async fn until(what: &str, condition: impl Fn() -> bool) {
     let reached = async {
-        while !holds() {
+        while !condition() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
     let in_time = tokio::time::timeout(Duration::from_secs(20), reached).await;
-    assert!(in_time.is_ok(), "{what}: not in time");
+    assert!(in_time.is_ok(), "timed out waiting for {what}");
 }
 
-async fn some_more_rounds(scrub: &LogScrub) {
+async fn wait_for_rounds(scrub: &LogScrub) {
     let before = scrub.stats().logs();
     until("more rounds", || scrub.stats().logs() > before + 3).await;
 }
 
-/// The replica is taken out of service once, set aside, fetched anew and in sync again, while rounds go on.
-async fn found_and_healed(at: BrokerId) {
+/// Checks that a running scrub takes a corrupt replica out of service exactly once, and that the
+/// replica is quarantined, replicated again and rejoins the ISR.
+async fn check_detection_and_repair(broker: BrokerId) {
     let mut pair = Pair::start().await;
-    let (id, texts) = with_finished_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
-    pair.forward_reports(at);
-    let scrub = scrub(&pair, at);
-    some_more_rounds(&scrub).await;
+    let (id, texts) = with_sealed_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
+    pair.forward_reports(broker);
+    let scrub = scrub(&pair, broker);
+    wait_for_rounds(&scrub).await;
     assert_eq!(scrub.stats().damaged_logs(), 0);
-    rot(&pair, at);
+    flip_bit(&pair, broker);
     until("damage", || scrub.stats().damaged_logs() > 0).await;
-    let other = if at == ONE { TWO } else { ONE };
+    let other = if broker == ONE { TWO } else { ONE };
     pair.until(other, id, |status| status.role == PartitionRole::Leader)
         .await;
-    pair.until_isr(id, &[other, at]).await;
-    some_more_rounds(&scrub).await;
-    let replicas = &pair.broker(at).replicas;
+    pair.until_isr(id, &[other, broker]).await;
+    wait_for_rounds(&scrub).await;
+    let replicas = &pair.broker(broker).replicas;
     assert_eq!(read_all(&replicas.get(id).unwrap()), texts);
     assert_eq!(scrub.stats().damaged_logs(), 1, "once");
     assert_eq!(
@@ -102,46 +103,57 @@ async fn found_and_healed(at: BrokerId) {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_a_follower_is_found_and_healed() {
-    found_and_healed(TWO).await;
+async fn flipped_bit_in_a_follower_is_detected_and_repaired() {
+    check_detection_and_repair(TWO).await;
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_a_leader_is_found_and_healed() {
-    found_and_healed(ONE).await;
+async fn flipped_bit_in_a_leader_is_detected_and_repaired() {
+    check_detection_and_repair(ONE).await;
 }
 
 #[tokio::test]
 async fn corrupt_last_in_sync_replica_serves_until_another_catches_up() {
     let mut pair = Pair::start().await;
-    let (id, texts) = with_finished_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
+    let (id, texts) = with_sealed_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
     pair.forward_reports(ONE);
     pair.crash(TWO).await;
     pair.shrink_isr(id, &[ONE]);
     pair.append(ONE, id, "alone").await.unwrap();
-    rot(&pair, ONE);
+    flip_bit(&pair, ONE);
     let scrub = scrub(&pair, ONE);
     until("damage", || scrub.stats().damaged_logs() > 0).await;
     let last_in_sync_count = || {
-        let shown = scrub.stats().observations();
-        let found = shown.iter().find(|it| it.0.ends_with("last_in_sync"));
-        found.map(|it| it.2)
+        let observations = scrub.stats().observations();
+        let observation = observations
+            .iter()
+            .find(|entry| entry.0.ends_with("last_in_sync"));
+        observation.map(|entry| entry.2)
     };
-    until("it to be kept", || last_in_sync_count() == Some(1)).await;
+    until("the replica to be counted as last in sync", || {
+        last_in_sync_count() == Some(1)
+    })
+    .await;
     pair.append(ONE, id, "more").await.unwrap();
-    until("a second look at it", || last_in_sync_count() == Some(1)).await;
+    until("the replica to still count as last in sync", || {
+        last_in_sync_count() == Some(1)
+    })
+    .await;
     let handle = pair.broker(ONE).replicas.get(id).unwrap();
     assert_eq!(handle.status().role, PartitionRole::Leader);
     assert_eq!(scrub.stats().damaged_logs(), 1, "reported once");
-    // Another one is in sync, as far as the metadata says.
+    // Add broker 2 back to the ISR in the metadata.
     pair.shrink_isr(id, &[ONE, TWO]);
-    until("it to be taken out of service", || {
+    until("the replica to be taken out of service", || {
         last_in_sync_count() == Some(0)
     })
     .await;
     // It is offline only briefly, before it is quarantined and recreated.
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
-    until("it to be recreated", || replicas.recreated_replicas() == 1).await;
+    until("the replica to be recreated", || {
+        replicas.recreated_replicas() == 1
+    })
+    .await;
     assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 1);
     assert!(texts.len() > 3);
     scrub.stop();
@@ -150,10 +162,10 @@ async fn corrupt_last_in_sync_replica_serves_until_another_catches_up() {
 #[tokio::test]
 async fn corruption_report_from_a_stale_handle_is_ignored() {
     let mut pair = Pair::start().await;
-    let (id, texts) = with_finished_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
+    let (id, texts) = with_sealed_segments(&pair, &[ONE, TWO], &[ONE, TWO]).await;
     pair.forward_reports(TWO);
     let replicas = Arc::clone(&pair.broker(TWO).replicas);
-    let before = replicas.get(id).unwrap();
+    let stale = replicas.get(id).unwrap();
     assert!(
         replicas
             .set_damaged(id, trimaran_types::heartbeat::DamageCause::Corrupt)
@@ -164,31 +176,33 @@ async fn corruption_report_from_a_stale_handle_is_ignored() {
     pair.until_isr(id, &[ONE, TWO]).await;
     // The stale handle would now read its successor's files.
     assert_eq!(
-        replicas.report_suspect(&before),
+        replicas.report_suspect(&stale),
         CorruptionOutcome::AlreadyOffline
     );
-    let now = replicas.get(id).unwrap();
-    assert!(!before.is_same(&now));
+    let current = replicas.get(id).unwrap();
+    assert!(!stale.is_same(&current));
     pair.append(ONE, id, "more").await.unwrap();
-    let status = now.status();
+    let status = current.status();
     assert_eq!(status.role, PartitionRole::Follower);
-    assert_eq!(read_all(&now).len(), texts.len() + 1);
+    assert_eq!(read_all(&current).len(), texts.len() + 1);
     assert_eq!(replicas.recreated_replicas(), 1);
-    // One that is in service is taken out of service.
+    // A report from the current handle takes the replica out of service.
     assert_eq!(
-        replicas.report_suspect(&now),
+        replicas.report_suspect(&current),
         CorruptionOutcome::TakenOffline
     );
-    until("it to be taken out of service", || {
-        replicas.get(id).is_none_or(|handle| !handle.is_same(&now))
+    until("the replica to be taken out of service", || {
+        replicas
+            .get(id)
+            .is_none_or(|handle| !handle.is_same(&current))
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_scrub_that_waits_for_a_year_ends_at_once_and_one_that_is_off_does_nothing() {
+async fn slow_scrub_stops_promptly_and_disabled_scrub_reads_nothing() {
     let pair = Pair::start().await;
-    with_finished_segments(&pair, &[ONE], &[ONE]).await;
+    with_sealed_segments(&pair, &[ONE], &[ONE]).await;
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     let slow = LogScrubConfig {
         interval: Duration::from_secs(365 * 24 * 3600),
@@ -201,7 +215,7 @@ async fn a_scrub_that_waits_for_a_year_ends_at_once_and_one_that_is_off_does_not
         bytes_per_second_max: 0,
         ..FAST
     };
-    rot(&pair, ONE);
+    flip_bit(&pair, ONE);
     let scrub = LogScrub::start(replicas, off, Duration::ZERO, 1).unwrap();
     scrub.stop();
     assert_eq!(

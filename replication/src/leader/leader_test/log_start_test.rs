@@ -41,7 +41,7 @@ fn replica_that_retains_deleted_records_cannot_join_the_isr() {
         Some(Offset(5)),
         "answered"
     );
-    let mut joins = |log_start| {
+    let mut try_join = |log_start| {
         let mut actions = Vec::new();
         let fetch = FollowerFetch {
             log_start: Offset(log_start),
@@ -51,10 +51,10 @@ fn replica_that_retains_deleted_records_cannot_join_the_isr() {
         let is_proposal = |action: &Action| matches!(action, Action::ProposeIsr(_));
         (actions.iter().any(is_proposal), leader.low_watermark())
     };
-    assert_eq!(joins(4), (false, Some(Offset(5))));
-    assert_eq!(joins(5), (true, Some(Offset(5))));
+    assert_eq!(try_join(4), (false, Some(Offset(5))));
+    assert_eq!(try_join(5), (true, Some(Offset(5))));
     // From now on broker 3 counts towards the low watermark.
-    assert_eq!(joins(5), (false, Some(Offset(5))));
+    assert_eq!(try_join(5), (false, Some(Offset(5))));
     leader.on_log_start_raised(Offset(6));
     assert_eq!(report_log_start(&mut leader, 2, 6), Some(Offset(5)));
 }

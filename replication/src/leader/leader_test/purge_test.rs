@@ -12,7 +12,7 @@ fn must_copy_again(leader: &mut Leader, replica: u32, log_end: i64) -> bool {
     match leader.on_fetch(at(0), &fetch, |epoch| Some((epoch, end)), &mut Vec::new()) {
         FetchDecision::Read { .. } => false,
         response => {
-            let (epoch, end) = (crate::COPY_AGAIN_EPOCH, Offset::ZERO);
+            let (epoch, end) = (crate::RESYNC_EPOCH, Offset::ZERO);
             assert_eq!(response, FetchDecision::Diverging { epoch, end });
             true
         }

@@ -23,8 +23,8 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
         let spec = ClusterSpec::new(3, *brokers).storage(Storage::Disk);
         let cluster = Cluster::start(&spec).await?;
         let figures = measure_cluster(options, &cluster).await;
-        for (what, value, unit) in figures.with_context(|| cluster.report())? {
-            report.add(PART, format!("{brokers} brokers: {what}"), value, unit);
+        for (label, value, unit) in figures.with_context(|| cluster.report())? {
+            report.add(PART, format!("{brokers} brokers: {label}"), value, unit);
         }
     }
     Ok(())
@@ -41,8 +41,9 @@ async fn measure_cluster(options: &Options, cluster: &Cluster) -> Result<[Figure
         kafka::delete(cluster).await?;
     }
     let count = options.created_topics();
-    let singly = topic_creation_rate(cluster, "singly", count, 1).await?;
-    let together = topic_creation_rate(cluster, "together", 8 * count, CREATE_CONCURRENCY).await?;
+    let sequential_rate = topic_creation_rate(cluster, "singly", count, 1).await?;
+    let concurrent_rate =
+        topic_creation_rate(cluster, "together", 8 * count, CREATE_CONCURRENCY).await?;
     Ok([
         (
             "batches of 128 KiB, acks=all, synced",
@@ -50,8 +51,8 @@ async fn measure_cluster(options: &Options, cluster: &Cluster) -> Result<[Figure
             "MB/s",
         ),
         ("processor time of all nodes", median(&costs), "s/GB"),
-        ("topics created, one by one", singly, "/s"),
-        ("topics created, 16 at a time", together, "/s"),
+        ("topics created, one by one", sequential_rate, "/s"),
+        ("topics created, 16 at a time", concurrent_rate, "/s"),
     ])
 }
 
@@ -66,7 +67,7 @@ async fn topic_creation_rate(
     let (_, admin) = cluster.clients()?;
     let cluster_id = admin.cluster_id().await?;
     let numbers = Arc::new(Mutex::new(0..count));
-    let began = Instant::now();
+    let start = Instant::now();
     let mut callers = JoinSet::new();
     for _ in 0..concurrency {
         let (_, admin) = cluster.clients()?;
@@ -84,8 +85,8 @@ async fn topic_creation_rate(
             }
         });
     }
-    while let Some(ended) = callers.join_next().await {
-        ended.context("a caller panicked")??;
+    while let Some(result) = callers.join_next().await {
+        result.context("a caller panicked")??;
     }
-    Ok(f64::from(count) / began.elapsed().as_secs_f64())
+    Ok(f64::from(count) / start.elapsed().as_secs_f64())
 }

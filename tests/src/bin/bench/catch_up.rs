@@ -22,51 +22,53 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
-    let figures = rounds(options, &cluster).await;
+    let figures = measure_rounds(options, &cluster).await;
     let (bytes, copies, catch_ups) = figures.with_context(|| cluster.report())?;
     let megabytes = bytes / 1e6;
     let rate = |seconds: &[f64]| megabytes / median(seconds);
-    let what = format!("plain copy of {megabytes:.0} MB, synced");
-    report.add(PART, what, rate(&copies), "MB/s");
-    let what = "a new replica of the same, until it is in sync".to_owned();
-    report.add(PART, what, rate(&catch_ups), "MB/s");
+    let label = format!("plain copy of {megabytes:.0} MB, synced");
+    report.add(PART, label, rate(&copies), "MB/s");
+    let label = "catch-up of a new replica with the same data, until it is in sync".to_owned();
+    report.add(PART, label, rate(&catch_ups), "MB/s");
     let ratios: Vec<f64> = catch_ups.iter().zip(&copies).map(|(a, b)| a / b).collect();
-    let what = "its time, by that of the copy".to_owned();
-    report.add(PART, what, median(&ratios), "times");
+    let label = "catch-up time relative to the plain copy".to_owned();
+    report.add(PART, label, median(&ratios), "times");
     Ok(())
 }
 
 /// Returns the log size in bytes and the duration in seconds of each file copy and each catch-up.
-async fn rounds(options: &Options, cluster: &Cluster) -> Result<(f64, Vec<f64>, Vec<f64>)> {
+async fn measure_rounds(options: &Options, cluster: &Cluster) -> Result<(f64, Vec<f64>, Vec<f64>)> {
     let (_, admin) = cluster.clients()?;
     admin.create_topic(TOPIC, 1, 2, &[]).await?;
     let partition = admin.partition(TOPIC, 0).await?;
-    let old: Vec<u32> = partition.replicas.iter().map(|it| it.0).collect();
-    let new = (1..=3).find(|broker| !old.contains(broker));
-    let new = new.context("a third broker")?;
-    let source = cluster.replica_dir(NodeName::Broker(old[0]), TOPIC, 0)?;
-    while bytes_in(&source)? < options.copied_bytes() {
+    let original_replicas: Vec<u32> = partition.replicas.iter().map(|broker| broker.0).collect();
+    let new_broker = (1..=3).find(|broker| !original_replicas.contains(broker));
+    let new_broker = new_broker.context("a third broker")?;
+    let source = cluster.replica_dir(NodeName::Broker(original_replicas[0]), TOPIC, 0)?;
+    while segment_bytes(&source)? < options.catch_up_bytes() {
         bulk::write(&cluster.broker_addresses(), TOPIC, 1, REQUESTS).await?;
     }
     let (mut copies, mut catch_ups) = (Vec::new(), Vec::new());
     let mut bytes = 0;
     for _ in 0..options.rounds() {
         let (from, to) = (source.clone(), cluster.path().join("copy"));
-        let began = Instant::now();
-        bytes = tokio::task::spawn_blocking(move || copy(&from, &to)).await??;
-        copies.push(began.elapsed().as_secs_f64());
+        let start = Instant::now();
+        bytes = tokio::task::spawn_blocking(move || copy_and_sync(&from, &to)).await??;
+        copies.push(start.elapsed().as_secs_f64());
         std::fs::remove_dir_all(cluster.path().join("copy"))?;
 
-        let all = [old[0], old[1], new];
-        let began = Instant::now();
-        admin.reassign(TOPIC, 0, &all).await?;
-        admin.wait_for_replicas(TOPIC, 0, &all, TIMEOUT).await?;
-        catch_ups.push(began.elapsed().as_secs_f64());
-        admin.reassign(TOPIC, 0, &old).await?;
-        let name = NodeName::Broker(new);
+        let expanded_replicas = [original_replicas[0], original_replicas[1], new_broker];
+        let start = Instant::now();
+        admin.reassign(TOPIC, 0, &expanded_replicas).await?;
+        admin
+            .wait_for_replicas(TOPIC, 0, &expanded_replicas, TIMEOUT)
+            .await?;
+        catch_ups.push(start.elapsed().as_secs_f64());
+        admin.reassign(TOPIC, 0, &original_replicas).await?;
+        let name = NodeName::Broker(new_broker);
         trimaran_tests::until("the replica to be deleted", TIMEOUT, async || {
-            let folder = cluster.replica_dir(name, TOPIC, 0);
-            Ok(folder.is_err().then_some(()))
+            let directory = cluster.replica_dir(name, TOPIC, 0);
+            Ok(directory.is_err().then_some(()))
         })
         .await?;
     }
@@ -79,18 +81,22 @@ async fn rounds(options: &Options, cluster: &Cluster) -> Result<(f64, Vec<f64>, 
 }
 
 /// Returns the total size of the segment files.
-fn bytes_in(folder: &Path) -> Result<u64> {
+fn segment_bytes(directory: &Path) -> Result<u64> {
     let mut bytes = 0;
-    for entry in std::fs::read_dir(folder)? {
+    for entry in std::fs::read_dir(directory)? {
         let entry = entry?;
-        if entry.path().extension().is_some_and(|it| it == "log") {
+        if entry
+            .path()
+            .extension()
+            .is_some_and(|extension| extension == "log")
+        {
             bytes += entry.metadata()?.len();
         }
     }
     Ok(bytes)
 }
 
-fn copy(from: &Path, to: &Path) -> Result<u64> {
+fn copy_and_sync(from: &Path, to: &Path) -> Result<u64> {
     std::fs::create_dir_all(to)?;
     let mut bytes = 0;
     for entry in std::fs::read_dir(from)? {

@@ -24,7 +24,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let cluster = Cluster::start(&spec).await?;
     let figures = fill(options, &cluster).await;
     let (empty, full) = figures.with_context(|| cluster.report())?;
-    let partitions = options.known_topics() * PARTITIONS_PER_TOPIC;
+    let partitions = options.controller_memory_topics() * PARTITIONS_PER_TOPIC;
     let what = "largest controller without topics".to_owned();
     report.add(PART, what, empty, "MiB");
     let what = format!("the same with {partitions} partitions, RF 3");
@@ -40,7 +40,7 @@ async fn fill(options: &Options, cluster: &Cluster) -> Result<(f64, f64)> {
         brokers.spawn(broker.run());
     }
     let empty = memory(cluster)?;
-    for number in 0..options.known_topics() {
+    for number in 0..options.controller_memory_topics() {
         let topic = json!({
             "name": format!("known-{number}"), "partitions": PARTITIONS_PER_TOPIC,
             "replication_factor": 3,

@@ -28,7 +28,7 @@ const STEADY: Duration = Duration::from_millis(300);
 /// The fault injected into a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// SIGKILL: its connections break.
+    /// SIGKILL: the leader's connections break immediately.
     Killed,
     /// SIGSTOP: detected only by session expiry. The session timeout is set to 1.5 s.
     Paused,
@@ -39,7 +39,7 @@ pub(super) enum Fault {
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     for partitions in options.failover_sizes() {
         for fault in [Fault::Killed, Fault::Paused, Fault::Stopped] {
-            let (gaps, steps) = gaps(options, partitions, fault).await?;
+            let (gaps, steps) = run_scenario(options, partitions, fault).await?;
             let (count, fault) = (
                 gaps.len(),
                 match fault {
@@ -48,18 +48,22 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
                     Fault::Stopped => "SIGTERM",
                 },
             );
-            let what = format!(
+            let label = format!(
                 "produce gap after {fault} of the leader, {partitions} partitions, p50 of {count}"
             );
-            report.add(PART, what, median(&gaps), "ms");
-            report.add(PART, "the same, longest".to_owned(), largest(&gaps), "ms");
+            report.add(PART, label, median(&gaps), "ms");
+            report.add(PART, "longest produce gap".to_owned(), largest(&gaps), "ms");
             steps.add_to_report(PART, report);
         }
     }
     Ok(())
 }
 
-async fn gaps(options: &Options, partitions: u32, fault: Fault) -> Result<(Vec<f64>, Steps)> {
+async fn run_scenario(
+    options: &Options,
+    partitions: u32,
+    fault: Fault,
+) -> Result<(Vec<f64>, Steps)> {
     let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
     let (spec, count) = match fault {
         Fault::Killed | Fault::Stopped => (spec, options.kills()),
@@ -75,13 +79,13 @@ async fn gaps(options: &Options, partitions: u32, fault: Fault) -> Result<(Vec<f
     gaps.with_context(|| cluster.report())
 }
 
-/// Adds `left` unused partitions with three replicas each.
-pub(super) async fn add_partitions(admin: &Admin, mut left: u32) -> Result<()> {
-    while left > 0 {
-        let more = left.min(PARTITIONS_PER_TOPIC);
-        let topic = format!("others-{left}");
-        admin.create_topic(&topic, more, 3, &[]).await?;
-        left -= more;
+/// Adds `remaining` unused partitions with three replicas each.
+pub(super) async fn add_partitions(admin: &Admin, mut remaining: u32) -> Result<()> {
+    while remaining > 0 {
+        let partitions = remaining.min(PARTITIONS_PER_TOPIC);
+        let topic = format!("others-{remaining}");
+        admin.create_topic(&topic, partitions, 3, &[]).await?;
+        remaining -= partitions;
     }
     Ok(())
 }
@@ -116,7 +120,7 @@ async fn measure_gap(
     survivors.retain(|broker| *broker != address);
     let probe = Probe::start(cluster.http(), survivors, TOPIC)?;
     probe.wait_for_ack_after(STEADY).await?;
-    let (began, at) = (probe.now(), SystemTime::now());
+    let (fault_time, fault_wall_time) = (probe.now(), SystemTime::now());
     match fault {
         Fault::Killed => cluster.kill(name)?,
         Fault::Paused => cluster.node_mut(name)?.pause()?,
@@ -124,10 +128,10 @@ async fn measure_gap(
             cluster.node_mut(name)?.terminate(TIMEOUT).await?;
         }
     }
-    probe.wait_for_ack_after(began).await?;
+    probe.wait_for_ack_after(fault_time).await?;
     sleep(STEADY).await;
     let gap = probe.finish().await?;
-    steps.record_from_logs(cluster, at);
+    steps.record_from_logs(cluster, fault_wall_time);
     match fault {
         Fault::Killed | Fault::Stopped => cluster.restart(name).await?,
         Fault::Paused => cluster.node_mut(name)?.resume()?,
@@ -139,8 +143,9 @@ async fn measure_gap(
 pub(super) async fn wait_until_healthy(admin: &Admin) -> Result<()> {
     trimaran_tests::until("all replicas to be in sync", TIMEOUT, async || {
         let brokers = admin.brokers().await?;
-        let is_healthy =
-            |it: &BrokerStatus| it.state == BrokerState::Active && it.in_sync == it.replicas;
+        let is_healthy = |broker: &BrokerStatus| {
+            broker.state == BrokerState::Active && broker.in_sync == broker.replicas
+        };
         ensure!(brokers.iter().all(is_healthy), "{brokers:?}");
         Ok(Some(()))
     })

@@ -29,21 +29,21 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let figures = figures.with_context(|| cluster.report())?;
     let partitions = topics * PARTITIONS_PER_TOPIC;
     let mut exceeded = Vec::new();
-    for (what, value, unit, limit) in figures {
+    for (description, value, unit, limit) in figures {
         let label = match limit {
             Some(limit) => {
-                format!("{what}, {partitions} partitions; the limit for 10000 is {limit}")
+                format!("{description}, {partitions} partitions; the limit for 10000 is {limit}")
             }
-            None => format!("{what}, {partitions} partitions"),
+            None => format!("{description}, {partitions} partitions"),
         };
         report.add(PART, label, value, unit);
         if limit.is_some_and(|limit| value > f64::from(limit)) {
-            exceeded.push(what);
+            exceeded.push(description);
         }
     }
     anyhow::ensure!(
         exceeded.is_empty(),
-        "beyond the limit: {}",
+        "limits exceeded: {}",
         exceeded.join(", ")
     );
     Ok(())
@@ -53,41 +53,41 @@ type Figure = (&'static str, f64, &'static str, Option<u32>);
 
 async fn all_figures(cluster: &mut Cluster, options: &Options, topics: u32) -> Result<Vec<Figure>> {
     let (rest, admin) = cluster.clients()?;
-    let began = Instant::now();
+    let start = Instant::now();
     for number in 0..topics {
         let topic = topic(number);
         admin
             .create_topic(&topic, PARTITIONS_PER_TOPIC, 1, &[])
             .await?;
     }
-    every_topic_is_served(&rest, topics).await?;
-    let created = began.elapsed().as_secs_f64();
-    write_everywhere(&rest, topics).await?;
-    let while_used = open_files(cluster, BROKER)?;
+    write_to_every_topic(&rest, topics).await?;
+    let created = start.elapsed().as_secs_f64();
+    write_to_every_partition(&rest, topics).await?;
+    let files_after_writes = open_files(cluster, BROKER)?;
 
     sleep(FILES_CLOSE_AFTER).await;
-    let (idle_began, before) = (Instant::now(), cpu_seconds(cluster)?);
+    let (idle_start, before) = (Instant::now(), cpu_seconds(cluster)?);
     sleep(options.row_duration().max(Duration::from_secs(5))).await;
-    let idle = (cpu_seconds(cluster)? - before) / idle_began.elapsed().as_secs_f64();
+    let idle = (cpu_seconds(cluster)? - before) / idle_start.elapsed().as_secs_f64();
     let (memory, files) = (resident_mib(cluster, BROKER)?, open_files(cluster, BROKER)?);
 
-    let began = Instant::now();
+    let start = Instant::now();
     cluster.node_mut(BROKER)?.terminate(TIMEOUT).await?;
-    let stopped = began.elapsed().as_secs_f64();
+    let stopped = start.elapsed().as_secs_f64();
     let opened = time_restart(cluster, &rest, topics).await?;
-    write_everywhere(&rest, topics).await?;
+    write_to_every_partition(&rest, topics).await?;
     cluster.kill(BROKER)?;
     let recovered = time_restart(cluster, &rest, topics).await?;
     Ok(vec![
         ("created, and every topic written to", created, "s", None),
         ("clean stop", stopped, "s", None),
-        ("open after it", opened, "s", Some(10)),
-        ("open after a kill", recovered, "s", Some(30)),
+        ("startup after a clean stop", opened, "s", Some(10)),
+        ("startup after a kill", recovered, "s", Some(30)),
         ("resident memory, idle", memory, "MiB", Some(200)),
         ("processor time, idle", idle * 100.0, "% of a core", Some(2)),
         (
-            "open files, after writing to each",
-            while_used,
+            "open files, after writing to every partition",
+            files_after_writes,
             "files",
             None,
         ),
@@ -100,22 +100,22 @@ fn topic(number: u32) -> String {
 }
 
 async fn time_restart(cluster: &mut Cluster, rest: &Rest, topics: u32) -> Result<f64> {
-    let began = Instant::now();
+    let start = Instant::now();
     cluster.node_mut(BROKER)?.start()?;
     cluster.wait_until_node_ready(BROKER, TIMEOUT).await?;
-    every_topic_is_served(rest, topics).await?;
-    Ok(began.elapsed().as_secs_f64())
+    write_to_every_topic(rest, topics).await?;
+    Ok(start.elapsed().as_secs_f64())
 }
 
 /// Produces one record to the last partition of each topic.
-async fn every_topic_is_served(rest: &Rest, topics: u32) -> Result<()> {
+async fn write_to_every_topic(rest: &Rest, topics: u32) -> Result<()> {
     for number in 0..topics {
         write_one(rest, &topic(number), PARTITIONS_PER_TOPIC - 1).await?;
     }
     Ok(())
 }
 
-async fn write_everywhere(rest: &Rest, topics: u32) -> Result<()> {
+async fn write_to_every_partition(rest: &Rest, topics: u32) -> Result<()> {
     for number in 0..topics {
         let topic = topic(number);
         for partition in 0..PARTITIONS_PER_TOPIC {

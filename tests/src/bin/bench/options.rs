@@ -10,7 +10,7 @@ use super::row::Row;
 /// A part of the benchmark. The parts run in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
-    /// From six processes' start to the first acknowledged record.
+    /// Time from starting six processes to the first acknowledged record.
     Start,
     /// Memory and CPU usage of an idle cluster, with no partitions and with 10,000.
     Idle,
@@ -20,17 +20,19 @@ pub(crate) enum Part {
     ControllerFailover,
     /// HTTP produce throughput, latency and server CPU cost.
     Produce,
-    /// Batches over Kafka's protocol, against plain writes and reads of the same bytes.
+    /// Kafka protocol batch throughput, compared with plain writes and reads of the same bytes.
     Kafka,
-    /// Clusters of three, four and six brokers: batches written, and topics created.
+    /// Produce throughput and topic creation rate with three, four and six brokers.
     Brokers,
-    /// Single records for minutes: pauses and failed requests, synced and in memory; then leaders are killed.
+    /// Pauses and failed requests while producing single records for minutes, synced and in memory,
+    /// followed by leader kills.
     Sustained,
-    /// Consumer groups: first record, dead members, commits, rebalances, idle members, loading.
+    /// Consumer groups: time to the first record, session expiry, commits, rebalances, idle members
+    /// and coordinator loading.
     Groups,
-    /// One broker with ten thousand partitions.
+    /// Startup time and resource usage of one broker with 10,000 partitions.
     Many,
-    /// A new replica, against a plain copy of the same bytes.
+    /// Catch-up time of a new replica, compared with a plain copy of the same bytes.
     CatchUp,
     /// Controller memory with 100,000 partitions.
     ControllerMemory,
@@ -49,16 +51,16 @@ pub(crate) struct Options {
     /// Run only this part
     #[arg(long, value_name = "PART")]
     only: Option<Part>,
-    /// Only this row of produce, as RECORDS/ACKS/CONNECTIONS
+    /// Run only this row of the produce part, given as RECORDS/ACKS/CONNECTIONS
     #[arg(long, value_name = "ROW", value_parser = Row::named, long_help = row_help())]
     row: Option<Row>,
     /// Run the failover part with this partition count only
     #[arg(long, value_name = "COUNT")]
     partitions: Option<u32>,
     /// Broker setting for the produce and sustained parts; may be repeated
-    #[arg(long = "broker", value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(long = "broker", value_name = "KEY=VALUE", value_parser = parse_setting)]
     pub(crate) broker_settings: Vec<(String, String)>,
-    /// How long each half of sustained takes, in seconds
+    /// Duration of each half of the sustained part, in seconds
     #[arg(long, value_name = "SECONDS")]
     sustained: Option<u64>,
     /// Output file for the results as JSON
@@ -67,15 +69,15 @@ pub(crate) struct Options {
 }
 
 fn row_help() -> String {
-    let known = Row::names();
-    format!("Only this row of produce, as RECORDS/ACKS/CONNECTIONS: {known}")
+    let row_names = Row::names();
+    format!("Run only this row of the produce part, given as RECORDS/ACKS/CONNECTIONS: {row_names}")
 }
 
 fn default_json() -> PathBuf {
     std::env::temp_dir().join("trimaran-bench.json")
 }
 
-fn setting(text: &str) -> Result<(String, String), String> {
+fn parse_setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => Err("expected KEY=VALUE".to_owned()),
@@ -92,7 +94,7 @@ impl Options {
         self.row.is_none_or(|selected| selected == row)
     }
 
-    /// Cold starts.
+    /// Number of cold starts to measure.
     pub(crate) const fn starts(&self) -> usize {
         if self.quick { 2 } else { 7 }
     }
@@ -107,7 +109,7 @@ impl Options {
         if self.quick { 1 } else { 7 }
     }
 
-    /// Partitions that the cluster of the failover part has.
+    /// Partition counts with which the failover part runs.
     pub(crate) fn failover_sizes(&self) -> Vec<u32> {
         match self.partitions {
             Some(only) => vec![only],
@@ -116,7 +118,7 @@ impl Options {
         }
     }
 
-    /// Sizes of the clusters that are compared.
+    /// Broker counts of the clusters that the brokers part compares.
     pub(crate) const fn broker_counts(&self) -> &[u32] {
         if self.quick { &[3, 4] } else { &[3, 4, 6] }
     }
@@ -126,8 +128,8 @@ impl Options {
         if self.quick { 10 } else { 100 }
     }
 
-    /// Bytes that a new replica copies.
-    pub(crate) const fn copied_bytes(&self) -> u64 {
+    /// Number of bytes that the new replica must replicate in the catch-up part.
+    pub(crate) const fn catch_up_bytes(&self) -> u64 {
         if self.quick {
             50_000_000
         } else {
@@ -136,11 +138,11 @@ impl Options {
     }
 
     /// Number of 1,000-partition topics in the controller memory benchmark.
-    pub(crate) const fn known_topics(&self) -> u32 {
+    pub(crate) const fn controller_memory_topics(&self) -> u32 {
         if self.quick { 2 } else { 100 }
     }
 
-    /// Partitions of the idle cluster, and how long it is left alone before it counts as idle.
+    /// Partition count of the idle cluster, and the settling time before it is measured.
     pub(crate) const fn idle_partitions(&self) -> (u32, Duration) {
         match self.quick {
             true => (100, Duration::from_secs(1)),
@@ -149,22 +151,22 @@ impl Options {
         }
     }
 
-    /// Topics of a thousand partitions on one broker.
+    /// Number of 1,000-partition topics in the single-broker benchmark.
     pub(crate) const fn many_topics(&self) -> u32 {
         if self.quick { 1 } else { 10 }
     }
 
-    /// Members that share a thousand partitions.
+    /// Number of group members that share 1,000 partitions.
     pub(crate) const fn group_members(&self) -> usize {
         if self.quick { 10 } else { 100 }
     }
 
-    /// Groups of ten members that do nothing.
+    /// Number of groups with ten idle members each.
     pub(crate) const fn idle_groups(&self) -> usize {
         if self.quick { 50 } else { 1_000 }
     }
 
-    /// Groups with a thousand committed offsets each.
+    /// Number of groups with 1,000 committed offsets each.
     pub(crate) const fn loaded_groups(&self) -> u32 {
         if self.quick { 10 } else { 100 }
     }
@@ -175,7 +177,7 @@ impl Options {
     }
 
     /// How long each half of the sustained part is measured.
-    pub(crate) fn sustained_length(&self) -> Duration {
+    pub(crate) fn sustained_duration(&self) -> Duration {
         let default = if self.quick { 5 } else { 120 };
         Duration::from_secs(self.sustained.unwrap_or(default))
     }
@@ -221,7 +223,7 @@ mod tests {
             ["500/all/64"]
         );
         let long = parse(&["--quick", "--sustained", "1800"]).unwrap();
-        assert_eq!(long.sustained_length(), Duration::from_secs(1_800));
+        assert_eq!(long.sustained_duration(), Duration::from_secs(1_800));
         let set = parse(&["--broker", "a.b=1", "--broker", "c=x=y"]).unwrap();
         let expected = [("a.b", "1"), ("c", "x=y")];
         assert_eq!(
@@ -232,7 +234,7 @@ mod tests {
 
     #[test]
     fn invalid_arguments_list_the_valid_values() {
-        for (arguments, part) in [
+        for (arguments, expected_fragment) in [
             (&["--row", "2/all/64"][..], "1/leader/1, 1/all/1"),
             (&["--row", "2/all/64"], "no row is called '2/all/64'"),
             (&["--only", "nothing"], "controller-failover"),
@@ -242,7 +244,7 @@ mod tests {
             (&["--help"], "500/all/64"),
         ] {
             let error = parse(arguments).unwrap_err();
-            assert!(error.contains(part), "{arguments:?}: {error}");
+            assert!(error.contains(expected_fragment), "{arguments:?}: {error}");
         }
     }
 }

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use trimaran_tests::client::{Producer, ProducerPlan, Rest};
 use trimaran_tests::history::{Gap, Recorder, longest_gap};
 
-/// A producer in the background.
+/// A producer that runs in a background task.
 #[derive(Debug)]
 pub(crate) struct Probe {
     recorder: Recorder,
@@ -19,7 +19,7 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
-    /// Writes to partition 0 of `topic` through `brokers`.
+    /// Starts producing to partition 0 of `topic` through `brokers`.
     pub(crate) fn start(http: &reqwest::Client, brokers: Vec<String>, topic: &str) -> Result<Self> {
         let rest = Rest::new(http.clone(), brokers, 7)?;
         let recorder = Recorder::default();
@@ -38,12 +38,12 @@ impl Probe {
         })
     }
 
-    /// Time since it began.
+    /// Returns the time elapsed since the probe started.
     pub(crate) fn now(&self) -> Duration {
         self.recorder.now()
     }
 
-    /// Waits until a record was sent after `since` and acknowledged.
+    /// Waits until a record sent after `since` is acknowledged.
     pub(crate) async fn wait_for_ack_after(&self, since: Duration) -> Result<()> {
         trimaran_tests::until("an acknowledgement", Duration::from_secs(30), async || {
             let history = self.recorder.history();

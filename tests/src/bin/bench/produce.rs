@@ -23,7 +23,7 @@ const PART: &str = "produce";
 const NO_TOPIC: &str = "none";
 const PARTITIONS: usize = 6;
 
-/// Bytes of each record's value.
+/// The size of each record's value, in bytes.
 const VALUE_BYTES: usize = 1_024;
 
 /// The results of one round.
@@ -54,7 +54,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     );
     for row in Row::all() {
         if options.is_row_selected(row) {
-            one_row(options, report, &cluster, row)
+            measure_row(options, report, &cluster, row)
                 .await
                 .with_context(|| format!("row {row}\n{}", cluster.report()))?;
         }
@@ -62,7 +62,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     Ok(())
 }
 
-async fn one_row(
+async fn measure_row(
     options: &Options,
     report: &mut Report,
     cluster: &Cluster,
@@ -74,7 +74,7 @@ async fn one_row(
     for number in 0..options.rounds() {
         // Alternate the baseline and the cluster, so that machine noise affects both.
         let address = std::slice::from_ref(&baseline.address);
-        let parse_only = load(options, address, NO_TOPIC, row).await?;
+        let parse_only = run_load(options, address, NO_TOPIC, row).await?;
         let (round, cpu) = cluster_round(options, cluster, row, number).await?;
         let bytes_per_second = round.requests_per_second * value_bytes(row);
         rates.push(round.requests_per_second);
@@ -88,10 +88,14 @@ async fn one_row(
         ("requests", rate, "/s"),
         ("records", rate * record_count(row), "/s"),
         ("values", rate * value_bytes(row) / 1e6, "MB/s"),
-        ("of what parsing alone does", median(&ratios) * 100.0, "%"),
+        (
+            "relative to the parse-only baseline",
+            median(&ratios) * 100.0,
+            "%",
+        ),
         ("p50", median(&p50s), "ms"),
         ("p99", median(&p99s), "ms"),
-        ("processor time of all six", median(&costs), "s/GB"),
+        ("processor time of all six nodes", median(&costs), "s/GB"),
     ];
     let Row {
         records,
@@ -99,9 +103,9 @@ async fn one_row(
         connections,
     } = row;
     let mut line = format!("{records:>7} {acks:>8} {connections:>12}");
-    for (what, value, unit) in figures {
-        let what = format!("{records} x 1 KiB, acks={acks}, {connections} connections: {what}");
-        report.keep(PART, what, value, unit);
+    for (label, value, unit) in figures {
+        let label = format!("{records} x 1 KiB, acks={acks}, {connections} connections: {label}");
+        report.record(PART, label, value, unit);
         line.push_str(&format!(" {value:>11.2}"));
     }
     println!("{line}");
@@ -130,9 +134,9 @@ async fn cluster_round(
     let partitions = u32::try_from(PARTITIONS)?;
     let configs = [("file.delete.delay.ms", "0")];
     admin.create_topic(&topic, partitions, 3, &configs).await?;
-    let (began, before) = (Instant::now(), cpu_seconds(cluster)?);
-    let round = load(options, &cluster.broker_addresses(), &topic, row).await?;
-    let cpu = (cpu_seconds(cluster)? - before) / began.elapsed().as_secs_f64();
+    let (start, cpu_before) = (Instant::now(), cpu_seconds(cluster)?);
+    let round = run_load(options, &cluster.broker_addresses(), &topic, row).await?;
+    let cpu = (cpu_seconds(cluster)? - cpu_before) / start.elapsed().as_secs_f64();
     let deleted = admin.try_delete(&admin.cluster_id().await?, &topic).await?;
     anyhow::ensure!(deleted.status == 204, "deleting {topic} returned {deleted}");
     Ok((round, cpu))
@@ -142,13 +146,13 @@ fn record_count(row: Row) -> f64 {
     u32::try_from(row.records).map_or(0.0, f64::from)
 }
 
-/// Bytes of values in one request of a row.
+/// Returns the total size of the values in one request of `row`.
 fn value_bytes(row: Row) -> f64 {
     record_count(row) * u32::try_from(VALUE_BYTES).map_or(0.0, f64::from)
 }
 
 /// Runs all connections of a row, spread over `servers` and partitions.
-async fn load(options: &Options, servers: &[String], topic: &str, row: Row) -> Result<Round> {
+async fn run_load(options: &Options, servers: &[String], topic: &str, row: Row) -> Result<Round> {
     let requests: Arc<[Vec<u8>]> = (0..PARTITIONS)
         .map(|partition| {
             let path = format!("/topics/{topic}/partitions/{partition}");
@@ -159,7 +163,7 @@ async fn load(options: &Options, servers: &[String], topic: &str, row: Row) -> R
     let end = start + options.row_duration();
     let mut connections = JoinSet::new();
     for (index, server) in (0..row.connections).zip(servers.iter().cycle()) {
-        connections.spawn(one_connection(
+        connections.spawn(run_connection(
             server.clone(),
             requests.clone(),
             index,
@@ -168,8 +172,8 @@ async fn load(options: &Options, servers: &[String], topic: &str, row: Row) -> R
         ));
     }
     let mut latencies = histogram()?;
-    while let Some(ended) = connections.join_next().await {
-        latencies.add(ended.context("a connection panicked")??)?;
+    while let Some(result) = connections.join_next().await {
+        latencies.add(result.context("a connection panicked")??)?;
     }
     let micros = |quantile| Duration::from_micros(latencies.value_at_quantile(quantile));
     let requests = u32::try_from(latencies.len()).map_or(f64::MAX, f64::from);
@@ -180,7 +184,7 @@ async fn load(options: &Options, servers: &[String], topic: &str, row: Row) -> R
     })
 }
 
-async fn one_connection(
+async fn run_connection(
     server: String,
     requests: Arc<[Vec<u8>]>,
     index: usize,
@@ -209,10 +213,11 @@ pub(super) fn histogram() -> Result<Histogram<u64>> {
     Ok(Histogram::new_with_bounds(1, 60_000_000, 3)?)
 }
 
-/// The bytes of one request: `records` different JSON values of 1 KiB, half of it noise.
-pub(super) fn request(row: Row, path: &str, first: usize) -> Vec<u8> {
+/// Encodes a produce request with `row.records` distinct JSON values of 1 KiB each, half of which
+/// is random.
+pub(super) fn request(row: Row, path: &str, first_number: usize) -> Vec<u8> {
     let records: Vec<String> = (0..row.records)
-        .map(|number| record(number + first))
+        .map(|number| record(number + first_number))
         .collect();
     let body = format!("{{\"records\":[{}]}}", records.join(","));
     format!(

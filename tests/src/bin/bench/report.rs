@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use serde::Serialize;
 
-/// One figure.
+/// A single benchmark result.
 #[derive(Debug, Serialize)]
 struct Figure {
     part: &'static str,
@@ -15,7 +15,7 @@ struct Figure {
     unit: &'static str,
 }
 
-/// All figures of a run.
+/// The results of a run, with a description of the machine.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
     machine: BTreeMap<String, String>,
@@ -36,11 +36,11 @@ impl Report {
     /// Records a result and prints it.
     pub(crate) fn add(&mut self, part: &'static str, what: String, value: f64, unit: &'static str) {
         println!("{part:<20} {what:<72} {value:>10.2} {unit}");
-        self.keep(part, what, value, unit);
+        self.record(part, what, value, unit);
     }
 
     /// Records a result without printing it, for parts that print their own table.
-    pub(crate) fn keep(
+    pub(crate) fn record(
         &mut self,
         part: &'static str,
         what: String,

@@ -1,17 +1,17 @@
-//! Memory and processor time of the cluster's processes, from `/proc`.
+//! Reads the memory usage, open files and CPU time of the cluster's processes from `/proc`.
 
 use anyhow::{Context as _, Result};
 use trimaran_tests::cluster::{Cluster, NodeName};
 
-/// Clock ticks a second in `/proc/PID/stat`; 100 on every Linux that this runs on.
+/// Clock ticks per second in `/proc/PID/stat`. The value is 100 on all supported Linux systems.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Resident memory of one node in MiB.
+/// Returns the resident memory of one node in MiB.
 pub(crate) fn resident_mib(cluster: &Cluster, name: NodeName) -> Result<f64> {
     let pid = cluster
         .node(name)?
         .process_id()
-        .context("it does not run")?;
+        .context("the node is not running")?;
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status
         .lines()
@@ -20,22 +20,22 @@ pub(crate) fn resident_mib(cluster: &Cluster, name: NodeName) -> Result<f64> {
     let kib: f64 = line
         .split_whitespace()
         .nth(1)
-        .context("no value of VmRSS")?
+        .context("VmRSS has no value")?
         .parse()?;
     Ok(kib / 1_024.0)
 }
 
-/// Descriptors that one node has open.
+/// Returns the number of file descriptors that one node has open.
 pub(crate) fn open_files(cluster: &Cluster, name: NodeName) -> Result<f64> {
     let pid = cluster
         .node(name)?
         .process_id()
-        .context("it does not run")?;
+        .context("the node is not running")?;
     let count = std::fs::read_dir(format!("/proc/{pid}/fd"))?.count();
     Ok(u32::try_from(count).map_or(f64::MAX, f64::from))
 }
 
-/// User and system time of all running nodes together, in seconds.
+/// Returns the total user and system CPU time of all running nodes, in seconds.
 pub(crate) fn cpu_seconds(cluster: &Cluster) -> Result<f64> {
     let mut ticks = 0.0;
     for name in cluster.names() {

@@ -5,14 +5,14 @@ use std::fmt;
 /// The parameters of one produce benchmark row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Row {
-    /// Records in a request.
+    /// The number of records per request.
     pub(crate) records: usize,
     pub(crate) acks: &'static str,
     pub(crate) connections: usize,
 }
 
 impl Row {
-    /// Every row, in the order in which they are measured.
+    /// Returns all rows in the order in which they are measured.
     pub(crate) fn all() -> Vec<Self> {
         let mut rows = Vec::new();
         for records in [1, 500] {
@@ -35,14 +35,19 @@ impl Row {
         names.join(", ")
     }
 
-    /// The row of this name.
+    /// Returns the row called `name`, or an error that lists the valid names.
     pub(crate) fn named(name: &str) -> Result<Self, String> {
-        let found = Self::all().into_iter().find(|row| row.to_string() == name);
-        found.ok_or_else(|| format!("no row is called '{name}'; there are {}", Self::names()))
+        let matching_row = Self::all().into_iter().find(|row| row.to_string() == name);
+        matching_row.ok_or_else(|| {
+            format!(
+                "no row is called '{name}'; valid rows are {}",
+                Self::names()
+            )
+        })
     }
 }
 
-/// `RECORDS/ACKS/CONNECTIONS`.
+/// Formats the row as `RECORDS/ACKS/CONNECTIONS`.
 impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (records, acks, connections) = (self.records, self.acks, self.connections);

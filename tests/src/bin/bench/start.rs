@@ -1,4 +1,5 @@
-//! Cold start: from the first of six processes to the first acknowledged record.
+//! Measures the cold start time, from launching the first of six processes to the first
+//! acknowledged record.
 
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     for _ in 0..options.starts() {
         let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
         let mut cluster = Cluster::prepare(&spec)?;
-        let times = one_start(&mut cluster).await;
+        let times = measure_cold_start(&mut cluster).await;
         let (all_ready, first_ack) = times.with_context(|| cluster.report())?;
         ready.push(ms(all_ready));
         acked.push(ms(first_ack));
@@ -33,34 +34,39 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
         median(&ready),
         "ms",
     );
-    let what = "six processes to first record acknowledged (acks=all, RF 3), median";
-    report.add(PART, what.to_owned(), median(&acked), "ms");
-    report.add(PART, "the same, slowest".to_owned(), largest(&acked), "ms");
+    let label = "six processes to first record acknowledged (acks=all, RF 3), median";
+    report.add(PART, label.to_owned(), median(&acked), "ms");
+    report.add(
+        PART,
+        "six processes to first record acknowledged, slowest".to_owned(),
+        largest(&acked),
+        "ms",
+    );
     Ok(())
 }
 
-async fn one_start(cluster: &mut Cluster) -> Result<(Duration, Duration)> {
+async fn measure_cold_start(cluster: &mut Cluster) -> Result<(Duration, Duration)> {
     let rest = Rest::new(cluster.http().clone(), cluster.broker_addresses(), 1)?;
-    let began = Instant::now();
+    let start = Instant::now();
     cluster.start_all()?;
     for address in cluster.broker_addresses() {
-        until(async || {
+        retry_until_ok(async || {
             trimaran_tests::cluster::is_ready(cluster.http(), &address).await?;
             Ok(())
         })
         .await
         .with_context(|| format!("{address} did not become ready"))?;
     }
-    let all_ready = began.elapsed();
+    let all_ready = start.elapsed();
     let admin = Admin::new(rest.clone());
     let cluster_id = admin.cluster_id().await?;
     let created = admin.try_create(&cluster_id, "first", 1, 3, &[]).await?;
     anyhow::ensure!(created.status == 201, "{created}");
-    until(async || write_one(&rest, "first", 0).await.map(drop)).await?;
-    Ok((all_ready, began.elapsed()))
+    retry_until_ok(async || write_one(&rest, "first", 0).await.map(drop)).await?;
+    Ok((all_ready, start.elapsed()))
 }
 
-async fn until(mut poll: impl AsyncFnMut() -> Result<()>) -> Result<()> {
+async fn retry_until_ok(mut poll: impl AsyncFnMut() -> Result<()>) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match poll().await {

@@ -1,8 +1,8 @@
-//! Medians and maxima of few values.
+//! Computes the median and maximum of small samples.
 
 use std::time::Duration;
 
-/// Milliseconds with their fraction.
+/// Converts `duration` to fractional milliseconds.
 pub(crate) fn ms(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1_000.0
 }

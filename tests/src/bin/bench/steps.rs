@@ -9,10 +9,10 @@ use super::statistics::{median, ms};
 
 const DAY_US: u64 = 24 * 60 * 60 * 1_000_000;
 
-/// What is looked for in the logs, in the order in which it happens.
+/// The log fragment and report label of each failover phase, in chronological order.
 const LOG_MARKERS: [(&str, &str); 3] = [
-    ("process has ended", "until a controller has seen it"),
-    ("fenced a broker", "until that is committed"),
+    ("process has ended", "until a controller detects the exit"),
+    ("fenced a broker", "until the fencing is committed"),
     ("leading partition=failover-0", "until another broker leads"),
 ];
 
@@ -30,28 +30,33 @@ impl Steps {
         let names: Vec<NodeName> = cluster.names();
         let logs = names.into_iter().filter_map(|name| cluster.node(name).ok());
         let logs: Vec<String> = logs.map(|node| node.log()).collect();
-        for ((sign, _), times) in LOG_MARKERS.iter().zip(&mut self.times) {
+        for ((marker, _), times) in LOG_MARKERS.iter().zip(&mut self.times) {
             let lines = logs.iter().flat_map(|log| log.lines().rev().take(10_000));
-            let seen = lines.filter(|line| line.contains(sign));
-            let seen = seen.filter_map(time_of_day);
-            let after = seen.map(|at| (at + DAY_US - since) % DAY_US);
+            let matches = lines.filter(|line| line.contains(marker));
+            let matches = matches.filter_map(time_of_day);
+            let delay_us = matches.map(|timestamp_us| (timestamp_us + DAY_US - since) % DAY_US);
             // Lines from before the kill wrap around to almost a full day, so skip them.
-            if let Some(first) = after.filter(|after| *after < DAY_US / 2).min() {
+            if let Some(first) = delay_us.filter(|delay_us| *delay_us < DAY_US / 2).min() {
                 times.push(ms(Duration::from_micros(first)));
             }
         }
     }
 
     pub(super) fn add_to_report(&self, part: &'static str, report: &mut Report) {
-        for ((_, what), times) in LOG_MARKERS.iter().zip(&self.times) {
+        for ((_, label), times) in LOG_MARKERS.iter().zip(&self.times) {
             if !times.is_empty() {
-                report.add(part, format!("  of which {what}, p50"), median(times), "ms");
+                report.add(
+                    part,
+                    format!("  of which {label}, p50"),
+                    median(times),
+                    "ms",
+                );
             }
         }
     }
 }
 
-/// Microseconds since midnight, of a line that begins with its time.
+/// Parses the timestamp at the start of a log line as microseconds since midnight.
 fn time_of_day(line: &str) -> Option<u64> {
     let (_, time) = line.split_once('T')?;
     let (time, _) = time.split_once('Z')?;
@@ -68,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_begins_with_its_time() {
+    fn time_of_day_parses_leading_timestamp() {
         let line = "2026-12-23T01:02:03.000456Z  INFO a word with a T";
         assert_eq!(time_of_day(line), Some(3_723_000_456));
         assert_eq!(time_of_day("=== starts ==="), None);

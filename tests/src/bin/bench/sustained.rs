@@ -29,14 +29,14 @@ const ROW: Row = Row {
     acks: "all",
     connections: 63,
 };
-/// Half an hour at full load writes more than the disk of a small machine holds.
+/// Retention is limited because half an hour at full load would fill the disk of a small machine.
 const RETENTION: [(&str, &str); 2] = [
     ("retention.bytes", "268435456"),
     ("segment.bytes", "134217728"),
 ];
-/// Between a failed request of a caller and its next one.
-const PAUSE: Duration = Duration::from_millis(10);
-/// The load ends by itself, whatever becomes of the kills.
+/// The delay before a client sends its next request after a failure.
+const RETRY_BACKOFF: Duration = Duration::from_millis(10);
+/// Maximum duration of the background load, so that it ends even if the kills hang.
 const KILLS_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Each durability mode and the `flush.messages` value that selects it.
@@ -48,10 +48,10 @@ struct LoadStats {
     failed: u64,
     first_failure: Option<String>,
     longest_pause: Pause,
-    took: Duration,
+    elapsed: Duration,
 }
 
-/// What one load has cost the cluster.
+/// The cluster's CPU usage and leader changes during one run.
 struct Cost {
     cpu_seconds: f64,
     /// Every broker leads some partitions, so zero means that no broker was fenced.
@@ -62,7 +62,7 @@ struct Cost {
 #[derive(Default, Clone, Copy)]
 struct Pause {
     length: Duration,
-    /// When it ended, from the begin of the load.
+    /// The end of the pause, relative to the start of the load.
     end: Duration,
 }
 
@@ -72,7 +72,7 @@ impl LoadStats {
     }
 
     fn per_second(&self) -> f64 {
-        self.response_count() / self.took.as_secs_f64()
+        self.response_count() / self.elapsed.as_secs_f64()
     }
 
     fn quantile_ms(&self, quantile: f64) -> f64 {
@@ -89,9 +89,9 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     }
     let mut cluster = Cluster::start(&spec).await?;
     println!(
-        "{} callers, a record of 1 KiB a request, acks=all, {PARTITIONS} partitions, for {} s",
+        "{} clients, one 1 KiB record per request, acks=all, {PARTITIONS} partitions, for {} s",
         ROW.connections,
-        options.sustained_length().as_secs()
+        options.sustained_duration().as_secs()
     );
     println!(
         "{:>12} {:>11} {:>11} {:>9} {:>9} {:>16} {:>7} {:>15} {:>14}",
@@ -108,20 +108,20 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let baseline = Baseline::start().await?;
     for (name, flush_messages) in DURABILITIES {
         let servers = std::slice::from_ref(&baseline.address);
-        let parse_only = load(servers, "none", options.row_duration()).await?;
+        let parse_only = generate_load(servers, "none", options.row_duration()).await?;
         let figures = run_load(options, &cluster, flush_messages)
             .await
             .with_context(|| cluster.report())?;
-        print_and_keep(report, name, &parse_only, figures);
+        print_and_record(report, name, &parse_only, figures);
     }
     let gaps = kills_under_load(options, &mut cluster).await;
     let gaps = gaps.with_context(|| cluster.report())?;
-    let what = format!(
+    let label = format!(
         "produce gap after kill -9 of the leader under that load, p50 of {}",
         gaps.len()
     );
-    report.add(PART, what, median(&gaps), "ms");
-    report.add(PART, "the same, longest".to_owned(), largest(&gaps), "ms");
+    report.add(PART, label, median(&gaps), "ms");
+    report.add(PART, "longest produce gap".to_owned(), largest(&gaps), "ms");
     Ok(())
 }
 
@@ -133,14 +133,14 @@ async fn kills_under_load(options: &Options, cluster: &mut Cluster) -> Result<Ve
     admin.create_topic(topic, PARTITIONS, 3, &RETENTION).await?;
     tokio::select! {
         gaps = measure_gaps(cluster, Fault::Killed, options.kills()) => Ok(gaps?.0),
-        ended = load(&servers, topic, KILLS_TIMEOUT) => {
-            ended?;
+        result = generate_load(&servers, topic, KILLS_TIMEOUT) => {
+            result?;
             anyhow::bail!("the kills took longer than {} s", KILLS_TIMEOUT.as_secs())
         }
     }
 }
 
-fn print_and_keep(
+fn print_and_record(
     report: &mut Report,
     name: &str,
     parse_only: &LoadStats,
@@ -150,33 +150,33 @@ fn print_and_keep(
     let figures = [
         ("requests", stats.per_second(), "/s"),
         (
-            "of what parsing alone does",
+            "relative to the parse-only baseline",
             100.0 * stats.per_second() / parse_only.per_second(),
             "%",
         ),
         ("p50", stats.quantile_ms(0.5), "ms"),
         ("p99", stats.quantile_ms(0.99), "ms"),
         (
-            "longest time without an answer",
+            "longest time without a response",
             ms(stats.longest_pause.length),
             "ms",
         ),
         ("failed requests", failed, ""),
         ("leader changes", cost.leader_changes, ""),
         (
-            "processor time of all six, a record",
+            "processor time of all six nodes per record",
             cost.cpu_seconds / stats.response_count() * 1e6,
             "us",
         ),
     ];
     let widths = [11, 11, 9, 9, 16, 7, 15, 14];
     let mut line = format!("{name:>12}");
-    for ((what, value, unit), width) in figures.into_iter().zip(widths) {
+    for ((label, value, unit), width) in figures.into_iter().zip(widths) {
         let digits = if unit.is_empty() { 0 } else { 1 };
         line.push_str(&format!(" {value:>width$.digits$}"));
-        report.keep(
+        report.record(
             PART,
-            format!("1 x 1 KiB, acks=all, {name}: {what}"),
+            format!("1 x 1 KiB, acks=all, {name}: {label}"),
             value,
             unit,
         );
@@ -192,7 +192,7 @@ fn print_and_keep(
     }
 }
 
-/// One load on a topic of its own.
+/// Runs the load on a new topic, and deletes the topic afterwards.
 async fn run_load(
     options: &Options,
     cluster: &Cluster,
@@ -209,13 +209,15 @@ async fn run_load(
         segment,
     ];
     admin.create_topic(&topic, PARTITIONS, 3, &configs).await?;
-    load(&servers, &topic, options.warm_up()).await?;
-    let before = cpu_seconds(cluster)?;
-    let stats = load(&servers, &topic, options.sustained_length()).await?;
-    let cpu_seconds = cpu_seconds(cluster)? - before;
-    // Epochs begin at 0.
+    generate_load(&servers, &topic, options.warm_up()).await?;
+    let cpu_before = cpu_seconds(cluster)?;
+    let stats = generate_load(&servers, &topic, options.sustained_duration()).await?;
+    let cpu_seconds = cpu_seconds(cluster)? - cpu_before;
+    // Leader epochs start at 0, so their sum is the number of leader changes.
     let partitions = admin.topic(&topic).await?.partitions;
-    let epochs = partitions.iter().map(|it| f64::from(it.leader_epoch.0));
+    let epochs = partitions
+        .iter()
+        .map(|partition| f64::from(partition.leader_epoch.0));
     let cost = Cost {
         cpu_seconds,
         leader_changes: epochs.sum(),
@@ -242,19 +244,19 @@ impl Pauses {
     }
 }
 
-async fn load(servers: &[String], topic: &str, length: Duration) -> Result<LoadStats> {
-    let began = Instant::now();
+async fn generate_load(servers: &[String], topic: &str, length: Duration) -> Result<LoadStats> {
+    let start = Instant::now();
     let pauses = Arc::new(Mutex::new(Pauses::default()));
     let path = format!("/topics/{topic}");
     let requests: Arc<[Vec<u8>]> = (0..8).map(|number| request(ROW, &path, number)).collect();
-    let mut callers = JoinSet::new();
+    let mut clients = JoinSet::new();
     for (index, server) in (0..ROW.connections).zip(servers.iter().cycle()) {
         let (server, requests) = (server.clone(), Arc::clone(&requests));
-        callers.spawn(caller(
+        clients.spawn(run_client(
             server,
             requests,
             index,
-            (began, length),
+            (start, length),
             Arc::clone(&pauses),
         ));
     }
@@ -263,18 +265,18 @@ async fn load(servers: &[String], topic: &str, length: Duration) -> Result<LoadS
         failed: 0,
         first_failure: None,
         longest_pause: Pause::default(),
-        took: length,
+        elapsed: length,
     };
-    while let Some(ended) = callers.join_next().await {
-        let (latencies, failures) = ended.context("a caller panicked")??;
+    while let Some(result) = clients.join_next().await {
+        let (latencies, failures) = result.context("a caller panicked")??;
         stats.latencies.add(latencies)?;
         stats.failed += failures.count;
         stats.first_failure = stats.first_failure.or(failures.first);
     }
     // The last requests may finish after `length` has elapsed.
-    stats.took = began.elapsed();
+    stats.elapsed = start.elapsed();
     let mut pauses = pauses.lock();
-    pauses.record_response(stats.took);
+    pauses.record_response(stats.elapsed);
     stats.longest_pause = pauses.longest;
     drop(pauses);
     Ok(stats)
@@ -287,31 +289,31 @@ struct Failures {
 }
 
 /// Sends requests in sequence for `length`, reconnecting after a failure.
-async fn caller(
+async fn run_client(
     server: String,
     requests: Arc<[Vec<u8>]>,
     index: usize,
-    (began, length): (Instant, Duration),
+    (start, length): (Instant, Duration),
     pauses: Arc<Mutex<Pauses>>,
 ) -> Result<(Histogram<u64>, Failures)> {
     let mut connection = None;
     let (mut latencies, mut failures) = (histogram()?, Failures::default());
     for request in requests.iter().cycle().skip(index) {
         let sent = Instant::now();
-        if sent - began >= length {
+        if sent - start >= length {
             break;
         }
         match exchange(&mut connection, &server, request).await {
             Ok(()) => {
                 let now = Instant::now();
-                pauses.lock().record_response(now - began);
+                pauses.lock().record_response(now - start);
                 latencies.saturating_record(micros(now - sent));
             }
             Err(failure) => {
                 connection = None;
                 failures.count += 1;
                 failures.first.get_or_insert_with(|| format!("{failure:#}"));
-                sleep(PAUSE).await;
+                sleep(RETRY_BACKOFF).await;
             }
         }
     }

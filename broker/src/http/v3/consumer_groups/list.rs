@@ -30,7 +30,7 @@ pub(in crate::http) async fn groups(request: ClusterPath) -> HttpResult {
     let mut coordinators: BTreeMap<BrokerId, Option<String>> = BTreeMap::new();
     for (partition, state) in offsets_topic(&image)
         .into_iter()
-        .flat_map(|it| it.partitions())
+        .flat_map(|topic| topic.partitions())
     {
         let Some(leader) = state.leader else {
             let message = format!(
@@ -41,7 +41,7 @@ pub(in crate::http) async fn groups(request: ClusterPath) -> HttpResult {
         let address = image
             .brokers
             .get(leader)
-            .map(|it| it.inter_node_address.clone());
+            .map(|broker| broker.inter_node_address.clone());
         coordinators.insert(leader, address);
     }
     let queries = coordinators
@@ -75,7 +75,7 @@ async fn groups_on_broker(
     };
     Ok(overviews
         .into_iter()
-        .map(|it| to_group_data(service, it, broker_id))
+        .map(|group| to_group_data(service, group, broker_id))
         .collect())
 }
 
@@ -98,14 +98,14 @@ async fn local_groups(service: &Service) -> Result<Vec<GroupOverview>, ApiError>
     let queries = coordinators.iter().map(|coordinator| {
         coordinator.call(|shard| Ok(shard.all_groups().iter().map(overview).collect::<Vec<_>>()))
     });
-    let mut all = Vec::new();
+    let mut overviews = Vec::new();
     for groups in join_all(queries).await {
-        all.extend(groups.map_err(coordination_api_error)?);
+        overviews.extend(groups.map_err(coordination_api_error)?);
     }
-    Ok(all)
+    Ok(overviews)
 }
 
-/// Returns the groups that this broker coordinates to another broker.
+/// Handles another broker's request for the groups that this broker coordinates.
 pub(in crate::http) async fn list_local_groups(
     InterNodeService(service): InterNodeService,
 ) -> HttpResult {

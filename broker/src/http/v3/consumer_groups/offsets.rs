@@ -76,7 +76,8 @@ pub(in crate::http) async fn delete_offsets(
             partition: partition_index(partition)?,
         }]),
         _ => {
-            let message = "give 'topic_name' and 'partition_id' for one offset, or neither for all";
+            let message = "specify both 'topic_name' and 'partition_id' to delete one offset, or neither \
+                 to delete all offsets";
             return Err(bad_request(message.to_owned()).into());
         }
     };

@@ -45,7 +45,10 @@ pub(super) fn parse(body: &[u8]) -> Result<Entries<'_>, ApiError> {
             |record_error| record_error.to_api_error(None),
         )
     })?;
-    let BoundedList { items: kept, count } = batch.entries.unwrap_or_default();
+    let BoundedList {
+        items: raw_entries,
+        count,
+    } = batch.entries.unwrap_or_default();
     if count == 0 {
         return Err(bad_batch("Empty batch: 'entries' has no records"));
     }
@@ -59,7 +62,7 @@ pub(super) fn parse(body: &[u8]) -> Result<Entries<'_>, ApiError> {
         ids: Vec::with_capacity(count),
         records: Vec::with_capacity(count),
     };
-    for (index, entry) in kept.into_iter().enumerate() {
+    for (index, entry) in raw_entries.into_iter().enumerate() {
         let Entry { id, record } =
             parse_entry(entry).map_err(|error| error.to_api_error(Some(index)))?;
         let Some(id) = id.filter(|id| is_valid_id(id)) else {
@@ -110,8 +113,8 @@ mod tests {
 
     #[test]
     fn malformed_batch_or_invalid_ids_fail_the_whole_request() {
-        let long = format!(r#"{{"entries":[{{"id":"{}"}}]}}"#, "x".repeat(81));
-        let many = format!(
+        let long_id = format!(r#"{{"entries":[{{"id":"{}"}}]}}"#, "x".repeat(81));
+        let too_many_entries = format!(
             r#"{{"entries":[{}]}}"#,
             vec!["{}"; ENTRIES_MAX + 1].join(",")
         );
@@ -121,7 +124,7 @@ mod tests {
             (r#"{"entries":[7]}"#, 400, "record 0"),
             ("{}", 42208, "Empty batch"),
             (r#"{"entries":null}"#, 42208, "Empty batch"),
-            (&many, 42208, "1001"),
+            (&too_many_entries, 42208, "1001"),
             (r#"{"records":[]}"#, 422, "Unrecognized field: records"),
             (
                 r#"{"entries":[{"id":"a"},{"id":"b","Value":1}]}"#,
@@ -132,7 +135,7 @@ mod tests {
             (r#"{"entries":[{"id":7}]}"#, 42208, "not a valid string"),
             (r#"{"entries":[{"id":""}]}"#, 42208, "not a valid string"),
             (r#"{"entries":[{"id":"a b"}]}"#, 42208, "not a valid string"),
-            (&long, 42208, "not a valid string"),
+            (&long_id, 42208, "not a valid string"),
             (
                 r#"{"entries":[{"id":"a"},{"id":"a"}]}"#,
                 42208,

@@ -231,7 +231,9 @@ fn decode_datum<'a>(
         Some("BINARY") => DataKind::Binary,
         Some("JSON") => DataKind::Json,
         Some("STRING") => DataKind::String,
-        Some("AVRO" | "JSONSCHEMA" | "PROTOBUF") | None => return Err(RecordError::NeedsSchemas),
+        Some("AVRO" | "JSONSCHEMA" | "PROTOBUF") | None => {
+            return Err(RecordError::SchemaRegistryRequired);
+        }
         Some(other) => {
             let truncated: String = other.chars().take(64).collect();
             let cause = format!("type is '{truncated}', expected BINARY, JSON or STRING");

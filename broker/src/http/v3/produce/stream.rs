@@ -27,7 +27,7 @@ use crate::produce::produce_body_bytes_max;
 
 /// Maximum number of records in a chunk, and therefore in flight.
 const CHUNK_RECORDS_MAX: usize = 1_000;
-/// Bytes that are read while a chunk is under way.
+/// Maximum number of bytes to read ahead while a chunk is in flight.
 const READ_AHEAD_BYTES: usize = 3 * 1024 * 1024;
 /// How long a stream may stay idle.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -158,8 +158,8 @@ impl StreamInput {
         objects + self.splitter.buffered_bytes()
     }
 
-    /// Whether more may be read now. If no chunk is being sent, the buffer holds an incomplete record, whose size the
-    /// splitter limits.
+    /// Returns whether more of the body may be read now. If no chunk is in flight, the buffer holds
+    /// only an incomplete record, whose size the splitter limits.
     fn can_read(&self, is_sending: bool) -> bool {
         !self.is_body_finished && (!is_sending || self.pending_bytes() < READ_AHEAD_BYTES)
     }
@@ -173,8 +173,8 @@ impl StreamInput {
                     return;
                 }
                 Ok(_) => {
-                    let message = "the bodies of other requests fill queued.max.request.bytes; \
-                                   try again in a moment";
+                    let message = "queued.max.request.bytes is exhausted by other requests; try again in a \
+                         moment";
                     Some(ApiError::throttled(message))
                 }
                 // Ignore trailers.

@@ -114,7 +114,7 @@ fn inactive_leader_is_replaced_and_empty_isr_has_no_leader() {
 }
 
 #[test]
-fn an_eligible_replica_becomes_the_isr_when_it_leads() {
+fn elected_eligible_replica_becomes_the_only_isr_member() {
     let mut cluster = test_cluster();
     for broker in [1, 2, 3] {
         cluster.fence(broker);
@@ -123,7 +123,7 @@ fn an_eligible_replica_becomes_the_isr_when_it_leads() {
     assert_eq!(
         cluster.state("t", 0).leader,
         None,
-        "1 left while the minimum still held"
+        "broker 1 is not eligible: it left while the ISR was still at the minimum size"
     );
     cluster.unfence(2);
     let state = cluster.state("t", 0);
@@ -141,16 +141,16 @@ fn entering_the_isr_refreshes_the_recorded_directory() {
     request.directories = vec![id(77)];
     cluster.register(&request);
     cluster.unfence(2);
-    let old = cluster.state("t", 0).directories.clone();
+    let old_directories = cluster.state("t", 0).directories.clone();
     assert_eq!(
-        old[1],
+        old_directories[1],
         id(2),
-        "until it is in sync the record names the old disk"
+        "the old directory stays recorded until the replica rejoins the ISR"
     );
     cluster.set_isr("t", 0, &[1, 3, 2]);
     assert_eq!(
         cluster.state("t", 0).directories,
-        vec![old[0], id(77), old[2]]
+        vec![old_directories[0], id(77), old_directories[2]]
     );
 }
 

@@ -11,21 +11,21 @@ fn entry(name: &str, value: Option<&str>) -> ConfigEntry {
     }
 }
 
-fn normalized_value(checked: Result<Vec<Change>, DecisionError>) -> Option<String> {
-    checked.unwrap().remove(0).value
+fn normalized_value(result: Result<Vec<Change>, DecisionError>) -> Option<String> {
+    result.unwrap().remove(0).value
 }
 
-fn message(checked: Result<Vec<Change>, DecisionError>) -> String {
-    let error = checked.unwrap_err();
+fn message(result: Result<Vec<Change>, DecisionError>) -> String {
+    let error = result.unwrap_err();
     assert_eq!(error.error, KafkaError::InvalidConfig);
     error.message
 }
 
-fn of_topic(name: &str, value: &str) -> Result<Vec<Change>, DecisionError> {
+fn validate_for_topic(name: &str, value: &str) -> Result<Vec<Change>, DecisionError> {
     validate_topic_configs(&[entry(name, Some(value))])
 }
 
-fn of_cluster(name: &str, value: &str) -> Result<Vec<Change>, DecisionError> {
+fn cluster_value(name: &str, value: &str) -> Result<Vec<Change>, DecisionError> {
     validate_broker_configs(&[entry(name, Some(value))], None)
 }
 
@@ -49,7 +49,7 @@ fn values_valid_in_kafka_are_accepted_and_normalised() {
         ("unclean.leader.election.enable", "FALSE", "false"),
     ] {
         assert_eq!(
-            normalized_value(of_topic(name, value)).as_deref(),
+            normalized_value(validate_for_topic(name, value)).as_deref(),
             Some(expected)
         );
     }
@@ -58,12 +58,12 @@ fn values_valid_in_kafka_are_accepted_and_normalised() {
         assert_eq!(normalized_value(validate_topic_configs(&entries)), None);
         if let Some(default) = setting.default {
             assert_eq!(
-                normalized_value(of_topic(setting.name, default)).as_deref(),
+                normalized_value(validate_for_topic(setting.name, default)).as_deref(),
                 Some(default)
             );
             if let Some(cluster_name) = setting.cluster_name {
-                let of_cluster = normalized_value(of_cluster(cluster_name, default));
-                assert_eq!(of_cluster.as_deref(), Some(default));
+                let cluster_value = normalized_value(cluster_value(cluster_name, default));
+                assert_eq!(cluster_value.as_deref(), Some(default));
             }
         }
     }
@@ -109,9 +109,9 @@ fn invalid_values_are_rejected_with_a_reason() {
             "remote.storage.enable is 'true', expected 'false': there is no tiered storage",
         ),
     ] {
-        assert_eq!(message(of_topic(name, value)), expected);
+        assert_eq!(message(validate_for_topic(name, value)), expected);
     }
-    let long = of_topic(
+    let long = validate_for_topic(
         "leader.replication.throttled.replicas",
         &"0:1,".repeat(8192),
     );
@@ -123,30 +123,28 @@ fn invalid_values_are_rejected_with_a_reason() {
 
 #[test]
 fn static_and_cluster_wide_settings_cannot_be_set_per_broker() {
-    let error_text = message(of_cluster("log.dirs", "/d"));
+    let error_text = message(cluster_value("log.dirs", "/d"));
     assert!(
         error_text.contains("configuration file and restart"),
         "{error_text}"
     );
-    let error_text = message(of_cluster("auto.leader.rebalance.enable", "false"));
-    assert!(
-        error_text.contains("a setting of controllers"),
-        "{error_text}"
-    );
-    let one = |name, value| validate_broker_configs(&[entry(name, Some(value))], Some(BrokerId(3)));
-    let error_text = message(one("min.insync.replicas", "1"));
+    let error_text = message(cluster_value("auto.leader.rebalance.enable", "false"));
+    assert!(error_text.contains("a controller setting"), "{error_text}");
+    let validate_for_broker =
+        |name, value| validate_broker_configs(&[entry(name, Some(value))], Some(BrokerId(3)));
+    let error_text = message(validate_for_broker("min.insync.replicas", "1"));
     assert!(
         error_text.contains("for the whole cluster, not for broker 3"),
         "{error_text}"
     );
     assert_eq!(
-        normalized_value(one("log.retention.bytes", "5")).as_deref(),
+        normalized_value(validate_for_broker("log.retention.bytes", "5")).as_deref(),
         Some("5")
     );
     assert_eq!(
-        normalized_value(of_cluster("num.partitions", "6")).as_deref(),
+        normalized_value(cluster_value("num.partitions", "6")).as_deref(),
         Some("6")
     );
-    let error_text = message(of_cluster("num.partitions", "10001"));
+    let error_text = message(cluster_value("num.partitions", "10001"));
     assert_eq!(error_text, "num.partitions is 10001, expected 1 to 10000");
 }

@@ -29,7 +29,7 @@ fn error(cluster: &TestCluster, request: &CreateTopicRequest) -> KafkaError {
 }
 
 #[test]
-fn defaults_are_one_partition_and_three_replicas_as_far_as_brokers_go() {
+fn defaults_are_one_partition_and_up_to_three_replicas() {
     for (brokers, replicas) in [(1, 1), (2, 2), (3, 3), (5, 3)] {
         let cluster = TestCluster::with_brokers(brokers);
         let topic = create(&cluster, &request("t")).unwrap().response.topic;
@@ -55,9 +55,9 @@ fn defaults_are_one_partition_and_three_replicas_as_far_as_brokers_go() {
 }
 
 #[test]
-fn the_cluster_may_set_other_defaults() {
+fn cluster_settings_override_the_defaults() {
     let mut cluster = TestCluster::with_brokers(3);
-    let set = |name: &str, value: &str| {
+    let cluster_setting = |name: &str, value: &str| {
         MetadataRecord::from(Config {
             resource_type: ConfigResourceType::Broker,
             resource_name: String::new(),
@@ -66,8 +66,8 @@ fn the_cluster_may_set_other_defaults() {
         })
     };
     let records = vec![
-        set("num.partitions", "4"),
-        set("default.replication.factor", "2"),
+        cluster_setting("num.partitions", "4"),
+        cluster_setting("default.replication.factor", "2"),
     ];
     cluster.commit(Decision {
         records,
@@ -90,18 +90,18 @@ fn a_cordoned_broker_gets_no_new_partition() {
         ..request("t")
     };
     let topic = create(&cluster, &create_request(3)).unwrap().response.topic;
-    let mut hosts = topic.partitions.iter().map(|it| &it.replicas);
+    let mut hosts = topic.partitions.iter().map(|partition| &partition.replicas);
     assert!(hosts.all(|hosts| !hosts.contains(&BrokerId(4))));
     let rejection = expect_error(create(&cluster, &create_request(4)));
     assert!(
         rejection.message.ends_with("get no new replicas: 4"),
         "{rejection}"
     );
-    let named = CreateTopicRequest {
+    let explicit_request = CreateTopicRequest {
         assignments: Some([(PartitionIndex(0), ids(&[1, 4]))].into()),
         ..request("t")
     };
-    let rejection = expect_error(create(&cluster, &named));
+    let rejection = expect_error(create(&cluster, &explicit_request));
     assert_eq!(rejection.error, KafkaError::InvalidReplicaAssignment);
     assert!(
         rejection.message.contains("broker 4, which is cordoned"),
@@ -110,7 +110,7 @@ fn a_cordoned_broker_gets_no_new_partition() {
 }
 
 #[test]
-fn a_topic_comes_whole_in_one_entry() {
+fn topic_partitions_and_settings_are_created_in_one_entry() {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.fence(3);
     let create_request = CreateTopicRequest {
@@ -124,8 +124,12 @@ fn a_topic_comes_whole_in_one_entry() {
     let topic = cluster.image.topics.by_name(&created.name).unwrap();
     assert_eq!(topic_status(&cluster.image, topic), created);
     for (_, state) in topic.partitions() {
-        assert_eq!(state.replicas.len(), 3, "the fenced broker follows");
-        assert_eq!(state.isr.len(), 2, "and is not in sync");
+        assert_eq!(
+            state.replicas.len(),
+            3,
+            "the fenced broker is assigned a replica"
+        );
+        assert_eq!(state.isr.len(), 2, "the fenced broker is not in the ISR");
         assert!(state.leader == Some(BrokerId(1)) || state.leader == Some(BrokerId(2)));
         assert_eq!(state.leader, state.isr.first().copied());
         assert_eq!(
@@ -141,7 +145,7 @@ fn a_topic_comes_whole_in_one_entry() {
 }
 
 #[test]
-fn the_first_replica_in_service_leads() {
+fn first_active_replica_becomes_leader() {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.fence(2);
     cluster.create_topic("t", &[&[2, 3, 1]], &[]);
@@ -151,11 +155,11 @@ fn the_first_replica_in_service_leads() {
 }
 
 #[test]
-fn a_broker_with_several_directories_fills_the_emptiest() {
+fn new_replica_goes_to_the_directory_with_the_fewest_replicas() {
     let mut cluster = TestCluster::with_brokers(2);
-    let mut several = cluster.register_request(3);
-    several.directories = vec![id(31), id(32), id(33)];
-    cluster.register(&several);
+    let mut registration = cluster.register_request(3);
+    registration.directories = vec![id(31), id(32), id(33)];
+    cluster.register(&registration);
     cluster.create_topic("t", &[&[3, 1], &[3, 2]], &[]);
     cluster.create_topic("u", &[&[1, 3], &[2, 3], &[3, 1]], &[]);
     let directories = |topic: &str, partitions: u32| -> Vec<DirectoryId> {
@@ -177,15 +181,18 @@ fn validate_only_checks_and_writes_nothing() {
     let decision = create(&cluster, &create_request).unwrap();
     assert_eq!(decision.records, vec![]);
     assert_eq!(decision.response.topic.partitions.len(), 1);
-    let wrong = CreateTopicRequest {
+    let invalid_request = CreateTopicRequest {
         partitions: Some(0),
         ..create_request
     };
-    assert_eq!(error(&cluster, &wrong), KafkaError::InvalidPartitions);
+    assert_eq!(
+        error(&cluster, &invalid_request),
+        KafkaError::InvalidPartitions
+    );
 }
 
 #[test]
-fn names_are_checked() {
+fn invalid_colliding_and_existing_names_are_rejected() {
     let mut cluster = TestCluster::with_brokers(1);
     cluster.create_topic("a.b", &[&[1]], &[]);
     for (name, expected) in [
@@ -202,7 +209,7 @@ fn names_are_checked() {
 }
 
 #[test]
-fn numbers_are_checked() {
+fn invalid_partition_counts_and_replication_factors_are_rejected() {
     let mut cluster = TestCluster::with_brokers(3);
     for (partitions, factor, expected) in [
         (Some(0), None, KafkaError::InvalidPartitions),
@@ -270,7 +277,7 @@ fn largest_topic_fits_one_entry_and_larger_is_rejected() {
 }
 
 #[test]
-fn assignments_are_checked() {
+fn invalid_assignments_are_rejected() {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.fence(3);
     let assigned = |lists: &[(u32, &[u32])]| CreateTopicRequest {
@@ -311,7 +318,7 @@ fn assignments_are_checked() {
 }
 
 #[test]
-fn settings_are_checked() {
+fn unknown_setting_is_rejected() {
     let cluster = TestCluster::with_brokers(1);
     let create_request = CreateTopicRequest {
         configs: vec![setting("retention", "1")],

@@ -39,14 +39,14 @@ fn count(numbers: impl Iterator<Item = u32>) -> BTreeMap<u32, usize> {
 fn leaders_and_replicas_are_even_over_equal_brokers() {
     let brokers: Vec<_> = (1..=3).map(|id| broker(id, None, false)).collect();
     for seed in 0..20 {
-        let placed = place(&brokers, seed, 6, 3);
-        let leaders = count(placed.iter().map(|replicas| replicas[0]));
+        let assignments = place(&brokers, seed, 6, 3);
+        let leaders = count(assignments.iter().map(|replicas| replicas[0]));
         assert_eq!(
             leaders.values().copied().collect::<Vec<_>>(),
             [2, 2, 2],
             "seed {seed}"
         );
-        let replicas = count(placed.iter().flatten().copied());
+        let replicas = count(assignments.iter().flatten().copied());
         assert_eq!(
             replicas.values().copied().collect::<Vec<_>>(),
             [6, 6, 6],
@@ -105,7 +105,7 @@ fn impossible_placement_returns_its_cause() {
     );
     assert_eq!(
         next(&[broker(1, None, true)], 1),
-        Err(PlacementError::NoneInService)
+        Err(PlacementError::AllBrokersFenced)
     );
     assert!(next(&[], 1).is_err());
 }
@@ -127,9 +127,9 @@ proptest! {
         let unfenced: Vec<u32> =
             brokers.iter().filter(|broker| !broker.fenced).map(|broker| broker.id.0).collect();
         prop_assume!(!unfenced.is_empty());
-        let placed = place(&brokers, seed, 40, replicas);
-        prop_assert_eq!(&placed, &place(&brokers, seed, 40, replicas));
-        for partition in &placed {
+        let assignments = place(&brokers, seed, 40, replicas);
+        prop_assert_eq!(&assignments, &place(&brokers, seed, 40, replicas));
+        for partition in &assignments {
             prop_assert_eq!(partition.len(), replicas);
             prop_assert!(unfenced.contains(&partition[0]));
             let distinct: std::collections::BTreeSet<_> = partition.iter().collect();

@@ -25,17 +25,24 @@ pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<
     for groups in [1, 100] {
         let (mut rates, mut ratios) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds() {
-            let bare: Vec<Client> = (0..groups).map(|_| bare(&baseline)).collect();
+            let baseline_clients: Vec<Client> =
+                (0..groups).map(|_| baseline_client(&baseline)).collect();
             let brokers = cluster.broker_addresses();
             let commits = brokers.iter().cycle().zip(0..groups);
-            let commits = commits.map(|(broker, group)| commit(broker, &cluster_id, group));
-            let rate = rate(options.row_duration(), commits.collect()).await?;
+            let commits = commits.map(|(broker, group)| commit_client(broker, &cluster_id, group));
+            let rate = measure_rate(options.row_duration(), commits.collect()).await?;
             rates.push(rate);
-            ratios.push(rate / self::rate(options.row_duration(), bare).await? * 100.0);
+            ratios.push(
+                rate / self::measure_rate(options.row_duration(), baseline_clients).await? * 100.0,
+            );
         }
-        let of = format!("commits of {groups} group(s), one after the other in each");
-        figures.push((of.clone(), median(&rates), "/s"));
-        figures.push((format!("{of}: of bare requests"), median(&ratios), "%"));
+        let label = format!("sequential commits in {groups} group(s)");
+        figures.push((label.clone(), median(&rates), "/s"));
+        figures.push((
+            format!("{label}: relative to baseline requests"),
+            median(&ratios),
+            "%",
+        ));
     }
     Ok(figures)
 }
@@ -52,7 +59,7 @@ fn request(method: &str, path: &str, body: &str) -> Vec<u8> {
     format!("{head}content-length: {length}\r\n\r\n{body}").into_bytes()
 }
 
-fn commit(broker: &str, cluster_id: &str, group: usize) -> Client {
+fn commit_client(broker: &str, cluster_id: &str, group: usize) -> Client {
     let path = format!("/v3/clusters/{cluster_id}/consumer-groups/commits-{group}/offsets");
     let body =
         format!(r#"{{"data":[{{"topic_name":"{TOPIC}","partition_id":0,"next_offset":1}}]}}"#);
@@ -62,7 +69,7 @@ fn commit(broker: &str, cluster_id: &str, group: usize) -> Client {
     }
 }
 
-fn bare(baseline: &Baseline) -> Client {
+fn baseline_client(baseline: &Baseline) -> Client {
     Client {
         address: baseline.address.clone(),
         request: request("POST", "/topics/x", r#"{"records":[{"value":1}]}"#),
@@ -70,24 +77,24 @@ fn bare(baseline: &Baseline) -> Client {
 }
 
 /// Returns the total responses per second across all clients.
-async fn rate(length: Duration, clients: Vec<Client>) -> Result<f64> {
-    let mut running = JoinSet::new();
+async fn measure_rate(duration: Duration, clients: Vec<Client>) -> Result<f64> {
+    let mut tasks = JoinSet::new();
     for client in clients {
-        running.spawn(async move {
+        tasks.spawn(async move {
             let mut connection = Connection::open(&client.address).await?;
-            // The first one may have to make the group's topic.
+            // The first request is not measured, because it may have to create the offsets topic.
             connection.exchange(&client.request).await?;
-            let (began, mut count) = (Instant::now(), 0_u32);
-            while began.elapsed() < length {
+            let (start, mut count) = (Instant::now(), 0_u32);
+            while start.elapsed() < duration {
                 connection.exchange(&client.request).await?;
                 count += 1;
             }
-            Ok::<_, anyhow::Error>(f64::from(count) / began.elapsed().as_secs_f64())
+            Ok::<_, anyhow::Error>(f64::from(count) / start.elapsed().as_secs_f64())
         });
     }
-    let mut all = 0.0;
-    while let Some(ended) = running.join_next().await {
-        all += ended.context("a client panicked")??;
+    let mut total_rate = 0.0;
+    while let Some(result) = tasks.join_next().await {
+        total_rate += result.context("a client panicked")??;
     }
-    Ok(all)
+    Ok(total_rate)
 }

@@ -21,12 +21,12 @@ const MEMBERS: usize = 10;
 /// The heartbeat interval that brokers request once an assignment is stable.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// A member, its epoch, and what it holds.
+/// A group member with its epoch and assigned partitions.
 struct Member {
     group: StrBytes,
     id: StrBytes,
     epoch: i32,
-    held: Vec<TopicPartitions>,
+    owned_partitions: Vec<TopicPartitions>,
 }
 
 /// Members whose groups one broker coordinates.
@@ -36,62 +36,69 @@ struct MemberPool {
 }
 
 pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<Figure>> {
-    let length = options.row_duration().max(INTERVAL);
-    let (began, cpu) = (Instant::now(), cpu_seconds(cluster)?);
-    sleep(length).await;
-    let idle = (cpu_seconds(cluster)? - cpu) / began.elapsed().as_secs_f64() * 100.0;
-    let before = memory(cluster)?;
+    let duration = options.row_duration().max(INTERVAL);
+    let (start, cpu) = (Instant::now(), cpu_seconds(cluster)?);
+    sleep(duration).await;
+    let idle = (cpu_seconds(cluster)? - cpu) / start.elapsed().as_secs_f64() * 100.0;
+    let memory_before = broker_memory_mib(cluster)?;
 
     let groups = options.idle_groups();
-    let mut crowds = crowds(cluster, groups).await?;
+    let mut pools = pools(cluster, groups).await?;
     // Earlier members must revoke partitions for later ones.
     for _ in 0..MEMBERS {
-        crowds = heartbeat_all(crowds, Duration::ZERO).await?;
+        pools = heartbeat_all(pools, Duration::ZERO).await?;
     }
-    let (began, cpu) = (Instant::now(), cpu_seconds(cluster)?);
+    let (start, cpu) = (Instant::now(), cpu_seconds(cluster)?);
     let mut rounds = 0.0;
-    while began.elapsed() < length {
-        crowds = heartbeat_all(crowds, INTERVAL).await?;
+    while start.elapsed() < duration {
+        pools = heartbeat_all(pools, INTERVAL).await?;
         rounds += 1.0;
     }
-    let busy = (cpu_seconds(cluster)? - cpu) / began.elapsed().as_secs_f64() * 100.0;
-    let beats: usize = crowds.iter().map(|crowd| crowd.members.len()).sum();
-    let beats = f64::from(u32::try_from(beats)?) * rounds / began.elapsed().as_secs_f64();
+    let busy = (cpu_seconds(cluster)? - cpu) / start.elapsed().as_secs_f64() * 100.0;
+    let heartbeats: usize = pools.iter().map(|pool| pool.members.len()).sum();
+    let heartbeats = f64::from(u32::try_from(heartbeats)?) * rounds / start.elapsed().as_secs_f64();
 
-    let of = format!("{groups} groups of {MEMBERS} idle members");
+    let label = format!("{groups} groups of {MEMBERS} idle members");
     Ok(vec![
-        (format!("{of}: heartbeats"), beats, "/s"),
-        (format!("{of}: processor time"), busy, "% of a core"),
-        (format!("{of}: the same without them"), idle, "% of a core"),
+        (format!("{label}: heartbeats"), heartbeats, "/s"),
+        (format!("{label}: processor time"), busy, "% of a core"),
         (
-            format!("{of}: memory of three brokers"),
-            memory(cluster)? - before,
+            format!("{label}: processor time without the members"),
+            idle,
+            "% of a core",
+        ),
+        (
+            format!("{label}: memory of three brokers"),
+            broker_memory_mib(cluster)? - memory_before,
             "MiB",
         ),
     ])
 }
 
-fn memory(cluster: &Cluster) -> Result<f64> {
+fn broker_memory_mib(cluster: &Cluster) -> Result<f64> {
     let brokers = cluster.names().into_iter();
     let brokers = brokers.filter(|name| matches!(name, NodeName::Broker(_)));
     brokers.map(|broker| resident_mib(cluster, broker)).sum()
 }
 
-/// All members, by the brokers that coordinate their groups.
-async fn crowds(cluster: &Cluster, groups: usize) -> Result<Vec<MemberPool>> {
+/// Creates all members, pooled by the broker that coordinates their groups.
+async fn pools(cluster: &Cluster, groups: usize) -> Result<Vec<MemberPool>> {
     let names: Vec<StrBytes> = (0..groups)
         .map(|group| StrBytes::from_string(format!("idle-{group}")))
         .collect();
-    let mut any = KafkaConnection::open_any(&cluster.bootstrap_servers()).await?;
+    let mut bootstrap = KafkaConnection::open_any(&cluster.bootstrap_servers()).await?;
     let request = FindCoordinatorRequest::default().with_coordinator_keys(names);
-    let mut at: BTreeMap<String, MemberPool> = BTreeMap::new();
-    for found in any.call(4, &request).await?.coordinators {
-        ensure!(found.error_code == 0, "no coordinator: {found:?}");
-        let address = format!("{}:{}", found.host.as_str(), found.port);
-        if !at.contains_key(&address) {
+    let mut pools_by_address: BTreeMap<String, MemberPool> = BTreeMap::new();
+    for coordinator in bootstrap.call(4, &request).await?.coordinators {
+        ensure!(
+            coordinator.error_code == 0,
+            "no coordinator: {coordinator:?}"
+        );
+        let address = format!("{}:{}", coordinator.host.as_str(), coordinator.port);
+        if !pools_by_address.contains_key(&address) {
             let connection = KafkaConnection::open(&address).await?;
             let members = Vec::new();
-            at.insert(
+            pools_by_address.insert(
                 address.clone(),
                 MemberPool {
                     connection,
@@ -99,39 +106,41 @@ async fn crowds(cluster: &Cluster, groups: usize) -> Result<Vec<MemberPool>> {
                 },
             );
         }
-        let crowd = at.get_mut(&address).context("it was just put there")?;
-        crowd.members.extend((0..MEMBERS).map(|number| Member {
-            group: found.key.clone(),
+        let pool = pools_by_address
+            .get_mut(&address)
+            .context("the pool was inserted above")?;
+        pool.members.extend((0..MEMBERS).map(|number| Member {
+            group: coordinator.key.clone(),
             id: StrBytes::from_string(format!("member-{number}")),
             epoch: 0,
-            held: Vec::new(),
+            owned_partitions: Vec::new(),
         }));
     }
-    Ok(at.into_values().collect())
+    Ok(pools_by_address.into_values().collect())
 }
 
-/// One heartbeat of each member, spread over `length`.
-async fn heartbeat_all(crowds: Vec<MemberPool>, length: Duration) -> Result<Vec<MemberPool>> {
-    let mut living = JoinSet::new();
-    for crowd in crowds {
-        living.spawn(crowd.send_heartbeats(length));
+/// Sends one heartbeat for each member, spread evenly over `duration`.
+async fn heartbeat_all(pools: Vec<MemberPool>, duration: Duration) -> Result<Vec<MemberPool>> {
+    let mut tasks = JoinSet::new();
+    for pool in pools {
+        tasks.spawn(pool.send_heartbeats(duration));
     }
-    let mut crowds = Vec::new();
-    while let Some(lived) = living.join_next().await {
-        crowds.push(lived.context("a member panicked")??);
+    let mut pools = Vec::new();
+    while let Some(result) = tasks.join_next().await {
+        pools.push(result.context("a member panicked")??);
     }
-    Ok(crowds)
+    Ok(pools)
 }
 
 impl MemberPool {
-    async fn send_heartbeats(mut self, length: Duration) -> Result<Self> {
-        let began = Instant::now();
+    async fn send_heartbeats(mut self, duration: Duration) -> Result<Self> {
+        let start = Instant::now();
         let count = u32::try_from(self.members.len().max(1))?;
-        for (place, member) in (0..).zip(&mut self.members) {
-            sleep_until(began + length / count * place).await;
+        for (position, member) in (0..).zip(&mut self.members) {
+            sleep_until(start + duration / count * position).await;
             member.send_heartbeat(&mut self.connection).await?;
         }
-        sleep_until(began + length).await;
+        sleep_until(start + duration).await;
         Ok(self)
     }
 }
@@ -142,7 +151,7 @@ impl Member {
             .with_group_id(self.group.clone().into())
             .with_member_id(self.id.clone())
             .with_member_epoch(self.epoch)
-            .with_topic_partitions(Some(self.held.clone()));
+            .with_topic_partitions(Some(self.owned_partitions.clone()));
         if self.epoch == 0 {
             let topic = StrBytes::from_static_str(TOPIC).into();
             request = request
@@ -153,12 +162,12 @@ impl Member {
         ensure!(response.error_code == 0, "{response:?}");
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment {
-            let held = assignment.topic_partitions.into_iter().map(|topic| {
+            let owned_partitions = assignment.topic_partitions.into_iter().map(|topic| {
                 TopicPartitions::default()
                     .with_topic_id(topic.topic_id)
                     .with_partitions(topic.partitions)
             });
-            self.held = held.collect();
+            self.owned_partitions = owned_partitions.collect();
         }
         Ok(())
     }

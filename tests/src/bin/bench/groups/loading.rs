@@ -15,37 +15,42 @@ use crate::statistics::{median, ms};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const TOPIC: &str = "wide";
-/// Offsets of each group.
+/// Number of committed offsets in each group.
 const PARTITIONS: u32 = 1_000;
 
 pub(super) async fn measure(options: &Options, cluster: &mut Cluster) -> Result<Vec<Figure>> {
     let (rest, admin) = cluster.clients()?;
     admin.create_topic(TOPIC, PARTITIONS, 3, &[]).await?;
-    let groups = format!("/v3/clusters/{}/consumer-groups", admin.cluster_id().await?);
-    commit(cluster, &groups, 0, 1).await?;
-    let with_few = failovers(options, cluster, &rest, &groups).await?;
+    let groups_path = format!("/v3/clusters/{}/consumer-groups", admin.cluster_id().await?);
+    commit(cluster, &groups_path, 0, 1).await?;
+    let one_offset_ms = measure_failovers(options, cluster, &rest, &groups_path).await?;
     let count = options.loaded_groups();
     for group in 0..count {
-        commit(cluster, &groups, group, PARTITIONS).await?;
+        commit(cluster, &groups_path, group, PARTITIONS).await?;
     }
-    let with_all = failovers(options, cluster, &rest, &groups).await?;
-    let what =
-        format!("a killed coordinator to the next one's answer, {count} x {PARTITIONS} offsets");
+    let all_offsets_ms = measure_failovers(options, cluster, &rest, &groups_path).await?;
+    let label = format!(
+        "coordinator kill until offsets can be fetched again, {count} x {PARTITIONS} offsets"
+    );
     Ok(vec![
-        (what.clone(), with_all, "ms"),
-        (format!("{what}: with one offset"), with_few, "ms"),
-        (format!("{what}: ratio"), with_all / with_few, "x"),
+        (label.clone(), all_offsets_ms, "ms"),
+        (format!("{label}: with one offset"), one_offset_ms, "ms"),
+        (
+            format!("{label}: ratio"),
+            all_offsets_ms / one_offset_ms,
+            "x",
+        ),
     ])
 }
 
-async fn commit(cluster: &Cluster, groups: &str, group: u32, partitions: u32) -> Result<()> {
+async fn commit(cluster: &Cluster, groups_path: &str, group: u32, partitions: u32) -> Result<()> {
     let offset =
         |partition| json!({ "topic_name": TOPIC, "partition_id": partition, "next_offset": 0 });
     let data: Vec<Value> = (0..partitions).map(offset).collect();
     let body = json!({ "data": data });
     let broker = cluster.broker_addresses().into_iter().next();
     let broker = broker.context("no broker")?;
-    let url = format!("http://{broker}{groups}/loaded-{group}/offsets");
+    let url = format!("http://{broker}{groups_path}/loaded-{group}/offsets");
     until("a commit", TIMEOUT, async || {
         let put = cluster.http().put(&url).timeout(TIMEOUT).json(&body);
         let status = put.send().await?.status();
@@ -57,13 +62,13 @@ async fn commit(cluster: &Cluster, groups: &str, group: u32, partitions: u32) ->
 
 /// Returns the median milliseconds from killing the coordinator until the offsets can be fetched
 /// again.
-async fn failovers(
+async fn measure_failovers(
     options: &Options,
     cluster: &mut Cluster,
     rest: &Rest,
-    groups: &str,
+    groups_path: &str,
 ) -> Result<f64> {
-    let path = format!("{groups}/loaded-0");
+    let path = format!("{groups_path}/loaded-0");
     let mut times = Vec::new();
     for _ in 0..options.rounds() {
         let group: Value = rest.get(&path).await?.success()?;
@@ -73,13 +78,13 @@ async fn failovers(
             .context("no coordinator")?;
         let coordinator = NodeName::Broker(id.parse()?);
         cluster.kill(coordinator)?;
-        let began = Instant::now();
+        let start = Instant::now();
         until("the next coordinator", TIMEOUT, async || {
             let response: Value = rest.get(&format!("{path}/offsets")).await?.success()?;
             Ok(response["data"].get(0).map(|_| ()))
         })
         .await?;
-        times.push(ms(began.elapsed()));
+        times.push(ms(start.elapsed()));
         cluster.restart(coordinator).await?;
     }
     Ok(median(&times))

@@ -1,4 +1,5 @@
-//! A member's first record, the death of a member, and a hundred members that share a thousand partitions.
+//! Measures the time to a member's first record, reassignment after a session expires, and
+//! rebalances of 100 members that share 1,000 partitions.
 
 use std::time::Duration;
 
@@ -20,60 +21,76 @@ const SESSION: Duration = Duration::from_secs(1);
 /// Session timeout of members that stay idle while others join.
 const LONG_SESSION: Duration = Duration::from_secs(600);
 const READ_WAIT: Duration = Duration::from_secs(10);
-const FEW: u32 = 6;
-const MANY: u32 = 1_000;
+const SMALL_TOPIC_PARTITIONS: u32 = 6;
+const LARGE_TOPIC_PARTITIONS: u32 = 1_000;
 
 pub(super) async fn measure(options: &Options, cluster: &Cluster) -> Result<Vec<Figure>> {
     let (rest, admin) = cluster.clients()?;
-    admin.create_topic("few", FEW, 3, &[]).await?;
+    admin
+        .create_topic("few", SMALL_TOPIC_PARTITIONS, 3, &[])
+        .await?;
     write_one(&rest, "few", 0).await?;
     let mut figures = Vec::new();
-    first_records(options, &rest, &mut figures).await?;
-    deaths(options, &rest, &mut figures).await?;
-    admin.create_topic("many", MANY, 3, &[]).await?;
-    many_members(options, &rest, &mut figures).await?;
+    measure_first_record(options, &rest, &mut figures).await?;
+    measure_session_expiry(options, &rest, &mut figures).await?;
+    admin
+        .create_topic("many", LARGE_TOPIC_PARTITIONS, 3, &[])
+        .await?;
+    measure_large_group(options, &rest, &mut figures).await?;
     Ok(figures)
 }
 
-/// What a request costs that does nothing, in milliseconds.
-async fn bare_request(rounds: usize) -> Result<f64> {
+/// Returns the median latency of a request to the no-op baseline server, in milliseconds.
+async fn baseline_request_ms(rounds: usize) -> Result<f64> {
     let baseline = Baseline::start().await?;
     let mut connection = Connection::open(&baseline.address).await?;
     let request = b"POST /topics/x HTTP/1.1\r\nhost: x\r\ncontent-length: 25\r\n\r\n\
                     {\"records\":[{\"value\":1}]}";
     let mut times = Vec::new();
     for _ in 0..rounds * 20 {
-        let began = Instant::now();
+        let start = Instant::now();
         connection.exchange(request).await?;
-        times.push(ms(began.elapsed()));
+        times.push(ms(start.elapsed()));
     }
     Ok(median(&times))
 }
 
-/// From a lone member's subscription to its first record.
-async fn first_records(options: &Options, rest: &Rest, figures: &mut Vec<Figure>) -> Result<()> {
+/// Measures the time from subscription to the first record in a single-member group.
+async fn measure_first_record(
+    options: &Options,
+    rest: &Rest,
+    figures: &mut Vec<Figure>,
+) -> Result<()> {
     let mut times = Vec::new();
     for round in 0..options.rounds() * 5 {
         let group = format!("lone-{round}");
         let mut member = GroupConsumer::create(rest, &group, "few", "a", SESSION).await?;
-        let began = Instant::now();
+        let start = Instant::now();
         member.subscribe().await?;
         let records = member.read(READ_WAIT).await?;
-        times.push(ms(began.elapsed()));
+        times.push(ms(start.elapsed()));
         anyhow::ensure!(!records.is_empty(), "nothing was read");
         member.leave().await?;
     }
-    let what = "a lone member's subscription to its first record";
-    let bare = bare_request(options.rounds()).await?;
-    let times_bare = median(&times) / bare;
-    figures.push((format!("{what}, median"), median(&times), "ms"));
-    figures.push((format!("{what}, longest"), largest(&times), "ms"));
-    figures.push((format!("{what}, in bare requests"), times_bare, "x"));
+    let label = "subscription to first record in a single-member group";
+    let baseline_ms = baseline_request_ms(options.rounds()).await?;
+    let baseline_ratio = median(&times) / baseline_ms;
+    figures.push((format!("{label}, median"), median(&times), "ms"));
+    figures.push((format!("{label}, longest"), largest(&times), "ms"));
+    figures.push((
+        format!("{label}, relative to a baseline request"),
+        baseline_ratio,
+        "x",
+    ));
     Ok(())
 }
 
 /// Measures how long after a member's session expires its partitions are reassigned.
-async fn deaths(options: &Options, rest: &Rest, figures: &mut Vec<Figure>) -> Result<()> {
+async fn measure_session_expiry(
+    options: &Options,
+    rest: &Rest,
+    figures: &mut Vec<Figure>,
+) -> Result<()> {
     let mut times = Vec::new();
     for round in 0..options.rounds() {
         let group = format!("mortal-{round}");
@@ -84,20 +101,24 @@ async fn deaths(options: &Options, rest: &Rest, figures: &mut Vec<Figure>) -> Re
         let last_heartbeat = Instant::now();
         survivor.read(Duration::ZERO).await?;
         until("the dead member's partitions", TIMEOUT, async || {
-            let has_all = survivor.partitions().await? == usize::try_from(FEW)?;
+            let has_all = survivor.partitions().await? == usize::try_from(SMALL_TOPIC_PARTITIONS)?;
             Ok(has_all.then_some(()))
         })
         .await?;
         times.push(ms(last_heartbeat.elapsed().saturating_sub(SESSION)));
         survivor.leave().await?;
     }
-    let what = "a dead member's partitions with another, after its session".to_owned();
-    figures.push((what, largest(&times), "ms"));
+    let label = "session expiry until the member's partitions are reassigned".to_owned();
+    figures.push((label, largest(&times), "ms"));
     Ok(())
 }
 
 /// Measures the time for one member to join and leave a large group.
-async fn many_members(options: &Options, rest: &Rest, figures: &mut Vec<Figure>) -> Result<()> {
+async fn measure_large_group(
+    options: &Options,
+    rest: &Rest,
+    figures: &mut Vec<Figure>,
+) -> Result<()> {
     let count = options.group_members();
     let mut members = Vec::new();
     for number in 0..count {
@@ -110,21 +131,27 @@ async fn many_members(options: &Options, rest: &Rest, figures: &mut Vec<Figure>)
     for round in 0..options.rounds() {
         let name = format!("late-{round}");
         let late = GroupConsumer::create(rest, "crowd", "many", &name, LONG_SESSION).await?;
-        let began = Instant::now();
+        let start = Instant::now();
         late.subscribe().await?;
-        joins.push(ms(began.elapsed()));
-        anyhow::ensure!(late.partitions().await? > 0, "it has no partitions");
-        let began = Instant::now();
+        joins.push(ms(start.elapsed()));
+        anyhow::ensure!(
+            late.partitions().await? > 0,
+            "the new member has no partitions"
+        );
+        let start = Instant::now();
         late.leave().await?;
-        leaves.push(ms(began.elapsed()));
+        leaves.push(ms(start.elapsed()));
     }
-    let mut held = 0;
+    let mut assigned = 0;
     for member in &members {
-        held += member.partitions().await?;
+        assigned += member.partitions().await?;
     }
-    anyhow::ensure!(held == usize::try_from(MANY)?, "{held} partitions are held");
-    let of = format!("{count} members over {MANY} partitions");
-    figures.push((format!("{of}: another one joins"), median(&joins), "ms"));
-    figures.push((format!("{of}: one leaves"), median(&leaves), "ms"));
+    anyhow::ensure!(
+        assigned == usize::try_from(LARGE_TOPIC_PARTITIONS)?,
+        "{assigned} partitions are assigned"
+    );
+    let label = format!("{count} members over {LARGE_TOPIC_PARTITIONS} partitions");
+    figures.push((format!("{label}: one member joins"), median(&joins), "ms"));
+    figures.push((format!("{label}: one member leaves"), median(&leaves), "ms"));
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Consumer groups: how soon members read, what commits cost, how fast partitions change hands, what idle
-//! members cost, and how long a new coordinator takes to load.
+//! Consumer group benchmarks: time to the first record, commit throughput, rebalance time, the cost
+//! of idle members, and coordinator load time.
 
 mod commits;
 mod idle_members;
@@ -14,16 +14,16 @@ use super::report::Report;
 
 const PART: &str = "groups";
 
-/// What was measured, its value and its unit.
+/// A measurement's label, value and unit.
 type Figure = (String, f64, &'static str);
 
 pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let spec = ClusterSpec::three_and_three().storage(Storage::Disk);
     let cluster = Cluster::start(&spec).await?;
     let measured = async {
-        add(report, members::measure(options, &cluster).await?);
-        add(report, commits::measure(options, &cluster).await?);
-        add(report, idle_members::measure(options, &cluster).await?);
+        add_figures(report, members::measure(options, &cluster).await?);
+        add_figures(report, commits::measure(options, &cluster).await?);
+        add_figures(report, idle_members::measure(options, &cluster).await?);
         Ok::<_, anyhow::Error>(())
     };
     measured.await.with_context(|| cluster.report())?;
@@ -32,12 +32,12 @@ pub(crate) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let spec = spec.broker_setting("offsets.topic.num.partitions", 1);
     let mut cluster = Cluster::start(&spec).await?;
     let loaded = loading::measure(options, &mut cluster).await;
-    add(report, loaded.with_context(|| cluster.report())?);
+    add_figures(report, loaded.with_context(|| cluster.report())?);
     Ok(())
 }
 
-fn add(report: &mut Report, figures: Vec<Figure>) {
-    for (what, value, unit) in figures {
-        report.add(PART, what, value, unit);
+fn add_figures(report: &mut Report, figures: Vec<Figure>) {
+    for (label, value, unit) in figures {
+        report.add(PART, label, value, unit);
     }
 }

@@ -1,4 +1,4 @@
-//! What was seen, as JSON for programs: one object a line, told apart by its `kind`.
+//! Formats inspection events as JSON: one object per line, distinguished by its `kind`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,8 +9,8 @@ use trimaran_commit_log::{
 use trimaran_records::{BatchHeader, Record};
 use trimaran_types::{Offset, PartitionIndex, TopicId};
 
-pub(super) fn json(seen: &InspectEvent<'_>) -> Value {
-    match seen {
+pub(super) fn format_event(event: &InspectEvent<'_>) -> Value {
+    match event {
         InspectEvent::Topic(id) => json!({"kind": "topic", "topic_id": id.to_string()}),
         InspectEvent::Epochs(entries) => {
             let epochs: Vec<Value> = entries
@@ -41,12 +41,12 @@ pub(super) fn json(seen: &InspectEvent<'_>) -> Value {
         InspectEvent::Snapshot { file, producers } => {
             json!({"kind": "snapshot", "file": file, "producers": producers})
         }
-        InspectEvent::Producer(found) => producer(found),
-        InspectEvent::Finding(found) => finding(found),
+        InspectEvent::Producer(state) => producer(state),
+        InspectEvent::Finding(reported) => finding(reported),
     }
 }
 
-/// That a partition, or old files of it, were deleted while it was shown.
+/// Returns the event for a partition that was deleted, or lost old files, during the dump.
 pub(super) fn deleted(dir: &std::path::Path) -> Value {
     json!({"kind": "deleted_meanwhile", "directory": dir})
 }
@@ -73,21 +73,21 @@ fn batch(position: u64, header: &BatchHeader) -> Value {
     })
 }
 
-fn producer(found: &SnapshotProducer) -> Value {
+fn producer(state: &SnapshotProducer) -> Value {
     json!({
         "kind": "producer",
-        "id": found.producer.0,
-        "epoch": found.epoch.0,
-        "last_sequence": found.last_batch.map(|_| found.last_sequence.0),
-        "last_batch_first_offset": found.last_batch.map(|(first, _)| first.0),
-        "last_batch_last_offset": found.last_batch.map(|(_, last)| last.0),
-        "last_timestamp": found.last_timestamp.0,
-        "coordinator_epoch": found.coordinator_epoch,
-        "transaction_first_offset": found.transaction_start.map(|first| first.0),
+        "id": state.producer.0,
+        "epoch": state.epoch.0,
+        "last_sequence": state.last_batch.map(|_| state.last_sequence.0),
+        "last_batch_first_offset": state.last_batch.map(|(first, _)| first.0),
+        "last_batch_last_offset": state.last_batch.map(|(_, last)| last.0),
+        "last_timestamp": state.last_timestamp.0,
+        "coordinator_epoch": state.coordinator_epoch,
+        "transaction_first_offset": state.transaction_start.map(|first| first.0),
     })
 }
 
-/// A record; keys and values are base64, so that every byte arrives.
+/// Formats a record. Keys and values are base64-encoded to preserve every byte.
 pub(super) fn record(record: &Record) -> Value {
     let encoded = |bytes: Option<&[u8]>| bytes.map(|bytes| STANDARD.encode(bytes));
     let headers: Vec<Value> = record
@@ -111,14 +111,14 @@ pub(super) fn unreadable_records(cause: &str) -> Value {
     json!({"kind": "unreadable_records", "cause": cause})
 }
 
-pub(super) fn finding(found: &Finding) -> Value {
+pub(super) fn finding(reported: &Finding) -> Value {
     json!({
         "kind": "finding",
-        "severity": severity(found.severity),
-        "file": found.file,
-        "position": found.position,
-        "offset": found.offset.map(|offset| offset.0),
-        "problem": found.problem.to_string(),
+        "severity": severity(reported.severity),
+        "file": reported.file,
+        "position": reported.position,
+        "offset": reported.offset.map(|offset| offset.0),
+        "problem": reported.problem.to_string(),
     })
 }
 

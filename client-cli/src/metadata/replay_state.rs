@@ -1,4 +1,4 @@
-//! [`Known`]: what the log has told so far, so that a change can be shown as from → to.
+//! [`ReplayState`]: the state replayed from the metadata log so far, so that a change can be shown as old → new.
 
 use std::collections::HashMap;
 
@@ -9,25 +9,27 @@ use trimaran_types::{BrokerId, PartitionIndex, TopicId};
 
 use crate::connection::Connection;
 
-/// Names of topics, leaders and ISRs of partitions. As large as the cluster's metadata, no more.
+/// Topic names, and the leader and ISR of each partition. Its size is bounded by that of the
+/// cluster's metadata.
 #[derive(Debug, Default)]
-pub(super) struct Known {
+pub(super) struct ReplayState {
     topics: HashMap<TopicId, String>,
-    partitions: HashMap<(TopicId, PartitionIndex), PartitionKnown>,
+    partitions: HashMap<(TopicId, PartitionIndex), PartitionLeadership>,
 }
 
-/// What is known of a partition.
+/// The leader and ISR of a partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct PartitionKnown {
+pub(super) struct PartitionLeadership {
     pub(super) leader: Option<BrokerId>,
     pub(super) isr: Vec<BrokerId>,
 }
 
-impl Known {
-    /// Takes the names of the topics that exist; a snapshot may have swallowed their records.
+impl ReplayState {
+    /// Loads the names of the existing topics, because a snapshot may have replaced their records
+    /// in the log.
     ///
-    /// Without an answer the ids do.
-    pub(super) async fn names(&mut self, connection: &Connection) {
+    /// If the request fails, topic ids are shown instead.
+    pub(super) async fn load_topic_names(&mut self, connection: &Connection) {
         if let Ok(topics) = connection.get::<TopicsResponse>(paths::TOPICS, &[]).await {
             let names = topics.topics.into_iter();
             self.topics
@@ -35,25 +37,25 @@ impl Known {
         }
     }
 
-    /// The topic's name, or its id where the name was not seen.
-    pub(super) fn topic(&self, id: TopicId) -> String {
+    /// Returns the topic's name, or its id if the name is unknown.
+    pub(super) fn topic_name(&self, id: TopicId) -> String {
         self.topics
             .get(&id)
             .cloned()
             .unwrap_or_else(|| id.to_string())
     }
 
-    /// What the partition was before the record at hand.
+    /// Returns the partition's state before the current record.
     pub(super) fn partition(
         &self,
         topic: TopicId,
         partition: PartitionIndex,
-    ) -> Option<&PartitionKnown> {
+    ) -> Option<&PartitionLeadership> {
         self.partitions.get(&(topic, partition))
     }
 
-    /// Takes in a record after its text was made.
-    pub(super) fn learn(&mut self, record: &MetadataRecord) {
+    /// Applies a record. Call it after the record has been formatted.
+    pub(super) fn apply(&mut self, record: &MetadataRecord) {
         match record {
             MetadataRecord::Topic(topic) => {
                 self.topics.insert(topic.topic_id, topic.name.to_string());
@@ -64,23 +66,23 @@ impl Known {
                     .retain(|(topic, _), _| *topic != removed.topic_id);
             }
             MetadataRecord::Partition(created) => {
-                let known = PartitionKnown {
+                let leadership = PartitionLeadership {
                     leader: created.leader,
                     isr: created.isr.clone(),
                 };
                 self.partitions
-                    .insert((created.topic_id, created.partition), known);
+                    .insert((created.topic_id, created.partition), leadership);
             }
             MetadataRecord::PartitionChange(change) => {
-                let known = self
+                let leadership = self
                     .partitions
                     .entry((change.topic_id, change.partition))
                     .or_default();
                 if let Some(leader) = change.leader {
-                    known.leader = leader;
+                    leadership.leader = leader;
                 }
                 if let Some(isr) = &change.isr {
-                    known.isr.clone_from(isr);
+                    leadership.isr.clone_from(isr);
                 }
             }
             MetadataRecord::RegisterBroker(_)

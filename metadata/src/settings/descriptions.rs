@@ -4,20 +4,21 @@ use super::topic_setting_by_cluster_name;
 
 /// Returns the description of a topic setting, topic default or broker setting.
 pub fn description(name: &str) -> Option<&'static str> {
-    let of_topics = topic_setting_by_cluster_name(name).map(|setting| setting.name);
-    let name = of_topics.unwrap_or(name);
-    let entry = TEXTS.iter().find(|(setting, _)| *setting == name);
+    let topic_setting_name = topic_setting_by_cluster_name(name).map(|setting| setting.name);
+    let name = topic_setting_name.unwrap_or(name);
+    let entry = DESCRIPTIONS.iter().find(|(setting, _)| *setting == name);
     entry.map(|(_, text)| *text)
 }
 
 #[rustfmt::skip]
-const TEXTS: &[(&str, &str)] = &[
-    // Topics.
+const DESCRIPTIONS: &[(&str, &str)] = &[
+    // Topic settings.
     ("cleanup.policy", "What happens to old segments: 'delete' removes them, 'compact' keeps the last record of each key, an empty list keeps everything."),
-    ("compression.gzip.level", "The compression level of gzip, where compression.type is gzip."),
-    ("compression.lz4.level", "The compression level of lz4, where compression.type is lz4; 9 selects the fast compressor."),
+    ("compression.gzip.level", "The gzip compression level, used if compression.type is gzip."),
+    ("compression.lz4.level", "The lz4 compression level, used if compression.type is lz4; 9 selects the fast \
+         compressor."),
     ("compression.type", "How records are compressed in the log; 'producer' keeps them as they were sent."),
-    ("compression.zstd.level", "The compression level of zstd, where compression.type is zstd."),
+    ("compression.zstd.level", "The zstd compression level, used if compression.type is zstd."),
     ("delete.retention.ms", "How long a compacted topic keeps tombstones."),
     ("errors.deadletterqueue.group.enable", "Whether share groups may use the topic for dead letters; no effect without share groups."),
     ("file.delete.delay.ms", "How long the files of deleted segments stay on the disk."),
@@ -25,36 +26,37 @@ const TEXTS: &[(&str, &str)] = &[
          record is on disk."),
     ("flush.ms", "Maximum time before a log is synced to disk, regardless of the number of records."),
     ("follower.replication.throttled.replicas", "Followers that Kafka's tools mark for throttling; the throttle applies to every replica that a reassignment adds."),
-    ("index.interval.bytes", "Bytes of a log between two entries of its index."),
+    ("index.interval.bytes", "Number of log bytes between consecutive index entries."),
     ("internal.segment.bytes", "Overrides segment.bytes; intended for tests."),
     ("leader.replication.throttled.replicas", "Leaders that Kafka's tools mark for throttling; the throttle applies to every replica that a reassignment adds."),
     ("local.retention.bytes", "Size limit of the local part of a partition; no effect without tiered storage."),
     ("local.retention.ms", "Age limit of the local part of a partition; no effect without tiered storage."),
-    ("max.compaction.lag.ms", "Longest time that a record waits for compaction."),
-    ("max.decompressed.message.bytes", "Largest record that is accepted in a compressed batch, in bytes after decompression."),
-    ("max.message.bytes", "Largest record batch that is accepted, in bytes as it is sent."),
-    ("message.timestamp.after.max.ms", "How far a record's timestamp may lie in the future."),
-    ("message.timestamp.before.max.ms", "How far a record's timestamp may lie in the past."),
-    ("message.timestamp.type", "Whether a record's timestamp is the producer's or that of the append."),
-    ("min.cleanable.dirty.ratio", "The part of a log that must be new before it is compacted."),
-    ("min.compaction.lag.ms", "Shortest time before a record may be compacted."),
-    ("min.insync.replicas", "In-sync replicas that a record sent with acks=all needs to be accepted."),
+    ("max.compaction.lag.ms", "Maximum time that a record waits for compaction."),
+    ("max.decompressed.message.bytes", "Maximum size of a record in a compressed batch, in bytes after decompression."),
+    ("max.message.bytes", "Maximum size of a record batch, in bytes as sent by the producer."),
+    ("message.timestamp.after.max.ms", "How far in the future a record's timestamp may be."),
+    ("message.timestamp.before.max.ms", "How far in the past a record's timestamp may be."),
+    ("message.timestamp.type", "Whether a record's timestamp is the producer's create time or the log append time."),
+    ("min.cleanable.dirty.ratio", "Minimum fraction of a log that must be uncompacted before compaction runs."),
+    ("min.compaction.lag.ms", "Minimum age of a record before it may be compacted."),
+    ("min.insync.replicas", "Minimum number of in-sync replicas required to accept a record sent with acks=all."),
     ("preallocate", "Whether disk space is preallocated for new records, which makes syncs faster."),
-    ("remote.copy.lag.bytes", "Bytes that follow a segment before it is uploaded; no effect without tiered storage."),
+    ("remote.copy.lag.bytes", "Bytes that must be appended after a segment before it is uploaded; no effect without \
+         tiered storage."),
     ("remote.copy.lag.ms", "Age of a segment before it is uploaded; no effect without tiered storage."),
     ("remote.log.copy.disable", "Whether uploads of segments are stopped; no effect without tiered storage."),
     ("remote.log.delete.on.disable", "Whether remote segments are deleted when remote.storage.enable is turned off; no effect without tiered storage."),
     ("remote.storage.enable", "Whether the topic uses tiered storage, which is not supported."),
     ("retention.bytes", "Size of a partition above which its oldest segments are deleted; -1 for no limit."),
     ("retention.ms", "Age above which segments are deleted; -1 for no limit."),
-    ("segment.bytes", "Largest segment of a log."),
-    ("segment.index.bytes", "Largest index of a segment."),
+    ("segment.bytes", "Maximum size of a log segment."),
+    ("segment.index.bytes", "Maximum size of a segment's index."),
     ("segment.jitter.ms", "Maximum random reduction of segment.ms, so that logs do not all roll at once."),
     ("segment.ms", "Time after which a log rolls a new segment, even if the current one is not full."),
     ("unclean.leader.election.enable", "Whether a replica that may be missing acknowledged records can be elected as a last \
          resort, which loses those records."),
-    // Brokers, while they run.
-    ("cordoned.log.dirs", "Log directories that get no new replicas."),
+    // Dynamic broker settings.
+    ("cordoned.log.dirs", "Log directories that are not assigned new replicas."),
     ("default.replication.factor", "Replication factor of a new topic, if none is specified."),
     ("follower.replication.throttled.rate", "Maximum bytes per second that a broker fetches for replicas that a reassignment adds to \
          it."),
@@ -64,65 +66,68 @@ const TEXTS: &[(&str, &str)] = &[
     ("log.cleaner.io.max.bytes.per.second", "Maximum bytes per second that compaction reads and writes."),
     ("num.partitions", "Number of partitions of a new topic, if none is specified."),
     ("producer.id.expiration.ms", "Time after which an idle producer id or idempotency key expires."),
-    // Brokers, from their files.
+    // Static broker settings, which are read from the configuration file.
     ("advertised.listeners.client", "The address advertised to HTTP clients."),
     ("advertised.listeners.inter_node", "The address advertised to other nodes."),
     ("advertised.listeners.kafka", "The address advertised to Kafka clients."),
-    ("allow_insecure", "Whether the broker may listen beyond loopback."),
+    ("allow_insecure", "Whether the broker may listen on non-loopback addresses."),
     ("auto.create.topics.enable", "Whether a topic is created automatically when a Kafka client requests it."),
     ("broker.heartbeat.interval.ms", "How often the broker sends heartbeats to the controllers."),
     ("broker.rack", "The rack of the broker: replicas are spread over racks."),
     ("broker.session.timeout.ms", "Time without a heartbeat after which the controllers fence the broker."),
     ("consumer.instance.timeout.ms", "Time after which an idle HTTP consumer is deleted."),
-    ("controlled.shutdown.timeout.ms", "How long leaderships may take to move away when the broker stops."),
+    ("controlled.shutdown.timeout.ms", "Maximum time to wait for leadership transfers when the broker shuts down."),
     ("controller.quorum.bootstrap.servers", "Controllers that the broker connects to first."),
     ("delete.topic.enable", "Whether topics can be deleted."),
-    ("group.consumer.heartbeat.interval.ms", "How often members of the consumer protocol are to send heartbeats."),
-    ("group.consumer.session.timeout.ms", "Time without a heartbeat after which a member of the consumer protocol leaves its group."),
+    ("group.consumer.heartbeat.interval.ms", "Heartbeat interval for group members that use the consumer protocol."),
+    ("group.consumer.session.timeout.ms", "Time without a heartbeat after which a member that uses the consumer protocol is \
+         removed from its group."),
     ("group.initial.rebalance.delay.ms", "How long the first rebalance of a new group waits for more members."),
     ("group.max.session.timeout.ms", "Maximum session.timeout.ms that a member may request."),
     ("group.max.size", "Maximum number of members in a group."),
     ("group.min.session.timeout.ms", "Minimum session.timeout.ms that a member may request."),
-    ("http.allowed.hosts", "Further host names under which browsers may reach the HTTP listeners."),
+    ("http.allowed.hosts", "Additional host names that browsers may use to reach the HTTP listeners."),
     ("http.allowed.origins", "Origins whose web pages may use the HTTP API."),
-    ("initial.broker.registration.timeout.ms", "How long an earlier run of the broker may block its registration."),
+    ("initial.broker.registration.timeout.ms", "How long a previous incarnation of the broker may block its registration."),
     ("listeners.client", "Where the broker listens for HTTP clients."),
     ("listeners.inter_node", "Where the broker listens for other nodes."),
-    ("listeners.kafka", "Where the broker listens for Kafka's clients."),
-    ("log.cleaner.dedupe.buffer.size", "Memory for the keys of the log that is compacted."),
+    ("listeners.kafka", "Where the broker listens for Kafka clients."),
+    ("log.cleaner.dedupe.buffer.size", "Memory for deduplicating keys during log compaction."),
     ("log.cleaner.enable", "Whether topics with cleanup.policy=compact are compacted."),
     ("log.cleaner.io.buffer.size", "Bytes that compaction reads or writes at once."),
-    ("log.cleaner.threads", "Threads that compact logs."),
+    ("log.cleaner.threads", "Number of log compaction threads."),
     ("log.dirs", "The directories with the broker's data."),
     ("log.initial.task.delay.ms", "Delay between startup and the first retention check."),
     ("log.journal.bytes", "Size of the flush journal of each log directory; 0 for none."),
     ("log.retention.check.interval.ms", "Interval between retention checks."),
-    ("log.scrub.interval.ms", "Time in which every finished segment is verified once."),
+    ("log.scrub.interval.ms", "Period within which every closed segment is verified once."),
     ("log.scrub.io.max.bytes.per.second", "Maximum bytes per second read to verify segments."),
     ("logging.format", "The format of the broker's own log: text or json."),
     ("logging.level", "The level of the broker's own log."),
     ("max.connections", "Maximum number of connections per listener."),
     ("node.id", "The id of the broker."),
-    ("num.network.threads", "Threads that serve connections and own partitions."),
-    ("num.recovery.threads.per.data.dir", "Logs of a directory that are opened at once."),
-    ("offset.metadata.max.bytes", "Longest metadata string of a committed offset."),
+    ("num.network.threads", "Number of threads that serve connections and own partitions."),
+    ("num.recovery.threads.per.data.dir", "Number of logs per log directory that are opened concurrently."),
+    ("offset.metadata.max.bytes", "Maximum size of the metadata string of a committed offset."),
     ("offsets.retention.check.interval.ms", "Interval between checks for expired offsets."),
     ("offsets.retention.minutes", "How long offsets are kept after the last member has left the group."),
-    ("offsets.topic.num.partitions", "Partitions of __consumer_offsets, when it is created."),
-    ("offsets.topic.replication.factor", "Replicas of __consumer_offsets; a topic with fewer gains replicas as brokers appear."),
-    ("offsets.topic.segment.bytes", "Largest segment of __consumer_offsets, when it is created."),
+    ("offsets.topic.num.partitions", "Number of partitions with which __consumer_offsets is created."),
+    ("offsets.topic.replication.factor", "Replication factor of __consumer_offsets; if the topic has fewer replicas, more are \
+         added as brokers join."),
+    ("offsets.topic.segment.bytes", "Segment size with which __consumer_offsets is created."),
     ("queued.append.max.bytes", "Maximum bytes of records awaiting acknowledgement."),
     ("queued.max.request.bytes", "Maximum bytes of requests held in memory."),
     ("queued.max.response.bytes", "Maximum bytes of records waiting to be read by clients."),
     ("replica.fetch.wait.max.ms", "How long a follower's fetch waits for records."),
-    ("replica.lag.bytes.max", "How far an in-sync replica may be behind before appends wait for it."),
-    ("replica.lag.time.max.ms", "How long a replica may be behind before it leaves the ISR."),
+    ("replica.lag.bytes.max", "How many bytes an in-sync replica may lag before appends wait for it."),
+    ("replica.lag.time.max.ms", "How long a replica may lag before it is removed from the ISR."),
     ("request.timeout.ms", "Maximum time that a produce or admin request waits."),
-    ("rest.compat", "The REST proxy whose clients the v2 API expects."),
+    ("rest.compat", "The REST proxy implementation that the v2 API is compatible with."),
     ("transaction.max.timeout.ms", "Maximum transaction.timeout.ms that a producer may request."),
-    ("transaction.state.log.num.partitions", "Partitions of __transaction_state, when it is created."),
-    ("transaction.state.log.replication.factor", "Replicas of __transaction_state; a topic with fewer gains replicas as brokers appear."),
-    ("transaction.state.log.segment.bytes", "Largest segment of __transaction_state, when it is created."),
+    ("transaction.state.log.num.partitions", "Number of partitions with which __transaction_state is created."),
+    ("transaction.state.log.replication.factor", "Replication factor of __transaction_state; if the topic has fewer replicas, more are \
+         added as brokers join."),
+    ("transaction.state.log.segment.bytes", "Segment size with which __transaction_state is created."),
     ("transactional.id.expiration.ms", "Time after which an unused transactional id expires."),
 ];
 
@@ -133,16 +138,16 @@ mod tests {
 
     #[test]
     fn every_setting_is_described_once() {
-        let of_topics = TOPIC_SETTINGS.iter().map(|setting| setting.name);
-        let of_brokers = broker_settings().map(|setting| setting.name);
-        let names = of_topics
-            .chain(of_brokers)
+        let topic_setting_names = TOPIC_SETTINGS.iter().map(|setting| setting.name);
+        let broker_setting_names = broker_settings().map(|setting| setting.name);
+        let names = topic_setting_names
+            .chain(broker_setting_names)
             .chain(STATIC_BROKER_SETTINGS.iter().copied());
         for name in names {
             assert!(description(name).is_some(), "{name} has no description");
         }
-        let mut described: Vec<&str> = TEXTS.iter().map(|(setting, _)| *setting).collect();
+        let mut described: Vec<&str> = DESCRIPTIONS.iter().map(|(setting, _)| *setting).collect();
         described.sort_unstable();
-        assert!(described.windows(2).all(|two| two[0] != two[1]));
+        assert!(described.windows(2).all(|pair| pair[0] != pair[1]));
     }
 }

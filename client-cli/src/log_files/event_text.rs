@@ -1,4 +1,4 @@
-//! What was seen, as lines for people.
+//! Formats inspection events as human-readable lines.
 
 use trimaran_commit_log::{
     CheckpointFile, CleanShutdownFile, Finding, InspectEvent, Severity, SnapshotProducer,
@@ -8,11 +8,11 @@ use trimaran_types::{Offset, PartitionIndex, TopicId};
 
 use crate::output::timestamp;
 
-/// Longest key or value that is shown whole, in bytes.
+/// The length in bytes at which keys and values are truncated for display.
 const SHOWN_BYTES_MAX: usize = 120;
 
-pub(super) fn text(seen: &InspectEvent<'_>) -> String {
-    match seen {
+pub(super) fn format_event(event: &InspectEvent<'_>) -> String {
+    match event {
         InspectEvent::Topic(id) => format!("topic id {id}"),
         InspectEvent::Epochs(entries) => {
             let entries: Vec<String> = entries
@@ -47,8 +47,8 @@ pub(super) fn text(seen: &InspectEvent<'_>) -> String {
         InspectEvent::Snapshot { file, producers } => {
             format!("{}: {producers} producers", file.display())
         }
-        InspectEvent::Producer(found) => producer(found),
-        InspectEvent::Finding(found) => finding(found),
+        InspectEvent::Producer(state) => producer(state),
+        InspectEvent::Finding(reported) => finding(reported),
     }
 }
 
@@ -72,35 +72,35 @@ fn batch(position: u64, header: &BatchHeader) -> String {
             producer.id, producer.epoch, producer.base_sequence
         ));
     }
-    for (is_so, word) in [
+    for (is_set, label) in [
         (header.attributes.is_transactional(), ", transactional"),
         (header.attributes.is_control(), ", control"),
         (header.attributes.has_delete_horizon(), ", delete horizon"),
     ] {
-        if is_so {
-            line.push_str(word);
+        if is_set {
+            line.push_str(label);
         }
     }
     line
 }
 
-fn producer(found: &SnapshotProducer) -> String {
-    let mut line = format!("  producer {} epoch {}", found.producer, found.epoch);
-    if let Some((first, last)) = found.last_batch {
+fn producer(state: &SnapshotProducer) -> String {
+    let mut line = format!("  producer {} epoch {}", state.producer, state.epoch);
+    if let Some((first, last)) = state.last_batch {
         line.push_str(&format!(
             ", last batch at offsets {first}-{last} up to sequence {}",
-            found.last_sequence
+            state.last_sequence
         ));
     }
-    if let Some(first) = found.transaction_start {
+    if let Some(first) = state.transaction_start {
         line.push_str(&format!(", open transaction from offset {first}"));
     }
-    if let Some(epoch) = found.coordinator_epoch {
+    if let Some(epoch) = state.coordinator_epoch {
         line.push_str(&format!(", coordinator epoch {epoch}"));
     }
     line.push_str(&format!(
-        ", last heard of {}",
-        timestamp(Some(found.last_timestamp))
+        ", last timestamp {}",
+        timestamp(Some(state.last_timestamp))
     ));
     line
 }
@@ -114,14 +114,14 @@ pub(super) fn record(record: &Record) -> String {
         "    {}: {} key {} value {}{headers}",
         record.offset,
         timestamp(Some(record.timestamp)),
-        bytes(record.key.as_deref()),
-        bytes(record.value.as_deref()),
+        quote_bytes(record.key.as_deref()),
+        quote_bytes(record.value.as_deref()),
     )
 }
 
-/// Bytes as quoted text with escapes, shortened.
-fn bytes(bytes: Option<&[u8]>) -> String {
-    let Some(bytes) = bytes else {
+/// Formats bytes as quoted, escaped text, truncating long values.
+fn quote_bytes(quote_bytes: Option<&[u8]>) -> String {
+    let Some(bytes) = quote_bytes else {
         return "null".to_owned();
     };
     match bytes.get(..SHOWN_BYTES_MAX) {
@@ -130,18 +130,18 @@ fn bytes(bytes: Option<&[u8]>) -> String {
     }
 }
 
-pub(super) fn finding(found: &Finding) -> String {
-    let position = found
+pub(super) fn finding(reported: &Finding) -> String {
+    let position = reported
         .position
         .map_or_else(String::new, |position| format!(" at {position}"));
-    let offset = found
+    let offset = reported
         .offset
         .map_or_else(String::new, |offset| format!(", offset {offset}"));
     format!(
         "{}: {}{position}{offset}: {}",
-        severity(found.severity),
-        found.file.display(),
-        found.problem
+        severity(reported.severity),
+        reported.file.display(),
+        reported.problem
     )
 }
 
@@ -157,7 +157,7 @@ pub(super) const fn severity(severity: Severity) -> &'static str {
 pub(super) fn clean_shutdown(file: &CleanShutdownFile) -> String {
     let name = file.path.display();
     match file.marker.map(|mark| mark.broker_epoch) {
-        None => format!("{name}: damaged, taken for no mark of a clean shutdown"),
+        None => format!("{name}: damaged, treated as an unclean shutdown"),
         Some(None) => format!("{name}: closed cleanly"),
         Some(Some(epoch)) => format!("{name}: closed cleanly in broker epoch {epoch}"),
     }
@@ -175,7 +175,7 @@ pub(super) fn flushed_ends(ends: &[(TopicId, PartitionIndex, Offset)]) -> String
 
 pub(super) fn checkpoint(file: &CheckpointFile) -> String {
     let Some(offsets) = &file.offsets else {
-        return format!("{}: damaged, taken for empty", file.path.display());
+        return format!("{}: damaged, treated as empty", file.path.display());
     };
     let mut text = format!("{}: {} partitions", file.path.display(), offsets.len());
     for (partition, offset) in offsets {
@@ -190,9 +190,9 @@ mod tests {
 
     #[test]
     fn bytes_are_quoted_escaped_and_shortened() {
-        assert_eq!(bytes(None), "null");
-        assert_eq!(bytes(Some(b"a\"\n\xff")), r#""a\"\n\xff""#);
-        let long = bytes(Some(&[b'x'; 500]));
+        assert_eq!(quote_bytes(None), "null");
+        assert_eq!(quote_bytes(Some(b"a\"\n\xff")), r#""a\"\n\xff""#);
+        let long = quote_bytes(Some(&[b'x'; 500]));
         assert!(long.ends_with("x\"... (500 bytes)"), "{long}");
         assert!(long.len() < 150);
     }

@@ -8,7 +8,7 @@ const PROBLEM_BYTES_MAX: usize = 1_000;
 /// A broker's metadata progress, according to its heartbeats.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MetadataProgress {
-    /// An end of the log that it has not reached yet, and when that was the end.
+    /// A log end offset that the broker has not reached yet, and the time at which it was observed.
     awaited: Option<(MetadataOffset, MonotonicTime)>,
     problem: Option<String>,
 }
@@ -25,7 +25,8 @@ impl MetadataProgress {
     ) {
         self.awaited = match self.awaited {
             _ if reached >= log_end => None,
-            // The log may grow for ever: what counts is for how long one record is missing.
+            // The log can grow continuously, so measure how long one particular record has been
+            // missing.
             Some((end, since)) if reached < end => Some((end, since)),
             _ => Some((log_end, now)),
         };
@@ -35,7 +36,7 @@ impl MetadataProgress {
         });
     }
 
-    /// For how long at least it has lacked a committed record.
+    /// Returns a lower bound on how long the broker has been missing a committed record.
     pub(super) fn lag_ms(&self, now: MonotonicTime) -> Option<u64> {
         self.awaited.map(|(_, since)| now.ms_since(since))
     }
@@ -51,35 +52,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lag_is_as_old_as_the_oldest_missing_record_known() {
-        let mut following = MetadataProgress::default();
+    fn lag_is_the_age_of_the_oldest_known_missing_record() {
+        let mut progress = MetadataProgress::default();
         let mut lag_after = |reached, log_end, now| {
             let (reached, log_end) = (MetadataOffset(reached), MetadataOffset(log_end));
-            following.update(reached, log_end, None, MonotonicTime(now));
-            following.lag_ms(MonotonicTime(now))
+            progress.update(reached, log_end, None, MonotonicTime(now));
+            progress.lag_ms(MonotonicTime(now))
         };
         assert_eq!(lag_after(7, 7, 0), None);
         assert_eq!(lag_after(7, 9, 100), Some(0));
         assert_eq!(
             lag_after(8, 20, 400),
             Some(300),
-            "record 8 is missing still"
+            "record 8 is still missing"
         );
         assert_eq!(
             lag_after(9, 30, 500),
             Some(0),
-            "it moves, behind a log that grows"
+            "the lag resets when the broker makes progress in a growing log"
         );
         assert_eq!(lag_after(30, 30, 600), None);
     }
 
     #[test]
-    fn a_problem_is_kept_in_bounds_until_the_next_heartbeat() {
-        let mut following = MetadataProgress::default();
+    fn problem_is_truncated_and_cleared_by_the_next_heartbeat() {
+        let mut progress = MetadataProgress::default();
         let (end, now) = (MetadataOffset(1), MonotonicTime(0));
-        following.update(end, end, Some(&"ö".repeat(PROBLEM_BYTES_MAX)), now);
-        assert_eq!(following.problem().map(str::len), Some(PROBLEM_BYTES_MAX));
-        following.update(end, end, None, now);
-        assert_eq!(following.problem(), None);
+        progress.update(end, end, Some(&"ö".repeat(PROBLEM_BYTES_MAX)), now);
+        assert_eq!(progress.problem().map(str::len), Some(PROBLEM_BYTES_MAX));
+        progress.update(end, end, None, now);
+        assert_eq!(progress.problem(), None);
     }
 }

@@ -8,32 +8,32 @@ use tempfile::TempDir;
 use super::Storage;
 use super::binaries::disk_tmp_dir;
 
-/// Linux's file system in memory, present on nearly every machine.
-const MEMORY_FOLDER: &str = "/dev/shm";
+/// The tmpfs mount that nearly every Linux machine has.
+const TMPFS_DIR: &str = "/dev/shm";
 
-/// Removed when dropped, unless it was kept.
+/// A temporary directory that is deleted on drop unless `keep` was called.
 #[derive(Debug)]
 pub(super) struct RunDirectory {
-    folder: Option<TempDir>,
+    temp_dir: Option<TempDir>,
     path: PathBuf,
 }
 
 impl RunDirectory {
     pub(super) fn create(storage: Storage) -> Result<Self> {
-        let memory = Path::new(MEMORY_FOLDER);
+        let memory = Path::new(TMPFS_DIR);
         let parent = match storage {
             Storage::Memory if memory.is_dir() => memory.to_owned(),
             Storage::Memory | Storage::Disk => disk_tmp_dir()?,
         };
         std::fs::create_dir_all(&parent)
             .with_context(|| format!("cannot create {}", parent.display()))?;
-        let folder = tempfile::Builder::new()
+        let temp_dir = tempfile::Builder::new()
             .prefix("trimaran-test-")
             .tempdir_in(&parent)
-            .with_context(|| format!("cannot create a folder in {}", parent.display()))?;
-        let path = folder.path().to_owned();
+            .with_context(|| format!("cannot create a directory in {}", parent.display()))?;
+        let path = temp_dir.path().to_owned();
         Ok(Self {
-            folder: Some(folder),
+            temp_dir: Some(temp_dir),
             path,
         })
     }
@@ -44,8 +44,8 @@ impl RunDirectory {
 
     /// Prevents the directory from being deleted on drop.
     pub(super) fn keep(&mut self) {
-        if let Some(folder) = self.folder.take() {
-            self.path = folder.keep();
+        if let Some(temp_dir) = self.temp_dir.take() {
+            self.path = temp_dir.keep();
         }
     }
 }

@@ -8,7 +8,7 @@ use trimaran_types::TopicIdPartition;
 use super::pair::{ONE, Pair, TWO, read_all};
 use crate::partition::PartitionRole;
 
-/// Broker 1 is stopped cleanly with the logs of `bad`, which has the record "a", and of `good`.
+/// Creates the topics `bad` (with the record "a") and `good`, then stops broker 1 cleanly.
 async fn stopped_with_two_logs() -> (Pair, TopicIdPartition) {
     let mut pair = Pair::start().await;
     let bad = pair.create("bad", &[ONE, TWO], &[ONE, TWO]).await;
@@ -19,12 +19,12 @@ async fn stopped_with_two_logs() -> (Pair, TopicIdPartition) {
     (pair, bad)
 }
 
-/// The other broker leads alone, and this one is let in again with all that it holds.
-async fn comes_back_whole(pair: &Pair, bad: TopicIdPartition) {
+/// Makes broker 2 the only ISR member, and checks that broker 1 rejoins with all records.
+async fn assert_rejoins_with_all_records(pair: &Pair, bad: TopicIdPartition) {
     pair.set_isr(bad, TWO, &[TWO]);
     pair.until_isr(bad, &[TWO, ONE]).await;
-    let held = read_all(&pair.broker(ONE).replicas.get(bad).unwrap());
-    assert_eq!(held, ["a"]);
+    let records = read_all(&pair.broker(ONE).replicas.get(bad).unwrap());
+    assert_eq!(records, ["a"]);
 }
 
 async fn until_removed(pair: &Pair) {
@@ -35,25 +35,27 @@ async fn until_removed(pair: &Pair) {
 }
 
 #[tokio::test]
-async fn a_topic_that_went_while_the_broker_was_down_is_deleted_at_its_start() {
+async fn topic_deleted_during_downtime_is_removed_at_startup() {
     let mut pair = Pair::start().await;
-    let kept = pair.create("kept", &[ONE, TWO], &[ONE, TWO]).await;
-    let gone = pair.create("gone", &[ONE, TWO], &[ONE, TWO]).await;
-    pair.append(ONE, gone, "b").await.unwrap();
-    pair.append(ONE, kept, "a").await.unwrap();
-    pair.removed = BTreeSet::from([gone.topic_id]);
+    let surviving = pair.create("kept", &[ONE, TWO], &[ONE, TWO]).await;
+    let deleted = pair.create("gone", &[ONE, TWO], &[ONE, TWO]).await;
+    pair.append(ONE, deleted, "b").await.unwrap();
+    pair.append(ONE, surviving, "a").await.unwrap();
+    pair.removed = BTreeSet::from([deleted.topic_id]);
     pair.crash(ONE).await;
-    pair.delete(gone);
-    let again = pair.create_without_waiting("gone", &[ONE, TWO]);
+    pair.delete(deleted);
+    let recreated = pair.create_without_waiting("gone", &[ONE, TWO]);
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.ended, report.strays), (1, 1, 0));
     assert_eq!(pair.stray_directories(ONE), 0);
     until_removed(&pair).await;
-    pair.until(ONE, again, |status| status.role == PartitionRole::Leader)
-        .await;
-    pair.append(ONE, again, "c").await.unwrap();
-    let held = read_all(&pair.broker(ONE).replicas.get(again).unwrap());
-    assert_eq!(held, ["c"]);
+    pair.until(ONE, recreated, |status| {
+        status.role == PartitionRole::Leader
+    })
+    .await;
+    pair.append(ONE, recreated, "c").await.unwrap();
+    let records = read_all(&pair.broker(ONE).replicas.get(recreated).unwrap());
+    assert_eq!(records, ["c"]);
 }
 
 #[tokio::test]
@@ -84,8 +86,8 @@ async fn topic_in_the_image_is_never_deleted() {
     pair.removed = BTreeSet::from([id.topic_id]);
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.ended, report.strays), (1, 0, 0));
-    let held = read_all(&pair.broker(ONE).replicas.get(id).unwrap());
-    assert_eq!(held, ["a"]);
+    let records = read_all(&pair.broker(ONE).replicas.get(id).unwrap());
+    assert_eq!(records, ["a"]);
 }
 
 #[tokio::test]
@@ -93,13 +95,13 @@ async fn corrupt_topic_id_takes_only_its_replica_offline() {
     let damages: [&[u8]; 3] = [
         b"version: 0\ntopic_id: \xff\n",
         b"nonsense",
-        // Another topic's id, as one flipped bit may make it.
+        // A valid id of another topic, which a single flipped bit can produce.
         b"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAg\n",
     ];
     for damage in damages {
         let (mut pair, bad) = stopped_with_two_logs().await;
-        let note = pair.log_dir(ONE, "bad-0").join("partition.metadata");
-        std::fs::write(note, damage).unwrap();
+        let metadata_file = pair.log_dir(ONE, "bad-0").join("partition.metadata");
+        std::fs::write(metadata_file, damage).unwrap();
         let report = pair.restart(ONE).await;
         assert_eq!(
             (report.opened, report.out_of_service, report.strays),
@@ -110,18 +112,18 @@ async fn corrupt_topic_id_takes_only_its_replica_offline() {
         assert!(pair.broker(ONE).replicas.failed_dirs().borrow().is_empty());
         // It may have the only copy of some records, so it is not replaced.
         assert!(pair.broker(ONE).replicas.get(bad).is_none());
-        comes_back_whole(&pair, bad).await;
+        assert_rejoins_with_all_records(&pair, bad).await;
         assert_eq!(pair.dirs_ending_in(ONE, "-damaged").len(), 1);
     }
 }
 
 #[tokio::test]
-async fn a_file_in_the_place_of_a_log_takes_only_its_replica_out() {
+async fn file_at_a_log_path_takes_only_its_replica_offline() {
     let (mut pair, bad) = stopped_with_two_logs().await;
-    pair.lose(ONE, "bad-0");
+    pair.delete_log_dir(ONE, "bad-0");
     std::fs::write(pair.log_dir(ONE, "bad-0"), b"?").unwrap();
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.out_of_service), (1, 1));
     pair.until_out_of_service(ONE, &["bad-0"]).await;
-    comes_back_whole(&pair, bad).await;
+    assert_rejoins_with_all_records(&pair, bad).await;
 }
