@@ -5,6 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 use trimaran_types::{MonotonicTime, Timestamp};
 
+const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
 /// Provides monotonic milliseconds since its creation, and wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
@@ -25,10 +27,9 @@ impl Clock {
         MonotonicTime(u64::try_from(elapsed).unwrap_or(u64::MAX))
     }
 
-    /// Converts `at` to a Tokio instant, capped at one year after the clock's start.
+    /// Converts `at` to a Tokio instant, capped at one year from now.
     pub fn instant(&self, at: MonotonicTime) -> Instant {
-        const OFFSET_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-        let offset = Duration::from_millis(at.0).min(OFFSET_MAX);
+        let offset = Duration::from_millis(at.0).min(self.origin.elapsed() + YEAR);
         self.origin.checked_add(offset).unwrap_or(self.origin)
     }
 
@@ -38,5 +39,22 @@ impl Clock {
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
         Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn deadlines_stay_in_the_future_after_years_of_uptime() {
+        let clock = Clock::start();
+        tokio::time::advance(2 * YEAR).await;
+        let deadline = clock.instant(MonotonicTime(clock.now().0 + 500));
+        assert_eq!(deadline - Instant::now(), Duration::from_millis(500));
+        assert_eq!(
+            clock.instant(MonotonicTime(u64::MAX)) - Instant::now(),
+            YEAR
+        );
     }
 }

@@ -145,21 +145,20 @@ impl Replicas {
         let total = to_open.values().map(Vec::len).sum();
         progress.send_replace(OpenProgress { done: 0, total });
         // Open all directories in parallel, each with its own concurrency limit.
-        let mut opening: futures_util::stream::SelectAll<_> =
-            to_open
-                .into_iter()
-                .map(|(id, to_open)| {
-                    let opening = to_open
-                        .into_iter()
-                        .map(move |to_open| (id, Arc::clone(self), to_open));
-                    futures_util::stream::iter(opening)
+        let mut opening: futures_util::stream::SelectAll<_> = to_open
+            .into_iter()
+            .map(|(id, to_open)| {
+                let opening = to_open
+                    .into_iter()
+                    .map(move |to_open| (id, Arc::clone(self), to_open));
+                futures_util::stream::iter(opening)
                         .map(|(id, replicas, to_open)| async move {
                             replicas.open_one(id, to_open).await
                         })
                         .buffer_unordered(concurrency.max(1))
                         .boxed()
-                })
-                .collect();
+            })
+            .collect();
         let mut logged_tenths = 0;
         for done in 1.. {
             let Some(opened) = opening.next().await else {
