@@ -221,14 +221,14 @@ async fn search(address: String, partitions: Vec<i32>) -> Result<Vec<i16>> {
 }
 
 async fn list_offsets(address: &str, partitions: &[i32], timestamp: i64) -> Result<Vec<i16>> {
-    let partitions = partitions.iter().map(|partition| {
+    let queries = partitions.iter().map(|partition| {
         ListOffsetsPartition::default()
             .with_partition_index(*partition)
             .with_timestamp(timestamp)
     });
     let topic = ListOffsetsTopic::default()
         .with_name(topic_name())
-        .with_partitions(partitions.collect());
+        .with_partitions(queries.collect());
     let request = ListOffsetsRequest::default()
         .with_replica_id((-1).into())
         .with_topics(vec![topic]);
@@ -236,9 +236,11 @@ async fn list_offsets(address: &str, partitions: &[i32], timestamp: i64) -> Resu
         .await?
         .call(7, &request)
         .await?;
-    Ok(response.topics[0]
-        .partitions
-        .iter()
-        .map(|it| it.error_code)
-        .collect())
+    // The response need not list the partitions in the order of the request.
+    let results = &response.topics[0].partitions;
+    let error_code = |partition: &i32| {
+        let result = results.iter().find(|it| it.partition_index == *partition);
+        Ok(result.context("a partition is missing")?.error_code)
+    };
+    partitions.iter().map(error_code).collect()
 }

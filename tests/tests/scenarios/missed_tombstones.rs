@@ -178,6 +178,15 @@ async fn check_as_leader(cluster: &Cluster, expected: &[&str]) -> Result<()> {
     admin.reassign(TOPIC, 0, &[LATE]).await?;
     admin.wait_for_replicas(TOPIC, 0, &[LATE], TIMEOUT).await?;
     produce(cluster, "last", Some("1")).await?;
+    // With `delete.retention.ms=0`, the new leader can purge a tombstone between two pages of a read.
+    // A replica that never received the tombstone fails every attempt.
+    until("the expected keys", TIMEOUT, async || {
+        check_keys(cluster, expected).await.map(Some)
+    })
+    .await
+}
+
+async fn check_keys(cluster: &Cluster, expected: &[&str]) -> Result<()> {
     let address = cluster.node(NodeName::Broker(LATE))?.address();
     let (mut keys, mut offset) = (BTreeSet::new(), 0);
     while !keys.remove("last") {

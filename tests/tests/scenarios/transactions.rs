@@ -312,13 +312,14 @@ async fn copy_while_brokers_die(cluster: &mut Cluster) -> Result<()> {
         cluster.restart(victim).await?;
         tokio::try_join!(new.produce_until(whole), old.produce_until(whole))?;
     }
+    let (_, admin) = cluster.clients()?;
+    let cluster_id = admin.cluster_id().await?;
     for id in 1..=3 {
         cluster.kill(NodeName::Controller(id))?;
     }
-    until("the end of the leaders' leases", TIMEOUT, async || {
-        Ok(latest_offset(cluster, 0).await.err().map(drop))
-    })
-    .await?;
+    // A broker retries an admin request for longer than any lease lasts.
+    let creation = admin.try_create(&cluster_id, "never", 1, 1, &[]).await?;
+    ensure!(!creation.is_success(), "{creation}");
     end += 120;
     tokio::try_join!(new.produce_until(end), old.produce_until(end))?;
     cluster.restart_all().await?;
