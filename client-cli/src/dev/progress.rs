@@ -1,17 +1,22 @@
-//! [`Progress`]: shows start-up progress on standard error, as spinners on a terminal and otherwise as one line per change.
+//! [`Progress`]: shows start-up progress on standard error, as spinners on a terminal.
+//! Without a terminal it prints one line per change, and only if the start is slow.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::node_name::NodeName;
 use super::node_view::{NodeState, NodeView};
 
+/// Without a terminal, a start that finishes within this time prints no progress.
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
+
 /// Shows the start-up progress of the nodes, and clears it when dropped.
 #[derive(Debug)]
 pub(super) struct Progress {
+    started: Instant,
     bars: MultiProgress,
     by_node: BTreeMap<NodeName, ProgressBar>,
     last_shown: BTreeMap<NodeName, String>,
@@ -21,6 +26,7 @@ impl Progress {
     pub(super) fn start() -> Self {
         let bars = MultiProgress::with_draw_target(ProgressDrawTarget::stderr());
         Self {
+            started: Instant::now(),
             bars,
             by_node: BTreeMap::new(),
             last_shown: BTreeMap::new(),
@@ -29,6 +35,9 @@ impl Progress {
 
     /// Shows state changes, skipping nodes that were already ready at the first call.
     pub(super) fn show(&mut self, views: &[NodeView]) {
+        if self.bars.is_hidden() && self.started.elapsed() < QUIET_PERIOD {
+            return;
+        }
         let is_first = self.last_shown.is_empty();
         for view in views {
             let text = text(view);
