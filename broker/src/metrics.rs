@@ -16,7 +16,7 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
+use prometheus_client::registry::{Metric, Registry};
 
 pub use sync_times::SyncTimes;
 
@@ -24,6 +24,34 @@ pub use sync_times::SyncTimes;
 struct RequestLabels {
     route: String,
     status: u16,
+}
+
+/// Gauges that are also exported under the name that an earlier release gave them.
+const DEPRECATED_NAMES: &[(&str, &str)] = &[
+    ("damaged_logs", "damaged_logs_kept"),
+    ("heartbeat_successful", "heartbeat_answered"),
+    (
+        "log_dir_replicas_failed_to_open",
+        "log_dir_replicas_not_made",
+    ),
+    (
+        "log_dir_replicas_out_of_space",
+        "log_dir_replicas_lacking_room",
+    ),
+    ("replicas_rebuilt", "replicas_begun_anew"),
+    ("stray_logs", "stray_logs_kept"),
+];
+
+/// Registers a gauge under its name and, if it has one, under its deprecated name.
+fn register_gauge(registry: &mut Registry, name: &str, help: &str, gauge: impl Metric + Clone) {
+    if let Some((_, deprecated)) = DEPRECATED_NAMES
+        .iter()
+        .find(|(current, _)| *current == name)
+    {
+        let help = format!("Deprecated name of trimaran_broker_{name}");
+        registry.register(*deprecated, help, gauge.clone());
+    }
+    registry.register(name, help, gauge);
 }
 
 /// One value of the broker's state: name, help, value.
@@ -111,7 +139,7 @@ impl Metrics {
             family.get_or_create(&DirLabels { dir }).set(value);
         }
         for ((name, help), family) in families {
-            registry.register(name, help, family);
+            register_gauge(registry, name, help, family);
         }
     }
 
@@ -155,7 +183,7 @@ impl Metrics {
         for (name, help, value) in observed.unwrap_or_default() {
             let gauge: Gauge<u64, AtomicU64> = Gauge::default();
             gauge.set(value);
-            registry.register(name, help, gauge);
+            register_gauge(registry, name, help, gauge);
         }
         self.register_dirs(registry);
         let mut text = String::new();

@@ -265,7 +265,7 @@ async fn only_health_checks_are_served_before_the_broker_is_ready() {
     let broker = TestBroker::serving();
     assert_eq!(
         broker.get("/readyz").await.json(),
-        json!({"ready":true,"reasons":[],"warnings":[],"replicas_out_of_service":[],"replicas_out_of_service_reasons":[],"replicas_lacking_room":[],"stray_logs_kept":0,"log_dirs":[]})
+        json!({"ready":true,"reasons":[],"warnings":[],"replicas_out_of_service":[],"replicas_out_of_service_reasons":[],"replicas_out_of_space":[],"stray_logs":0,"replicas_lacking_room":[],"stray_logs_kept":0,"log_dirs":[]})
     );
     broker.get("/topics").await;
     let metrics = broker.get("/metrics").await.text;

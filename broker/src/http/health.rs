@@ -33,9 +33,12 @@ pub(super) async fn readyz(State(app): State<Arc<App>>) -> Response {
         "warnings": warnings,
         "replicas_out_of_service": out_of_service.names,
         "replicas_out_of_service_reasons": out_of_service.reasons,
+        "replicas_out_of_space": out_of_service.lacking_space,
+        "stray_logs": out_of_service.strays_kept,
+        "log_dirs": dirs.iter().map(log_dir_json).collect::<Vec<_>>(),
+        // Deprecated names, which programs written for earlier releases read.
         "replicas_lacking_room": out_of_service.lacking_space,
         "stray_logs_kept": out_of_service.strays_kept,
-        "log_dirs": dirs.iter().map(log_dir_json).collect::<Vec<_>>(),
     });
     (status, Json(body)).into_response()
 }
@@ -47,6 +50,9 @@ fn log_dir_json(dir: &DataDirStatus) -> serde_json::Value {
         "state": dir.state(),
         "failure": dir.failure,
         "replicas": dir.replicas,
+        "replicas_out_of_space": dir.lacking_space,
+        "replicas_failed_to_open": dir.unopened,
+        // Deprecated names, which programs written for earlier releases read.
         "replicas_lacking_room": dir.lacking_space,
         "replicas_not_made": dir.unopened,
     })

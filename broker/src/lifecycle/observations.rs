@@ -66,12 +66,12 @@ pub(super) fn dir_observations(replicas: &Replicas) -> Vec<DirObservation> {
                 dir.replicas,
             ),
             (
-                "log_dir_replicas_lacking_room",
+                "log_dir_replicas_out_of_space",
                 "Replicas in the log directory that reject appends because the disk is full",
                 dir.lacking_space,
             ),
             (
-                "log_dir_replicas_not_made",
+                "log_dir_replicas_failed_to_open",
                 "Replicas in the log directory that could not be opened: raise ulimit -n above the \
                  partitions in use plus max.connections",
                 dir.unopened,
@@ -96,7 +96,7 @@ impl MetricSources {
                 u64::from(state.is_fenced),
             ),
             (
-                "heartbeat_answered",
+                "heartbeat_successful",
                 "1 if the last heartbeat succeeded",
                 u64::from(state.is_connected),
             ),
@@ -159,7 +159,7 @@ impl MetricSources {
     fn damage(&self) -> [Observation; 4] {
         [
             (
-                "stray_logs_kept",
+                "stray_logs",
                 "Directories that end in -stray: logs that no committed metadata explains",
                 self.replicas.dirs().strays_kept(),
             ),
@@ -169,12 +169,12 @@ impl MetricSources {
                 self.replicas.damaged_replicas() as u64,
             ),
             (
-                "replicas_begun_anew",
+                "replicas_rebuilt",
                 "Corrupt replicas that were rebuilt from their leaders since start-up",
                 self.replicas.recreated_replicas(),
             ),
             (
-                "damaged_logs_kept",
+                "damaged_logs",
                 "Directories that end in -damaged, to be deleted when their partitions are in \
                  sync",
                 self.replicas.dirs().damaged_logs_kept(),

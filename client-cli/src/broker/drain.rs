@@ -94,7 +94,7 @@ async fn outgoing_partitions(
     connection: &Connection,
     broker: BrokerId,
 ) -> Result<Vec<TopicPartition>> {
-    let moves = reassign::under_way(connection).await?.into_iter();
+    let moves = reassign::fetch_reassignments(connection).await?.into_iter();
     let leaving = moves.filter(|reassignment| removes_broker(reassignment, broker));
     let partition = |reassignment: ReassignmentData| TopicPartition {
         topic: reassignment.topic_name,

@@ -70,7 +70,7 @@ impl ExplainCommand {
                 explanation
             }
             Self::Reassignment { partition: name } => {
-                let moves = reassign::under_way(connection).await?;
+                let moves = reassign::fetch_reassignments(connection).await?;
                 let progress = moves
                     .iter()
                     .find(|it| it.topic_name == name.topic && it.partition_id == name.partition);

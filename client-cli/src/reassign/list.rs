@@ -10,7 +10,7 @@ use crate::failure::Result;
 use crate::output::{list, table};
 
 /// Fetches all ongoing reassignments.
-pub(crate) async fn all(connection: &Connection) -> Result<Vec<ReassignmentData>> {
+pub(crate) async fn fetch_reassignments(connection: &Connection) -> Result<Vec<ReassignmentData>> {
     let cluster_id = connection.cluster_id().await?;
     let path = format!("v3/clusters/{cluster_id}/topics/-/partitions/-/reassignment");
     let moves: ResourceList<ReassignmentData> = connection.get(&path, &[]).await?;

@@ -12,7 +12,7 @@ use trimaran_types::{BrokerId, TopicPartition};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, list as listed};
-pub(crate) use list::all as under_way;
+pub(crate) use list::fetch_reassignments;
 pub(crate) use partition_name::partition_name;
 
 /// Reassign a partition, or manage ongoing reassignments.
@@ -67,9 +67,10 @@ enum ReassignCommand {
 impl ReassignArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         match (self.command, self.begin) {
-            (Some(ReassignCommand::List), _) => {
-                printer.result(&list::all(connection).await?, |moves| list::text(moves))
-            }
+            (Some(ReassignCommand::List), _) => printer
+                .result(&fetch_reassignments(connection).await?, |moves| {
+                    list::text(moves)
+                }),
             (Some(ReassignCommand::Cancel { partition }), _) => {
                 cancel(connection, &partition).await?;
                 printer.result(&json!({ "cancelled": partition.to_string() }), |_| {

@@ -49,7 +49,7 @@ pub(crate) async fn wait_for_reassignments(
 ) -> Result {
     let bar = progress_bar(count);
     loop {
-        let mut moving = with_retries(|| reassign::under_way(connection)).await?;
+        let mut moving = with_retries(|| reassign::fetch_reassignments(connection)).await?;
         moving.retain(&is_tracked);
         let completed = count.saturating_sub(moving.len());
         bar.set_position(u64::try_from(completed).unwrap_or(u64::MAX));

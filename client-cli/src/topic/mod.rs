@@ -17,7 +17,7 @@ pub(crate) use delete::delete;
 pub(crate) use delete_records::DeleteRecordsArguments;
 pub(crate) use describe::{DescribeArguments, describe, describe_created, text as description};
 
-use crate::config::{ConfigResource, warning as beyond_bounds};
+use crate::config::{ConfigResource, warning as setting_warning};
 use crate::connection::Connection;
 use crate::failure::Result;
 use crate::output::{Printer, notice};
@@ -63,7 +63,7 @@ impl TopicCommand {
                     let settings = owner.settings(connection).await?;
                     settings
                         .iter()
-                        .filter_map(beyond_bounds)
+                        .filter_map(setting_warning)
                         .for_each(|it| notice(&it));
                 }
                 printer.result(&created, description)

@@ -25,9 +25,7 @@ use crate::consumer;
 use crate::groups::{Changes, Groups};
 use crate::records::Record;
 use crate::timers::{Timer, Timers};
-use crate::{
-    Context, CoordinatorSettings, Decision, GroupId, MemberId, SkippedRecord, offsets as forgetting,
-};
+use crate::{Context, CoordinatorSettings, Decision, GroupId, MemberId, SkippedRecord};
 
 /// The groups of one partition of `__consumer_offsets`. The crate documentation describes how to
 /// drive it.
@@ -117,7 +115,7 @@ impl Coordinator {
             .collect();
         let mut changes = Changes::new(&mut self.groups);
         for (topic_id, topic) in &delta.topics_removed {
-            forgetting::delete_topic_offsets(&mut changes, *topic_id, topic);
+            crate::offsets::delete_topic_offsets(&mut changes, *topic_id, topic);
         }
         for group in affected {
             consumer::refresh_target(&mut changes, context, &group);

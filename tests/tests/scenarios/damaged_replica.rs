@@ -54,7 +54,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
     for (found, replica) in replicas.iter().enumerate() {
         elect_and_detect_corruption(cluster, &mut workload, damaged, replica).await?;
-        let metric = format!("trimaran_broker_replicas_begun_anew {}", found + 1);
+        let metric = format!("trimaran_broker_replicas_rebuilt {}", found + 1);
         wait_for_metric(cluster, name, &metric).await?;
         let renamed = cluster.renamed_replica_dirs(name, TOPIC, replica.partition)?;
         ensure!(

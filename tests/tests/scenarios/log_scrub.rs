@@ -90,7 +90,7 @@ async fn corrupt_and_await_rebuild(
 ) -> Result<()> {
     let name = NodeName::Broker(broker.0);
     let found_before = metric(cluster, broker.0, "log_scrub_damaged").await?;
-    let rebuilds_before = metric(cluster, broker.0, "replicas_begun_anew").await?;
+    let rebuilds_before = metric(cluster, broker.0, "replicas_rebuilt").await?;
     let epoch = admin.partition(TOPIC, partition).await?.leader_epoch;
     cluster.damage_first_record(name, TOPIC, partition)?;
     until("the scrub to find the damage", TIMEOUT, async || {
@@ -99,7 +99,7 @@ async fn corrupt_and_await_rebuild(
     })
     .await?;
     until("the replica to be rebuilt", TIMEOUT, async || {
-        let rebuilds = metric(cluster, broker.0, "replicas_begun_anew").await?;
+        let rebuilds = metric(cluster, broker.0, "replicas_rebuilt").await?;
         Ok((rebuilds == rebuilds_before + 1).then_some(()))
     })
     .await?;

@@ -77,7 +77,7 @@ pub(crate) fn finish_swap(
         recovery.remove(&files.cleaned, CLEANED_SUFFIX)?;
         tracing::info!(
             dir = %dir.display(), base = base.0, committed,
-            "completed a compaction that had been interrupted"
+            "recovered an interrupted compaction"
         );
     }
     context.disk.list(dir).map_err(io_error_at(dir))
