@@ -78,7 +78,7 @@ impl ExplainCommand {
                 explanation
             }
             Self::Reassignment { partition: name } => {
-                let reassignments = reassign::under_way(connection).await?;
+                let reassignments = reassign::fetch_reassignments(connection).await?;
                 let progress = reassignments.iter().find(|candidate| {
                     candidate.topic_name == name.topic && candidate.partition_id == name.partition
                 });
