@@ -277,7 +277,7 @@ mod tests {
                 .contains("may or may not have been applied")
         );
         let read = Failure::from_read_error(&error).text();
-        assert!(!read.contains("done") && read.contains("h:1"), "{read}");
+        assert!(!read.contains("applied") && read.contains("h:1"), "{read}");
     }
 
     #[test]

@@ -141,7 +141,7 @@ struct LegacyStream {
 
 impl std::fmt::Debug for LegacyStream {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("FirstStream")
+        f.write_str("LegacyStream")
     }
 }
 

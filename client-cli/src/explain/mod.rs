@@ -15,11 +15,11 @@ mod reassignment;
 use clap::Subcommand;
 use trimaran_types::{BrokerId, TopicPartition};
 
-pub(crate) use broker::{explain_broker, metadata_problem as trouble_of_broker};
+pub(crate) use broker::{explain_broker, metadata_problem};
 pub(crate) use explanation::Explanation;
 pub(crate) use facts::ClusterFacts;
 pub(crate) use features::features;
-pub(crate) use partition::explain_partition as partition_at_hand;
+pub(crate) use partition::explain_partition;
 pub(crate) use problems::{has_disk_trouble, problem, reported_problems};
 pub(crate) use quorum::quorum;
 

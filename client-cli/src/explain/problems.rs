@@ -8,7 +8,7 @@ use trimaran_api::paths;
 use trimaran_api::problems::{BrokerProblems, ClusterProblemsResponse, Problem, kinds};
 use trimaran_types::BrokerId;
 
-use super::{ClusterFacts, Explanation, trouble_of_broker};
+use super::{ClusterFacts, Explanation, metadata_problem};
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
 
@@ -38,7 +38,7 @@ pub(crate) fn reported_problems(
     });
     all.filter(|(id, problem)| match problem.kind.as_str() {
         kinds::LOG_DIRECTORY => !has_disk_trouble(facts, *id),
-        kinds::METADATA_FEED => trouble_of_broker(facts, *id).is_none(),
+        kinds::METADATA_FEED => metadata_problem(facts, *id).is_none(),
         _ => true,
     })
 }

@@ -163,7 +163,7 @@ impl BrokerStates {
         let in_service = active.len();
         let (stale_metadata, mut with_disk_trouble): (Vec<_>, Vec<_>) = active
             .into_iter()
-            .partition(|id| explain::trouble_of_broker(facts, *id).is_some());
+            .partition(|id| explain::metadata_problem(facts, *id).is_some());
         with_disk_trouble.retain(|id| explain::has_disk_trouble(facts, *id));
         Self {
             in_service,
@@ -236,7 +236,7 @@ fn count_partitions(facts: &ClusterFacts) -> (PartitionCounts, Vec<Explanation>)
             is_under_min_isr
         };
         if is_unusable && explained.len() < EXPLAINED_PARTITIONS_MAX {
-            explained.push(explain::partition_at_hand(facts, partition));
+            explained.push(explain::explain_partition(facts, partition));
         }
     }
     (partitions, explained)

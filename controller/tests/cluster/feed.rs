@@ -8,7 +8,7 @@ use trimaran_api::controller::{
     MetadataLogPage, SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_STREAM, SnapshotFrame, SnapshotReader,
 };
 use trimaran_metadata::{MetadataEntry, MetadataImage, SnapshotReplay};
-use trimaran_types::{MetadataOffset, Timestamp};
+use trimaran_types::MetadataOffset;
 
 use crate::support::{Cluster, broker_addresses};
 
@@ -73,7 +73,7 @@ async fn replaying_the_feed_builds_the_same_image() {
     assert_eq!(rebuilt["topics"], tree["topics"]);
     assert_eq!(rebuilt["brokers"], tree["brokers"]);
     assert!(image.position.next_offset > MetadataOffset(0));
-    assert!(image.topics.len() == 2 && Timestamp(0) < Timestamp(1));
+    assert_eq!(image.topics.len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
