@@ -257,7 +257,7 @@ fn restarted_cluster_keeps_its_addresses() {
     let output = dev.run(&["dev", "status"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(
-        error_text(&output).contains("no development cluster runs"),
+        error_text(&output).contains("no development cluster is running"),
         "{output:?}"
     );
     dev.start();

@@ -139,7 +139,7 @@ pub struct ConsumerTime {
     #[serde(deserialize_with = "lenient::partition")]
     pub partition: PartitionIndex,
     /// The time, such as `2026-01-31T12:00:00Z`, or milliseconds since 1970.
-    #[serde(deserialize_with = "lenient::set_value")]
+    #[serde(deserialize_with = "lenient::required_setting_value")]
     pub timestamp: String,
 }
 

@@ -131,17 +131,20 @@ impl Workload {
             self.plan.topic
         );
         crate::until(&what, PROGRESS_TIMEOUT, async || {
-            if let Some(result) = self.clients.try_join_next() {
-                // Clients run until stopped, so an early exit is a failure.
-                result.context("a client panicked")??;
+            // `until` retries errors, so the failure of a client is returned as a value.
+            if let Some(result) = self.clients.try_join_next()
+                && let Err(error) = result.context("a client panicked").flatten()
+            {
+                return Ok(Some(Err(error)));
             }
             let reached = self
                 .counts()
                 .zip(&goals)
                 .all(|(count, goal)| count >= *goal);
-            Ok(reached.then_some(()))
+            Ok(reached.then_some(Ok(())))
         })
         .await
+        .flatten()
         .with_context(|| {
             format!(
                 "acknowledged by partition: {:?}",

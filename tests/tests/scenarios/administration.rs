@@ -27,10 +27,7 @@ async fn grow(cluster: &mut Cluster) -> Result<()> {
         checked.status == 200 && checked.body["partitions_count"] == 4,
         "{checked}"
     );
-    ensure!(
-        admin.topic(TOPIC).await?.partitions.len() == 1,
-        "only checked"
-    );
+    ensure!(admin.topic(TOPIC).await?.partitions.len() == 1, "dry run");
 
     let grown = rest.patch(&path, &json!({ "partitions_count": 4 })).await?;
     ensure!(

@@ -138,7 +138,7 @@ async fn errors_name_missing_resources(cluster: &Cluster) -> Result<()> {
         ),
         (
             "group lag billing --topic boats",
-            "group 'billing' does not read topic boats",
+            "group 'billing' does not consume topic boats",
         ),
         (
             "group seek nobody --topic none --to latest",

@@ -123,7 +123,7 @@ pub struct BrokerConfigData {
 #[serde(deny_unknown_fields)]
 pub struct SetConfigBody {
     /// The new value. Numbers and booleans are converted to strings.
-    #[serde(deserialize_with = "lenient::set_value")]
+    #[serde(deserialize_with = "lenient::required_setting_value")]
     pub value: String,
 }
 
