@@ -27,9 +27,14 @@ pub(super) struct Report {
     pub(super) reordered: usize,
     pub(super) duplicated: usize,
     pub(super) killed: String,
-    pub(super) killed_led: usize,
+    /// Partitions that the killed broker led.
+    pub(super) killed_leader_count: usize,
+    /// Deprecated name of `killed_leader_count`.
+    killed_led: usize,
     /// Records without a response when the broker was killed.
-    pub(super) open_at_kill: usize,
+    pub(super) in_flight_at_kill: usize,
+    /// Deprecated name of `in_flight_at_kill`.
+    open_at_kill: usize,
     pub(super) longest_gap_ms: u64,
     pub(super) produce_seconds: f64,
     pub(super) cold_start_ms: u64,
@@ -88,6 +93,8 @@ impl Report {
             reordered: first.reordered,
             duplicated: last.duplicated,
             killed: measured.killed,
+            killed_leader_count: measured.killed_leader_count,
+            in_flight_at_kill: measured.in_flight_at_kill,
             killed_led: measured.killed_leader_count,
             open_at_kill: measured.in_flight_at_kill,
             longest_gap_ms: ms(longest_gap(times, measured.killed_at)),

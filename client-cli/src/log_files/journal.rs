@@ -91,11 +91,15 @@ pub(super) fn summary_json(summary: &JournalSummary) -> Value {
         "kind": "journal",
         "files": summary.files,
         "groups": summary.groups,
-        "groups_counting": summary.live_groups,
+        "live_groups": summary.live_groups,
         "newest": summary.newest,
+        "torn_groups": torn,
+        "gap": summary.gap,
+        "was_clean": summary.was_clean,
+        // Deprecated names of `live_groups`, `torn_groups` and `gap`.
+        "groups_counting": summary.live_groups,
         "not_whole": torn,
         "unsound": summary.gap,
-        "was_clean": summary.was_clean,
     })
 }
 
@@ -160,6 +164,8 @@ fn group_json(group: &JournalGroup) -> Value {
         "bytes": group.bytes,
         "number": group.number,
         "low_water": group.low_water,
+        "is_live": group.is_live,
+        // Deprecated name of `is_live`.
         "counts": group.is_live,
         "entries": entries,
     })

@@ -219,6 +219,8 @@ fn report_json(inspection: &Inspection, report: &VerifyReport) -> Value {
                 "start_offset": summary.start.map(|offset| offset.0),
                 "end_offset": summary.end.map(|offset| offset.0),
                 "worst": summary.worst.map(event_json::severity),
+                "is_quarantined": Inspection::is_set_aside(&summary.dir),
+                // Deprecated name of `is_quarantined`.
                 "set_aside": Inspection::is_set_aside(&summary.dir),
             })
         })

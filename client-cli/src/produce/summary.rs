@@ -23,6 +23,8 @@ pub(super) struct Summary {
     topic: TopicName,
     sent: u64,
     acknowledged: u64,
+    rejected: u64,
+    /// Deprecated name of `rejected`.
     refused: u64,
     unknown: u64,
     seconds: f64,
@@ -38,9 +40,10 @@ pub(super) struct Summary {
 #[derive(Debug, Serialize)]
 struct Example {
     line: u64,
-    /// Serialised as `fate` for compatibility with the first release.
-    #[serde(rename = "fate")]
+    /// `rejected` or `unknown`.
     delivery: &'static str,
+    /// Deprecated form of `delivery`, which spells `rejected` as `refused`.
+    fate: &'static str,
     reason: String,
 }
 
@@ -50,6 +53,7 @@ impl Summary {
             topic,
             sent: 0,
             acknowledged: 0,
+            rejected: 0,
             refused: 0,
             unknown: 0,
             seconds: 0.0,
@@ -62,25 +66,27 @@ impl Summary {
     /// Counts the outcome of the record read from input line `line`.
     pub(super) fn count(&mut self, line: u64, outcome: &Outcome) {
         self.sent += 1;
-        let (delivery, reason) = match outcome {
+        let (delivery, fate, reason) = match outcome {
             Outcome::Acknowledged { partition, .. } => {
                 self.acknowledged += 1;
                 *self.partitions.entry(*partition).or_default() += 1;
                 return;
             }
             Outcome::Rejected { reason } => {
+                self.rejected += 1;
                 self.refused += 1;
-                ("refused", reason)
+                ("rejected", "refused", reason)
             }
             Outcome::Unknown { reason } => {
                 self.unknown += 1;
-                ("unknown", reason)
+                ("unknown", "unknown", reason)
             }
         };
         if self.examples.len() < EXAMPLES_MAX {
             self.examples.push(Example {
                 line,
                 delivery,
+                fate,
                 reason: reason.clone(),
             });
         }
@@ -101,8 +107,8 @@ impl Summary {
     /// Decides and records whether to abort: either many records failed and none was acknowledged,
     /// or so many were rejected that the rest would probably fail too.
     pub(super) fn check_abort(&mut self) -> bool {
-        self.aborted = self.acknowledged == 0 && self.refused + self.unknown >= MAX_FAILED_RECORDS
-            || self.refused >= 10 * MAX_FAILED_RECORDS;
+        self.aborted = self.acknowledged == 0 && self.rejected + self.unknown >= MAX_FAILED_RECORDS
+            || self.rejected >= 10 * MAX_FAILED_RECORDS;
         self.aborted
     }
 
@@ -118,8 +124,11 @@ impl Summary {
             if self.partitions.len() == 1 { "" } else { "s" },
             milliseconds(Duration::try_from_secs_f64(self.seconds).unwrap_or_default()),
         );
-        if self.refused > 0 {
-            text.push_str(&format!(", {} refused (not written)", count(self.refused)));
+        if self.rejected > 0 {
+            text.push_str(&format!(
+                ", {} rejected (not written)",
+                count(self.rejected)
+            ));
         }
         if self.unknown > 0 {
             text.push_str(&format!(
@@ -142,10 +151,10 @@ impl Summary {
             true => "; aborted, and the remaining input was not sent",
             false => "",
         };
-        match (self.refused, self.unknown) {
+        match (self.rejected, self.unknown) {
             (0, 0) => Ok(()),
-            (refused, 0) => Err(Failure::failed(format!(
-                "not written: {refused} of {}{rest}",
+            (rejected, 0) => Err(Failure::failed(format!(
+                "not written: {rejected} of {}{rest}",
                 self.sent
             ))
             .try_next("trimaran topic describe ".to_owned() + self.topic.as_str())),
