@@ -77,7 +77,7 @@ fn start(arguments: &Arguments) -> anyhow::Result<()> {
         println!("{} is usable", arguments.config.display());
         return Ok(());
     }
-    logging::start(&config.logging).context("logging.level is not usable")?;
+    logging::start(&config.logging).context("invalid logging.level")?;
     tracing::info!(
         broker_id = %config.broker_id,
         version = env!("CARGO_PKG_VERSION"),
@@ -88,7 +88,7 @@ fn start(arguments: &Arguments) -> anyhow::Result<()> {
     // Do not wait for running tasks, because nothing may be written after a fatal error.
     runtime.shutdown_background();
     if let Err(fatal) = &result {
-        tracing::error!(error = %fatal, "the broker ends");
+        tracing::error!(error = %fatal, "the broker is exiting after a fatal error");
     }
     Ok(result?)
 }

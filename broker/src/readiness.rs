@@ -105,7 +105,7 @@ impl Readiness {
 
     /// Sets the callback that reports the local replicas that cannot serve.
     pub fn set_replica_probe(&self, replicas: impl Fn() -> OutOfService + Send + Sync + 'static) {
-        // The data plane is opened once.
+        // `set` cannot fail, because the data plane is opened only once.
         let _ = self.replicas.set(ReplicaStatusProbe(Box::new(replicas)));
     }
 
@@ -120,7 +120,7 @@ impl Readiness {
 
     /// Sets the callback that reports the status of the log directories.
     pub fn set_dir_probe(&self, dirs: impl Fn() -> Vec<DataDirStatus> + Send + Sync + 'static) {
-        // The data plane is opened once.
+        // `set` cannot fail, because the data plane is opened only once.
         let _ = self.dirs.set(DirStatusProbe(Box::new(dirs)));
     }
 

@@ -48,7 +48,7 @@ impl BrokerCommand {
                 let report = json!({ "cancelled": broker, "stay": cancelled.moves });
                 printer.result(&report, |_| match cancelled.was_draining {
                     true => format!(
-                        "broker {broker} gets new partitions again; {} reassignments were cancelled",
+                        "broker {broker} is no longer cordoned; {} reassignments were cancelled",
                         cancelled.moves
                     ),
                     false => format!(

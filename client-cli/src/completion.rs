@@ -46,7 +46,7 @@ impl ManualArguments {
     pub(crate) fn run(&self) -> Result {
         write_pages(&self.folder).map_err(|error| {
             Failure::failed(format!(
-                "cannot write into {}: {error}",
+                "cannot write to {}: {error}",
                 self.folder.display()
             ))
         })

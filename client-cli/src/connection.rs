@@ -202,7 +202,7 @@ impl Connection {
             .data
             .first()
             .map(|cluster| cluster.cluster_id)
-            .ok_or_else(|| Failure::failed("the broker belongs to no cluster yet"))
+            .ok_or_else(|| Failure::failed("the broker has not joined a cluster yet"))
     }
 }
 

@@ -255,7 +255,7 @@ impl QuorumHealth {
 
     /// Returns whether the voter is the leader or was in contact with it recently.
     pub(crate) fn is_alive(&self, voter: &VoterStatus) -> bool {
-        /// Several heartbeats at the default of 250 ms.
+        /// Covers several heartbeats at the default interval of 250 ms.
         const CONTACT_TIMEOUT_MS: u64 = 2_000;
         self.leader == Some(voter.controller_id)
             || voter

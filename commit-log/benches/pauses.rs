@@ -86,7 +86,7 @@ impl BenchDir {
                 let mut syncs = Vec::new();
                 while !is_over.load(Ordering::Relaxed) {
                     append(&mut log, &record, 1);
-                    let request = log.begin_flush().expect("there is something");
+                    let request = log.begin_flush().expect("a flush is due");
                     let start = Instant::now();
                     for file in &request.files {
                         file.sync_data().expect("syncs");
@@ -125,7 +125,7 @@ fn deletion(is_paced: bool) -> LatencyStats {
     }
     log.advance_log_start(log.log_end());
     let deleted = log.delete_segments(log.log_start()).expect("goes");
-    let deleted = deleted.expect("there are some");
+    let deleted = deleted.expect("segments were deleted");
     deleted.sync().expect("syncs");
     bench_dir.measure_syncs_during(|| {
         deleted.remove().expect("goes");
@@ -216,7 +216,7 @@ fn compare(what: &str, rounds: u64, run: impl Fn(bool) -> LatencyStats) {
     }
     let rows: [(&str, Value); 4] = [
         ("longest sync, ms", |stats| stats.sync_ms_max),
-        ("99th of 100 syncs, ms", |stats| stats.sync_ms_p99),
+        ("p99 sync, ms", |stats| stats.sync_ms_p99),
         ("longest append, ms", |stats| stats.append_ms_max),
         ("MB/s", |stats| stats.megabytes_per_second),
     ];

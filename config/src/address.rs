@@ -29,7 +29,7 @@ pub enum InvalidAddress {
     },
     /// The scheme requires TLS or authentication.
     #[error(
-        "'{scheme}' requires TLS or authentication support, and there is none yet: remove the \
+        "'{scheme}' requires TLS or authentication, which are not supported yet: remove the \
          prefix"
     )]
     Scheme {

@@ -305,7 +305,7 @@ mod tests {
             ("broker.session.timeout.ms = 1", "must lie between"),
             ("process.roles = 'broker,controller'", "trimaran-broker"),
             ("num.partitions = 3", "the files of brokers"),
-            ("listeners = 'SSL://:9093'", "there is none yet"),
+            ("listeners = 'SSL://:9093'", "not supported yet"),
         ];
         for (line, expected) in cases {
             let error = read(&format!("{MINIMAL_CONFIG}{line}\n"))

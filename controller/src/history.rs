@@ -25,7 +25,7 @@ pub(crate) async fn image_at(node: &Node, index: u64) -> Result<MetadataImage, A
     let current_image = node.published().image();
     if index > current_image.position.index {
         let message = format!(
-            "the metadata log ends with index {}; {index} has not happened yet",
+            "the metadata log ends at index {}; index {index} does not exist yet",
             current_image.position.index
         );
         return Err(ApiError::new(404, message));

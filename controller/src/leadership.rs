@@ -11,7 +11,7 @@ use crate::type_config::Raft;
 pub(crate) struct Leadership {
     /// The raft term of the vote.
     pub term: u64,
-    /// The leader, this controller included.
+    /// The id of the current leader, which may be this controller.
     pub leader: Option<u64>,
     /// Whether this controller is the leader.
     pub is_leader: bool,

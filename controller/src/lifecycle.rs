@@ -32,7 +32,7 @@ pub enum StartError {
     #[error("cannot create an HTTP client: {0}")]
     Client(#[from] reqwest::Error),
     /// The runtime is shutting down.
-    #[error("the start was interrupted")]
+    #[error("startup was interrupted")]
     Interrupted,
 }
 

@@ -61,7 +61,7 @@ impl Published {
         self.ring.lock().clear();
     }
 
-    /// Publishes `image` after `entries`, the last of which has the index before `applied_end`.
+    /// Publishes `image` and the applied `entries`, whose last index is `applied_end - 1`.
     pub(crate) fn advance(
         &self,
         image: MetadataImage,

@@ -46,7 +46,7 @@ pub(crate) fn config(config: &ControllerConfig) -> Result<Arc<Config>, openraft:
         max_in_snapshot_log_to_keep: config.log_entries_retained,
         // Many small range deletions slow every read of the log.
         purge_batch_size: (config.snapshot_every_entries / 4).clamp(1, 1_000),
-        // Bounds one whole snapshot, which we stream.
+        // Snapshots are streamed, so this timeout covers the whole transfer.
         install_snapshot_timeout: 120_000,
         backoff: "50ms 100ms 200ms ...500ms".to_owned(),
         ..Config::default()

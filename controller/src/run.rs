@@ -41,7 +41,7 @@ async fn serve(config: ControllerConfig) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(fatal) => {
-            tracing::error!("the controller ends: {fatal}");
+            tracing::error!("the controller is exiting: {fatal}");
             ExitCode::from(fatal.exit_status())
         }
     }

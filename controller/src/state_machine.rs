@@ -31,7 +31,7 @@ const PUBLISH_BATCH_ENTRIES_MAX: usize = 64;
 /// A snapshot that is being sent or installed.
 #[derive(Debug, Clone)]
 pub(crate) struct ImageSnapshot {
-    /// Its bytes in the store.
+    /// The encoded snapshot in the raft store.
     pub body: SnapshotBody,
     /// The decoded image; present only if the snapshot came from the leader.
     pub image: Option<MetadataImage>,
@@ -89,7 +89,7 @@ impl StateMachine {
                     ApplyOutcome::Applied { .. } => EntryOutcome::Applied,
                     ApplyOutcome::Rejected(cause) if cause.indicates_divergence() && !is_own => {
                         let cause = format!(
-                            "entry {index} of term {term} cannot be of this controller's history: {cause}"
+                            "entry {index} of term {term} conflicts with this controller's history: {cause}"
                         );
                         return Err(io::Error::other(self.snapshots.diverged(cause)));
                     }

@@ -100,9 +100,9 @@ impl<'de> Deserialize<'de> for LogData {
 /// The result of applying an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum EntryOutcome {
-    /// It carries no records.
+    /// The entry carries no records.
     NoRecords,
-    /// Its records are in the image.
+    /// The entry's records were applied to the image.
     Applied,
     /// The guard or replay rejected the entry; none of its records are in the image.
     #[serde(rename = "Refused")]

@@ -92,7 +92,7 @@ pub enum GroupError {
     },
     /// A non-member tried to commit while the group has members.
     #[error(
-        "group '{group}' has members ({members}): only they may commit; stop them to set offsets by hand"
+        "group '{group}' has members ({members}): only they may commit; stop them to set offsets manually"
     )]
     CommitByNonMember {
         /// The group.
@@ -173,7 +173,7 @@ pub enum GroupError {
         owned: usize,
     },
     /// The member epoch is invalid.
-    #[error("{sent} is not a member epoch")]
+    #[error("invalid member epoch {sent}")]
     InvalidMemberEpoch {
         /// The epoch in the request.
         sent: MemberEpoch,

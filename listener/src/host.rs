@@ -11,7 +11,7 @@ pub(crate) fn validation_error(version: Version, headers: &HeaderMap) -> Option<
     let mut hosts = headers.get_all(header::HOST).iter();
     match (hosts.next(), hosts.next()) {
         (None, _) if version == Version::HTTP_11 => {
-            Some("the request has no Host header, which HTTP/1.1 demands")
+            Some("the request has no Host header, which HTTP/1.1 requires")
         }
         (None, _) => None,
         (Some(_), Some(_)) => Some("the request has more than one Host header"),

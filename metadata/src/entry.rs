@@ -87,7 +87,7 @@ pub enum EntryError {
     },
     /// The entry sets a `metadata.version` that this release does not support.
     #[error(
-        "the cluster is at metadata.version {level}, and this program knows it up to {}; install the \
+        "the cluster is at metadata.version {level}, but this release supports up to {}; install the \
          release that the other nodes run",
         MetadataVersion::LATEST
     )]

@@ -48,7 +48,7 @@ impl<'a> ImageFile<'a> {
             return Err("it is cut short");
         }
         if !Self::has_magic(bytes) {
-            return Err("it is another kind of file, or a newer version");
+            return Err("it is not a metadata image, or has a newer format version");
         }
         let (header, checksummed) = bytes.split_at(CHECKSUM_END);
         if header[MAGIC.len()..] != crc32c::crc32c(checksummed).to_be_bytes() {

@@ -71,7 +71,7 @@ impl SyncedEndFile {
             Err(error) => return Err(io_error(&file_path)(error)),
         };
         let recorded = format::open(KEY, &value).and_then(SyncedEnd::decode);
-        let what = format!("the note of what was synced, {}", file_path.display());
+        let what = format!("the synced-end file {}", file_path.display());
         recorded.map(Some).map_err(OpenError::format(what))
     }
 

@@ -48,7 +48,7 @@ fn each_error_names_the_key_and_the_remedy() {
             "at most half of broker.session.timeout.ms",
         ),
         ("listeners.client = 'x:1/path'", "expected host:port"),
-        ("listeners.client = 'https://x:1'", "there is none yet"),
+        ("listeners.client = 'https://x:1'", "not supported yet"),
         ("advertised.listeners.client = '0.0.0.0:1'", "cannot reach"),
         ("broker.heartbeat.interval.ms = 'soon'", "such as 10s"),
         ("num.partitions = 'two'", "expected a whole number"),
@@ -190,7 +190,7 @@ fn listener_names_select_the_protocol() {
             "listeners = 'CONTROLLER://h:1'",
             "a controller's configuration file",
         ),
-        ("listeners = 'SASL_SSL://h:1'", "there is none yet"),
+        ("listeners = 'SASL_SSL://h:1'", "not supported yet"),
         (
             "listeners.kafka = 'localhost:8082'",
             "conflicts with listeners.kafka",
@@ -224,8 +224,8 @@ fn required_settings_and_log_dirs_are_validated() {
     };
     assert!(parse_error(&config_with_log_dirs("['/a', '/b', '/a']")).contains("named twice"));
     assert!(parse_error(&config_with_log_dirs("['/a', '/b', '/a/']")).contains("named twice"));
-    assert!(parse_error(&config_with_log_dirs("['/a', '/a/b']")).contains("lies in /a"));
-    assert!(parse_error(&config_with_log_dirs("['/a/b/c', '/a']")).contains("lies in /a"));
+    assert!(parse_error(&config_with_log_dirs("['/a', '/a/b']")).contains("directory /a"));
+    assert!(parse_error(&config_with_log_dirs("['/a/b/c', '/a']")).contains("directory /a"));
     let settings = Settings::parse(&config_with_log_dirs("'/a,/b'"), &[]).unwrap();
     let log_dirs = BrokerConfig::from_settings(settings).unwrap().logs.dirs;
     assert_eq!(log_dirs, [Path::new("/a"), Path::new("/b")]);

@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_kafkas_and_bounds_are_named() {
+    fn defaults_match_kafka_and_errors_name_the_setting() {
         let config = read("").unwrap();
         assert!(config.is_enabled);
         assert_eq!(config.per_thread_settings(), CleanerSettings::default());

@@ -134,7 +134,7 @@ fn dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {
             return Err(ConfigError::Value {
                 key: key.to_owned(),
                 value: dir.display().to_string(),
-                cause: format!("it lies in {}, another one", outer.display()),
+                cause: format!("it is inside log directory {}", outer.display()),
             });
         }
     }

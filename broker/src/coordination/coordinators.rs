@@ -217,7 +217,7 @@ impl<S: CoordinatedState> Coordinators<S> {
             };
             let newer = tokio::time::timeout_at(deadline, images.changed()).await;
             if !matches!(newer, Ok(Ok(()))) {
-                let message = format!("there is no coordinator now: {}", error.body.message);
+                let message = format!("no coordinator is available: {}", error.body.message);
                 return Err(ApiError::kafka(
                     KafkaError::CoordinatorNotAvailable,
                     message,

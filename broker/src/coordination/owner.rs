@@ -33,7 +33,7 @@ const RELOAD_BACKOFF_RESET: Duration = Duration::from_secs(5);
 /// The operation that failed (`WRITE` or `CONFIRM`, for the log message) and its error.
 type Failure = (&'static str, CoordinationError);
 const WRITE: &str = "write to";
-const CONFIRM: &str = "make sure that this broker still leads its partition of";
+const CONFIRM: &str = "confirm that this broker still leads its partition of";
 
 /// Owns the state of one partition.
 pub(super) struct Owner<S: CoordinatedState> {
@@ -61,7 +61,7 @@ impl<S: CoordinatedState> Owner<S> {
             tracing::warn!(
                 %partition,
                 %error,
-                "cannot {failed} {}; loading its {} again",
+                "cannot {failed} {}; reloading its {}",
                 S::topic(&self.shared).name,
                 S::STATE_NAME
             );

@@ -52,9 +52,9 @@ pub struct LogRecord<'a> {
 /// Data that is waiting to be appended, in its own batch or together with adjacent writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PendingWrite {
-    /// The records of one decision.
+    /// The records of one coordinator state change.
     Records(Vec<EncodedRecord>),
-    /// The records of one decision that is part of a producer's transaction.
+    /// The records of one state change that is part of a producer's transaction.
     InTransaction(ProducerIdentity, Vec<EncodedRecord>),
     /// The marker that ends a producer's transaction.
     Marker(ProducerIdentity, EndMarker),
@@ -148,7 +148,7 @@ impl PartitionLog {
                     partition = %self.id.partition,
                     committed = %read.high_watermark,
                     %end,
-                    "cannot load {} before all in-sync replicas have the end of their log",
+                    "cannot load {} until all in-sync replicas reach the log end offset",
                     S::STATE_NAME
                 );
             }

@@ -234,7 +234,7 @@ fn prepare(
     let acks = acks.clone()?;
     if let Some(content) = internal_topic_kind(topic.name.as_str()) {
         let message = format!(
-            "{} holds the {content}: only their coordinators write to it",
+            "{} is an internal topic for {content}; only coordinators may write to it",
             topic.name
         );
         return Err(ResponseError::new(

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_page_gets_more_time() {
+    fn page_timeout_grows_with_page_size() {
         assert_eq!(page_timeout(1_000), PAGE_TIMEOUT);
         assert!(page_timeout(8 * 1024 * 1024) > Duration::from_secs(30));
         assert!(page_timeout(u64::MAX) > PAGE_TIMEOUT);

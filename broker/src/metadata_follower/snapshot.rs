@@ -88,7 +88,7 @@ impl PartialSnapshot {
                     self.loading = Some((cluster_id, replay));
                 }
                 (SnapshotFrame::Records(_), None) => {
-                    return Err(unreadable(address, "records before the head"));
+                    return Err(unreadable(address, "records precede the header"));
                 }
             }
         }

@@ -47,7 +47,7 @@ pub(crate) async fn open(http: &Client, target: StreamTarget<'_>) -> Result<Upgr
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             return Err(CallError::Unreadable {
                 address: address.to_owned(),
-                cause: format!("{} instead of {protocol}", response.status()),
+                cause: format!("{} instead of a {protocol} upgrade", response.status()),
             });
         }
         response.upgrade().await.map_err(|error| CallError::Broken {

@@ -23,10 +23,10 @@ use super::java_double;
 /// Largest key that is normalised. The writer needs many times the key's size for deeply nested JSON.
 const JSON_KEY_BYTES_MAX: usize = 1024 * 1024;
 
-/// The key's stored bytes; borrowed where it came in this form.
+/// Returns the key's canonical bytes. A scalar that is already canonical is borrowed.
 ///
 /// # Errors
-/// It needs normalising and is longer than 1 MiB.
+/// Fails if the key needs normalising and is longer than 1 MiB.
 pub fn canonical(key: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
     let text = key.get().as_bytes();
     if is_canonical_scalar(text) {

@@ -11,7 +11,7 @@ fn canonical_text(text: &str) -> String {
 }
 
 #[test]
-fn every_spelling_of_a_key_becomes_the_same_bytes() {
+fn equivalent_json_keys_have_the_same_canonical_bytes() {
     for (text, expected) in [
         (r#""Müller""#, r#""Müller""#),
         (r#""M\u00fcller""#, r#""Müller""#),

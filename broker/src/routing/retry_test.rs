@@ -61,7 +61,7 @@ async fn unknown_partition_fails_immediately() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_follows_the_leader() {
+async fn request_is_retried_on_the_new_leader() {
     let (sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let locations = RefCell::new(Vec::new());
     let request = retry_until_deadline(

@@ -44,7 +44,7 @@ pub(super) async fn drain(connection: &Connection, broker: BrokerId) -> Result<u
         // Cancelled and completed reassignments both disappear from the list, so check the cordon
         // to distinguish them.
         if !is_cordoned(connection, broker).await? {
-            let message = format!("the drain was cancelled: broker {broker} gets new partitions");
+            let message = format!("the drain was cancelled: broker {broker} is no longer cordoned");
             return Err(Failure::failed(message));
         }
     }

@@ -82,7 +82,7 @@ pub(crate) fn warning(setting: &SettingData) -> Option<String> {
     let (value, honoured) = (setting.value.as_ref()?, setting.honoured_value.as_ref()?);
     let name = &setting.name;
     Some(format!(
-        "warning: {name} is {value}, which is beyond what a log can do here; it counts as {honoured}"
+        "warning: {name} is {value}, which is outside the supported range; it counts as {honoured}"
     ))
 }
 

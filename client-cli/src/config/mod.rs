@@ -113,7 +113,7 @@ pub(crate) fn reset_entries(names: Vec<String>) -> Vec<ConfigEntry> {
 /// Builds the error for an unknown setting, suggesting the equivalent topic or cluster setting if
 /// there is one.
 fn unknown_setting(owner: &ConfigResource, name: &str) -> Failure {
-    let failure = Failure::failed(format!("there is no setting '{name}' here"));
+    let failure = Failure::failed(format!("there is no setting '{name}' at this level"));
     let equivalent = match owner {
         ConfigResource::Topic(_) => topic_setting_by_cluster_name(name).map(|setting| setting.name),
         _ => topic_setting(name).and_then(|setting| setting.cluster_name),

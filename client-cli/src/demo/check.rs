@@ -169,7 +169,7 @@ fn check_gaps(log: &Log, findings: &mut Findings) {
                 findings.gaps += usize::try_from(missing).unwrap_or(usize::MAX);
                 findings.add_example(|| {
                     format!(
-                        "partition {partition} has nothing between {} and {}",
+                        "partition {partition} has a gap between offsets {} and {}",
                         before.offset, after.offset
                     )
                 });

@@ -25,7 +25,7 @@ const LONG_SESSION: Duration = Duration::from_secs(30);
 /// How long the surviving member may take to read the remaining records.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Two members, and what they have read.
+/// Two consumer group members and the offsets that they have read.
 pub(super) struct Readers<'a> {
     connection: &'a Connection,
     topic: &'a TopicName,

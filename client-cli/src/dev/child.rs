@@ -118,7 +118,7 @@ fn terminate(process: &tokio::process::Child) {
         .and_then(|id| i32::try_from(id).ok())
         .and_then(Pid::from_raw);
     if let Some(pid) = pid {
-        // It can only fail for a process that has ended.
+        // Sending the signal fails only if the process has already exited.
         let _ = kill_process(pid, Signal::TERM);
     }
 }

@@ -96,7 +96,7 @@ impl Layout {
         let file: LayoutFile =
             serde_json::from_str(&text).map_err(|error| unusable(describe_json_error(&error)))?;
         if file.format != FORMAT_VERSION {
-            return Err(unusable(format!("format {} is not known", file.format)));
+            return Err(unusable(format!("unknown format version {}", file.format)));
         }
         let directory =
             std::path::absolute(directory).map_err(|error| unusable(error.to_string()))?;
@@ -239,7 +239,7 @@ impl Layout {
         let base_port_differs = options.base_port.is_some() && options.base_port != base_port;
         if requested != existing || base_port_differs {
             return Err(Failure::failed(format!(
-                "{} holds a cluster of {} controllers and {} brokers from port {} on",
+                "{} holds a cluster of {} controllers and {} brokers with base port {}",
                 self.directory.display(),
                 existing.0,
                 existing.1,

@@ -59,7 +59,7 @@ pub(crate) fn explain_broker(facts: &ClusterFacts, id: BrokerId) -> Option<Expla
             counted(hosted, "partition")
         ),
         (_, unwritable) => format!(
-            "{} under-replicated, {} of them cannot be written",
+            "{} under-replicated, of which {} cannot be written",
             counted(hosted, "partition"),
             grouped(unwritable)
         ),

@@ -22,7 +22,7 @@ pub(super) async fn fetch_members(
 /// Formats the members as a table.
 pub(super) fn format_members(members: &[GroupMemberData]) -> String {
     if members.is_empty() {
-        return "the group has no members now".to_owned();
+        return "the group has no active members".to_owned();
     }
     let header = [
         "MEMBER",

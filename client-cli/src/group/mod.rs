@@ -69,7 +69,7 @@ impl GroupCommand {
                     .send_mutation::<(), ()>(Method::DELETE, &path, None)
                     .await?;
                 printer.result(&serde_json::json!({ "deleted": group }), |_| {
-                    format!("group '{group}' is deleted")
+                    format!("group '{group}' was deleted")
                 })
             }
         }

@@ -41,7 +41,7 @@ pub(crate) struct ResetArguments {
         conflicts_with = "to"
     )]
     to_time: Option<Timestamp>,
-    /// Show what would change.
+    /// Show the new offsets without committing them.
     #[arg(long)]
     dry_run: bool,
 }

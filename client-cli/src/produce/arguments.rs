@@ -94,7 +94,7 @@ impl ProduceArguments {
         }
         if !is_table && (self.delimiter.is_some() || self.skip_lines > 0) {
             return Err(
-                Failure::usage("--delimiter and --skip-lines are for tables")
+                Failure::usage("--delimiter and --skip-lines apply only to tabular input")
                     .try_next("the same command with --format csv"),
             );
         }

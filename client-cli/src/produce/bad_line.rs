@@ -20,7 +20,7 @@ pub(crate) enum BadLine {
     #[error("line {line}: the key '{key}' is not JSON")]
     KeyNotJson { line: u64, key: String },
     /// A keyed record has the JSON value null, which may have been meant as a tombstone.
-    #[error("line {line}: null may be the JSON value or a tombstone")]
+    #[error("line {line}: null is ambiguous: it may be the JSON value or a tombstone")]
     KeyedNull { line: u64 },
     /// The separator after the key or the headers is missing.
     #[error("line {line} has no {separator:?} after its {what}: '{text}'")]

@@ -123,7 +123,7 @@ impl Summary {
         }
         if self.unknown > 0 {
             text.push_str(&format!(
-                ", {} UNKNOWN (written or not)",
+                ", {} UNKNOWN (may have been written)",
                 count(self.unknown)
             ));
         }
@@ -189,7 +189,7 @@ mod tests {
         assert!(
             summary
                 .text()
-                .ends_with("1 UNKNOWN (written or not)\n  line 2 unknown: broke")
+                .ends_with("1 UNKNOWN (may have been written)\n  line 2 unknown: broke")
         );
         assert!(
             summary

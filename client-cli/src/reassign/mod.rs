@@ -74,7 +74,7 @@ impl ReassignArguments {
             (Some(ReassignCommand::Cancel { partition }), _) => {
                 cancel(connection, &partition).await?;
                 printer.result(&json!({ "cancelled": partition.to_string() }), |_| {
-                    format!("{partition} stays where it was")
+                    format!("{partition} stays on its original brokers")
                 })
             }
             (None, Some(begin)) => begin.run(connection, &mut printer).await,
@@ -102,7 +102,7 @@ impl StartArguments {
             {
                 format!("{partition} is on brokers {to} now")
             } else {
-                format!("{partition} moves to brokers {to}; see: trimaran reassign list")
+                format!("{partition} is moving to brokers {to}; see: trimaran reassign list")
             }
         })
     }

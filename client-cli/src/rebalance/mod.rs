@@ -73,7 +73,7 @@ pub(crate) async fn fetch_feasible_plan(
     };
     let more = match next_plan.stuck.len() {
         1 => String::new(),
-        count => format!(", and {} more like it", count - 1),
+        count => format!(", and {} more with a similar problem", count - 1),
     };
     Err(Failure::failed(format!("{stuck}{more}")).try_next(
         "trimaran broker list   (brokers in service), trimaran reassign list   (ongoing \

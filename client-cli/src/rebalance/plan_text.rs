@@ -49,7 +49,7 @@ pub(super) fn format_plan(plan: &RebalancePlan) -> String {
     if plan.has_more {
         text.push_str("\nMore reassignments will follow once these complete.");
     }
-    text.push_str("\n\nNothing is moved yet: trimaran rebalance --execute");
+    text.push_str("\n\nNothing has been moved. To apply the plan: trimaran rebalance --execute");
     text
 }
 

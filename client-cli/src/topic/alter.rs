@@ -120,7 +120,7 @@ pub(crate) fn format_result(altered: &AlterResult) -> String {
     let topic = &altered.topic;
     let mut text = match altered.dry_run {
         true => format!("topic '{topic}' would change; nothing is changed"),
-        false => format!("topic '{topic}' is changed"),
+        false => format!("topic '{topic}' was changed"),
     };
     if let Some(partitions) = &altered.partitions {
         let PartitionChange { before, after } = partitions;
@@ -151,7 +151,7 @@ mod tests {
         let output = format_result(&altered(false));
         assert_eq!(
             output,
-            "topic 'flights' is changed\n\nPartitions: 3 before, 6 after"
+            "topic 'flights' was changed\n\nPartitions: 3 before, 6 after"
         );
         assert!(format_result(&altered(true)).contains("would change; nothing is changed"));
     }

@@ -80,7 +80,7 @@ impl TopicCommand {
                 }
                 delete(connection, &topic).await?;
                 printer.result(&serde_json::json!({ "deleted": topic }), |_| {
-                    format!("topic '{topic}' is deleted")
+                    format!("topic '{topic}' was deleted")
                 })
             }
             Self::DeleteRecords(arguments) => printer.result(

@@ -44,7 +44,7 @@ pub(crate) fn run(load: Load, strategy: FlushStrategy) -> Measurement {
     let (sender, done) = mpsc::channel();
     let submit = |number: usize, log: &mut Log| {
         append(log, &bytes, load.pending_per_log);
-        let request = log.begin_flush().expect("there is something");
+        let request = log.begin_flush().expect("a flush is due");
         let (sender, token) = (sender.clone(), request.token());
         let on_done = move |result: Result<(), _>| {
             // The receiver may be dropped while the last flushes are in progress.

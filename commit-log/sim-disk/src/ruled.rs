@@ -61,7 +61,7 @@ pub fn errno(number: i32) -> io::Error {
     io::Error::from_raw_os_error(number)
 }
 
-/// The real file system under a rule.
+/// The real file system, with calls intercepted by a [`Rule`].
 #[derive(Default)]
 pub struct RuledDisk<R>(pub Arc<R>);
 
@@ -92,7 +92,7 @@ impl<T, R: Rule> Drop for Opened<T, R> {
 }
 
 impl<R: Rule> RuledDisk<R> {
-    /// The real file system under this rule.
+    /// Wraps the real file system with `rule`.
     pub fn new(rule: R) -> Self {
         Self(Arc::new(rule))
     }

@@ -23,7 +23,7 @@ pub enum LogDirError {
     },
     /// The directory belongs to another cluster.
     #[error(
-        "log directory {} belongs to cluster {found}, this node is of cluster {expected}: \
+        "log directory {} belongs to cluster {found}, but this node is in cluster {expected}: \
          correct log.dirs or controller.quorum.bootstrap.servers",
         data_dir.display()
     )]

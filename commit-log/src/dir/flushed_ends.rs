@@ -134,7 +134,7 @@ impl FlushedEnds {
             if file.bytes()? > 0 {
                 tracing::warn!(
                     file = %path.display(),
-                    "the file of flushed ends is damaged and is written again: check the disk"
+                    "the flushed-ends file is damaged and will be rewritten: check the disk"
                 );
             }
             file.truncate(0)?;
@@ -366,7 +366,7 @@ impl SlotTable {
         let number = self.next;
         let bytes = (u64::from(number) + 1) * SLOT_BYTES as u64;
         if bytes > FILE_BYTES_MAX {
-            let message = format!("more than {FILE_BYTES_MAX} bytes of flushed ends");
+            let message = format!("flushed-ends exceeds {FILE_BYTES_MAX} bytes");
             return Err(io::Error::new(io::ErrorKind::QuotaExceeded, message));
         }
         self.next += 1;

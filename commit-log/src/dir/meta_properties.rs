@@ -31,7 +31,7 @@ pub enum InvalidMetaProperties {
         key: &'static str,
     },
     /// A value is invalid.
-    #[error("'{key}' cannot be '{value}'")]
+    #[error("invalid value '{value}' for '{key}'")]
     Invalid {
         /// The key.
         key: &'static str,

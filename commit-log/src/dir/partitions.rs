@@ -28,7 +28,7 @@ pub struct DiscoveredLog {
 /// The reason why a log is retired, which determines the suffix of its new name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetireReason {
-    /// A committed record deleted it; [`LogDir::remove_deleted`] may remove it.
+    /// A committed metadata record deleted the log; [`LogDir::remove_deleted`] may remove it.
     Delete,
     /// The metadata does not assign the log to this broker. It is kept until an operator removes
     /// it.

@@ -285,7 +285,7 @@ fn flips_in_files_of_an_interrupted_swap() {
 
 /// Checks that the fixtures cover every kind of file.
 #[test]
-fn every_kind_of_file_is_flipped() {
+fn bit_flips_cover_every_kind_of_file() {
     let builders = [
         all_fixtures::plain as fn(Stop) -> DirFixture,
         all_fixtures::producers,

@@ -61,7 +61,7 @@ fn a_directory_has_one_owner() {
     let other = open(root.path(), 2, 1).unwrap_err();
     assert!(matches!(other, LogDirError::OtherCluster { .. }));
     assert!(other.to_string().contains(
-        "belongs to cluster AAAAAAAAAAAAAAAAAAAAAQ, this node is of cluster AAAAAAAAAAAAAAAAAAAAAg"
+        "to cluster AAAAAAAAAAAAAAAAAAAAAQ, but this node is in cluster AAAAAAAAAAAAAAAAAAAAAg"
     ));
     assert!(matches!(
         open(root.path(), 1, 2),

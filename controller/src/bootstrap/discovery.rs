@@ -64,7 +64,7 @@ pub(crate) async fn bootstrap_cluster(
                 let id = own.controller_id;
                 tracing::warn!(
                     cluster_id = %record.cluster_id,
-                    "this controller has no vote yet; to give it one: trimaran quorum add {id}@{}", config.own_address()
+                    "this controller is not a voter yet; to add it, run: trimaran quorum add {id}@{}", config.own_address()
                 );
                 bootstrap.join(record).await?;
             } else {

@@ -143,7 +143,7 @@ fn log_damaged_replicas(request: &HeartbeatRequest) {
         tracing::warn!(
             broker = %request.broker_id, replicas = request.damaged_replicas.len(),
             first = %first.partition, cause = first.cause.description(),
-            "a broker reports damaged replicas; they leave the ISR"
+            "broker reported damaged replicas; removing them from the ISR"
         );
     }
 }

@@ -137,7 +137,7 @@ pub(super) fn ensure_active(node: &Node) -> Result<(), HttpError> {
     if node.proposer().active_term().is_some() {
         return Ok(());
     }
-    let message = "this controller was elected and has not caught up yet";
+    let message = "this controller was elected but has not caught up yet";
     Err(ApiError::kafka(KafkaError::NotController, message).into())
 }
 

@@ -60,7 +60,7 @@ async fn elect_preferred(call: &LeaderCall, only: &PartitionFilter) -> Result<()
                 only.as_ref().as_ref(),
             ))
         });
-        // What does not fit into one decision follows at once.
+        // Repeat immediately if the changes did not fit into one decision.
         if decided.await? != FollowUp::DecideAgain {
             return Ok(());
         }

@@ -94,7 +94,7 @@ async fn unknown_path(request: Request) -> HttpError {
 
 async fn unknown_method(request: Request) -> HttpError {
     let message = format!(
-        "{} is not possible on {}",
+        "method {} is not allowed on {}",
         request.method(),
         request.uri().path()
     );

@@ -183,7 +183,7 @@ pub(super) async fn describe(
     on_leader_or(&app, request, handle_on_leader, |node, headers| {
         let Some(topic) = find_topic_status(&node.published().image(), &name, partition_filter)
         else {
-            let message = format!("no active controller, and this one knows no topic '{name}'");
+            let message = format!("no active controller, and topic '{name}' is unknown here");
             return Err(ApiError::kafka(KafkaError::NotController, message).into());
         };
         encode_response(headers, &topic)

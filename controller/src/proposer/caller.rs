@@ -21,7 +21,7 @@ struct State<R> {
 }
 
 impl<R> Caller<R> {
-    /// Waits at the other end of `sender`.
+    /// Creates a caller that receives its result through `sender`.
     pub(super) fn new(sender: oneshot::Sender<Result<R, ProposeError>>) -> Self {
         Self {
             state: Mutex::new(State {

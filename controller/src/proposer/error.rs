@@ -18,7 +18,7 @@ pub enum ProposeError {
     #[error("the change was not confirmed in time; it may still take effect")]
     Unknown,
     /// The queue of pending changes is full.
-    #[error("too many changes wait for the active controller; try again in a moment")]
+    #[error("too many changes are queued on the active controller; try again in a moment")]
     Busy,
     /// The change cannot be written because it is too large or contradicts the metadata image.
     #[error("the change cannot be written: {0}")]

@@ -25,9 +25,9 @@ type C = TypeConfig;
 /// The reason why a message is implausible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum BoundsError {
-    #[error("term {found} is too far above {own}, the newest known here")]
+    #[error("term {found} is too far above {own}, the latest term on this controller")]
     Term { found: u64, own: u64 },
-    #[error("index {found} is too far above {own}, the last entry known here")]
+    #[error("index {found} is too far above {own}, the last log index on this controller")]
     Index { found: u64, own: u64 },
     #[error("an entry has term {term}, which is above the leader's term {vote}")]
     TermAboveVote { term: u64, vote: u64 },

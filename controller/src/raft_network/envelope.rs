@@ -44,7 +44,7 @@ impl Identity {
     pub(crate) fn headers_to(&self, target: u64, directory: DirectoryId) -> HeaderMap {
         let mut map = HeaderMap::with_capacity(6);
         let mut put = |name: &'static str, value: String| {
-            // Ids and numbers are plain ASCII.
+            // Ids and numbers are plain ASCII, so the conversion cannot fail.
             if let Ok(value) = HeaderValue::try_from(value) {
                 map.insert(HeaderName::from_static(name), value);
             }

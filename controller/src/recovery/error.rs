@@ -38,7 +38,7 @@ pub enum RecoveryError {
     Image {
         /// The file.
         path: String,
-        /// What is wrong with it.
+        /// Why the file cannot be used.
         cause: String,
     },
     /// The metadata log cannot be read or written.

@@ -136,7 +136,7 @@ pub(super) async fn probe_and_fence(node: Arc<Node>, (broker, epoch): Registrati
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
-            tracing::debug!(%broker, "a broker without a session connection still listens");
+            tracing::debug!(%broker, "broker has no session connection but is still listening");
             return;
         }
         attempts += 1;

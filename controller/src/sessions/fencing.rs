@@ -20,7 +20,7 @@ pub(super) enum Cause {
     /// The session expired. It is checked again at decision time, so a late heartbeat prevents the
     /// fencing.
     SessionTimeout,
-    /// Its session connection broke, and it refuses a new connection.
+    /// The broker's session connection broke, and a new connection was refused.
     ConnectionRefused,
 }
 

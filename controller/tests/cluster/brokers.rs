@@ -218,7 +218,7 @@ async fn bad_requests_return_descriptive_errors() {
         ),
         ("/v1/brokers", json!("x"), 400, "the body is not usable"),
         ("/v1/nothing", json!({}), 404, "no such path"),
-        ("/v1/quorum", json!({}), 405, "not possible"),
+        ("/v1/quorum", json!({}), 405, "not allowed"),
     ] {
         let (actual_status, response) = cluster.post(0, path, &body).await;
         assert_eq!(actual_status, status, "{path}: {response}");

@@ -213,7 +213,7 @@ async fn snapshot_at_an_earlier_index_shows_historical_metadata() {
     assert!(now.to_string().contains("later"));
     let (status, rejection) = cluster.get(0, "/v1/metadata/snapshot?at=999999").await;
     assert!(
-        status == 404 && rejection.to_string().contains("not happened yet"),
+        status == 404 && rejection.to_string().contains("does not exist yet"),
         "{rejection}"
     );
 }

@@ -37,7 +37,7 @@ pub enum InvalidPattern {
     /// The pattern has a syntax error, or its compiled form would take too much memory.
     #[error("the pattern is not a valid RE2 regular expression: {reason}")]
     Syntax {
-        /// What is wrong with it.
+        /// Why the pattern was rejected.
         reason: String,
     },
 }

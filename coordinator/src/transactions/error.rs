@@ -39,7 +39,7 @@ pub enum TransactionError {
         sent: ProducerEpoch,
     },
     /// The markers of the previous transaction are still being written.
-    #[error("the last transaction of '{id}' is still being ended; try again")]
+    #[error("the last transaction of '{id}' is still being committed or aborted; try again")]
     ConcurrentTransactions {
         /// The transactional id.
         id: TransactionalId,

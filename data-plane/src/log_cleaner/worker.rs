@@ -192,7 +192,7 @@ impl Shared {
             tracing::warn!(
                 %partition,
                 %error,
-                "cannot compact a log, which seems damaged; reading it again later"
+                "cannot compact a log that may be damaged; retrying later"
             );
             return;
         }

@@ -102,7 +102,7 @@ mod tests {
         let mut sorted = first.clone();
         sorted.sort_unstable();
         assert_eq!(sorted, (0..10).collect::<Vec<_>>());
-        assert_eq!(round(&mut order, &all, &mut now), first, "the same again");
+        assert_eq!(round(&mut order, &all, &mut now), first, "the same order");
         all = logs(11);
         let (next, since) = order.next_log(all.iter().copied()).unwrap();
         assert_eq!((next.partition.0, since), (10, start));

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub(super) struct ReadRate {
     bytes_per_second_max: u64,
     interval: Duration,
-    /// In billionths of a byte.
+    /// Data read ahead of the allowed rate, in billionths of a byte.
     debt: u128,
 }
 
@@ -63,7 +63,7 @@ mod tests {
     const DAY: Duration = Duration::from_secs(24 * 3600);
 
     #[test]
-    fn all_bytes_take_an_interval() {
+    fn reading_all_bytes_takes_one_interval() {
         let total = 864_000;
         let mut read_rate = ReadRate::new(u64::MAX, DAY);
         assert_eq!(read_rate.required_delay(total), None);

@@ -52,7 +52,7 @@ impl Shared {
                     let outcome = result.unwrap_or_else(|_| {
                         tracing::error!(
                             partition = ?round.id(),
-                            "the scrub has panicked at a log, please report it"
+                            "the scrub panicked while verifying a log, please report it"
                         );
                         RoundOutcome::Aborted
                     });

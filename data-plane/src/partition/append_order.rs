@@ -30,7 +30,7 @@ impl AppendOrder {
 impl AppendsQueued {
     /// Waits until all the appends are queued or have failed.
     pub async fn wait(self) {
-        // Nothing is ever sent.
+        // No value is ever sent: dropping the sender is the signal.
         let _ = self.0.await;
     }
 }

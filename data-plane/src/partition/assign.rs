@@ -101,8 +101,8 @@ impl Owner {
     fn warn_of_data_loss(&self) {
         tracing::warn!(
             partition = %self.name, from_offset = %self.log.log_end(),
-            "elected though this replica may lack acknowledged records: those from this offset on are \
-             lost, if there were any"
+            "this replica was elected leader but may lack acknowledged records: any records from \
+             this offset on are lost"
         );
     }
 

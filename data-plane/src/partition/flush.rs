@@ -82,7 +82,7 @@ impl Owner {
         }
         match self.log.begin_checkpoint() {
             Ok(Some(request)) => self.submit(request, Some(done)),
-            // Nothing was written since the last one.
+            // Nothing was written since the last checkpoint.
             Ok(None) => {
                 self.log.close_idle_file();
                 self.waiting.shrink_to_fit();

@@ -188,7 +188,7 @@ impl Owner {
         if is_new {
             tracing::warn!(
                 partition = %self.name, ?leader_epoch, %log_end, cause,
-                "cannot append what the leader sends; fetching it again"
+                "cannot append the records fetched from the leader; fetching them again"
             );
         }
     }

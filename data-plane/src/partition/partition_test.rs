@@ -142,7 +142,7 @@ async fn timeout_keeps_the_records_and_reports_unknown_outcome() {
 }
 
 #[tokio::test]
-async fn too_few_in_sync_means_nothing_is_written() {
+async fn append_below_min_isr_writes_nothing() {
     let fixture = fixture();
     fixture.lead(&[LOCAL], 0, 2).await;
     let error = fixture.append(&["a"], RequiredAcks::All).await.unwrap_err();
@@ -473,7 +473,7 @@ async fn directory_failure_takes_the_replica_offline() {
     let failed = (Some(KafkaError::KafkaStorageError), Some("unknown"));
     assert_eq!(code_and_outcome(&waited.unwrap_err()), failed);
     assert_eq!(fixture.handle.status().role, PartitionRole::Failed);
-    // Metadata does not bring it back.
+    // A new assignment does not return a failed replica to service.
     assert!(
         fixture
             .handle

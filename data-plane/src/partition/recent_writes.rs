@@ -11,7 +11,7 @@ use super::owner::Owner;
 
 /// The minimum interval between recorded writes of one partition.
 const RECORD_INTERVAL_MS: u64 = 1_000;
-/// A partition counts as written to for so long.
+/// How long a partition counts as recently written after a write.
 const EXPIRY_MS: u64 = 10_000;
 
 /// The time of the last recorded write to each local leader.

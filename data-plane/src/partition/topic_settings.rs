@@ -61,7 +61,7 @@ impl TopicSettings {
         for cause in &self.clamped {
             tracing::warn!(
                 partition, %cause,
-                "a topic setting is out of range and counts as the nearest possible value"
+                "a topic setting is out of range; using the nearest valid value"
             );
         }
     }

@@ -42,7 +42,7 @@ impl ResponseBudget {
     }
 }
 
-/// The result to send of a fetch, and whether it shows that the replica is damaged.
+/// The fetch result to send, and whether it shows that the replica is damaged.
 pub(super) type CheckedResult = (FetchPartitionResult, bool);
 
 /// Builds the result of a fetch in `epoch`, or returns `None` if there is nothing to send now.

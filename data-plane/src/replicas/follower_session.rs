@@ -47,7 +47,7 @@ pub struct FollowerSession {
     overdue: BTreeMap<TopicIdPartition, OwnerQuery>,
     /// Disk reads in progress. Their partitions are not in `due`.
     reads: BTreeMap<TopicIdPartition, PendingRead>,
-    /// Parked ones that may have a new high watermark or log start.
+    /// Parked partitions that may have a new high watermark or log start.
     moved: BTreeSet<TopicIdPartition>,
     /// The partitions in which the follower reported unflushed records.
     unsynced: BTreeSet<TopicIdPartition>,

@@ -28,8 +28,8 @@ pub enum OpenAllError {
     Dir(#[from] LogDirError),
     /// A replica exists in two directories, and the broker cannot know which copy is valid.
     #[error(
-        "{partition} is found in {} and in {}, perhaps since a directory came back after its \
-         replicas were copied elsewhere: remove the older copy",
+        "{partition} exists in both {} and {}, possibly because a directory came back after \
+         its replicas were copied elsewhere: remove the older copy",
         first.display(),
         second.display()
     )]

@@ -142,12 +142,10 @@ impl Replicas {
         let failures = self.table.open_failures().into_iter();
         let mut unopened: Vec<OpenFailure> = failures.map(|(_, failure)| failure).collect();
         unopened.sort_by(|a, b| a.name.cmp(&b.name));
-        let unopened = unopened.into_iter().take(REASONS_MAX).map(|entry| {
-            format!(
-                "{}: {}; it is tried again every second",
-                entry.name, entry.reason
-            )
-        });
+        let unopened = unopened
+            .into_iter()
+            .take(REASONS_MAX)
+            .map(|entry| format!("{}: {}; retrying every second", entry.name, entry.reason));
         damaged.chain(unopened).collect()
     }
 

@@ -42,7 +42,7 @@ pub struct DamageReport {
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     current: watch::Sender<Arc<DamageReport>>,
-    /// Replicas that have lacked free space for long.
+    /// Replicas that have been out of disk space for a long time.
     lacking_space: Mutex<Vec<TopicIdPartition>>,
 }
 

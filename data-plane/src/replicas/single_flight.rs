@@ -92,7 +92,7 @@ impl<T, K: Eq + Hash> Drop for CallerGuard<'_, T, K> {
     fn drop(&mut self) {
         let keys = &self.flights.keys;
         let mut keys = keys.lock();
-        // The map's and this one.
+        // Two references mean no other caller: one is in the map, the other is `self.state`.
         if Arc::strong_count(&self.state) <= 2 {
             keys.remove(&self.key);
         }

@@ -83,7 +83,7 @@ impl Replicas {
                 dir,
             } in logs
             {
-                // A directory without a readable id is looked up by name; opening it decides.
+                // A directory without a readable id is looked up by name and checked on opening.
                 let id_by_name = || Some(image.topics.by_name(&topic.topic)?.topic_id);
                 let id = topic_id
                     .or_else(id_by_name)
@@ -118,7 +118,7 @@ impl Replicas {
                         scan.add(Unassigned::Stray, log_dir.id(), topic);
                         continue;
                     }
-                    tracing::warn!(partition = %topic, path = %dir.display(), "a log lies in another log directory than the controllers have noted; it is served from there");
+                    tracing::warn!(partition = %topic, path = %dir.display(), "a log is not in the log directory recorded in the metadata; serving it from its current location");
                 }
                 let is_spare = is_spare(state, local_id);
                 let origin = match is_spare && is_lost_in_metadata {
@@ -246,7 +246,7 @@ pub(super) enum Unassigned {
     Deleted,
     /// Its stored topic id is corrupt: the creation record shows that it belongs to this partition.
     Misnamed(TopicIdPartition),
-    /// Nothing explains it.
+    /// The metadata does not account for this log.
     Stray,
 }
 

@@ -54,7 +54,7 @@ impl Replicas {
         }
         tracing::error!(
             partition = %handle.topic(), cause = cause.description(),
-            "a replica is damaged and out of service; the controllers elect others: check the disk"
+            "a replica is damaged and out of service; the controllers will elect another leader if needed: check the disk"
         );
         if let Err(cause) = handle.close(CloseMode::Discard).await {
             tracing::warn!(partition = %handle.topic(), cause, "a damaged replica did not close its log");

@@ -58,7 +58,7 @@ pub struct ImagePosition {
     /// The index of the last replayed entry, including rejected and blank entries; 0 before the
     /// first entry.
     pub index: u64,
-    /// The term of that entry.
+    /// The term of the last replayed entry.
     pub term: u64,
     /// The offset that the next accepted record gets.
     pub next_offset: MetadataOffset,

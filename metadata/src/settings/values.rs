@@ -112,7 +112,7 @@ impl AllowedValues {
             Self::Boolean => "'true' or 'false'".to_owned(),
             Self::OneOf(values) => format!("'{}'", values.join("' or '")),
             Self::ListOf(values) => {
-                format!("'{}', or several with commas", values.join("' or '"))
+                format!("'{}', or a comma-separated list", values.join("' or '"))
             }
         }
     }
@@ -259,7 +259,7 @@ mod tests {
             (
                 POLICIES,
                 "delete,",
-                "'delete,', expected 'compact' or 'delete', or several with commas",
+                "'delete,', expected 'compact' or 'delete', or a comma-separated list",
             ),
         ] {
             let invalid = values.normalise(input).unwrap_err();

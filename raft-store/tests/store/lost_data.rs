@@ -110,7 +110,7 @@ async fn truncated_or_purged_entries_do_not_count_as_lost() {
         let armed = Arc::new(AtomicBool::new(false));
         let hook = Arc::clone(&armed);
         let steps = move |step| match step == moment && hook.load(Ordering::SeqCst) {
-            true => Err(io::Error::other("the process ends")),
+            true => Err(io::Error::other("simulated crash")),
             false => Ok(()),
         };
         let options = StoreOptions {

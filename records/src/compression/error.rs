@@ -8,7 +8,7 @@ pub enum DecompressError {
     /// The output would exceed the limit: the batch is a decompression bomb, or too large for this
     /// cluster.
     #[error(
-        "{compressed_bytes} bytes of {} become more than {bytes_max} bytes of records",
+        "{compressed_bytes} bytes of {} decompress to more than {bytes_max} bytes of records",
         codec.name()
     )]
     TooLarge {

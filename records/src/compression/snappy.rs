@@ -93,7 +93,7 @@ fn skip_header(frame: &[u8]) -> Result<&[u8], CodecError> {
     let _version = read_i32(&mut rest).ok_or_else(|| truncated("the frame header"))?;
     let compatible = read_i32(&mut rest).ok_or_else(|| truncated("the frame header"))?;
     if compatible > VERSION {
-        let cause = format!("the frame needs a reader of version {compatible}");
+        let cause = format!("the frame requires reader version {compatible}");
         return Err(CodecError::malformed(cause));
     }
     Ok(rest)
@@ -132,7 +132,7 @@ fn append(block: &[u8], plain: &mut Output) -> Result<(), CodecError> {
 }
 
 fn length_mismatch(claimed: usize) -> CodecError {
-    CodecError::malformed(format!("a block claims {claimed} bytes and has fewer"))
+    CodecError::malformed(format!("a block claims {claimed} bytes but contains fewer"))
 }
 
 /// Returns whether the elements of a block add up to its declared length. Reads only tags and does

@@ -43,7 +43,7 @@ fn decompress_with_context(
     bytes_max: usize,
 ) -> Result<Vec<u8>, CodecError> {
     if block.is_empty() {
-        return Err(CodecError::malformed("there is no frame"));
+        return Err(CodecError::malformed("missing zstd frame"));
     }
     // The block headers give an upper bound on the output size.
     let bound = zstd_safe::decompress_bound(block).map_err(malformed)?;
@@ -82,7 +82,7 @@ impl<'a> StreamDecoder<'a> {
     /// Reuses `context` if there is one, which saves allocating its window.
     pub(super) fn new(input: &'a [u8], context: Option<DCtx<'static>>) -> Result<Self, CodecError> {
         if input.is_empty() {
-            return Err(CodecError::malformed("there is no frame"));
+            return Err(CodecError::malformed("missing zstd frame"));
         }
         // The streaming decoder is more lenient about block headers than `decompress`, which readers use.
         zstd_safe::decompress_bound(input).map_err(|_| CodecError::malformed(INVALID_FRAME))?;

@@ -104,10 +104,10 @@ impl FilteredBatch {
         self.finish(Compression::None)
     }
 
-    /// The batch with `compressed` in place of [`Self::records`], which `codec` made of them.
+    /// Builds the batch from `compressed`, which is [`Self::records`] compressed with `codec`.
     ///
     /// # Errors
-    /// It would be larger than a batch may be, before or after decompression.
+    /// The batch would exceed the size limit, before or after decompression.
     pub fn build_compressed(
         mut self,
         codec: Compression,

@@ -20,7 +20,7 @@ fn decompression_bomb_and_malformed_block_are_rejected() {
     for codec in CODECS {
         let bomb = compress(&zeros, codec, &DecompressLimits::default()).unwrap();
         let error = plain.apply(bomb.clone(), &limits).unwrap_err();
-        assert!(error.to_string().contains("become more than"), "{error}");
+        assert!(error.to_string().contains("decompress to"), "{error}");
         let garbage = RecordBatch::assemble(bomb.header(), b"garbage").unwrap();
         let error = plain.apply(garbage, &limits).unwrap_err();
         assert!(error.to_string().contains("are not valid"), "{error}");

@@ -11,7 +11,7 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, find_binary, scenario};
 
 const ROWS: &str = include_str!("answers.txt");
 
-/// The type of a field without a value.
+/// The type name recorded for a null field.
 const NULL: &str = "null";
 
 /// A request or command and its expected response.

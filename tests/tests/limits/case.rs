@@ -9,13 +9,13 @@ use super::request::Request;
 /// A row of the table.
 #[derive(Debug, Clone)]
 pub(crate) struct Case {
-    /// What is wrong with it.
+    /// Describes what is wrong with the request.
     pub(crate) name: String,
     pub(crate) request: Request,
     pub(crate) expected: Expected,
 }
 
-/// What must come back.
+/// The expected response.
 #[derive(Debug, Clone)]
 pub(crate) enum Expected {
     /// A JSON error with this status, `error_code`, message fragment and `retriable` flag.
@@ -106,7 +106,7 @@ impl Case {
         }
     }
 
-    /// Sends it and compares.
+    /// Sends the request and checks the response against the expected one.
     pub(crate) async fn run(&self, address: &str) -> Result<()> {
         let pieces: Vec<&[u8]> = self.request.pieces.iter().map(Vec::as_slice).collect();
         let response = exchange(address, &pieces).await?;

@@ -106,7 +106,7 @@ async fn failed_start_log(name: NodeName, settings: &[&str]) -> Result<String> {
         .await
         .with_context(|| node.log())?;
     let log = node.log();
-    ensure!(!status.success(), "{name} ended with success: {log}");
+    ensure!(!status.success(), "{name} exited with code 0: {log}");
     ensure!(!log.contains("panicked"), "{name} panicked: {log}");
     Ok(log)
 }

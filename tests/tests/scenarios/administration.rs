@@ -38,7 +38,7 @@ async fn grow(cluster: &mut Cluster) -> Result<()> {
     for partition in 0..4 {
         let path = format!("/topics/{TOPIC}/partitions/{partition}");
         let record = json!({ "records": [{ "value": "AAAA" }] });
-        let what = format!("partition {partition} to take a record");
+        let what = format!("partition {partition} to accept a record");
         let produced = trimaran_tests::until(&what, TIMEOUT, async || {
             let response = rest.post(&path, &record).await?;
             Ok((response.status == 200).then_some(response))
@@ -101,7 +101,7 @@ async fn configure(cluster: &mut Cluster) -> Result<()> {
         .delete(&format!("{base}/broker-configs/{bound}"))
         .await?;
     ensure!(reset.status == 204, "{reset}");
-    trimaran_tests::until("old records to be taken again", TIMEOUT, async || {
+    trimaran_tests::until("old records to be accepted", TIMEOUT, async || {
         Ok((rest.post(&produce, &old).await?.status == 200).then_some(()))
     })
     .await
@@ -110,7 +110,7 @@ async fn configure(cluster: &mut Cluster) -> Result<()> {
 /// Waits until `broker` reports the new setting, since changes propagate asynchronously.
 async fn wait_for_setting(rest: &Rest, broker: &str, base: &str) -> Result<()> {
     let path = format!("{base}/topics/{TOPIC}/configs/message.timestamp.before.max.ms");
-    trimaran_tests::until("the bound of the cluster", TIMEOUT, async || {
+    trimaran_tests::until("the cluster default to apply", TIMEOUT, async || {
         let response = rest.get_at(broker, &path).await?;
         let holds = response.body["value"] == "60000"
             && response.body["source"] == "DYNAMIC_DEFAULT_BROKER_CONFIG"

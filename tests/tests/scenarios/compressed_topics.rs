@@ -45,7 +45,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
             ensure!(bytes < plain_bytes / 2, "{codec}: {bytes} of {plain_bytes}");
         }
         let compared = cluster.compare_replicas(codec, 1, &BROKERS)?;
-        ensure!(compared == stored.len(), "only {compared} were compared");
+        ensure!(compared == stored.len(), "compared {compared} batches");
     }
     assert_rejects_unknown_codec(&admin).await
 }

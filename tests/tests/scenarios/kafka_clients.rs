@@ -61,7 +61,7 @@ struct Member<'a> {
     history: &'a RefCell<CommitHistory>,
     coordinator: Option<KafkaConnection>,
     id: StrBytes,
-    /// `None` while it has to join.
+    /// `None` until the member has joined or rejoined the group.
     generation: Option<i32>,
     /// The position in each assigned partition.
     positions: BTreeMap<u8, i64>,
@@ -98,7 +98,7 @@ impl<'a> Member<'a> {
             }
             let result = self.step().await;
             if result.is_err() {
-                // The coordinator may be elsewhere.
+                // The coordinator may have moved to another broker.
                 self.coordinator = None;
             }
             result.map(|()| None)
@@ -279,7 +279,7 @@ async fn check_group_commits(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The records of a producer from `first` on.
+/// Builds a batch of `count` records whose sequence numbers start at `first`.
 fn batch(id: ProducerId, epoch: i16, first: i32, count: usize) -> Result<Bytes> {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
     for _ in 0..count {
@@ -353,7 +353,7 @@ async fn check_idempotent_retries(cluster: &mut Cluster) -> Result<()> {
     cluster.kill(NodeName::Broker(leader))?;
     let repeated = until("the next leader's response", TIMEOUT, async || {
         let (next, mut connection) = KafkaConnection::to_leader(&servers, TOPIC, 0).await?;
-        ensure!(next != leader, "still the old one");
+        ensure!(next != leader, "the leader has not changed");
         let (error, offset) = produce(&mut connection, batch(id, 1, 0, 1)?).await?;
         ensure!(error == 0, "rejected with error code {error}");
         Ok(Some(offset))

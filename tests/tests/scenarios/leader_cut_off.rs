@@ -100,7 +100,7 @@ async fn old_coordinator(cluster: &mut Cluster) -> Result<()> {
     let other = cluster.node(NodeName::Broker(old % 3 + 1))?.kafka_address();
     until("the next coordinator", TIMEOUT, async || {
         let (next, mut connection) = KafkaConnection::to_coordinator(other, GROUP).await?;
-        ensure!(next != old, "still the old one");
+        ensure!(next != old, "the coordinator has not changed");
         commit(&mut connection, 2).await.map(Some)
     })
     .await?;

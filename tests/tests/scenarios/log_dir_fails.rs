@@ -41,8 +41,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
             .filter(|name| name.starts_with("dirs-"))
             .count())
     };
-    ensure!(logs(&first)? == 2, "{} logs in the first", logs(&first)?);
-    ensure!(logs(&second)? == 2, "{} logs in the second", logs(&second)?);
+    ensure!(logs(&first)? == 2, "{} logs in log dir 1", logs(&first)?);
+    ensure!(logs(&second)? == 2, "{} logs in log dir 2", logs(&second)?);
 
     // Replace the directory with a file, so that the next access gets an I/O error.
     std::fs::rename(second.join("logs"), second.join("gone"))?;
@@ -74,7 +74,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     cluster.node_mut(name)?.add_arguments(only);
     cluster.restart(name).await?;
     admin.wait_for_full_isr(workload.topic(), TIMEOUT).await?;
-    ensure!(logs(&first)? == 4, "{} logs in the first", logs(&first)?);
+    ensure!(logs(&first)? == 4, "{} logs in log dir 1", logs(&first)?);
     workload.wait_for_progress(20).await?;
     workload.finish().await?;
     let all = [1, 2, 3].map(NodeName::Broker);

@@ -41,9 +41,9 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let end = i64::try_from(REQUESTS * RECORDS)?;
 
     // Size-based retention advances the log start offset and deletes files on every replica.
-    let start = until("old segments to go", TIMEOUT, async || {
+    let start = until("old segments to be deleted", TIMEOUT, async || {
         let (start, found_end) = bounds(&rest).await?;
-        ensure!(found_end == end, "the end is {found_end}");
+        ensure!(found_end == end, "the end offset is {found_end}");
         Ok((start > 0).then_some(start))
     })
     .await?;
@@ -51,7 +51,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     for broker in 1..=3 {
         let folder = cluster.node(NodeName::Broker(broker))?.data_path();
         let folder = folder.join(format!("logs/{TOPIC}-0"));
-        until("the files to go", TIMEOUT, async || {
+        until("segment files to be deleted", TIMEOUT, async || {
             let mut bytes = 0;
             for entry in std::fs::read_dir(&folder)? {
                 bytes += entry?.metadata()?.len();

@@ -65,7 +65,7 @@ async fn query_end_offset(rest: &Rest) -> Result<Option<i64>> {
         .and_then(serde_json::Value::as_i64))
 }
 
-/// Appends one value until it is acknowledged; its offset.
+/// Retries appending one value until it is acknowledged, and returns its offset.
 async fn append(rest: &Rest, sequence: u64) -> Result<i64> {
     until("an acknowledgement", TIMEOUT, async || {
         let request = ProduceRequest {

@@ -29,7 +29,7 @@ use trimaran_types::{KafkaError, ProducerEpoch, ProducerId, Timestamp};
 const TIMEOUT: Duration = Duration::from_secs(90);
 const TOPIC: &str = "copied";
 const PARTITIONS: i64 = 3;
-/// Values of one transaction.
+/// Number of values written in each transaction.
 const VALUES_PER_TRANSACTION: i64 = 6;
 
 #[test]
@@ -331,7 +331,7 @@ async fn copy_while_brokers_die(cluster: &mut Cluster) -> Result<()> {
             .map(|(name, value)| format!("{name} {value}"))
             .collect();
         for broker in 0..3 {
-            let found = until("all that is committed", TIMEOUT, async || {
+            let found = until("all committed values", TIMEOUT, async || {
                 let found = committed_values(cluster, broker, partition).await?;
                 Ok((found.len() >= expected.len()).then_some(found))
             });
@@ -339,11 +339,11 @@ async fn copy_while_brokers_die(cluster: &mut Cluster) -> Result<()> {
             let once: BTreeSet<String> = found.iter().cloned().collect();
             ensure!(
                 once.len() == found.len(),
-                "partition {partition}: something is there twice"
+                "partition {partition}: a value is duplicated"
             );
             ensure!(
                 once == expected,
-                "partition {partition}: something is missing or was aborted"
+                "partition {partition}: a committed value is missing or an aborted one is visible"
             );
         }
     }
@@ -365,14 +365,14 @@ async fn commands_read_what_was_committed(cluster: &Cluster) -> Result<()> {
         Ok::<_, anyhow::Error>(lines)
     };
     let all = read(&["consume", TOPIC]).await?;
-    ensure!(all.len() > expected.len(), "what was aborted is left out");
+    ensure!(all.len() > expected.len(), "aborted records are missing");
     let committed = ["consume", TOPIC, "--isolation", "read_committed"];
     ensure!(read(&committed).await? == expected, "consume");
     let in_group = [&committed[..], &["--group", "careful"]].concat();
     ensure!(read(&in_group).await? == expected, "consume --group");
     let lag = cluster.trimaran(&["group", "lag", "careful", "--json"]);
     let lag: Value = serde_json::from_str(&lag.await?)?;
-    ensure!(lag["total_lag"] == 0, "markers are left to read: {lag}");
+    ensure!(lag["total_lag"] == 0, "markers count as lag: {lag}");
     Ok(())
 }
 
@@ -432,12 +432,12 @@ async fn check_transaction_timeout(cluster: &Cluster) -> Result<()> {
     .await?;
     let abortable = KafkaError::TransactionAbortable.code().to_string();
     ensure_error_code(late.end(identity, true).await, &abortable)?;
-    // It aborts what it could not commit, and goes on.
+    // The producer aborts the transaction that it could not commit, then continues.
     late.identity = Some(late.end(identity, false).await?);
     late.sequences.clear();
     late.produce_until(VALUES_PER_TRANSACTION).await?;
     let found = committed_values(cluster, 0, 0).await?;
     let times = found.iter().filter(|value| *value == "late 0").count();
-    ensure!(times == 1, "written in time once, and seen {times} times");
+    ensure!(times == 1, "committed once, but read {times} times");
     Ok(())
 }

@@ -8,9 +8,9 @@ use super::workspace::{metadata, short_name};
 
 /// The external crates that a crate may depend on, excluding dev-dependencies.
 enum ExternalCrates {
-    /// These and no others: crates that must stay pure.
+    /// Allows only the listed dependencies. Used for crates that must stay pure.
     Only(&'static [&'static str]),
-    /// Anything but these.
+    /// Allows any dependency except the listed ones.
     AnyExcept(&'static [&'static str]),
 }
 
@@ -214,7 +214,7 @@ fn forbidden_dependencies(
             rule.internal
                 .contains(&name.strip_prefix("trimaran-").unwrap_or(name))
         } else if is_for_tests {
-            // Tests of one crate may use any outside crate.
+            // A crate's tests may use any external crate.
             true
         } else {
             match rule.external {

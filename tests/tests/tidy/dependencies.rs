@@ -20,7 +20,7 @@ fn every_dependency_is_explained_where_it_is_listed() {
         .collect();
     assert!(
         missing.is_empty(),
-        "Cargo.toml gives no reason above {missing:?}"
+        "Cargo.toml has no explanatory comment above {missing:?}"
     );
 }
 

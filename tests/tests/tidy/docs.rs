@@ -156,7 +156,7 @@ fn metadata_log_open_errors_are_documented() {
     let guide = page("docs/operations.md");
     let is_explained = |error: &str| guide.contains(&format!("\"the metadata log {error}\""));
     let unexplained: Vec<_> = errors.into_iter().filter(|it| !is_explained(it)).collect();
-    assert!(unexplained.is_empty(), "the guide lacks {unexplained:?}");
+    assert!(unexplained.is_empty(), "the guide omits {unexplained:?}");
 }
 
 /// Joins string literals that are continued with a trailing backslash.

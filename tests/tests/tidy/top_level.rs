@@ -42,9 +42,9 @@ fn repository_root_has_no_stray_files() {
         // Without git, the tracked files cannot be listed.
         return;
     }
-    let listed = listed.expect("git lists what it tracks");
+    let listed = listed.expect("git should list the tracked files");
     assert!(listed.status.success(), "{listed:?}");
-    let listed = String::from_utf8(listed.stdout).expect("names are text");
+    let listed = String::from_utf8(listed.stdout).expect("file names should be UTF-8");
     let top: BTreeSet<&str> = listed
         .split_terminator('\0')
         .map(|path| path.split('/').next().unwrap_or(path))

@@ -48,7 +48,7 @@ impl Shard {
                 }
             }
         }
-        tracing::error!(%group, "a consumer group does not stop rebalancing, please report it");
+        tracing::error!(%group, "a consumer group keeps rebalancing; please report this as a bug");
     }
 
     /// Sends a heartbeat for the consumer and applies the resulting assignment.

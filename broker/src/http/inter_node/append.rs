@@ -107,7 +107,7 @@ async fn read_body(
             return Err(too_large());
         }
         if !charge(chunk.len()) {
-            let message = "the bodies of other requests fill queued.max.request.bytes; \
+            let message = "queued.max.request.bytes is exhausted by other requests; \
                            try again in a moment";
             return Err(ApiError::throttled(message));
         }

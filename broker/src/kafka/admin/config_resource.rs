@@ -75,7 +75,7 @@ impl ConfigResource {
                 if topic_exists(&context.service, &topic).await {
                     return Ok(ResolvedResource::Topic(topic));
                 }
-                let message = format!("there is no topic '{name}'");
+                let message = format!("topic '{name}' does not exist");
                 Err(ResponseError::new(
                     KafkaError::UnknownTopicOrPartition,
                     message,
@@ -86,7 +86,7 @@ impl ConfigResource {
                 let image = context.service.image();
                 let id = name.parse().map(BrokerId).ok();
                 let registered = id.filter(|id| image.brokers.get(*id).is_some());
-                let message = format!("there is no broker '{name}'");
+                let message = format!("broker '{name}' does not exist");
                 let registered = registered
                     .ok_or_else(|| ResponseError::new(KafkaError::InvalidRequest, message));
                 registered.map(ResolvedResource::Broker)
@@ -194,7 +194,7 @@ pub(super) fn check_unique_resource(
     resource: &ConfigResource,
 ) -> Result<(), ResponseError> {
     if duplicates.contains(resource) {
-        let message = format!("the request names '{}' twice", resource.name);
+        let message = format!("the request lists resource '{}' twice", resource.name);
         return Err(ResponseError::new(KafkaError::InvalidRequest, message));
     }
     Ok(())

@@ -103,7 +103,7 @@ async fn expand(
     validate_only: bool,
 ) -> Result<(), ResponseError> {
     let name = TopicName::new(&expansion.topic).map_err(|_| {
-        let message = format!("there is no topic '{}'", expansion.topic);
+        let message = format!("topic '{}' does not exist", expansion.topic);
         ResponseError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
     let assignments = expansion.assignments.as_ref().map(|assignments| {

@@ -52,7 +52,7 @@ async fn describe(context: &Context, name: &str) -> Result<GroupDescription, Res
     let (group, coordinator_handle) = local_coordinator(context, name).map_err(|error| {
         ResponseError::new(
             error,
-            format!("this broker does not coordinate a group '{name}'"),
+            format!("this broker does not coordinate a group named '{name}'"),
         )
     })?;
     // On this error, tools fall back to `DescribeGroups` to look for a classic group.

@@ -10,7 +10,7 @@ use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
 use crate::kafka::{Context, ResponseError};
 use crate::transactions::verify_partition;
 
-/// The first version whose records add their partition to the transaction (KIP-890).
+/// The first Produce version that implicitly adds the partition to the transaction (KIP-890).
 const ADDS_PARTITIONS_FROM: i16 = 12;
 /// The first version whose clients know `TRANSACTION_ABORTABLE`.
 const KNOWS_ABORTABLE_FROM: i16 = 11;

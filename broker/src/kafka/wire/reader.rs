@@ -14,7 +14,7 @@ const STRING_BYTES_MAX: usize = i16::MAX as usize;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DecodeError {
     /// The input ends in the middle of a field.
-    #[error("the request ends within a field")]
+    #[error("the request is truncated inside a field")]
     Truncated,
     /// A string is longer than the protocol allows.
     #[error("the request has a string of {0} bytes, and the limit is {STRING_BYTES_MAX}")]

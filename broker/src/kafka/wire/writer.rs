@@ -98,7 +98,7 @@ impl Writer {
 
     fn varint(&mut self, mut value: usize) {
         while value >= 0x80 {
-            // The lowest seven bits fit.
+            // The mask keeps seven bits, so the cast is lossless.
             self.current.put_u8((value & 0x7f) as u8 | 0x80);
             value >>= 7;
         }

@@ -157,7 +157,7 @@ fn detect_delimiter<B: BufRead>(
             return Err(BadLine::Table {
                 line,
                 cause: format!(
-                    "'{}' has {:?}, the header '{}' in line {number} has not",
+                    "'{}' contains {:?}, but the header '{}' in line {number} does not",
                     excerpt(&text),
                     char::from(delimiter),
                     excerpt(&header)

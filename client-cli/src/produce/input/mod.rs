@@ -73,7 +73,7 @@ pub(super) enum KeySource {
 /// A record and the 1-based number of the line on which it starts.
 pub(super) type NumberedRecord = (u64, ProduceRecord);
 
-/// Why reading ends before the input does.
+/// The reason why reading stopped before the end of the input.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum StopReason {
     /// A line is invalid or unreadable.

@@ -61,9 +61,9 @@ pub struct PowerCut {
 pub enum CrashOutcome {
     Nothing,
     Everything,
-    /// New lengths without their bytes.
+    /// New file lengths survive, but the written data does not.
     LengthsOnly,
-    /// Bytes without the new lengths.
+    /// The written data survives, but new file lengths do not.
     PagesOnly,
     NamesOnly,
     AllButNames,

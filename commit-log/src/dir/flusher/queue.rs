@@ -16,7 +16,7 @@ pub(super) enum JobKey {
     File(usize),
     /// The path of a directory.
     Directory(PathBuf),
-    /// The address of a journal.
+    /// A journal, identified by its address in memory.
     Journal(usize),
     /// A background sync that lets the journal at this address reuse its inactive half.
     JournalReclaim(usize),

@@ -159,7 +159,7 @@ pub fn inspect_journal(
             .collect(),
         gap: scanned
             .missing_group()
-            .map(|group| format!("group {group} is damaged or gone, and nothing before it counts")),
+            .map(|group| format!("group {group} is damaged or missing; earlier ones are ignored")),
         was_clean,
         files: (0..paths.len())
             .filter(|half| scanned.half_exists(*half))

@@ -49,8 +49,8 @@ impl ReplayedJournal {
             tracing::error!(
                 dir = %logs_dir.display(),
                 group,
-                "a group of the flush journal is damaged or gone, and nothing before it counts: check \
-                 the disk. Logs that lack synced records are copied again"
+                "a flush journal group is damaged or missing, so earlier groups are ignored: check \
+                 the disk. Logs that lost synced records will be replicated again"
             );
         }
         let mut replay = Replayer {

@@ -21,7 +21,7 @@ pub enum CleanError {
     Stopped,
     /// The log was truncated or lost segments since the pass was planned, so it must be planned
     /// again.
-    #[error("the log has changed since it was planned")]
+    #[error("the log has changed since compaction was planned")]
     Changed,
     /// The directory is out of service, possibly because of this pass.
     #[error(transparent)]

@@ -120,7 +120,7 @@ impl<'a> SegmentCopy<'a> {
             tracing::warn!(
                 file = %self.path.display(),
                 %error,
-                "cannot set the time of a compacted segment; retention may keep it for longer"
+                "cannot set the mtime of a compacted segment; retention may delete it late"
             );
         }
         self.times.extend(self.indexer.take_time_entry());

@@ -54,7 +54,7 @@ pub enum Problem {
     },
     /// A segment does not start where the previous one ends. Below the log start offset, a deletion
     /// can cause this.
-    #[error("offsets {from} to {before} (excluded) are absent between two segments")]
+    #[error("offsets {from} to {before} (exclusive) are missing between two segments")]
     Hole {
         /// The end offset of the previous segment.
         from: Offset,
@@ -64,8 +64,8 @@ pub enum Problem {
     /// Offsets are missing before a batch. This is expected after compaction (which creates the
     /// `gaps-allowed` marker) and below the log start offset; otherwise it is data loss.
     #[error(
-        "offsets {from} to {before} (excluded) are absent: this is expected only in a compacted \
-         topic"
+        "offsets {from} to {before} (exclusive) are missing: this is expected only in a \
+         compacted topic"
     )]
     Gap {
         /// The first absent offset.

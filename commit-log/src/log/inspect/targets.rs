@@ -53,7 +53,7 @@ pub fn find_inspect_targets(disk: &dyn Disk, path: &Path) -> io::Result<InspectT
     if partitions.is_empty() && !has_checkpoints {
         return Err(io::Error::new(
             io::ErrorKind::NotFound,
-            "no partition's directory is here, expected names like topic-0",
+            "no partition directories found, expected names like topic-0",
         ));
     }
     partitions.sort();

@@ -25,7 +25,7 @@ pub(crate) struct ProducerReplay<'a> {
     pub first_batch: Option<PositionedHeader>,
     /// The checksums of batches from this offset on have just been verified.
     pub verified_from: Offset,
-    /// Offsets may have gaps inside of a segment.
+    /// Offsets may have gaps within a segment.
     pub gaps_allowed: bool,
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct RestoredProducers {
 #[derive(Debug, Default)]
 pub(crate) struct ProducerFiles {
     snapshots: BTreeSet<Offset>,
-    /// Bytes of each index of aborted transactions.
+    /// The size in bytes of each aborted transaction index.
     aborted: BTreeMap<Offset, u64>,
 }
 
@@ -47,7 +47,7 @@ impl ProducerFiles {
         }
     }
 
-    /// Restores the state of producers of a recovered log.
+    /// Restores the producer state of a recovered log.
     pub(crate) fn restore(
         self,
         context: &LogContext,
@@ -152,7 +152,7 @@ impl ProducerRestorer<'_> {
                     let path = SegmentFile::TxnIndex.path(self.dir, base);
                     tracing::warn!(
                         file = %path.display(),
-                        "a list of aborted transactions is damaged and is made again from the \
+                        "an aborted transaction index is damaged and will be rebuilt from the \
                          records: check the disk"
                     );
                 }

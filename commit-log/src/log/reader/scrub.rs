@@ -32,7 +32,7 @@ use crate::segment::successor::Successor;
 pub struct SealedSegment {
     /// Its first offset.
     pub base: Offset,
-    /// Its bytes, without indexes.
+    /// The segment size in bytes, excluding indexes.
     pub bytes: u64,
 }
 

@@ -78,7 +78,7 @@ impl Recovery<'_> {
             bytes = lost_bytes,
             good_batches_follow,
             %cause,
-            "removed a torn tail: records that a crash had cut short before they were flushed"
+            "removed a torn tail: a crash left unflushed records partially written"
         );
         self.report.torn_tail = Some(TornTail {
             file: path.to_owned(),

@@ -86,7 +86,7 @@ impl Log {
         };
         if end > self.active.base {
             self.roll_empty()
-                .map_err(|error| self.delete_error("begin a segment in", &error))?;
+                .map_err(|error| self.delete_error("roll a segment in", &error))?;
         }
         self.advance_log_start(end);
         Ok(Some(RetentionOutcome {

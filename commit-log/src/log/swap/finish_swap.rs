@@ -115,7 +115,7 @@ struct SwapRecovery<'a> {
     context: &'a LogContext,
     dir: &'a Path,
     base: Offset,
-    /// The bases of all segments.
+    /// The base offsets of all segments.
     logs: &'a BTreeSet<Offset>,
 }
 

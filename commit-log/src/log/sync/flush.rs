@@ -42,7 +42,7 @@ pub(crate) struct FlushState {
     dir_changes_synced: u64,
     /// The directory, held open from before its entries change until they are synced.
     pub open_dir_handle: Option<Arc<dyn DiskDir>>,
-    /// How often the preallocated space of the active segment was truncated.
+    /// How many times the preallocated space of the active segment was truncated.
     preallocation_truncations: u64,
     preallocation_truncations_synced: u64,
     /// The log's slot in `flushed-ends`; `None` outside a `LogDir`.
@@ -290,7 +290,7 @@ impl Log {
             // may succeed.
             let health = &self.context().health;
             let _ =
-                health.record_error("note a flushed end in", self.dir(), &ChangeError::Io(error));
+                health.record_error("save a flushed end in", self.dir(), &ChangeError::Io(error));
         }
     }
 }

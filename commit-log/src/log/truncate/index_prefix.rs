@@ -24,7 +24,7 @@ pub(crate) struct IndexPrefix {
     pub(crate) closing: Option<TimeEntry>,
     /// The file position at which the scan starts.
     pub(crate) position: u64,
-    /// The base offset of the batch there.
+    /// The base offset of the batch at `position`.
     pub(crate) expected: Offset,
 }
 
@@ -108,7 +108,7 @@ impl IndexPrefix {
     }
 }
 
-/// The entry, if there is but one.
+/// Returns the entry if there is exactly one.
 const fn only(entries: &[TimeEntry]) -> Option<TimeEntry> {
     match entries {
         [entry] => Some(*entry),

@@ -60,7 +60,7 @@ impl Log {
         tracing::warn!(
             dir = %self.dir().display(),
             %cause,
-            "cannot truncate an index; it is made again from the records"
+            "cannot truncate an index; it will be rebuilt from the records"
         );
         self.context().files.close_segment(segment.id);
         for kind in [SegmentFile::TimeIndex, SegmentFile::OffsetIndex] {

@@ -78,7 +78,7 @@ pub enum AppendError {
         cause: String,
     },
     /// The leader's epoch is not the one that was assigned last.
-    #[error("append in leader epoch {epoch}, the log is in {}", epoch_text(*latest))]
+    #[error("cannot append in leader epoch {epoch}: the log has {}", epoch_text(*latest))]
     WrongEpoch {
         /// The caller's epoch.
         epoch: LeaderEpoch,

@@ -99,7 +99,7 @@ impl Log {
             Ok(file) => Some(file),
             Err(error) if !is_exhausted(&error) => {
                 let health = &self.context().health;
-                health.fail("write a snapshot of producers in", &dir, &error);
+                health.fail("write a producer snapshot in", &dir, &error);
                 None
             }
             Err(error) => {

@@ -233,7 +233,7 @@ impl Log {
             Err(error) => self
                 .context()
                 .health
-                .fail("take back an append to", &dir, &error)
+                .fail("roll back an append to", &dir, &error)
                 .into(),
         }
     }

@@ -11,7 +11,7 @@ pub(super) enum ControlState {
     Unfenced,
     /// Removed from every ISR, and waiting until the other brokers have applied that change.
     ControlledShutdown,
-    /// Fenced, and may stop.
+    /// The broker is fenced and may shut down.
     ShutdownNow,
 }
 

@@ -193,7 +193,7 @@ fn drain_reports_replicas_that_no_broker_can_accept() {
     assert!(three_targets.stuck.is_empty());
     assert_eq!(two_targets.stuck.len(), 3, "{two_targets:?}");
     assert!(
-        two_targets.stuck[0].contains("has it already"),
+        two_targets.stuck[0].contains("already has a replica"),
         "{two_targets:?}"
     );
     assert!(plan(&cluster.image, &cluster.full_replicas, &drain_request(9)).is_err());

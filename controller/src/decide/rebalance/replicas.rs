@@ -31,7 +31,7 @@ impl ReplicaLayout {
                 self.move_replica(index, broker, to);
                 continue;
             } else {
-                "every other broker in service has it already"
+                "every other broker in service already has a replica"
             };
             if stuck.len() < STUCK_MAX {
                 stuck.push(format!("{name}: {reason}"));

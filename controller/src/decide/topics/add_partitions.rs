@@ -51,7 +51,7 @@ pub fn add_partitions(
     let topic = after
         .topics
         .by_name(name)
-        .ok_or_else(|| impossible(format!("topic {name} vanished while it grew")))?;
+        .ok_or_else(|| impossible(format!("topic {name} is missing after the change")))?;
     let response = topic_status(&after, topic);
     if request.validate_only {
         records.clear();
@@ -75,7 +75,7 @@ fn check_count(name: &TopicName, current: u32, requested: i64) -> Result<u32, De
         )),
         _ => reject(format!(
             "topic '{name}' has {current} partitions and cannot have {requested}: partitions can be added, \
-             not taken away"
+             not removed"
         )),
     }
 }
@@ -119,7 +119,7 @@ mod tests {
             assert_eq!((state.replicas.len(), state.isr.len()), (3, 3));
             assert_eq!(state.leader, state.replicas.first().copied());
         }
-        // The new ones are spread, and the other topic has none of them.
+        // The new partitions are spread over the brokers, and the other topic is unchanged.
         let leaders = (1..5).map(|partition| cluster.state("t", partition).leader);
         let mut leaders: Vec<_> = leaders.flatten().collect();
         leaders.sort_unstable();
@@ -164,12 +164,7 @@ mod tests {
                 KafkaError::InvalidPartitions,
                 "has 2 partitions already",
             ),
-            (
-                "t",
-                1,
-                KafkaError::InvalidPartitions,
-                "added, not taken away",
-            ),
+            ("t", 1, KafkaError::InvalidPartitions, "added, not removed"),
             ("t", 0, KafkaError::InvalidPartitions, "cannot have 0"),
             ("t", -1, KafkaError::InvalidPartitions, "cannot have -1"),
             ("t", 10_001, KafkaError::InvalidPartitions, "at most 10000"),

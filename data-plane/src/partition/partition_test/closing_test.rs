@@ -11,7 +11,7 @@ use crate::partition::CloseMode;
 async fn appends_queued_after_close_are_rejected_unwritten() {
     let fixture = fixture();
     fixture.lead(&[LOCAL], 0, 1).await;
-    // More than the owner takes at once.
+    // Queue more appends than the owner handles in one batch.
     let late = (0..300).map(|_| fixture.append(&["late"], RequiredAcks::All));
     let (closed, results) = tokio::join!(fixture.handle.close(CloseMode::Discard), join_all(late));
     closed.unwrap();

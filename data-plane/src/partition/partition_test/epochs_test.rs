@@ -16,7 +16,7 @@ async fn pending_append_survives_reelection_of_the_same_replica() {
         fixture
             .wait_for_status(|status| status.flushed_end == Offset(1))
             .await;
-        // In the epoch before, the peer had everything but this.
+        // In the previous epoch, the peer had every record except this one.
         fixture.peer_fetches(0, 0, 0).await;
         fixture.lead(&[LOCAL, PEER], 2, 2).await;
         let late = fixture.peer_fetches(1, 1, 0).await;
@@ -41,7 +41,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn an_append_outlives_a_time_without_a_leader() {
+async fn an_append_survives_a_leaderless_period() {
     let fixture = fixture();
     fixture.lead(&[LOCAL, PEER], 0, 2).await;
     let append = fixture.append(&["a"], RequiredAcks::All);

@@ -27,7 +27,7 @@ use crate::config::ReplicationConfig;
 pub(super) const LOCAL: BrokerId = BrokerId(1);
 pub(super) const PEER: BrokerId = BrokerId(2);
 pub(super) const SHORT_TIMEOUT: Duration = Duration::from_millis(50);
-/// Small, so that a few appends reach it.
+/// A limit small enough for a few appends to reach.
 pub(super) const LAG_BYTES_MAX: u64 = 4_096;
 pub(super) const LONG: Duration = Duration::from_secs(20);
 
@@ -49,7 +49,7 @@ pub(super) fn fixture_with(budget_bytes: usize) -> Fixture {
     fixture_on(Arc::new(RealDisk), budget_bytes)
 }
 
-/// On a disk whose syncs wait while the gate is closed.
+/// Creates a fixture on a disk whose syncs block while the gate is closed.
 pub(super) fn gated_fixture() -> (Fixture, Gate) {
     gated_fixture_with(UnsyncedLimits::default())
 }

@@ -18,7 +18,7 @@ async fn skip_rejection_period() {
 }
 
 #[tokio::test]
-async fn a_full_disk_is_not_tried_with_every_retry() {
+async fn retried_appends_do_not_each_write_to_a_full_disk() {
     let (fixture, disk) = gated_fixture();
     fixture.lead(&[LOCAL], 0, 1).await;
     let text = "x".repeat(1_000);
@@ -31,7 +31,7 @@ async fn a_full_disk_is_not_tried_with_every_retry() {
     }
     assert_eq!(disk.failed_writes(), 1);
     disk.set_full(false);
-    // What is much smaller may find free space where that did not.
+    // A much smaller append may fit although the large one did not.
     let appended = fixture.append(&["b"], RequiredAcks::Leader).await;
     assert_eq!(appended.unwrap(), Some(Offset(1)));
     let result = fixture.append(&[&text], RequiredAcks::Leader).await;

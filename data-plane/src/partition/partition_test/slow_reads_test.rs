@@ -71,5 +71,5 @@ async fn slow_retention_check_does_not_block_the_runtime() {
     assert!(timeout(SHORT_TIMEOUT, &mut retention).await.is_err());
     gate.open();
     let log_start = retention.await.map(|retained| retained.log_start);
-    assert_eq!(log_start, Some(Offset(3)), "all are of 1970");
+    assert_eq!(log_start, Some(Offset(3)), "all records expired");
 }

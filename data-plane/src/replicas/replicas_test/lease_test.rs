@@ -104,7 +104,7 @@ async fn recreated_empty_log_never_reports_a_lower_end() {
     .await;
     loop {
         match end(&pair, ONE, id).await {
-            // It does not know yet how far its predecessors' records are committed.
+            // The new leader does not know yet which earlier records are committed.
             Err(error) => assert_eq!(error, KafkaError::OffsetNotAvailable),
             Ok(end) => break assert_eq!(end, Offset(2)),
         }

@@ -54,7 +54,7 @@ async fn new_partitions_do_not_block_existing_fetches() {
     let appended = pair.append(ONE, id, "meanwhile").await.unwrap();
     assert_eq!(appended.base_offset, Some(Offset(1)));
     let created = count.load(Ordering::Relaxed);
-    assert!(created < CREATED_MAX, "not before all of them were there");
+    assert!(created < CREATED_MAX, "the append waited for all new logs");
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn slow_log_creation_does_not_delay_leader_changes() {
 }
 
 #[tokio::test]
-async fn a_checkpoint_that_waits_for_the_disk_holds_up_no_request() {
+async fn a_checkpoint_waiting_for_the_disk_does_not_block_requests() {
     let disk = BadDisk::default();
     let mut pair = Pair::start().await;
     assert!(pair.stop(ONE).await);

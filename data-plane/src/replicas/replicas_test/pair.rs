@@ -37,7 +37,7 @@ use super::quorum::Quorum;
 
 pub(super) const ONE: BrokerId = BrokerId(1);
 pub(super) const TWO: BrokerId = BrokerId(2);
-/// Small, so that a few appends reach it.
+/// A limit small enough for a few appends to reach.
 pub(super) const LAG_BYTES_MAX: u64 = 64 << 10;
 const LONG: Duration = Duration::from_secs(20);
 

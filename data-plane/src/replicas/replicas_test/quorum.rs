@@ -97,7 +97,7 @@ impl Quorum {
     }
 }
 
-/// The directory of a broker, while it works.
+/// The id of a broker's log directory while that directory is healthy.
 pub(super) fn directory(id: BrokerId) -> DirectoryId {
     DirectoryId::from_uuid(Uuid::from_u128(1_000 + u128::from(id.0)))
 }

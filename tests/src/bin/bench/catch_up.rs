@@ -101,7 +101,7 @@ fn copy_and_sync(from: &Path, to: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(from)? {
         let copied = to.join(entry?.file_name());
-        let name = copied.file_name().context("a file without a name")?;
+        let name = copied.file_name().context("the path has no file name")?;
         bytes += std::fs::copy(from.join(name), &copied)?;
         File::open(&copied)?.sync_all()?;
     }

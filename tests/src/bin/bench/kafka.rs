@@ -33,7 +33,7 @@ const PARTITIONS: u32 = 12;
 const REPLICAS: u32 = 3;
 /// Concurrent requests per partition.
 const IN_FLIGHT: u32 = 2;
-/// Records of 1 KiB in a batch: Kafka's perf tests are run with 128 KiB.
+/// Number of 1 KiB records per batch, to match the 128 KiB batches used for Kafka's perf tests.
 const RECORDS: usize = 127;
 const FETCH_BYTES: i32 = 1024 * 1024;
 /// API versions that identify topics by name, as older clients do.
@@ -85,7 +85,7 @@ pub(super) struct WriteStats {
     batch: Bytes,
     latencies: Histogram<u64>,
     elapsed: Duration,
-    /// Processor seconds of all nodes.
+    /// Total CPU time of all nodes, in seconds.
     cpu: f64,
 }
 

@@ -86,6 +86,6 @@ async fn run(options: &Options) -> Result<()> {
         controller_memory::measure(options, &mut report).await?;
     }
     report.write(&options.json)?;
-    println!("figures for programs: {}", options.json.display());
+    println!("JSON results written to {}", options.json.display());
     Ok(())
 }

@@ -107,7 +107,7 @@ fn parse_subscription(body: SubscriptionBody) -> Result<Subscription, ApiError> 
             Err(invalid) => Err(ApiError::new(422, invalid.to_string())),
         },
         (None, None) => {
-            let message = "the body names no topics: send 'topics' or 'topic_pattern'";
+            let message = "the body specifies no topics: send 'topics' or 'topic_pattern'";
             Err(ApiError::new(422, message))
         }
     }

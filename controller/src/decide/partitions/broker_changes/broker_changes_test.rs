@@ -62,7 +62,7 @@ fn unclean_restart_ends_eligibility_if_acks_are_not_synced() {
     assert_eq!(
         cluster.state("t", 0).leader,
         None,
-        "1 holds more than 2 may"
+        "broker 1 may have records that broker 2 lacks"
     );
     restart(&mut cluster, 1, true);
     cluster.unfence(1);

@@ -80,7 +80,7 @@ fn eligible_replicas_lead_only_when_the_isr_is_empty() {
     assert_eq!(
         case(&[1]),
         ElectionResult::NoLeader,
-        "1 is in the ISR and holds what 3 may lack"
+        "broker 1 is in the ISR and has records that broker 3 may lack"
     );
 }
 
@@ -102,7 +102,7 @@ fn active_last_known_leader_is_elected_if_no_replica_is_eligible() {
     assert_eq!(
         case(&[3], &[3], 2),
         ElectionResult::NoLeader,
-        "3 holds everything and may come back"
+        "broker 3 has all acknowledged records and may return"
     );
     assert_eq!(
         case(&[], &[], 9),

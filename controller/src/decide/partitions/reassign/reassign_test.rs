@@ -212,7 +212,7 @@ fn cancel_is_rejected_if_the_isr_would_fall_below_the_minimum() {
 fn no_op_reassignment_writes_nothing_and_blocks_no_other() {
     let mut cluster = TestCluster::with_brokers(3);
     cluster.create_topic("t", &[&[1, 2], &[1, 2]], &[]);
-    // A stopped broker does not matter where nothing moves.
+    // A fenced broker does not block a reassignment that moves no replica.
     cluster.fence(2);
     let before = cluster.state("t", 0).partition_epoch;
     let both = request(vec![

@@ -29,7 +29,7 @@ struct Member {
     owned_partitions: Vec<TopicPartitions>,
 }
 
-/// Members whose groups one broker coordinates.
+/// Members of groups that share one coordinator.
 struct MemberPool {
     connection: KafkaConnection,
     members: Vec<Member>,
