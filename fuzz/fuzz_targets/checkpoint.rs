@@ -8,8 +8,8 @@
 
 use libfuzzer_sys::fuzz_target;
 use trimaran_fuzz::directory::{DIRECTORY_BYTES, Directory};
-use trimaran_fuzz::memory::within;
-use trimaran_fuzz::read::Owes;
+use trimaran_fuzz::memory::assert_peak_memory;
+use trimaran_fuzz::verify::Guarantee;
 
 const FILES: [&str; 13] = [
     "meta.properties",
@@ -34,13 +34,13 @@ fuzz_target!(|data: &[u8]| {
     let Some((choice, data)) = data.split_first() else {
         return;
     };
-    let mut directory = Directory::stopped(choice & 1 == 1);
+    let mut directory = Directory::after_shutdown(choice & 1 == 1);
     let path = FILES[usize::from(choice >> 1) % FILES.len()];
     directory.put(path, data.to_vec());
     let is_list = path.ends_with("-offset-checkpoint") || path.ends_with("-distrust");
     let lines = data.iter().filter(|byte| **byte == b'\n').count() + 1;
     let lines_bytes = if is_list { lines * LINE_BYTES } else { 0 };
-    within(data.len(), DIRECTORY_BYTES + lines_bytes, || {
-        directory.read_everything(Owes::NothingElse)
+    assert_peak_memory(data.len(), DIRECTORY_BYTES + lines_bytes, || {
+        directory.verify_log(Guarantee::NoCorruptRecords)
     });
 });

@@ -23,7 +23,7 @@ pub(crate) const RECORDS: i64 = 60;
 /// The log start offset, after the first record was deleted.
 pub(crate) const LOG_START: Offset = Offset(1);
 /// The first offset written by an idempotent producer.
-const COUNTED_FROM: i64 = 20;
+const IDEMPOTENT_START: i64 = 20;
 /// The first offset of another producer's transaction, which `MARKER` aborts.
 pub(crate) const TRANSACTION: Offset = Offset(40);
 pub(crate) const MARKER: Offset = Offset(44);
@@ -39,7 +39,10 @@ pub const DIRECTORY_BYTES: usize = 32 * 1024;
 
 fn value(offset: i64) -> Vec<u8> {
     let mut value = offset.to_be_bytes().to_vec();
-    value.resize(8 + usize::try_from(offset % 7 * 40).expect("small"), 9);
+    value.resize(
+        8 + usize::try_from(offset % 7 * 40).expect("the value is in range"),
+        9,
+    );
     value
 }
 
@@ -66,29 +69,32 @@ fn batch(offset: i64) -> RecordBatch {
         return marker.to_batch(ABORTED, epoch);
     }
     let plain = BatchBuilder::new(TimestampType::CreateTime);
-    let sequence = |from: i64| i32::try_from(offset - from).expect("small");
-    let by = |id, base_sequence| BatchProducer {
+    let sequence = |from: i64| i32::try_from(offset - from).expect("the value is in range");
+    let batch_producer = |id, base_sequence| BatchProducer {
         id,
         epoch,
         base_sequence,
     };
     let mut builder = match offset {
-        ..COUNTED_FROM => plain,
+        ..IDEMPOTENT_START => plain,
         40..44 => {
-            let producer = by(ABORTED, sequence(TRANSACTION.0));
+            let producer = batch_producer(ABORTED, sequence(TRANSACTION.0));
             plain.producer(producer).transactional()
         }
-        ..40 => plain.producer(by(ProducerId(5), sequence(COUNTED_FROM))),
-        _ => plain.producer(by(ProducerId(5), sequence(COUNTED_FROM + 5))),
+        ..40 => plain.producer(batch_producer(ProducerId(5), sequence(IDEMPOTENT_START))),
+        _ => plain.producer(batch_producer(
+            ProducerId(5),
+            sequence(IDEMPOTENT_START + 5),
+        )),
     };
     builder
         .push(timestamp(offset), None, Some(&value(offset)), &[])
-        .expect("fits");
-    builder.build().expect("not empty")
+        .expect("the record fits in a batch");
+    builder.build().expect("the batch has a record")
 }
 
 pub(crate) fn partition() -> TopicPartition {
-    parse_partition_dir("t-0").expect("a name")
+    parse_partition_dir("t-0").expect("the partition name is valid")
 }
 
 pub(crate) fn open_dir(disk: &MemoryDisk) -> Option<LogDir> {
@@ -104,7 +110,7 @@ pub(crate) fn open_dir(disk: &MemoryDisk) -> Option<LogDir> {
 
 pub(crate) fn open_log(dir: &LogDir) -> Option<Log> {
     let partition = partition();
-    let start = dir.open_as(&partition, TopicId::from_uuid(Uuid::from_u128(3)));
+    let params = dir.open_params(&partition, TopicId::from_uuid(Uuid::from_u128(3)));
     let config = LogConfig {
         segment_bytes: 4096,
         index_interval_bytes: 200,
@@ -112,46 +118,50 @@ pub(crate) fn open_log(dir: &LogDir) -> Option<Log> {
         ..LogConfig::default()
     };
     let path = dir.partition_dir(&partition);
-    Log::open(dir.context(), &path, config, start)
+    Log::open(dir.context(), &path, config, params)
         .ok()
         .map(|(log, _)| log)
 }
 
-fn write(cleanly: bool) -> Tree {
+fn build_tree(cleanly: bool) -> Tree {
     let disk = MemoryDisk::default();
     let dir = open_dir(&disk).expect("an empty disk opens");
     let mut log = open_log(&dir).expect("a new log opens");
     for offset in 0..RECORDS {
         if offset % 20 == 0 {
-            let epoch = LeaderEpoch(i32::try_from(offset / 20).expect("small"));
-            log.assign_epoch(epoch, log.log_end()).expect("a new epoch");
+            let epoch = LeaderEpoch(i32::try_from(offset / 20).expect("the value is in range"));
+            log.assign_epoch(epoch, log.log_end())
+                .expect("the epoch is new");
         }
-        let epoch = log.latest_epoch().expect("assigned");
-        let (sent, now) = (vec![batch(offset)], timestamp(offset));
+        let epoch = log.latest_epoch().expect("an epoch was assigned");
+        let (batches, now) = (vec![batch(offset)], timestamp(offset));
         let appended = if offset == MARKER.0 {
-            log.append_as_coordinator(sent, epoch, now)
+            log.append_as_coordinator(batches, epoch, now)
         } else {
-            log.append_as_leader(sent, epoch, now)
+            log.append_as_leader(batches, epoch, now)
         };
-        appended.expect("appends");
+        appended.expect("the batch is valid");
         if offset == RECORDS / 2 {
             let request = log
                 .begin_checkpoint()
-                .expect("writes")
-                .expect("new records");
+                .expect("the in-memory disk cannot fail")
+                .expect("the log has unflushed records");
             log.flushed(&request.token());
         }
     }
-    log.raise_log_start(LOG_START);
+    log.advance_log_start(LOG_START);
     if cleanly {
-        log.close().expect("closes");
+        log.close().expect("the log closes");
     }
-    dir.write_recovery_points().expect("writes");
+    dir.write_recovery_points()
+        .expect("the in-memory disk cannot fail");
     dir.write_high_watermarks(&[(partition(), Offset(3))].into())
-        .expect("writes");
-    dir.write_log_starts().expect("writes");
+        .expect("the in-memory disk cannot fail");
+    dir.write_log_starts()
+        .expect("the in-memory disk cannot fail");
     if cleanly {
-        dir.mark_clean_shutdown(None).expect("writes");
+        dir.mark_clean_shutdown(None)
+            .expect("the in-memory disk cannot fail");
     }
     drop(dir);
     disk.tree()
@@ -162,18 +172,18 @@ fn write(cleanly: bool) -> Tree {
 pub struct Directory {
     pub(crate) tree: Tree,
     /// Whether the log end offset was recorded by a clean shutdown.
-    pub(crate) end_is_noted: bool,
+    pub(crate) is_end_recorded: bool,
 }
 
 impl Directory {
     /// Returns the directory after a clean shutdown, or after a crash with half of the log beyond
     /// the recovery point.
-    pub fn stopped(cleanly: bool) -> Self {
+    pub fn after_shutdown(cleanly: bool) -> Self {
         static TREES: OnceLock<[Tree; 2]> = OnceLock::new();
-        let trees = TREES.get_or_init(|| [write(false), write(true)]);
+        let trees = TREES.get_or_init(|| [build_tree(false), build_tree(true)]);
         Self {
             tree: trees[usize::from(cleanly)].clone(),
-            end_is_noted: cleanly,
+            is_end_recorded: cleanly,
         }
     }
 
@@ -193,7 +203,7 @@ impl Directory {
     }
 
     /// Returns the sorted paths of the log's files that end with `suffix`.
-    pub fn files_of_log(&self, suffix: &str) -> Vec<String> {
+    pub fn log_files(&self, suffix: &str) -> Vec<String> {
         let names = self.tree.files_in(&log_dir()).filter_map(|(path, _)| {
             let name = path.file_name()?.to_str()?;
             name.ends_with(suffix).then(|| format!("{LOG}/{name}"))

@@ -8,21 +8,21 @@ use std::path::PathBuf;
 use trimaran_commit_log::parse_partition_dir;
 use trimaran_records::BatchHeader;
 
-use crate::Draws;
+use crate::FuzzInput;
 use crate::directory::logs_dir;
 
 /// The two journal files, relative to the data directory.
 pub const HALVES: [&str; 2] = ["logs/flush-journal.0", "logs/flush-journal.1"];
 
 const BLOCK: usize = 4096;
-const ZERO_CHUNK: usize = BLOCK - 8;
-const FIRST: &[u8; 8] = b"TRIMJNL1";
+const BLOCK_PAYLOAD_BYTES: usize = BLOCK - 8;
+const FIRST_BLOCK_MARKER: &[u8; 8] = b"TRIMJNL1";
 const CONTINUATION_MARKER: &[u8; 8] = b"trimjnl1";
 const HEADER: usize = 32;
 const BLOCKS_MAX: usize = 4096;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Note {
+enum Entry {
     Bytes {
         base: i64,
         position: u64,
@@ -35,96 +35,101 @@ enum Note {
 struct Group {
     sequence: u64,
     low_water: u64,
-    notes: Vec<(String, Note)>,
+    entries: Vec<(String, Entry)>,
 }
 
 impl Group {
     fn encode(&self) -> Vec<u8> {
         let mut body = Vec::new();
-        for (name, note) in &self.notes {
-            body.push(if *note == Note::Forget { 2 } else { 1 });
-            body.push(u8::try_from(name.len()).expect("a short name"));
+        for (name, entry) in &self.entries {
+            body.push(if *entry == Entry::Forget { 2 } else { 1 });
+            body.push(u8::try_from(name.len()).expect("the name length fits in a byte"));
             body.extend_from_slice(name.as_bytes());
-            if let Note::Bytes {
+            if let Entry::Bytes {
                 base,
                 position,
                 bytes,
-            } = note
+            } = entry
             {
                 body.extend_from_slice(&base.to_be_bytes());
                 body.extend_from_slice(&position.to_be_bytes());
-                body.extend_from_slice(&count(bytes.len()).to_be_bytes());
+                body.extend_from_slice(&to_u32(bytes.len()).to_be_bytes());
                 body.extend_from_slice(bytes);
             }
         }
-        let blocks = (HEADER + body.len()).div_ceil(ZERO_CHUNK);
+        let blocks = (HEADER + body.len()).div_ceil(BLOCK_PAYLOAD_BYTES);
         let mut stream = vec![0; 4];
-        stream.extend_from_slice(&count(blocks).to_be_bytes());
+        stream.extend_from_slice(&to_u32(blocks).to_be_bytes());
         stream.extend_from_slice(&self.sequence.to_be_bytes());
         stream.extend_from_slice(&self.low_water.to_be_bytes());
-        stream.extend_from_slice(&count(self.notes.len()).to_be_bytes());
-        stream.extend_from_slice(&count(body.len()).to_be_bytes());
+        stream.extend_from_slice(&to_u32(self.entries.len()).to_be_bytes());
+        stream.extend_from_slice(&to_u32(body.len()).to_be_bytes());
         stream.extend_from_slice(&body);
-        stream.resize(blocks * ZERO_CHUNK, 0);
+        stream.resize(blocks * BLOCK_PAYLOAD_BYTES, 0);
         let mut group = Vec::new();
-        for (number, piece) in stream.chunks(ZERO_CHUNK).enumerate() {
-            group.extend_from_slice(if number == 0 { FIRST } else { CONTINUATION_MARKER });
+        for (number, piece) in stream.chunks(BLOCK_PAYLOAD_BYTES).enumerate() {
+            group.extend_from_slice(if number == 0 {
+                FIRST_BLOCK_MARKER
+            } else {
+                CONTINUATION_MARKER
+            });
             group.extend_from_slice(piece);
         }
-        make_checksum_right(&mut group);
+        repair_checksum(&mut group);
         group
     }
 
     /// Decodes the group at the start of `from`, and returns it with its block count.
     fn decode(from: &[u8]) -> Option<(Self, usize)> {
-        let (blocks, stream) = stream_of(from)?;
-        let mut draws = Reader(&stream);
-        if u32::from_be_bytes(draws.take()?) != crc32c::crc32c(&stream[4..]) {
+        let (blocks, stream) = group_payload(from)?;
+        let mut reader = Reader(&stream);
+        if u32::from_be_bytes(reader.read_array()?) != crc32c::crc32c(&stream[4..]) {
             return None;
         }
-        draws.take::<4>()?;
+        reader.read_array::<4>()?;
         let mut group = Self {
-            sequence: u64::from_be_bytes(draws.take()?),
-            low_water: u64::from_be_bytes(draws.take()?),
-            notes: Vec::new(),
+            sequence: u64::from_be_bytes(reader.read_array()?),
+            low_water: u64::from_be_bytes(reader.read_array()?),
+            entries: Vec::new(),
         };
-        let entries = u32::from_be_bytes(draws.take()?);
-        let bytes = u32::from_be_bytes(draws.take()?);
-        let mut body = Reader(draws.0.get(..bytes as usize)?);
-        for _ in 0..entries {
-            let [kind, name_bytes] = body.take()?;
-            let name = String::from_utf8(body.some(usize::from(name_bytes))?.to_vec()).ok()?;
+        let entry_count = u32::from_be_bytes(reader.read_array()?);
+        let bytes = u32::from_be_bytes(reader.read_array()?);
+        let mut body = Reader(reader.0.get(..bytes as usize)?);
+        for _ in 0..entry_count {
+            let [kind, name_bytes] = body.read_array()?;
+            let name =
+                String::from_utf8(body.read_slice(usize::from(name_bytes))?.to_vec()).ok()?;
             parse_partition_dir(&name)?;
-            let note = match kind {
-                1 => Note::Bytes {
-                    base: i64::from_be_bytes(body.take()?),
-                    position: u64::from_be_bytes(body.take()?),
+            let entry = match kind {
+                1 => Entry::Bytes {
+                    base: i64::from_be_bytes(body.read_array()?),
+                    position: u64::from_be_bytes(body.read_array()?),
                     bytes: {
-                        let length = u32::from_be_bytes(body.take()?);
-                        body.some(length as usize)?.to_vec()
+                        let length = u32::from_be_bytes(body.read_array()?);
+                        body.read_slice(length as usize)?.to_vec()
                     },
                 },
-                2 => Note::Forget,
+                2 => Entry::Forget,
                 _ => return None,
             };
-            group.notes.push((name, note));
+            group.entries.push((name, entry));
         }
         (body.0.is_empty() && group.low_water <= group.sequence).then_some((group, blocks))
     }
 }
 
-fn count(length: usize) -> u32 {
-    u32::try_from(length).expect("few bytes")
+fn to_u32(length: usize) -> u32 {
+    u32::try_from(length).expect("the length fits in a u32")
 }
 
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
-        self.some(N)?.try_into().ok()
+    fn read_array<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.read_slice(N)?.try_into().ok()
     }
 
-    fn some(&mut self, bytes: usize) -> Option<&'a [u8]> {
+    fn read_slice(&mut self, bytes: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(bytes)?;
         self.0 = rest;
         Some(taken)
@@ -133,35 +138,39 @@ impl<'a> Reader<'a> {
 
 /// Returns the declared block count of the group at the start of `from`, and its content without
 /// the block markers.
-fn stream_of(from: &[u8]) -> Option<(usize, Vec<u8>)> {
+fn group_payload(from: &[u8]) -> Option<(usize, Vec<u8>)> {
     let blocks = u32::from_be_bytes(from.get(12..16)?.try_into().ok()?) as usize;
-    if !from.starts_with(FIRST) || !(1..=BLOCKS_MAX).contains(&blocks) {
+    if !from.starts_with(FIRST_BLOCK_MARKER) || !(1..=BLOCKS_MAX).contains(&blocks) {
         return None;
     }
     let mut stream = Vec::new();
     for (number, block) in from.get(..blocks * BLOCK)?.chunks(BLOCK).enumerate() {
-        stream.extend_from_slice(block.strip_prefix(if number == 0 { FIRST } else { CONTINUATION_MARKER })?);
+        stream.extend_from_slice(block.strip_prefix(if number == 0 {
+            FIRST_BLOCK_MARKER
+        } else {
+            CONTINUATION_MARKER
+        })?);
     }
     Some((blocks, stream))
 }
 
-fn make_checksum_right(group: &mut [u8]) {
-    if let Some((_, stream)) = stream_of(group) {
+fn repair_checksum(group: &mut [u8]) {
+    if let Some((_, stream)) = group_payload(group) {
         let crc = crc32c::crc32c(&stream[4..]);
         group[8..12].copy_from_slice(&crc.to_be_bytes());
     }
 }
 
 /// Repairs the checksum of every group that starts at a block boundary.
-pub fn make_checksums_right(half: &mut [u8]) {
+pub fn repair_checksums(half: &mut [u8]) {
     for at in (0..half.len()).step_by(BLOCK) {
-        make_checksum_right(&mut half[at..]);
+        repair_checksum(&mut half[at..]);
     }
 }
 
 /// The expected result of recovering from a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Expectation {
+pub struct ExpectedRecovery {
     /// The expected content of each segment.
     pub files: BTreeMap<PathBuf, Vec<u8>>,
     /// The offset up to which the journal shows that the log was durable. A log that ends earlier
@@ -172,14 +181,14 @@ pub struct Expectation {
 /// The groups of both journal files, and the group sequence and position of each log's last
 /// `Forget` entry.
 #[derive(Default)]
-struct VerifyReport {
+struct JournalScan {
     groups: BTreeMap<u64, Group>,
-    forgotten: BTreeMap<String, (u64, usize)>,
+    last_forget: BTreeMap<String, (u64, usize)>,
 }
 
-impl VerifyReport {
+impl JournalScan {
     fn read(halves: [Option<&[u8]>; 2]) -> Self {
-        let mut found = Self::default();
+        let mut scan = Self::default();
         for half in halves.into_iter().flatten() {
             let mut at = 0;
             while at + BLOCK <= half.len() {
@@ -187,28 +196,28 @@ impl VerifyReport {
                     at += BLOCK;
                     continue;
                 };
-                for (number, (name, note)) in group.notes.iter().enumerate() {
-                    if *note == Note::Forget {
-                        let last = found.forgotten.entry(name.clone()).or_default();
+                for (number, (name, entry)) in group.entries.iter().enumerate() {
+                    if *entry == Entry::Forget {
+                        let last = scan.last_forget.entry(name.clone()).or_default();
                         *last = (*last).max((group.sequence, number));
                     }
                 }
-                found.groups.insert(group.sequence, group);
+                scan.groups.insert(group.sequence, group);
                 at += blocks * BLOCK;
             }
         }
-        found
+        scan
     }
 
     /// Returns the first sequence to replay. All groups are replayed, except in a journal of an
     /// earlier release, where only the last gap-free run at or above the newest group's low-water
     /// mark is replayed.
-    fn first_counting(&self) -> u64 {
+    fn first_live_sequence(&self) -> u64 {
         match self.groups.last_key_value() {
             Some((newest, last)) if last.low_water > 0 => {
                 let numbers = (last.low_water..=*newest).rev();
-                let is_there = |number: &u64| self.groups.contains_key(number);
-                numbers.take_while(is_there).last().unwrap_or(*newest)
+                let exists = |number: &u64| self.groups.contains_key(number);
+                numbers.take_while(exists).last().unwrap_or(*newest)
             }
             _ => 0,
         }
@@ -217,26 +226,29 @@ impl VerifyReport {
 
 /// Computes the expected result of replaying the journal files onto `segments`. `None` represents a
 /// missing file.
-pub fn owed(halves: [Option<&[u8]>; 2], segments: &BTreeMap<PathBuf, Vec<u8>>) -> Expectation {
-    let found = VerifyReport::read(halves);
+pub fn expected_recovery(
+    halves: [Option<&[u8]>; 2],
+    segments: &BTreeMap<PathBuf, Vec<u8>>,
+) -> ExpectedRecovery {
+    let scan = JournalScan::read(halves);
     let (mut files, mut flushed) = (segments.clone(), None);
-    for (sequence, group) in found.groups.range(found.first_counting()..) {
-        for (number, (name, note)) in group.notes.iter().enumerate() {
-            let last = found.forgotten.get(name);
-            let is_void = last.is_some_and(|last| (*sequence, number) <= *last);
-            let Note::Bytes {
+    for (sequence, group) in scan.groups.range(scan.first_live_sequence()..) {
+        for (number, (name, entry)) in group.entries.iter().enumerate() {
+            let last = scan.last_forget.get(name);
+            let is_invalidated = last.is_some_and(|last| (*sequence, number) <= *last);
+            let Entry::Bytes {
                 base,
                 position,
                 bytes,
-            } = note
+            } = entry
             else {
                 continue;
             };
-            if is_void {
+            if is_invalidated {
                 continue;
             }
             if name == "t-0" {
-                flushed = flushed.max(end_of(bytes));
+                flushed = flushed.max(end_offset(bytes));
             }
             let path = logs_dir().join(name).join(format!("{base:020}.log"));
             let at = usize::try_from(*position).ok();
@@ -249,11 +261,11 @@ pub fn owed(halves: [Option<&[u8]>; 2], segments: &BTreeMap<PathBuf, Vec<u8>>) -
             }
         }
     }
-    Expectation { files, flushed }
+    ExpectedRecovery { files, flushed }
 }
 
 /// Returns the offset after the batches at the start of an entry.
-fn end_of(bytes: &[u8]) -> Option<i64> {
+fn end_offset(bytes: &[u8]) -> Option<i64> {
     let (mut end, mut at) = (None, 0);
     while let Some(Ok(header)) = bytes.get(at..).map(BatchHeader::parse) {
         end = Some(header.next_offset().0);
@@ -266,27 +278,27 @@ const NAMES: [&str; 6] = ["t-0", "t-0", "t-0", "t-1", "u-0", ".."];
 
 /// Generates both journal files for segments with the given base offsets and lengths. Groups are
 /// usually contiguous with consecutive sequence numbers, but sometimes violate these rules.
-pub fn drawn(draws: &mut Draws<'_>, segments: &[(i64, usize)]) -> [Vec<u8>; 2] {
+pub fn generate_halves(input: &mut FuzzInput<'_>, segments: &[(i64, usize)]) -> [Vec<u8>; 2] {
     let mut halves = [Vec::new(), Vec::new()];
-    let (mut half, mut at, mut sequence) = (0, 0, u64::from(draws.byte()));
+    let (mut half, mut at, mut sequence) = (0, 0, u64::from(input.byte()));
     let mut low_water = sequence + 1;
-    for _ in 0..=draws.byte() % 8 {
-        let rules = draws.byte();
+    for _ in 0..=input.byte() % 8 {
+        let rules = input.byte();
         sequence = sequence.saturating_add(1);
         match rules & 0x1f {
             0 => sequence = sequence.saturating_add(1),
-            1 => sequence = sequence.saturating_sub(u64::from(draws.byte())),
-            2 => sequence = u64::MAX - u64::from(draws.byte() & 1),
+            1 => sequence = sequence.saturating_sub(u64::from(input.byte())),
+            2 => sequence = u64::MAX - u64::from(input.byte() & 1),
             3..6 => low_water = sequence,
-            6 => low_water += u64::from(draws.byte() & 7),
+            6 => low_water += u64::from(input.byte() & 7),
             7..11 => (half, at) = (1 - half, 0),
             _ => {}
         }
-        let notes = (0..rules >> 5).map(|_| drawn_note(draws, segments));
+        let entries = (0..rules >> 5).map(|_| generate_entry(input, segments));
         let group = Group {
             sequence,
             low_water,
-            notes: notes.collect(),
+            entries: entries.collect(),
         };
         let bytes = group.encode();
         let content = &mut halves[half];
@@ -300,28 +312,28 @@ pub fn drawn(draws: &mut Draws<'_>, segments: &[(i64, usize)]) -> [Vec<u8>; 2] {
     halves
 }
 
-fn drawn_note(draws: &mut Draws<'_>, segments: &[(i64, usize)]) -> (String, Note) {
-    let kind = draws.byte();
+fn generate_entry(input: &mut FuzzInput<'_>, segments: &[(i64, usize)]) -> (String, Entry) {
+    let kind = input.byte();
     let name = NAMES[usize::from(kind) % NAMES.len()].to_owned();
     if kind >= 0xe0 {
-        return (name, Note::Forget);
+        return (name, Entry::Forget);
     }
-    let place = draws.byte();
-    let (base, length) = segments[usize::from(place) % segments.len()];
-    let base = if place >= 0xf0 { base - 1 } else { base };
-    let position = match place >> 4 & 7 {
-        0 => draws.short(),
-        1 => length + draws.short() % 100,
+    let selector = input.byte();
+    let (base, length) = segments[usize::from(selector) % segments.len()];
+    let base = if selector >= 0xf0 { base - 1 } else { base };
+    let position = match selector >> 4 & 7 {
+        0 => input.next_u16(),
+        1 => length + input.next_u16() % 100,
         _ => length,
     };
-    let bytes = match draws.byte() {
-        repeated @ 0x80.. => vec![repeated; draws.short() % 9000],
-        few => draws.bytes(usize::from(few)).to_vec(),
+    let bytes = match input.byte() {
+        repeated @ 0x80.. => vec![repeated; input.next_u16() % 9000],
+        byte_count => input.bytes(usize::from(byte_count)).to_vec(),
     };
     let position = position as u64;
     (
         name,
-        Note::Bytes {
+        Entry::Bytes {
             base,
             position,
             bytes,
@@ -330,17 +342,21 @@ fn drawn_note(draws: &mut Draws<'_>, segments: &[(i64, usize)]) -> (String, Note
 }
 
 /// Corrupts or truncates the journal files, in a block header or at an arbitrary position.
-pub fn damage(draws: &mut Draws<'_>, halves: &mut [Vec<u8>; 2]) {
-    for _ in 0..draws.byte() % 6 {
-        let how = draws.byte();
-        let half = &mut halves[usize::from(how & 1)];
-        let anywhere = draws.short() * 7;
-        let in_header = anywhere / 7 / 48 * BLOCK + anywhere / 7 % 48;
-        let at = if how & 2 == 2 { in_header } else { anywhere };
-        if how & 0xf0 == 0xf0 {
+pub fn corrupt_halves(input: &mut FuzzInput<'_>, halves: &mut [Vec<u8>; 2]) {
+    for _ in 0..input.byte() % 6 {
+        let mode = input.byte();
+        let half = &mut halves[usize::from(mode & 1)];
+        let any_position = input.next_u16() * 7;
+        let header_position = any_position / 7 / 48 * BLOCK + any_position / 7 % 48;
+        let at = if mode & 2 == 2 {
+            header_position
+        } else {
+            any_position
+        };
+        if mode & 0xf0 == 0xf0 {
             half.truncate(at);
         } else if let Some(byte) = half.get_mut(at) {
-            *byte ^= draws.byte().max(1);
+            *byte ^= input.byte().max(1);
         }
     }
 }

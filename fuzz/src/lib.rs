@@ -3,21 +3,22 @@
 
 pub mod directory;
 pub mod journal;
+mod journal_recovery;
 pub mod memory;
 mod memory_disk;
-pub mod read;
-mod start_over;
+pub mod validation;
+pub mod verify;
 
 use bytes::Bytes;
 
 /// The offsets of a batch's checksum and of the region that it covers.
-const CRC_AT: usize = 17;
-const CRC_REGION_AT: usize = 21;
+const CRC_POSITION: usize = 17;
+const CRC_REGION_START: usize = 21;
 const HEADER_BYTES: usize = 61;
 
 /// Turns arbitrary bytes into a batch with a valid length, magic and checksum. Returns `None` if
 /// they are shorter than a batch header.
-pub fn with_good_checksum(data: &[u8]) -> Option<Bytes> {
+pub fn with_valid_checksum(data: &[u8]) -> Option<Bytes> {
     let mut batch = data.to_vec();
     let length = i32::try_from(batch.len().checked_sub(12)?).ok()?;
     if batch.len() < HEADER_BYTES {
@@ -25,20 +26,20 @@ pub fn with_good_checksum(data: &[u8]) -> Option<Bytes> {
     }
     batch[8..12].copy_from_slice(&length.to_be_bytes());
     batch[16] = 2;
-    let crc = crc32c::crc32c(&batch[CRC_REGION_AT..]);
-    batch[CRC_AT..CRC_REGION_AT].copy_from_slice(&crc.to_be_bytes());
+    let crc = crc32c::crc32c(&batch[CRC_REGION_START..]);
+    batch[CRC_POSITION..CRC_REGION_START].copy_from_slice(&crc.to_be_bytes());
     Some(batch.into())
 }
 
 /// Reads numbers and bytes from the fuzz input. Once the input is exhausted, numbers come from a
 /// generator seeded by the input, so short inputs can still drive long scenarios.
 #[derive(Debug)]
-pub struct Draws<'a> {
+pub struct FuzzInput<'a> {
     rest: &'a [u8],
     state: u64,
 }
 
-impl<'a> Draws<'a> {
+impl<'a> FuzzInput<'a> {
     /// Creates a reader for `input`.
     pub fn new(input: &'a [u8]) -> Self {
         let state = u64::from(crc32c::crc32c(input)) << 20 | input.len() as u64 & 0xf_ffff;
@@ -51,7 +52,7 @@ impl<'a> Draws<'a> {
             self.rest = rest;
             return byte;
         }
-        // The generator SplitMix64 (Steele, Lea and Flood, OOPSLA 2014).
+        // This is the SplitMix64 generator (Steele, Lea and Flood, OOPSLA 2014).
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.state ^ self.state >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -59,7 +60,7 @@ impl<'a> Draws<'a> {
     }
 
     /// Returns the next two bytes as a big-endian number.
-    pub fn short(&mut self) -> usize {
+    pub fn next_u16(&mut self) -> usize {
         usize::from(u16::from_be_bytes([self.byte(), self.byte()]))
     }
 

@@ -1,4 +1,5 @@
-//! [`MemoryDisk`]: a minimal in-memory file system, which keeps fuzzing fast and adds little to the measured memory.
+//! [`MemoryDisk`]: a minimal in-memory file system, which keeps fuzzing fast and adds little to the
+//! measured memory.
 //!
 //! Like the real disk, a read reserves the requested size before checking the file length, so
 //! oversized reads show up in the measurement.
@@ -21,7 +22,7 @@ enum Entry {
 }
 
 impl Tree {
-    /// The content of a file.
+    /// Returns the content of a file.
     pub fn file(&self, path: &Path) -> Option<&[u8]> {
         match self.0.get(path)? {
             Entry::File(content) => Some(content),
@@ -51,8 +52,8 @@ impl Tree {
     /// Iterates over the files directly in `dir`, in name order.
     pub fn files_in(&self, dir: &Path) -> impl Iterator<Item = (&Path, &[u8])> + use<'_> {
         let dir = dir.to_owned();
-        let below = self.0.iter().filter(move |it| it.0.parent() == Some(&dir));
-        below.filter_map(|(path, entry)| match entry {
+        let children = self.0.iter().filter(move |it| it.0.parent() == Some(&dir));
+        children.filter_map(|(path, entry)| match entry {
             Entry::File(content) => Some((path.as_path(), content.as_slice())),
             Entry::Dir => None,
         })
@@ -96,7 +97,7 @@ fn not_found() -> io::Error {
 
 impl MemoryDisk {
     /// Creates a disk with the contents of `tree`.
-    pub fn holding(tree: Tree) -> Self {
+    pub fn from_tree(tree: Tree) -> Self {
         let node = |(path, entry)| match entry {
             Entry::Dir => (path, Node::Dir),
             Entry::File(content) => (path, Node::File(Arc::new(Mutex::new(content)))),
@@ -115,12 +116,12 @@ impl MemoryDisk {
 }
 
 impl Disk for MemoryDisk {
-    fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let mut nodes = lock(&self.0);
-        let content = match (nodes.get(path), how) {
+        let content = match (nodes.get(path), mode) {
             (Some(Node::Dir), _) => return Err(io::ErrorKind::IsADirectory.into()),
-            (Some(Node::File(content)), how) => {
-                if how == OpenMode::Empty {
+            (Some(Node::File(content)), mode) => {
+                if mode == OpenMode::Empty {
                     *lock(content) = Arc::default();
                 }
                 Arc::clone(content)
@@ -154,7 +155,7 @@ impl Disk for MemoryDisk {
             Some(Node::File(_)) => return Err(io::ErrorKind::NotADirectory.into()),
             None => return Err(not_found()),
         }
-        let below = nodes.iter().filter(|it| it.0.parent() == Some(dir));
+        let children = nodes.iter().filter(|it| it.0.parent() == Some(dir));
         let entry = |(path, node): (&PathBuf, &Node)| DiskEntry {
             name: path
                 .file_name()
@@ -167,19 +168,19 @@ impl Disk for MemoryDisk {
                 Node::File(content) => lock(content).len() as u64,
             },
         };
-        Ok(below.map(entry).collect())
+        Ok(children.map(entry).collect())
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut nodes = lock(&self.0);
         let node = nodes.remove(from).ok_or_else(not_found)?;
         if matches!(node, Node::Dir) {
-            let below: Vec<PathBuf> = nodes
+            let children: Vec<PathBuf> = nodes
                 .keys()
                 .filter(|path| path.starts_with(from))
                 .cloned()
                 .collect();
-            for path in below {
+            for path in children {
                 let moved = path.strip_prefix(from).map(|rest| to.join(rest));
                 let entry = nodes.remove(&path);
                 if let (Ok(moved), Some(entry)) = (moved, entry) {
@@ -219,7 +220,7 @@ impl DiskDir for MemoryDir {
     }
 }
 
-fn place(position: u64) -> io::Result<usize> {
+fn to_index(position: u64) -> io::Result<usize> {
     usize::try_from(position).map_err(|_| io::ErrorKind::InvalidInput.into())
 }
 
@@ -227,7 +228,7 @@ impl DiskFile for MemoryFile {
     fn read_at(&self, position: u64, bytes_max: usize, into: &mut Vec<u8>) -> io::Result<usize> {
         into.reserve_exact(bytes_max);
         let content = lock(&self.0);
-        let from = content.len().min(place(position)?);
+        let from = content.len().min(to_index(position)?);
         let end = content.len().min(from.saturating_add(bytes_max));
         into.extend_from_slice(&content[from..end]);
         Ok(end - from)
@@ -237,15 +238,15 @@ impl DiskFile for MemoryFile {
         if bytes.is_empty() {
             return Ok(());
         }
-        let at = place(position)?;
+        let start = to_index(position)?;
         let mut content = lock(&self.0);
         let content = Arc::make_mut(&mut content);
-        let end = at + bytes.len();
+        let end = start + bytes.len();
         if content.len() < end {
             content.reserve_exact(end - content.len());
             content.resize(end, 0);
         }
-        content[at..end].copy_from_slice(bytes);
+        content[start..end].copy_from_slice(bytes);
         Ok(())
     }
 
@@ -254,7 +255,7 @@ impl DiskFile for MemoryFile {
     }
 
     fn truncate(&self, bytes: u64) -> io::Result<()> {
-        let bytes = place(bytes)?;
+        let bytes = to_index(bytes)?;
         Arc::make_mut(&mut lock(&self.0)).resize(bytes, 0);
         Ok(())
     }
@@ -263,5 +264,5 @@ impl DiskFile for MemoryFile {
         Ok(lock(&self.0).len() as u64)
     }
 
-    fn forget_cached(&self) {}
+    fn drop_page_cache(&self) {}
 }

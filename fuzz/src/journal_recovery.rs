@@ -10,15 +10,15 @@ use trimaran_records::{BatchBuilder, TimestampType, split};
 use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 
 use crate::directory::{Directory, log_dir, logs_dir, open_dir, open_log, partition};
-use crate::journal::{HALVES, Expectation};
+use crate::journal::{ExpectedRecovery, HALVES};
 use crate::memory_disk::{MemoryDisk, Tree};
 
 /// Journal limits with 16 blocks per file.
 const LIMITS: JournalLimits = JournalLimits {
     half_bytes: 64 * 1024,
-    flush_bytes_end: 16 * 1024,
+    flush_bytes_limit: 16 * 1024,
     chunk_bytes: 64 * 1024,
-    kept_bytes_max: 1 << 20,
+    buffered_bytes_max: 1 << 20,
     logs_min: 1,
 };
 
@@ -26,9 +26,9 @@ const LIMITS: JournalLimits = JournalLimits {
 pub type Segments = BTreeMap<PathBuf, Vec<u8>>;
 
 /// Borrowed segment contents, so that comparisons do not add to the measured memory.
-type Borrowed<'a> = BTreeMap<&'a Path, &'a [u8]>;
+type BorrowedSegments<'a> = BTreeMap<&'a Path, &'a [u8]>;
 
-fn segments_of(tree: &Tree) -> Borrowed<'_> {
+fn segments_of(tree: &Tree) -> BorrowedSegments<'_> {
     let is_log = |path: &Path| path.extension().is_some_and(|it| it == "log");
     tree.files_in(&log_dir())
         .filter(|(path, _)| is_log(path))
@@ -48,20 +48,24 @@ impl Directory {
     ///
     /// # Panics
     /// Panics if they differ from the expected recovery result.
-    pub fn look(&self, owed: &Expectation) {
-        let disk = MemoryDisk::holding(self.tree.clone());
-        let through = ReadThroughJournal::over(Arc::new(disk), &logs_dir());
-        let through = through.expect("the in-memory disk cannot fail");
-        let flushed = through.flushed_end(&partition());
-        assert_eq!(flushed.map(|end| end.0), owed.flushed);
-        let seen_through = through.disk();
-        for (path, content) in &owed.files {
-            let file = seen_through.open(path, OpenMode::Existing);
+    pub fn check_read_through_journal(&self, expected: &ExpectedRecovery) {
+        let disk = MemoryDisk::from_tree(self.tree.clone());
+        let overlay = ReadThroughJournal::open(Arc::new(disk), &logs_dir());
+        let overlay = overlay.expect("the in-memory disk cannot fail");
+        let flushed = overlay.flushed_end(&partition());
+        assert_eq!(flushed.map(|end| end.0), expected.flushed);
+        let overlay_disk = overlay.disk();
+        for (path, content) in &expected.files {
+            let file = overlay_disk.open(path, OpenMode::Existing);
             let file = file.expect("the segment exists");
-            let mut seen = Vec::new();
-            let read = file.read_at(0, content.len() + 1, &mut seen);
+            let mut actual = Vec::new();
+            let read = file.read_at(0, content.len() + 1, &mut actual);
             read.expect("the in-memory disk cannot fail");
-            assert!(seen == *content, "{} differs from the expected content", path.display());
+            assert!(
+                actual == *content,
+                "{} differs from the expected content",
+                path.display()
+            );
         }
     }
 
@@ -70,37 +74,43 @@ impl Directory {
     /// # Panics
     /// Panics if the first recovery does not produce the expected segments, the second changes any
     /// segment, the log opens without synced records, or an unmodified log fails to open.
-    pub fn start_over(self, owed: &Expectation) -> usize {
-        let disk = MemoryDisk::holding(self.tree.clone());
+    pub fn check_recovery(self, expected: &ExpectedRecovery) -> usize {
+        let disk = MemoryDisk::from_tree(self.tree.clone());
         let dir = open_dir(&disk).expect("the directory opens with any journal");
-        let put = disk.tree();
-        let files = owed.files.iter();
-        let owed_segments: Borrowed<'_> = files
+        let recovered = disk.tree();
+        let files = expected.files.iter();
+        let expected_segments: BorrowedSegments<'_> = files
             .map(|(path, content)| (path.as_path(), content.as_slice()))
             .collect();
-        let found = segments_of(&put);
-        assert!(found == owed_segments, "recovery produced unexpected segment contents");
+        let actual = segments_of(&recovered);
+        assert!(
+            actual == expected_segments,
+            "recovery produced unexpected segment contents"
+        );
         let log = open_log(&dir);
-        let flushed = owed.flushed.unwrap_or(0);
+        let flushed = expected.flushed.unwrap_or(0);
         match &log {
-            Some(log) => assert!(log.log_end().0 >= flushed, "the log is missing synced records"),
+            Some(log) => assert!(
+                log.log_end().0 >= flushed,
+                "the log is missing synced records"
+            ),
             None => assert!(
-                flushed > 0 || found != segments_of(&self.tree),
+                flushed > 0 || actual != segments_of(&self.tree),
                 "an unmodified log failed to open"
             ),
         }
-        log.as_ref().map(walk);
+        log.as_ref().map(read_to_end);
         drop((log, dir));
-        let left = disk.tree();
-        let again = MemoryDisk::holding(left.clone());
-        let dir = open_dir(&again).expect("it opened before");
-        let found = again.tree();
+        let after_first_recovery = disk.tree();
+        let second_disk = MemoryDisk::from_tree(after_first_recovery.clone());
+        let dir = open_dir(&second_disk).expect("reopening succeeds");
+        let actual = second_disk.tree();
         assert!(
-            segments_of(&found) == segments_of(&left),
+            segments_of(&actual) == segments_of(&after_first_recovery),
             "the second recovery changed a segment"
         );
         drop(dir);
-        found.bytes().saturating_sub(self.tree.bytes())
+        actual.bytes().saturating_sub(self.tree.bytes())
     }
 
     /// Appends and flushes a record through the journal, and checks that it survives a power cut
@@ -108,10 +118,11 @@ impl Directory {
     ///
     /// # Panics
     /// Panics if the record is lost.
-    pub fn go_on(self) {
-        let disk = MemoryDisk::holding(self.tree);
+    pub fn check_append_survives_power_cut(self) {
+        let disk = MemoryDisk::from_tree(self.tree);
         let mut dir = open_dir(&disk).expect("the directory opens with any journal");
-        dir.use_journal(LIMITS).expect("the in-memory disk cannot fail");
+        dir.enable_journal(LIMITS)
+            .expect("the in-memory disk cannot fail");
         let Some(mut log) = open_log(&dir) else {
             return;
         };
@@ -127,7 +138,7 @@ impl Directory {
         let mut builder = BatchBuilder::new(TimestampType::CreateTime);
         let pushed = builder.push(Timestamp(1), None, Some(b"last"), &[]);
         pushed.expect("the record fits in a batch");
-        let batch = builder.build().expect("one record");
+        let batch = builder.build().expect("the batch has a record");
         if log
             .append_as_leader(vec![batch], epoch, Timestamp(1))
             .is_err()
@@ -139,33 +150,38 @@ impl Directory {
         let flusher = Flusher::without_threads(Arc::clone(&dir.context().health));
         flusher.submit(
             request,
-            Box::new(|done| done.expect("the in-memory disk cannot fail")),
+            Box::new(|result| result.expect("the in-memory disk cannot fail")),
         );
-        flusher.run_waiting();
+        flusher.run_pending();
         log.flushed(&token);
         let after = disk.tree();
         drop((log, dir));
-        let Some(cut) = without_segments(&before, after) else {
+        let Some(after_power_cut) = revert_segments(&before, after) else {
             return;
         };
-        let disk = MemoryDisk::holding(cut);
-        let dir = open_dir(&disk).expect("it opened before");
-        let log = open_log(&dir).expect("it opened before");
+        let disk = MemoryDisk::from_tree(after_power_cut);
+        let dir = open_dir(&disk).expect("reopening succeeds");
+        let log = open_log(&dir).expect("reopening succeeds");
         assert_eq!(log.log_end(), end.next(), "a synced record was lost");
         let last = log
             .reader()
             .read(end, Offset(i64::MAX), 1)
             .expect("the synced record is readable");
-        let batch = split(last).next().expect("the batch exists").expect("the batch is valid");
-        let record = batch.records().expect("not compressed").next();
-        let record = record.expect("one").expect("the record is valid");
+        let batch = split(last)
+            .next()
+            .expect("the batch exists")
+            .expect("the batch is valid");
+        let record = batch.records().expect("the batch is uncompressed").next();
+        let record = record
+            .expect("the batch has a record")
+            .expect("the record is valid");
         assert_eq!(record.value.as_deref(), Some(&b"last"[..]));
     }
 }
 
 /// Simulates a power cut that reverts all segments to `before`. Returns `None` if the flush did not
 /// use only the journal.
-fn without_segments(before: &Tree, after: Tree) -> Option<Tree> {
+fn revert_segments(before: &Tree, after: Tree) -> Option<Tree> {
     let old = segments_of(before);
     let is_same_set = segments_of(&after).keys().eq(old.keys());
     let half = |tree: &Tree, path: &Path| tree.file(path).map(<[u8]>::to_vec);
@@ -173,15 +189,15 @@ fn without_segments(before: &Tree, after: Tree) -> Option<Tree> {
         let path = logs_dir().join(name.trim_start_matches("logs/"));
         half(before, &path) != half(&after, &path)
     });
-    let mut cut = after;
+    let mut after_power_cut = after;
     for (path, content) in old {
-        cut.put(path, content.to_vec());
+        after_power_cut.put(path, content.to_vec());
     }
-    (is_same_set && has_group).then_some(cut)
+    (is_same_set && has_group).then_some(after_power_cut)
 }
 
 /// Reads a whole log whose expected contents are unknown.
-fn walk(log: &Log) {
+fn read_to_end(log: &Log) {
     let reader = log.reader();
     let mut from = reader.log_start();
     while from < log.log_end() {
