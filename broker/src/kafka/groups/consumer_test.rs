@@ -104,7 +104,7 @@ async fn invalid_heartbeats_return_descriptive_errors() {
     for (request, expected, fragment) in [
         (assignor, KafkaError::UnsupportedAssignor, "uniform, range"),
         (pattern, KafkaError::InvalidRegularExpression, "RE2"),
-        (no_subscription, KafkaError::InvalidRequest, "subscribes"),
+        (no_subscription, KafkaError::InvalidRequest, "subscription"),
         (join(""), KafkaError::InvalidRequest, "member id"),
     ] {
         let response = client.call(1, &request).await;

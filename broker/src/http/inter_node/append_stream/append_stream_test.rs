@@ -145,5 +145,5 @@ async fn corrupt_batch_is_rejected_and_an_invalid_frame_ends_the_stream() {
     let error = response.result.unwrap_err();
     assert_eq!(error.body.kafka_error, Some(KafkaError::CorruptMessage));
     assert_eq!(write_outcome(&error), WriteOutcome::NothingWritten);
-    assert!(cause.contains("the limit is"), "{cause}");
+    assert!(cause.contains("exceeds the limit"), "{cause}");
 }
