@@ -180,34 +180,7 @@ impl BrokerConfig {
             controllers: addresses::controllers(&settings)?,
             listeners: ListenersConfig::from_settings(&settings)?,
             session: session_config(&settings)?,
-            replication: ReplicationConfig {
-                lag_time_max: duration_setting(
-                    &settings,
-                    "replica.lag.time.max.ms",
-                    20_000,
-                    100,
-                    NEVER_MS,
-                )?,
-                lag_bytes_max: settings.limit(
-                    "replica.lag.bytes.max",
-                    16 * MIB as u64,
-                    64 * 1024,
-                    64 * 1024 * MIB as u64,
-                )?,
-                fetch_wait_max: duration_setting(
-                    &settings,
-                    "replica.fetch.wait.max.ms",
-                    500,
-                    1,
-                    60_000,
-                )?,
-                append_bytes_max: settings.limit(
-                    "queued.append.max.bytes",
-                    64 * MIB,
-                    16 * MIB,
-                    64 * 1024 * MIB,
-                )?,
-            },
+            replication: replication_config(&settings)?,
             requests: RequestsConfig {
                 timeout: request_timeout,
                 body_bytes_max: request_bytes_max(&settings)?,
@@ -291,6 +264,25 @@ fn duration_setting(
     settings
         .limit(key, default, min, max)
         .map(Duration::from_millis)
+}
+
+fn replication_config(settings: &Settings) -> Result<ReplicationConfig, ConfigError> {
+    Ok(ReplicationConfig {
+        lag_time_max: duration_setting(settings, "replica.lag.time.max.ms", 20_000, 100, NEVER_MS)?,
+        lag_bytes_max: settings.limit(
+            "replica.lag.bytes.max",
+            16 * MIB as u64,
+            64 * 1024,
+            64 * 1024 * MIB as u64,
+        )?,
+        fetch_wait_max: duration_setting(settings, "replica.fetch.wait.max.ms", 500, 1, 60_000)?,
+        append_bytes_max: settings.limit(
+            "queued.append.max.bytes",
+            64 * MIB,
+            16 * MIB,
+            64 * 1024 * MIB,
+        )?,
+    })
 }
 
 fn session_config(settings: &Settings) -> Result<SessionConfig, ConfigError> {

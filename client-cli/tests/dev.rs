@@ -223,7 +223,7 @@ fn nodes_can_be_killed_stopped_and_started_from_another_terminal() {
 
     let output = dev.run(&["dev", "stop", "broker-9"]);
     assert!(
-        error_text(&output).contains("there is no broker-9"),
+        error_text(&output).contains("unknown node broker-9"),
         "{output:?}"
     );
 

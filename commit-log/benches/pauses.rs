@@ -3,8 +3,8 @@
 //!
 //! * Deletion: removes half a gigabyte of segments. Without pacing, each file is removed at once.
 //! * Unsynced appends: writes GIGABYTES (default 4) to four logs as fast as possible. Without
-//! pacing, dirty pages accumulate until the kernel writes them back. Writeback starts at 10 % of
-//! free memory and blocks all writers from 15 %, so smaller amounts show no effect.
+//!   pacing, dirty pages accumulate until the kernel writes them back. Writeback starts at 10 % of
+//!   free memory and blocks all writers from 15 %, so smaller amounts show no effect.
 //!
 //! Meanwhile, another log appends and syncs one record at a time. The benchmark reports its sync
 //! latencies and the longest bulk append, which in a broker would block a shared thread. The

@@ -123,12 +123,8 @@ impl RunningNode {
             critical_tasks: Vec::new(),
             stop,
         };
-        running.spawn_tasks(
-            leadership,
-            proposer_task,
-            bootstrap_status,
-            Arc::clone(bootstrap),
-        );
+        let bootstrap = Arc::clone(bootstrap);
+        running.spawn_tasks(leadership, proposer_task, bootstrap_status, bootstrap);
         Ok(running)
     }
 

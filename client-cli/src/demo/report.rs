@@ -122,10 +122,8 @@ impl Report {
         let format_row = |name: &str, value: String| format!("  {name:<44}{value}\n");
         let mut text = String::from("Measured in this run:\n");
         text.push_str(&format_row("records sent", grouped(self.records)));
-        text.push_str(&format_row(
-            "records acknowledged",
-            grouped(self.acknowledged),
-        ));
+        let acknowledged = grouped(self.acknowledged);
+        text.push_str(&format_row("records acknowledged", acknowledged));
         text.push_str(&format_row(
             "records of unknown outcome (response lost)",
             format!(

@@ -6,9 +6,9 @@
 //! truncated at a time.
 //!
 //! * A crash can leave a partly truncated file. So a file is passed here only after it has been
-//! durably renamed to a name that no log opens. Leftovers are removed after the next start.
+//!   durably renamed to a name that no log opens. Leftovers are removed after the next start.
 //! * Readers may still have the file open. The log's generation was incremented when the file left
-//! the log, so they discard what they read and retry.
+//!   the log, so they discard what they read and retry.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@
 //!
 //! * The file's length and content do not matter, so it is valid even after a power failure.
 //! * Writes that can wait for free space, such as the high watermark checkpoint, do not use the
-//! reserve.
+//!   reserve.
 //! * Growing the reserve never fails a write: it takes the space that is free and stops.
 //!
 //! The file is truncated rather than deleted, so that concurrent appends find almost no free space

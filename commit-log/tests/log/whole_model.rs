@@ -2,13 +2,13 @@
 //! plain `Vec`.
 //!
 //! * A record is absent only if it is below the log start offset, was truncated, was never synced,
-//! or was removed by the cleaner. The cleaner may remove only a superseded record within the range
-//! that it processed, or a tombstone past its delete horizon. The last value of each key is always
-//! present.
+//!   or was removed by the cleaner. The cleaner may remove only a superseded record within the range
+//!   that it processed, or a tombstone past its delete horizon. The last value of each key is always
+//!   present.
 //! * Every record is returned as it was written, bit for bit, at its offset and in order.
 //! * Synced records survive a kill, a power cut and a restart, and removed records do not reappear.
 //! * The high watermark bounds truncation, retention and compaction, and a batch that a producer
-//! resends is written only once.
+//!   resends is written only once.
 
 use proptest::prelude::*;
 

@@ -198,12 +198,8 @@ async fn deposed_leader_rejects_pending_appends_and_truncates() {
             .wait_for_status(|status| status.flushed_end == Offset(1))
             .await;
         let role = AssignedRole::Follower { leader: PEER };
-        assert!(
-            fixture
-                .handle
-                .assign(assignment(role, &[LOCAL, PEER], 1, 2))
-                .await
-        );
+        let follow = assignment(role, &[LOCAL, PEER], 1, 2);
+        assert!(fixture.handle.assign(follow).await);
     };
     let (appended, read, ()) = tokio::join!(append, reading, depose);
     let deposed = Some(KafkaError::NotLeaderOrFollower);
@@ -247,11 +243,8 @@ async fn deposed_leader_rejects_pending_appends_and_truncates() {
     let copied = batch(&["kept", "too"])
         .stamped(Offset(0), LeaderEpoch(1))
         .into_bytes();
-    let next = fixture
-        .fetched(position, fixture.result(1, copied))
-        .await
-        .position
-        .unwrap();
+    let next = fixture.fetched(position, fixture.result(1, copied)).await;
+    let next = next.position.unwrap();
     assert_eq!(
         (next.fetch_offset, next.flushed_end),
         (Offset(2), Offset(2))
@@ -265,10 +258,8 @@ async fn deposed_leader_rejects_pending_appends_and_truncates() {
         .wait_for_status(|status| status.high_watermark == Offset(2))
         .await;
     assert_eq!(fixture.read(0, 0).await.unwrap(), ["kept", "too"]);
-    assert_eq!(
-        fixture.append(&["more"], RequiredAcks::All).await.unwrap(),
-        Some(Offset(2))
-    );
+    let appended = fixture.append(&["more"], RequiredAcks::All).await;
+    assert_eq!(appended.unwrap(), Some(Offset(2)));
     let late = fixture.fetched(next, fixture.result(9, Bytes::new())).await;
     assert_eq!(late, NextFetch::STOP);
 }

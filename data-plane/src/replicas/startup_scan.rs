@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use trimaran_commit_log::{DiscoveredLog, LogDirError, RetireReason};
+use trimaran_commit_log::{LogDirError, RetireReason};
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicName, TopicPartition};
 
@@ -77,20 +77,15 @@ impl Replicas {
                     continue;
                 }
             };
-            for DiscoveredLog {
-                partition: topic,
-                topic_id,
-                dir,
-            } in logs
-            {
+            for log in logs {
+                let (topic, topic_id, dir) = (log.partition, log.topic_id, log.dir);
                 // A directory without a readable id is looked up by name and checked on opening.
                 let id_by_name = || Some(image.topics.by_name(&topic.topic)?.topic_id);
-                let id = topic_id
-                    .or_else(id_by_name)
-                    .map(|topic_id| TopicIdPartition {
-                        topic_id,
-                        partition: topic.partition,
-                    });
+                let known_id = topic_id.or_else(id_by_name);
+                let id = known_id.map(|topic_id| TopicIdPartition {
+                    topic_id,
+                    partition: topic.partition,
+                });
                 let state = id.and_then(|id| Some((id, assigned.get(&id)?)));
                 let Some((id, (_, state))) = state.filter(|(_, (name, _))| *name == topic.topic)
                 else {
@@ -127,16 +122,14 @@ impl Replicas {
                 };
                 let defaults = &self.context.log_defaults;
                 let settings = TopicSettings::from_image(image, &topic.topic, state, defaults);
-                scan.to_open
-                    .entry(log_dir.id())
-                    .or_default()
-                    .push(LogToOpen {
-                        settings,
-                        is_spare,
-                        origin,
-                        topic,
-                        id,
-                    });
+                let log = LogToOpen {
+                    settings,
+                    is_spare,
+                    origin,
+                    topic,
+                    id,
+                };
+                scan.to_open.entry(log_dir.id()).or_default().push(log);
             }
         }
         scan.lost = self.find_lost(image, assigned, &seen)?;

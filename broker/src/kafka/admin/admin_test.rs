@@ -120,13 +120,11 @@ async fn config_changes_are_validated_and_forwarded() {
             .with_config_operation(operation)
             .with_value(value.map(text))
     };
+    let append_compact = change("cleanup.policy", 2, Some("compact"));
     let table = [
         (vec![change("retention.ms", 0, Some("5"))], NO_CONTROLLER),
         (vec![change("retention.ms", 1, None)], NO_CONTROLLER),
-        (
-            vec![change("cleanup.policy", 2, Some("compact"))],
-            NO_CONTROLLER,
-        ),
+        (vec![append_compact], NO_CONTROLLER),
         (vec![change("nobody.has.this", 0, Some("5"))], NO_CONTROLLER),
         (
             vec![change("retention.ms", 2, Some("5"))],

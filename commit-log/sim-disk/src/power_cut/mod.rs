@@ -3,11 +3,11 @@
 //! * `sync_data` persists a file's current content and length, but not its directory entry.
 //! * `sync_dir` persists a directory's current entries.
 //! * Each 4 KiB page independently holds its synced content or the result of any later write. In a
-//! torn page, this applies to each 512-byte sector.
+//!   torn page, this applies to each 512-byte sector.
 //! * A file has any length that it had since its last sync. Length changes persist in order, but
-//! independently of pages. Unpersisted pages of a longer file read as zeros.
+//!   independently of pages. Unpersisted pages of a longer file read as zeros.
 //! * Each unsynced directory change independently persists or is lost. This is stricter than ext4,
-//! which preserves their order, because other file systems do not. A rename is atomic.
+//!   which preserves their order, because other file systems do not. A rename is atomic.
 
 mod contents;
 mod pending;

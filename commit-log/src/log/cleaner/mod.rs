@@ -10,11 +10,11 @@
 //! * Offsets never change.
 //! * The active segment, and records that are not durable or not committed, are never read.
 //! * The latest record that the pass has seen for each key is retained; a tombstone, until its
-//! delete horizon has passed (KIP-534).
+//!   delete horizon has passed (KIP-534).
 //! * The last batch of every live producer is retained, so that retries are detected. So is its
-//! last batch below the end of the plan, in case the later ones are lost.
+//!   last batch below the end of the plan, in case the later ones are lost.
 //! * The first batch of every leader epoch is retained, so that epoch start offsets can be rebuilt
-//! from the batches.
+//!   from the batches.
 //! * The last batch of every segment is retained, so that the file shows its end offset.
 //!
 //! A batch that is retained only for its header may be empty.

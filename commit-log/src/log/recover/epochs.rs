@@ -15,9 +15,9 @@
 //! * None if the scan begins at the log start, as for a single segment without index entries.
 //! * Otherwise one 4 KiB read for the first batch, plus an open if it is in another segment.
 //! * One or two reads for each epoch that starts above the log start offset (usually few), and up
-//! to 18 more if the segment's index exceeds 64 KiB (32 MiB of small batches).
+//!   to 18 more if the segment's index exceeds 64 KiB (32 MiB of small batches).
 //! * Four more calls for each segment with such an epoch. An epoch that starts a segment also reads
-//! the end of the previous one.
+//!   the end of the previous one.
 
 use std::io;
 use std::path::Path;

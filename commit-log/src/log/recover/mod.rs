@@ -3,12 +3,12 @@
 //! Invalid bytes are classified as follows (ADR 0011):
 //!
 //! * Below the synced end offset (the higher of the recovery point and the stored flushed end
-//! offset), and anywhere after a clean shutdown, they are corruption.
+//!   offset), and anywhere after a clean shutdown, they are corruption.
 //! * Beyond a stored flushed end offset they are a torn tail, which is truncated. A valid batch
-//! after them proves nothing, because a power failure can keep a later unsynced page and lose an
-//! earlier one.
+//!   after them proves nothing, because a power failure can keep a later unsynced page and lose an
+//!   earlier one.
 //! * If there is only a recovery point, which may be a minute old, they are a torn tail **only if
-//! no valid batch follows**. A complete but out-of-order batch is then corruption too.
+//!   no valid batch follows**. A complete but out-of-order batch is then corruption too.
 //! * Trailing zeros that replace no record are preallocated space, which is truncated.
 //!
 //! On corruption nothing is truncated: the log is not opened, and the replica is fetched again from

@@ -6,10 +6,10 @@
 //!
 //! * Only zeros follow the active segment's data, never old batches.
 //! * A sealed, closed or idle segment has no preallocated space. It is truncated before its file is
-//! closed, and that truncation is synced before anything later counts as durable.
+//!   closed, and that truncation is synced before anything later counts as durable.
 //! * Preallocated space never exceeds `segment.bytes`, and the directory's budget limits the total.
 //! * If space cannot be preallocated, the file grows with each write. The append fails only if the
-//! disk does.
+//!   disk does.
 
 use std::io;
 use std::sync::Arc;

@@ -24,7 +24,7 @@ static VIEWS: ApiGroup = ApiGroup {
 
 pub(super) fn operations() -> Vec<Operation> {
     let get = |path, summary| Operation::new(&VIEWS, Method::GET, path, summary);
-    vec![
+    [
         get(paths::CLUSTER, "The identity of this node and its cluster")
             .response_as::<ClusterStatus>(200, &[JSON]),
         get(
@@ -63,6 +63,16 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .response::<TopicsResponse>(200),
         get(paths::TOPIC, "A topic, with the state of each partition").response::<TopicStatus>(200),
+    ]
+    .into_iter()
+    .chain(metadata_operations())
+    .collect()
+}
+
+/// Describes the routes that read the metadata log and the metadata image.
+fn metadata_operations() -> Vec<Operation> {
+    let get = |path, summary| Operation::new(&VIEWS, Method::GET, path, summary);
+    vec![
         get(
             paths::METADATA_LOG,
             "The entries of the metadata log, in order",

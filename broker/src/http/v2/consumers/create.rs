@@ -143,19 +143,7 @@ fn parse_settings(
     instance_timeout_ms: i64,
     reset: OffsetReset,
 ) -> Result<ConsumerSettings, ApiError> {
-    let format = match body.format.as_deref().unwrap_or("binary") {
-        "binary" => RecordFormat::Binary,
-        "json" => RecordFormat::Json,
-        "text" => RecordFormat::Text,
-        schema @ ("avro" | "jsonschema" | "protobuf") => {
-            let message =
-                format!("format '{schema}' needs a schema registry, which is not supported");
-            return Err(ApiError::new(422, message));
-        }
-        other => {
-            return Err(invalid_setting("format", other, "binary, json or text").with_code(422));
-        }
-    };
+    let format = parse_format(body)?;
     let reset = match body.offset_reset.as_deref() {
         None => reset,
         Some("earliest" | "smallest") => OffsetReset::Earliest,
@@ -179,17 +167,7 @@ fn parse_settings(
             ));
         }
     };
-    let fetch_min_bytes = match body.fetch_min_bytes {
-        None => None,
-        Some(-1) => Some(u64::MAX),
-        Some(bytes @ 0..=FETCH_BYTES_MAX) => Some(bytes.unsigned_abs()),
-        Some(bytes) => {
-            let expected = format!("-1 or a number from 0 to {FETCH_BYTES_MAX}");
-            let mut error = invalid_setting("fetch.min.bytes", &bytes.to_string(), &expected);
-            error.body.error_code = 40001;
-            return Err(error);
-        }
-    };
+    let fetch_min_bytes = parse_fetch_min_bytes(body)?;
     let request_timeout_ms = match body.request_timeout_ms {
         Some(ms) if ms < 0 => {
             let name = "consumer.request.timeout.ms";
@@ -227,6 +205,38 @@ fn parse_settings(
         instance_timeout_ms: instance_timeout_ms.unsigned_abs(),
         isolation,
     })
+}
+
+fn parse_format(body: &CreateConsumerBody) -> Result<RecordFormat, ApiError> {
+    let format = match body.format.as_deref().unwrap_or("binary") {
+        "binary" => RecordFormat::Binary,
+        "json" => RecordFormat::Json,
+        "text" => RecordFormat::Text,
+        schema @ ("avro" | "jsonschema" | "protobuf") => {
+            let message =
+                format!("format '{schema}' needs a schema registry, which is not supported");
+            return Err(ApiError::new(422, message));
+        }
+        other => {
+            return Err(invalid_setting("format", other, "binary, json or text").with_code(422));
+        }
+    };
+    Ok(format)
+}
+
+fn parse_fetch_min_bytes(body: &CreateConsumerBody) -> Result<Option<u64>, ApiError> {
+    let fetch_min_bytes = match body.fetch_min_bytes {
+        None => None,
+        Some(-1) => Some(u64::MAX),
+        Some(bytes @ 0..=FETCH_BYTES_MAX) => Some(bytes.unsigned_abs()),
+        Some(bytes) => {
+            let expected = format!("-1 or a number from 0 to {FETCH_BYTES_MAX}");
+            let mut error = invalid_setting("fetch.min.bytes", &bytes.to_string(), &expected);
+            error.body.error_code = 40001;
+            return Err(error);
+        }
+    };
+    Ok(fetch_min_bytes)
 }
 
 #[cfg(test)]
