@@ -47,7 +47,7 @@ pub struct DeleteRecordsResponse {
 pub const HIGH_WATERMARK: &str = "trimaran-high-watermark";
 /// Read response header that holds the last stable offset.
 pub const LAST_STABLE: &str = "trimaran-last-stable";
-/// Read response header that holds the number of [`Aborted`](super::Aborted) transactions that
+/// Read response header that holds the number of [``](super::) entries that
 /// precede the records in the body. It is omitted if there are none.
 pub const ABORTED: &str = "trimaran-aborted";
 /// Read response header that holds the log start offset.

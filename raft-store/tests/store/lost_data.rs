@@ -62,7 +62,7 @@ async fn open_rejects_truncated_write_ahead_log() {
     let error = open_error(&directory);
     assert!(matches!(error, OpenError::LostTail { .. }), "{error}");
     assert!(
-        error.to_string().contains("had entry 19 of term 3"),
+        error.to_string().contains("had synced entry 19 of term 3"),
         "{error}"
     );
 }

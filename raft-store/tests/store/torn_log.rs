@@ -156,9 +156,12 @@ async fn corrupt_synced_record_fails_open_without_modifying_the_store() {
     for at in torn.synced_from..torn.unsynced_from {
         torn.restore_with(Damage::Flip, at, 0);
         let message = torn.open_error();
-        assert!(message.contains("holds entry 2 of term 3"), "{message}");
-        assert!(message.contains("had entry 3 of term 3"), "{message}");
-        assert_eq!(torn.open_error(), message, "for ever");
+        assert!(message.contains("contains entry 2 of term 3"), "{message}");
+        assert!(
+            message.contains("had synced entry 3 of term 3"),
+            "{message}"
+        );
+        assert_eq!(torn.open_error(), message, "the error is permanent");
     }
     // Restoring the original bytes makes the store usable again.
     fs::write(&torn.wal, &torn.whole).unwrap();
