@@ -47,8 +47,8 @@ pub struct DeleteRecordsResponse {
 pub const HIGH_WATERMARK: &str = "trimaran-high-watermark";
 /// Read response header that holds the last stable offset.
 pub const LAST_STABLE: &str = "trimaran-last-stable";
-/// Read response header that holds the number of [``](super::) entries that
-/// precede the records in the body. It is omitted if there are none.
+/// Read response header that holds the number of [`AbortedRange`](super::AbortedRange) entries
+/// that precede the records in the body. It is omitted if there are none.
 pub const ABORTED: &str = "trimaran-aborted";
 /// Read response header that holds the log start offset.
 pub const LOG_START: &str = "trimaran-log-start";
