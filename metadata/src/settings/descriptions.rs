@@ -129,6 +129,16 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
          added as brokers join."),
     ("transaction.state.log.segment.bytes", "Segment size with which __transaction_state is created."),
     ("transactional.id.expiration.ms", "Time after which an unused transactional id expires."),
+    // Kafka's names for settings that brokers also report under another name.
+    ("advertised.listeners", "The address that Kafka clients are given; see advertised.listeners.kafka."),
+    ("broker.id", "Another name for node.id."),
+    ("listeners", "The address on which the broker accepts Kafka clients; see listeners.kafka."),
+    ("log.retention.hours", "The default retention time in hours; log.retention.ms takes precedence."),
+    ("log.retention.minutes", "The default retention time in minutes; log.retention.ms takes precedence."),
+    ("log.roll.hours", "The default maximum age of a segment in hours; log.roll.ms takes precedence."),
+    ("log.roll.jitter.hours", "The default segment roll jitter in hours; log.roll.jitter.ms takes precedence."),
+    ("process.roles", "The role of this process, which is always broker."),
+    ("transaction.state.log.min.isr", "The minimum number of in-sync replicas for a write to __transaction_state."),
 ];
 
 #[cfg(test)]

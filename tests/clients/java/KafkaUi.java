@@ -143,7 +143,9 @@ public final class KafkaUi {
     while (admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().size() < 3) {}
     var resource = new ConfigResource(TOPIC, topic);
     for (ConfigEntry setting : settings(resource)) {
-      check(setting.documentation() != null && !setting.synonyms().isEmpty(), setting);
+      // As in Kafka, a default that has no broker-level setting behind it has no synonyms.
+      var isDefault = setting.source() == ConfigEntry.ConfigSource.DEFAULT_CONFIG;
+      check(setting.documentation() != null && (isDefault || !setting.synonyms().isEmpty()), setting);
       if (setting.name().equals("retention.ms")) {
         check(setting.source() == ConfigEntry.ConfigSource.DYNAMIC_TOPIC_CONFIG, setting);
       }

@@ -82,7 +82,9 @@ func settings(kind kmsg.ConfigResourceType, name string) []kmsg.DescribeConfigsR
 	found := must(request.RequestWith(ctx, client)).Resources[0]
 	must(0, kerr.ErrorForCode(found.ErrorCode))
 	for _, setting := range found.Configs {
-		expect(setting.Documentation != nil && setting.ConfigType != 0 && len(setting.ConfigSynonyms) > 0, setting)
+		// As in Kafka, a default that has no broker-level setting behind it has no synonyms.
+		hasSynonyms := setting.Source == kmsg.ConfigSourceDefaultConfig || len(setting.ConfigSynonyms) > 0
+		expect(setting.Documentation != nil && setting.ConfigType != 0 && hasSynonyms, setting)
 	}
 	return found.Configs
 }
