@@ -38,7 +38,7 @@ mod tests {
     #[derive(Debug, serde::Deserialize)]
     #[serde(deny_unknown_fields)]
     struct TestBody {
-        #[expect(dead_code, reason = "only its errors matter here")]
+        #[expect(dead_code, reason = "the test uses only its deserialisation errors")]
         one: i64,
     }
 

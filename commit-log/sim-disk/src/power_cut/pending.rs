@@ -1,4 +1,4 @@
-//! [`Pending`]: unsynced changes that a power cut can lose independently, and the resulting disk contents.
+//! [`UnsyncedChange`]: unsynced changes that a power cut can lose independently, and the resulting disk contents.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::sim_disk::{Node, Tree};
 
 /// An unsynced change that independently survives or is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Pending {
+pub(super) enum UnsyncedChange {
     Length(Node),
     Page(Node, usize),
     Name(Node, usize),
@@ -16,15 +16,15 @@ pub(super) enum Pending {
 /// Two pending changes that are lost or preserved together.
 #[derive(Debug)]
 pub(super) enum Pair {
-    Lost(Pending, Pending),
-    Preserved(Pending, Pending),
+    Lost(UnsyncedChange, UnsyncedChange),
+    Preserved(UnsyncedChange, UnsyncedChange),
     /// Only these two pages survive, along with all lengths and directory changes.
-    OnlyPages(Pending, Pending),
+    OnlyPages(UnsyncedChange, UnsyncedChange),
 }
 
 impl Pair {
-    pub(super) fn keeps(&self, pending: Pending) -> bool {
-        let is_page = matches!(pending, Pending::Page(..));
+    pub(super) fn keeps(&self, pending: UnsyncedChange) -> bool {
+        let is_page = matches!(pending, UnsyncedChange::Page(..));
         match self {
             Self::Lost(a, b) => pending != *a && pending != *b,
             Self::Preserved(a, b) => pending == *a || pending == *b,
@@ -56,7 +56,7 @@ impl PowerCut {
         names + self.files.values().map(of_file).sum::<usize>()
     }
 
-    pub(super) fn pending(&self) -> Vec<Pending> {
+    pub(super) fn pending(&self) -> Vec<UnsyncedChange> {
         let mut all = Vec::new();
         for (file, state) in self
             .files
@@ -64,13 +64,13 @@ impl PowerCut {
             .filter(|(_, state)| !state.unsynced.is_empty())
         {
             let pages = state.dirty_pages().into_iter();
-            all.extend(pages.map(|page| Pending::Page(*file, page)));
+            all.extend(pages.map(|page| UnsyncedChange::Page(*file, page)));
             if state.length(state.unsynced.len()) != state.synced.len() {
-                all.push(Pending::Length(*file));
+                all.push(UnsyncedChange::Length(*file));
             }
         }
         for (dir, state) in &self.dirs {
-            all.extend((0..state.unsynced.len()).map(|at| Pending::Name(*dir, at)));
+            all.extend((0..state.unsynced.len()).map(|at| UnsyncedChange::Name(*dir, at)));
         }
         all
     }
@@ -79,14 +79,14 @@ impl PowerCut {
     /// set, and the unsynced data of the files selected by `loses_bytes`.
     pub fn tree_losing(&self, loses_names: bool, loses_bytes: &dyn Fn(Node) -> bool) -> Tree {
         self.tree_keeping(&|pending| match pending {
-            Pending::Name(..) => !loses_names,
-            Pending::Page(file, _) | Pending::Length(file) => !loses_bytes(file),
+            UnsyncedChange::Name(..) => !loses_names,
+            UnsyncedChange::Page(file, _) | UnsyncedChange::Length(file) => !loses_bytes(file),
         })
     }
 
     /// Returns the disk contents if only the changes selected by `keeps` survive. Each page and
     /// length has all of its changes or none.
-    pub(super) fn tree_keeping(&self, keeps: &dyn Fn(Pending) -> bool) -> Tree {
+    pub(super) fn tree_keeping(&self, keeps: &dyn Fn(UnsyncedChange) -> bool) -> Tree {
         let mut tree = Tree::default();
         for (file, state) in &self.files {
             let all = state.unsynced.len();
@@ -94,13 +94,13 @@ impl PowerCut {
                 Arc::clone(&state.synced)
             } else {
                 let pages = |page, _| {
-                    if keeps(Pending::Page(*file, page)) {
+                    if keeps(UnsyncedChange::Page(*file, page)) {
                         all
                     } else {
                         0
                     }
                 };
-                let length = if keeps(Pending::Length(*file)) {
+                let length = if keeps(UnsyncedChange::Length(*file)) {
                     all
                 } else {
                     0
@@ -110,7 +110,7 @@ impl PowerCut {
             tree.files.insert(*file, content);
         }
         for (dir, state) in &self.dirs {
-            let names = state.names(&|at| keeps(Pending::Name(*dir, at)));
+            let names = state.names(&|at| keeps(UnsyncedChange::Name(*dir, at)));
             tree.dirs.insert(*dir, names);
         }
         tree

@@ -96,11 +96,11 @@ fn read() -> Operation {
     .errors(&[422, 429])
 }
 
-/// The description of the `isolation_level_schema` parameter.
+/// The description of the `isolation_level` parameter.
 pub(super) const ISOLATION_DESCRIPTION: &str = "`read_committed` omits the records of aborted transactions and stops at the first open \
      transaction.";
 
-/// Returns the schema of the `isolation_level_schema` parameter.
+/// Returns the schema of the `isolation_level` parameter.
 pub(super) fn isolation_level_schema() -> Value {
     json!({ "enum": ["read_uncommitted", "read_committed"], "default": "read_uncommitted" })
 }
