@@ -63,7 +63,7 @@ fix:
 
 bench: build
 	cargo bench --locked --package trimaran-commit-log --bench clean
-	cargo bench --locked --package trimaran-records --bench codecs
+	cargo bench --locked --package trimaran-records --bench codecs --bench validation
 	cargo bench --locked --package trimaran-commit-log --bench read --bench recovery --bench synced -- $(filter --quick,$(ARGS))
 	TRIMARAN_BIN_DIR=$(BIN) cargo run $(CARGO_FLAGS) --package trimaran-tests --features bench --bin bench -- $(ARGS)
 
