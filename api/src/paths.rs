@@ -63,7 +63,7 @@ pub const MOVING_REPLICAS: &str = "/v1/replica/moving";
 pub const LARGE_REPLICAS: &str = "/v1/replica/large";
 /// `POST` returns the log ends of a broker's replicas of the given partitions.
 pub const REPLICA_ENDS: &str = "/v1/replica/ends";
-/// A leader asks a follower whether it knows of a later leader: `GET`.
+/// `GET` lets a leader check whether a follower knows of a newer leader.
 pub const REPLICA_LEADERSHIPS: &str = "/v1/replica/leaderships";
 /// `POST` forwards a client's record batches to the partition's leader.
 pub const PARTITION_APPEND: &str = "/v1/partitions/{topic_id}/{partition}/append";
@@ -90,9 +90,9 @@ pub const FILE_SETTINGS: &str = "/v1/file-settings";
 pub const HEALTHZ: &str = "/healthz";
 /// `GET` reports that the node is ready, or why it is not. Every listener serves it.
 pub const READYZ: &str = "/readyz";
-/// The current problems of one broker: `GET`, on both listeners of a broker.
+/// `GET` returns the current problems of one broker. Both HTTP listeners of a broker serve it.
 pub const PROBLEMS: &str = "/v1/problems";
-/// The current problems of all brokers in service: `GET`, on the client listener.
+/// `GET` returns the current problems of all brokers in service. The client listener serves it.
 pub const BROKER_PROBLEMS: &str = "/v1/brokers/problems";
 /// `GET` returns the metrics in Prometheus' text format. Every listener serves it.
 pub const METRICS: &str = "/metrics";

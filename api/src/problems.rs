@@ -51,11 +51,11 @@ pub enum Severity {
 pub struct Problem {
     /// A stable name for programs, such as `file-descriptors`.
     pub kind: String,
-    /// How much it affects clients.
+    /// How much the problem affects clients.
     pub severity: Severity,
     /// What is wrong.
     pub summary: String,
-    /// Why it is wrong.
+    /// The cause of the problem.
     pub cause: String,
     /// What an operator can do.
     pub remedy: String,

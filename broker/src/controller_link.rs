@@ -44,7 +44,7 @@ impl ControllerLink {
         }
     }
 
-    /// Makes `controllers` prefer the active controller whenever that responds on this link.
+    /// Makes `controllers` prefer the active controller each time this link gets a response from it.
     #[must_use]
     pub fn share_active_controller_with(mut self, controllers: Arc<Controllers>) -> Self {
         self.shared_client = Some(controllers);

@@ -101,7 +101,8 @@ impl<'a> GroupMember<'a> {
             .await
     }
 
-    /// Commits the positions, which may lie beyond transaction markers that follow the last committed record.
+    /// Commits the member's position in each partition. A position can be ahead of the last committed
+    /// offset, because it also skips trailing transaction markers.
     pub(crate) async fn commit_all(&self) -> Result {
         let path = format!("{}/offsets", self.path);
         let body = CommitBody::default();

@@ -1,7 +1,8 @@
 //! A record as one line of JSON: `trimaran consume` writes it, `trimaran produce` reads it back.
 //!
-//! `key` and `value` are in the requested form, or else the most readable one; `key_type` and `value_type` say
-//! which one that is, and so what the bytes are. That there is no value, a tombstone, has no type either.
+//! `key` and `value` are written in the requested form, or else in the most readable one. `key_type` and
+//! `value_type` name that form, so that the bytes can be recovered. A tombstone has neither a value nor a
+//! value type.
 
 use std::borrow::Cow;
 
@@ -81,7 +82,7 @@ pub(crate) struct DataFormats {
 }
 
 impl RecordJson<'_> {
-    /// `key` or `value`, if its bytes do not fit the requested form and were written in another one.
+    /// Returns `"key"` or `"value"` if that part did not fit the requested form and was written in another.
     pub(crate) fn mismatched_part(&self, formats: DataFormats) -> Option<&'static str> {
         let is_mismatch = |format, input| match (format, input) {
             (Some(DataFormat::Text), Some(input)) => input != DataType::String,

@@ -3,8 +3,9 @@
 const INT_MAX: &str = "2147483647";
 const LONG_MAX: &str = "9223372036854775807";
 
-/// Kafka settings that a node may not have, each with the value that turns the limit or the feature off.
-/// That value describes what the node does anyway, so it is accepted. Any other value is rejected.
+/// Kafka settings that a node might not support, each with the value that disables the limit or
+/// feature. That value matches the node's behaviour, so it is accepted. Any other value is
+/// rejected.
 const OFF_VALUES: &[(&str, &str)] = &[
     ("advertised.listeners", ""),
     ("alter.config.policy.class.name", ""),

@@ -12,7 +12,7 @@ use trimaran_types::Backoff;
 
 use crate::node::Node;
 
-/// Delays between checks of the snapshot, each of which requests the next step again.
+/// Delays between repeated requests to Raft to build the snapshot or purge the log.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
 /// Snapshots and purges the log whenever the metadata version decreases, until `stop` is cancelled.
@@ -58,7 +58,7 @@ async fn snapshot_and_purge(node: &Node, index: u64) {
             (metrics.snapshot, metrics.purged)
         };
         if purged.is_some_and(|purged| purged.index >= index) {
-            // The feed cache holds the purged entries too.
+            // Clear the feed cache, which still holds the purged entries.
             node.published().clear_recent_entries();
             return;
         }

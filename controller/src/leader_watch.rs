@@ -53,8 +53,8 @@ async fn watch(node: &Node) {
                 continue;
             }
         };
-        // A leader that this node never reached may be a stale id in Raft's state. Leave it to the
-        // other followers.
+        // A leader that this node never reached may be a stale id in Raft's state. In that case,
+        // leave the election to the other followers.
         if was_open && is_refused(&address).await {
             stand_for_election(node, leader).await;
         }

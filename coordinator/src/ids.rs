@@ -46,7 +46,7 @@ macro_rules! text_id {
                 Ok(Self(Arc::from(text)))
             }
 
-            /// An id exactly as a request has it, for looking something up. It may be empty or too long.
+            /// Creates an id without validation, for lookups. It may be empty or too long.
             pub fn unchecked(text: &str) -> Self {
                 Self(Arc::from(text))
             }

@@ -43,7 +43,7 @@ impl Committer {
     }
 }
 
-/// What distinguishes commits that use an old version of the `OffsetCommit` request.
+/// Options that apply only to old versions of the `OffsetCommit` request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CommitOptions {
     /// Replaces `offsets.retention.minutes` for these offsets, counted from the commit (versions 2 to 4).

@@ -53,7 +53,7 @@ impl PendingOffsets {
         open.offsets.insert(key, (self.write_sequence, offset));
     }
 
-    /// An offset was deleted, which also discards what open transactions have written for it.
+    /// Discards the pending offsets of `key` in all open transactions, because the offset was deleted.
     pub(crate) fn delete(&mut self, key: &OffsetKey) {
         for open in self.open.values_mut() {
             open.offsets.remove(key);
@@ -61,7 +61,7 @@ impl PendingOffsets {
         }
     }
 
-    /// An offset was written outside of transactions.
+    /// Records a non-transactional commit, which supersedes the pending offsets of `key`.
     pub(crate) fn supersede(&mut self, key: &OffsetKey) {
         self.write_sequence += 1;
         self.discard_older_than(self.write_sequence, key);

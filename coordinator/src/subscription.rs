@@ -12,7 +12,7 @@ use crate::{InvalidPattern, Pattern};
 pub struct Subscription {
     /// The topics subscribed to by name.
     pub names: BTreeSet<TopicName>,
-    /// Every topic that matches.
+    /// Subscribes to every topic whose name matches this pattern.
     pub pattern: Option<TopicPattern>,
 }
 

@@ -20,7 +20,7 @@ pub const REPORT_AFTER: Duration = Duration::from_secs(10);
 /// A failure that is retried continuously counts as resolved when it has not recurred for this long.
 const EXPIRE_AFTER: Duration = Duration::from_secs(15);
 
-/// What fails.
+/// The kind of failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FailureKind {
     /// A leader has uncommitted records, and its high watermark does not advance.
@@ -52,7 +52,7 @@ impl FailureKind {
     }
 }
 
-/// What a failure affects.
+/// The replica or leader broker that a failure affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// This broker's replica of a partition.
@@ -76,9 +76,9 @@ impl From<BrokerId> for Subject {
 /// A failure that persists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What fails.
+    /// The kind of failure.
     pub kind: FailureKind,
-    /// What it affects.
+    /// The affected replica or leader broker.
     pub subject: Subject,
     /// The error of the latest attempt.
     pub cause: String,

@@ -92,7 +92,7 @@ fn read_log(log: &Log, recorded_end: Offset, guarantee: Guarantee) {
                 let matches_offset = |written: i64| is_written(&record, is_control, written);
                 let offset = record.offset.0;
                 // If the log end was not recorded, no following batch confirms the last batch's
-                // offset, so it may hold a later record.
+                // offset, so that batch may hold records that were written at later offsets.
                 let may_be_later = end == log.log_end() && end >= recorded_end;
                 let is_later = || (offset..RECORDS).any(matches_offset);
                 assert!(

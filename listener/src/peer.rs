@@ -26,7 +26,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 pub struct Peer(Option<(Arc<OwnedWriteHalf>, Instant)>);
 
 impl Peer {
-    /// When the listener accepted the connection. One task accepts them all, so this is also their order.
+    /// Returns when the listener accepted the connection. One task accepts all connections, so
+    /// these times reflect the order in which they were accepted.
     pub fn accepted_at(&self) -> Option<Instant> {
         self.0.as_ref().map(|(_, accepted_at)| *accepted_at)
     }

@@ -79,8 +79,8 @@ fn close_connection_if(is_last: bool, mut response: Response) -> Response {
     response
 }
 
-/// The entry point for every request. Router layers would cost several allocations per request, and
-/// cloning the token would take several locks.
+/// The entry point for every request. Requests share one handler, because router layers would cost
+/// several allocations per request, and cloning the cancellation token would take several locks.
 struct RequestHandler<R> {
     routes: R,
     browser_policy: Arc<BrowserPolicy>,

@@ -25,7 +25,8 @@ const SUMMARY_TARGET: &str = "trimaran_logging";
 /// Interval between checks for windows that have ended.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Enables the summaries in `filter`, which may otherwise name only single modules.
+/// Adds the summaries' target to `filter`. A filter that names only specific modules would
+/// otherwise hide the summaries.
 pub fn with_summaries(filter: EnvFilter) -> EnvFilter {
     let directive = format!("{SUMMARY_TARGET}=info").parse();
     filter.add_directive(directive.expect("a target and a level form a directive"))

@@ -12,10 +12,11 @@ pub(crate) const WINDOW: Duration = Duration::from_secs(10);
 const IDENTICAL_LINES_MAX: u32 = 5;
 /// Warnings or errors per statement and window, whatever their field values.
 const PROBLEM_LINES_MAX: u32 = 100;
-/// `info` lines per statement and window. A broker that starts logs one such line for each partition.
+/// Maximum `info` lines per statement and window. At start-up, a broker writes one such line for
+/// each partition.
 const INFO_LINES_MAX: u32 = 2_000;
 
-/// What one statement could not write in a window.
+/// A summary of one log statement's suppressed lines in one window.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Summary {
     pub(crate) level: Level,
@@ -80,7 +81,8 @@ impl<Statement: Eq + Hash> Quotas<Statement> {
         false
     }
 
-    /// Renews the quota of each statement whose window is over, and returns what those windows suppressed.
+    /// Renews the quota of each statement whose window is over, and returns the summaries of the
+    /// lines suppressed in those windows.
     pub(crate) fn end_windows(&mut self, now: Instant) -> Vec<Summary> {
         let ended = self
             .0

@@ -153,7 +153,7 @@ impl Database {
         Ok(())
     }
 
-    /// Every snapshot sequence of which at least one chunk is stored.
+    /// Returns the sequence numbers of the snapshots that have at least one stored chunk.
     pub(crate) fn snapshot_sequences(&self) -> Result<Vec<u64>, OpenError> {
         let mut sequences = Vec::new();
         let mut next = 0_u64;

@@ -187,8 +187,8 @@ impl<E: Clone> LogView<E> {
     }
 
     /// Plans the next step of reading `[start, end)`, clipped to the log's bounds. The plan is
-    /// either a disk range or cached entries: at least one, and otherwise at most `bytes_max`
-    /// bytes.
+    /// either a disk range or up to `bytes_max` bytes of cached entries. The first cached entry is
+    /// included regardless of its size.
     pub(crate) fn plan(&self, start: u64, end: u64, bytes_max: usize) -> ReadPlan<E> {
         let start = start.max(self.first);
         let end = end.min(self.next).max(start);

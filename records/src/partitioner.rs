@@ -18,7 +18,8 @@ pub fn murmur2(data: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
     const R: u32 = 24;
 
-    // The cast cannot truncate, because keys are at most 1 MiB. Kafka also uses a 32-bit length.
+    // The cast cannot truncate, because a key must fit in a batch, whose length is an `i32`. Kafka
+    // also uses a 32-bit length.
     let mut hash = SEED ^ (data.len() as u32);
     let (words, tail) = data.as_chunks::<4>();
     for word in words {

@@ -46,9 +46,9 @@ impl DamageCause {
 /// report; a broker that is in neither list has not been probed, or has only just failed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerReachability {
-    /// The registrations that failed several probes in a row.
+    /// The brokers that failed several probes in a row, with their broker epochs.
     pub unreachable: Vec<(BrokerId, BrokerEpoch)>,
-    /// The registrations that responded to the last probe.
+    /// The brokers that responded to the last probe, with their broker epochs.
     pub reachable: Vec<(BrokerId, BrokerEpoch)>,
 }
 

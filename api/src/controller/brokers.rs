@@ -91,7 +91,8 @@ pub struct HeartbeatRequest {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub replicas_lacking_space: Vec<TopicIdPartition>,
-    /// The brokers that it can and cannot connect to, while at least one is unreachable.
+    /// The peers that this broker can and cannot connect to. It is empty unless at least one is
+    /// unreachable.
     #[serde(default, skip_serializing_if = "PeerReachability::is_empty")]
     pub peers: PeerReachability,
     /// The partitions that the broker leads and that clients are writing to, by topic. If the

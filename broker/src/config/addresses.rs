@@ -10,7 +10,7 @@ const INTER_NODE_PORT: u16 = 8083;
 const KAFKA: &str = "listeners.kafka";
 const KAFKA_PORT: u16 = 9092;
 const CONTROLLER_PORT: u16 = 9093;
-/// Kafka's default, which leaves the number of connections to the limit on open files.
+/// Kafka's default for `max.connections`. With it, only the open file limit bounds the connections.
 const CONNECTIONS_MAX: usize = 2_147_483_647;
 
 /// The listeners of a broker.

@@ -22,7 +22,7 @@ pub(super) fn from_settings(settings: &Settings) -> Result<LogCleanerConfig, Con
     })
 }
 
-/// Kafka's default of the rate: Java's `Double.MAX_VALUE`.
+/// Kafka's default for the cleaner's I/O limit: Java's `Double.MAX_VALUE`, which means unlimited.
 const UNLIMITED_RATE: &str = "1.7976931348623157E308";
 
 /// The I/O limit in bytes per second, or `None` if it is unlimited.

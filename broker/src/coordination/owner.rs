@@ -25,10 +25,10 @@ use super::state::{CoordinatedState, ShardContext};
 const ROUND_JOBS_MAX: usize = 512;
 /// Delays between loads that fail. The maximum is short, because a failover waits for the load.
 const LOAD_BACKOFF: Backoff = Backoff::from_millis(10, 250);
-/// Delays before the state is loaded again after a failed round. A timeout that is due fails again right after each
-/// load for as long as the partition rejects writes.
+/// Delays before the state is reloaded after a failed round. While the partition rejects writes, an expired
+/// timer triggers another failing write right after each load.
 const RELOAD_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
-/// A coordinator that has served for this long starts again with the shortest delay.
+/// The reload backoff is reset once a coordinator has served for this long.
 const RELOAD_BACKOFF_RESET: Duration = Duration::from_secs(5);
 /// The operation that failed (`WRITE` or `CONFIRM`, for the log message) and its error.
 type Failure = (&'static str, CoordinationError);
@@ -56,7 +56,7 @@ impl<S: CoordinatedState> Owner<S> {
             let mut shard = self.load().await;
             let loaded_at = Instant::now();
             let (failed, error) = self.serve(&mut shard).await;
-            // Requests that wait inside the state fail now, and not after the delay.
+            // Dropping the state fails its pending requests now rather than after the backoff.
             drop(shard);
             tracing::warn!(
                 %partition,

@@ -62,7 +62,7 @@ pub enum PendingWrite {
 
 impl PendingWrite {
     /// Returns the groups of records that must share a batch, so that a truncated log contains only
-    /// whole decisions. A write that consists only of tombstones may be split anywhere.
+    /// complete state changes. A write that consists only of tombstones may be split anywhere.
     fn atomic_chunks(&self) -> std::slice::Chunks<'_, EncodedRecord> {
         let records: &[EncodedRecord] = match self {
             Self::Records(records) | Self::InTransaction(_, records) => records,

@@ -18,14 +18,14 @@ use trimaran_types::BrokerId;
 
 use super::internal_topic::{InternalTopicConfig, find_topic};
 
-/// The replication factor where no setting names one; the controllers use the same for new topics.
+/// The replication factor if none is configured. The controllers use the same default for new topics.
 const REPLICATION_FACTOR_DEFAULT: usize = 3;
 /// The delay between a metadata change and the next plan. Brokers that start together are added in one step.
 const SETTLE_DELAY: Duration = Duration::from_secs(1);
 /// The backoff after a failed request.
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most reassignments in one request, which must fit into one metadata entry.
+/// Maximum number of reassignments per request, because a request must fit into one metadata entry.
 const REASSIGNMENTS_MAX: usize = 500;
 
 /// Brings the partitions of one internal topic that this broker leads to their replication factor.

@@ -64,7 +64,7 @@ pub trait CoordinatedState: Sized + Send + 'static {
     );
 }
 
-/// What a partition's state needs at its creation.
+/// The inputs for creating a partition's state.
 #[derive(Debug)]
 pub struct ShardContext<'a, S: CoordinatedState> {
     /// The settings and counters that all partitions share.

@@ -143,7 +143,7 @@ impl Shard {
     /// Commits the offsets of an `OffsetCommit` request, and returns those that were rejected individually.
     ///
     /// # Errors
-    /// The sender may not commit.
+    /// Fails if the sender is not allowed to commit for the group.
     pub fn commit_offsets(
         &mut self,
         request: &OffsetCommit,

@@ -58,7 +58,8 @@ impl Shard {
             .collect()
     }
 
-    /// The offsets of these partitions, or of all, exactly as they were committed: negative ones included.
+    /// Returns the offsets of the `requested` partitions, or of all if that is `None`, exactly as they were
+    /// committed. Negative offsets are included.
     pub fn committed(
         &self,
         group: &GroupId,

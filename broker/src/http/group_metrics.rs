@@ -21,8 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const CONCURRENCY_PER_LEADER: usize = 16;
 /// Maximum number of group partitions that are reported.
 const PARTITIONS_MAX: usize = 10_000;
-/// A group's partitions count once more against the limit for every this many bytes of its name,
-/// because each line repeats the name.
+/// Each multiple of this length in a group's name makes its partitions count once more against
+/// `PARTITIONS_MAX`, because every metric line repeats the name.
 const NAME_BYTES_PER_WEIGHT: usize = 256;
 
 /// The timestamps of the records that groups will read next, by partition and offset.

@@ -32,7 +32,7 @@ pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiE
     Ok(Some(key))
 }
 
-/// Returns the header that marks a response as replayed, if it is.
+/// Returns the header that marks a response as replayed, or `None` if `is_replayed` is false.
 pub(super) fn replayed_header(is_replayed: bool) -> Option<[(&'static str, HeaderValue); 1]> {
     is_replayed.then_some([(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"))])
 }

@@ -16,7 +16,8 @@ use trimaran_types::limits::BATCH_BYTES_DEFAULT;
 /// until the client has read that chunk.
 const CHUNK_BYTES_MAX: usize = 256 * 1024;
 
-/// Only a batch above the default size makes a response this large. It may exceed the whole budget.
+/// A response above this size may exceed the whole budget. Only a batch above the default size limit makes
+/// a response this large.
 const LARGE_RESPONSE_BYTES: usize = 3 * BATCH_BYTES_DEFAULT;
 
 /// Reserves memory for a response, which stays buffered until the client has read it.

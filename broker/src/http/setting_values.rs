@@ -24,7 +24,7 @@ pub(crate) struct TopicInheritance<'a> {
     pub(crate) file: &'a BTreeMap<String, String>,
 }
 
-/// Every setting of a topic, sorted by name, without the dynamic defaults of single brokers.
+/// Describes every setting of a topic, sorted by name. Per-broker dynamic defaults are ignored.
 pub(crate) fn describe_topic(
     service: &Service,
     image: &MetadataImage,
@@ -39,7 +39,7 @@ pub(crate) fn describe_topic(
 }
 
 impl TopicInheritance<'_> {
-    /// Every setting of a topic that sets `overrides`, sorted by name.
+    /// Describes every setting of a topic, sorted by name. `overrides` holds the values set on the topic.
     pub(crate) fn resolve<'a>(
         &self,
         overrides: impl Iterator<Item = (&'a str, &'a str)>,

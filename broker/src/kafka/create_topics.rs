@@ -18,7 +18,7 @@ use crate::http::{Service, create_topic};
 
 /// The name under which Kafka's tools address the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// As a number of partitions or replicas, selects the default.
+/// The partition count or replication factor that selects the default.
 const USE_DEFAULT: i64 = -1;
 
 /// One topic of the request.

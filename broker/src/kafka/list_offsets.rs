@@ -137,7 +137,7 @@ pub(super) async fn handle(
 
 fn write(reply: &mut Writer, version: i16, index: i32, result: Listed) {
     let result = result.map_err(|error| match error {
-        // Older clients do not know this error, and retry only on the other one (KIP-207).
+        // Older clients do not know `OFFSET_NOT_AVAILABLE`, but retry on `LEADER_NOT_AVAILABLE` (KIP-207).
         KafkaError::OffsetNotAvailable if version < 5 => KafkaError::LeaderNotAvailable,
         error => error,
     });

@@ -173,7 +173,7 @@ fn required_acks(produce: &ProduceRequest) -> Result<RequiredAcks, ResponseError
     }
 }
 
-/// The faults for which Kafka rejects every partition of the request.
+/// Checks for the errors for which Kafka rejects every partition of the request.
 fn check_transactional_batches(produce: &ProduceRequest) -> Result<(), ResponseError> {
     let partitions = produce.topics.iter().flat_map(|(_, partitions)| partitions);
     let mut batches = partitions.filter_map(|to| to.batch.as_ref().ok());
@@ -299,7 +299,8 @@ impl Appends<'_> {
             rules.check_size(batch.bytes().len(), is_transactional)?;
         }
         let response = match self.transaction.as_ref().filter(|_| is_transactional) {
-            // The turn lasts until the end, because the batch may have to wait for the coordinator.
+            // Hold `turn` until the append completes, because the batch may have to wait for the
+            // coordinator.
             Some(transaction) => {
                 let appended = transaction.append(context, (id, &name), batches, acks, deadline);
                 appended.await?

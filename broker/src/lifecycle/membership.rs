@@ -127,8 +127,9 @@ pub(super) async fn join(
     })
 }
 
-/// The session has its own connections, because others may hang with the threads that made them. Heartbeats
-/// find a new active controller first, so they direct the other requests to it.
+/// Creates the session's controller link. It has its own connections, because a shared connection hangs if
+/// the thread that opened it is blocked. Heartbeats discover a new active controller first, so the link
+/// shares that address with `controllers`.
 fn session_link(controllers: &Arc<Controllers>) -> Result<Arc<ControllerLink>, Fatal> {
     let link = ControllerLink::new(client()?, controllers.addresses().to_vec());
     Ok(Arc::new(

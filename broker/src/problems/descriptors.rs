@@ -4,8 +4,8 @@ use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 use trimaran_api::problems::{Problem, Severity, kinds};
 
-/// The share of the limit, in percent, from which the usage is reported. Logs stop opening files at 94% or
-/// more, because the rest is reserved for connections.
+/// The share of the limit, in percent, from which the usage is reported. Partition logs stop opening files
+/// at 94% or more, because the rest is reserved for connections.
 const REPORT_PERCENT: u64 = 90;
 
 pub(super) fn problems() -> Vec<Problem> {

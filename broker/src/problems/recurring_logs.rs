@@ -23,16 +23,16 @@ const SPAN_MIN: Duration = Duration::from_secs(15);
 const GAP_MAX: Duration = Duration::from_secs(11 * 60);
 /// A line stays reported for twice its interval, and at least for this long.
 const HOLD_MIN: Duration = Duration::from_secs(10);
-/// The longest text that is stored of a message, and of its fields.
+/// Maximum stored size of a message, and separately of its fields, in bytes.
 const TEXT_BYTES_MAX: usize = 500;
 
-/// The warnings of this module mean that clients cannot connect, so they count as errors.
+/// Warnings with this log target mean that clients cannot connect, so they count as errors.
 const ACCEPT_TARGET: &str = "trimaran_listener::accept";
 
 /// The series of each log statement, by the name that `tracing` derives from its file and line.
 static SERIES: Mutex<BTreeMap<&'static str, (Series, Line)>> = Mutex::new(BTreeMap::new());
 
-/// When one log statement occurred.
+/// The times at which one log statement occurred.
 #[derive(Debug, Clone, Copy)]
 struct Series {
     first: Instant,

@@ -68,7 +68,8 @@ fn of_failures(image: &MetadataImage, failures: Vec<Failure>) -> Vec<Problem> {
                 continue;
             }
         };
-        // Both signals for writes are one problem. A stall sorts first, and has the more precise cause.
+        // Report `CommitStalled` and `AppendsTimingOut` as one problem. The stall sorts first, so its more
+        // precise cause is used.
         let kind = match failure.kind {
             FailureKind::CommitStalled => FailureKind::AppendsTimingOut,
             kind => kind,

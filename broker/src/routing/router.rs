@@ -28,8 +28,8 @@ enum AbandonPolicy {
     /// Abandon the call once another broker leads. Until then, the old leader may still report a
     /// definite outcome for a write.
     OnNewLeader,
-    /// Abandon the call as soon as the broker is no longer the leader, because another may respond
-    /// sooner.
+    /// Abandon the call as soon as the called broker is no longer the leader, because a new leader may
+    /// respond sooner.
     OnLeadershipLoss,
 }
 

@@ -13,7 +13,7 @@ use std::time::Instant;
 
 use trimaran_coordinator::TransactionalId;
 
-/// Connections remembered for one transaction. Forgetting one costs its client another retry.
+/// Maximum number of connections tracked per transaction. Evicting one costs its client another retry.
 const CONNECTIONS_MAX: usize = 32;
 
 /// Identifies a client connection by the time at which the listener accepted it, so newer ones compare greater.

@@ -30,7 +30,7 @@ impl OutcomeCounts {
         }
     }
 
-    /// Counts an abort as a timeout too.
+    /// Counts a timeout. The resulting abort is counted separately.
     pub(super) const fn add_timeout(&mut self) {
         self.timed_out += 1;
     }

@@ -48,7 +48,7 @@ impl TransactionsContext {
 pub struct TransactionShard {
     transactions: Transactions,
     connections: ConnectionOrder,
-    /// Orders after every connection that was open before this state began to load.
+    /// An id greater than that of every connection that was open before this state began to load.
     load_start: ConnectionId,
     now: MonotonicTime,
     wall_time: Timestamp,

@@ -12,7 +12,7 @@ use crate::connection::Connection;
 use crate::failure::Result;
 use crate::produce::{Outcome, ProduceRecord, Sender};
 
-/// Requests in flight.
+/// The number of concurrent senders, each with one request in flight.
 const SENDERS: usize = 4;
 
 /// Rows in a request.
@@ -30,7 +30,7 @@ pub(super) struct Produced {
     pub(super) acknowledged_at: Vec<Instant>,
 }
 
-/// What the senders share.
+/// The state shared by all senders.
 struct Shared<'a> {
     rows: &'a [ProduceRecord],
     topic: &'a TopicName,

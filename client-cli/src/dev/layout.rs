@@ -52,7 +52,7 @@ struct BrokerEntry {
     id: u32,
     client_port: u16,
     inter_node_port: u16,
-    /// The Kafka listener port. Files of earlier releases get one at the next start.
+    /// The Kafka listener port. Layout files of earlier releases lack it, so the next start allocates one.
     #[serde(default)]
     kafka_port: Option<u16>,
     /// Whether `add-broker` added this broker, so that the original `--brokers` count excludes it.

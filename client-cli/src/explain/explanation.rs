@@ -40,7 +40,7 @@ impl Explanation {
         }
     }
 
-    /// The explanation as lines.
+    /// Formats the explanation as text.
     pub(crate) fn text(&self) -> String {
         let mut text = self.state.clone();
         for (heading, lines) in [

@@ -19,7 +19,7 @@ use crate::metadata::Source;
 use crate::output::age;
 use crate::{broker, dev, features};
 
-/// The timeout for the feature status, for which each node may take a second.
+/// The timeout of the feature status request. Each node may take a second to report its levels.
 const FEATURES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long another broker may take to report the quorum.

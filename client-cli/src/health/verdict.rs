@@ -146,7 +146,7 @@ impl PartitionCounts {
 /// The brokers by their state. Each is in at most one of the lists.
 struct BrokerStates {
     in_service: usize,
-    /// Out of service while they host replicas. An empty broker that was stopped is not missing.
+    /// Brokers that host replicas but are out of service. A stopped broker without replicas does not count.
     missing: Vec<BrokerId>,
     /// In service, but with stale metadata.
     stale_metadata: Vec<BrokerId>,

@@ -87,7 +87,8 @@ impl Batches {
         let (line, first) = first;
         let (mut bytes, format) = (first.size(), first.format());
         if bytes > BATCH_BYTES_MAX {
-            // The reader stored the token before it queued the record.
+            // Take the token so that the reader can queue another large record. The token is present,
+            // because the reader stored it before it queued this record.
             let _ = self.large_record.try_recv();
         }
         let mut batch = Batch {

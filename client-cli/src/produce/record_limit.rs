@@ -43,7 +43,7 @@ impl RecordLimit {
         Self(bytes.clamp(MIB, BATCH_BYTES_MAX))
     }
 
-    /// The largest value.
+    /// Returns the maximum size of a record's value, in bytes.
     pub(super) const fn record_bytes(self) -> usize {
         self.0
     }

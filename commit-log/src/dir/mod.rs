@@ -163,7 +163,8 @@ impl LogDir {
         let log_starts = read(LOG_STARTS)?;
         let cleaner_offsets = read(CLEANER_OFFSETS)?;
         if is_new {
-            // From now on, a missing file means that checkpoints were lost.
+            // Create the recovery point checkpoint now, so that a later start can treat a missing file as
+            // lost checkpoints.
             recovery_points.force_write().map_err(to_dir_error)?;
         }
         let context = LogContext {

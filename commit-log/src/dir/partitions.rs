@@ -155,7 +155,8 @@ impl LogDir {
         // Open the directory before any rename, so that afterwards only the sync itself can fail.
         let dir_handle = self.context.open_dir(&self.logs_dir);
         let dir_handle = dir_handle.map_err(io_error_at(&self.logs_dir))?;
-        // Otherwise replay could write the old log's data into a new log of the same name.
+        // Purge the journal, so that replay cannot write the old log's data into a new log of the same
+        // name.
         if let Some(journal) = &self.context.journal {
             let names: Vec<_> = partitions
                 .iter()

@@ -11,8 +11,8 @@ const BYTES_MAX_DEFAULT: u64 = 256 * 1024 * 1024;
 /// Controls when logs preallocate space, and how much.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PreallocationLimits {
-    /// The total for all logs of a directory, in bytes. A log that gets no share grows with each
-    /// write.
+    /// The total for all logs of a directory, in bytes. A log that gets no preallocated space extends its
+    /// file with each write.
     pub bytes_max: u64,
     /// The smallest chunk, in bytes. The last chunk of a segment may be smaller.
     pub chunk_bytes_min: u64,

@@ -18,8 +18,8 @@ const STEP_PARTS: u64 = 256;
 /// The default limit on unsynced bytes when the machine's memory size is unknown.
 const UNSYNCED_BYTES_DEFAULT: u64 = 256 * 1024 * 1024;
 
-/// The range of the limit. A few logs already reach the minimum with their steps in progress, and a
-/// slow disk needs many seconds to write more than the maximum.
+/// The bounds of the limit on unsynced bytes. A few logs with sync steps in progress already reach the
+/// lower bound, and a slow disk needs many seconds to write more than the upper bound.
 const LIMIT_LOWER_BOUND: u64 = 64 * 1024 * 1024;
 const LIMIT_UPPER_BOUND: u64 = 1024 * 1024 * 1024;
 

@@ -12,7 +12,7 @@ use rustix::process::{Resource, getrlimit};
 /// Checks that opening one more log file leaves the reserve free.
 ///
 /// # Errors
-/// `EMFILE`, as the system returns when the limit itself is reached.
+/// Returns `EMFILE`, the same error that the OS returns at the descriptor limit.
 pub(super) fn check() -> io::Result<()> {
     let Some(limit) = getrlimit(Resource::Nofile).current else {
         return Ok(());
@@ -27,7 +27,7 @@ pub(super) fn check() -> io::Result<()> {
     Ok(())
 }
 
-/// The reserve is a sixteenth of the limit, and at most 256 descriptors.
+/// Returns `limit` minus the reserve, which is a sixteenth of the limit and at most 256 descriptors.
 fn available_to_logs(limit: u64) -> u64 {
     limit - (limit / 16).min(256)
 }

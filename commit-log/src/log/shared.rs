@@ -43,7 +43,7 @@ pub(crate) struct ReadState {
     pub epochs: EpochCache,
     /// Oldest first and never empty. The last segment is the active one.
     pub segments: Vec<SegmentView>,
-    /// The active segment's offset index, followed by its time and transaction indexes.
+    /// The active segment's offset index. `times` and `aborted` are its time and transaction indexes.
     pub offsets: IndexTail<OffsetEntry>,
     pub times: IndexTail<TimeEntry>,
     pub aborted: TxnIndexTail,
@@ -98,8 +98,8 @@ impl Shared {
     }
 
     /// Returns whether the log's files are about to be removed, and possibly replaced by others of
-    /// the same name. Check this after reading the state, because the state of an already retired
-    /// log does not show it.
+    /// the same name. Check this after reading the state, because the state itself does not show that
+    /// the log is retired.
     pub(crate) fn is_retired(&self) -> bool {
         self.is_retired.load(Ordering::Acquire)
     }

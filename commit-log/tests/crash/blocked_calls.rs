@@ -24,7 +24,7 @@ use trimaran_types::{LeaderEpoch, Offset, Timestamp};
 use crate::expectations::{open_dir, open_dir_with, open_log, read_all};
 use crate::maintenance::{self, EPOCH, KeyedRecord, NOW};
 
-/// Determines only how long a deadlock takes to fail the test.
+/// The time after which a deadlock fails the test. It has no other effect.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const OTHER: usize = 1;
 /// The call name that the owner's thread sends when it has finished.

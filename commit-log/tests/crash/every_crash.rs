@@ -16,11 +16,12 @@ use crate::expectations::{
 };
 use crate::workload::Workload;
 
-/// One in this many recovered states is also crashed during recovery: without and with a journal.
+/// One in this many recovered states is also crashed during recovery. The first value applies without a
+/// journal, the second with one.
 const NESTED_EVERY: [usize; 2] = [2999, 799];
 
 const STEPS: usize = 60;
-/// The number of steps unless this is a long run: without and with a journal.
+/// The number of steps in a short run. The first value applies without a journal, the second with one.
 const STEPS_FEW: [usize; 2] = [45, 35];
 
 const LIMITS: Limits = Limits {

@@ -68,7 +68,7 @@ struct MaintenanceWorkload {
     log: Log,
     random: Seeded,
     /// Whether retention and clients delete the oldest records, which is how a full disk is freed.
-    /// Otherwise, compaction gets to merge the remains of old segments.
+    /// Otherwise, old segments remain, so that compaction can merge them.
     deletes_records: bool,
     written: Vec<KeyedRecord>,
     /// The record counts of batches that were rejected for lack of space. The next append retries

@@ -19,7 +19,7 @@ fn running_out_of_descriptors_is_a_transient_error() {
         path: "t-0/0.log".into(),
         source: io::Error::from_raw_os_error(errno),
     };
-    // ENFILE, EMFILE; then ENOENT, EIO.
+    // ENFILE (23) and EMFILE (24) are transient; ENOENT (2) and EIO (5) are permanent.
     for (errno, is_lasting) in [(23, false), (24, false), (2, true), (5, true)] {
         assert_eq!(read(errno).is_permanent(), is_lasting, "{errno}");
     }

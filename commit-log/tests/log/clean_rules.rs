@@ -245,7 +245,8 @@ fn a_log_without_a_valid_purged_end_counts_as_purged_up_to_its_end() {
         std::fs::write(rig.dir().join("gaps-allowed"), content).unwrap();
         let (mut log, _) = rig.open(0, false).unwrap();
         assert_eq!(log.purged_end(), end);
-        // The next pass stores the estimate, so that it does not grow with every restart.
+        // The next pass persists this estimate of `purged_end`, so that it does not grow with every
+        // restart.
         fill(&mut log);
         clean(&mut log, 0);
         drop(log);

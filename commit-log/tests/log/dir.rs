@@ -200,7 +200,7 @@ fn lost_log_is_distinguished_from_one_never_registered() {
         }
     }
     drop(dir);
-    // No recovery point was ever written for any of them.
+    // No recovery point was ever written for any of these logs.
     let dir = open(root.path(), 1, 1).unwrap();
     assert!(dir.has_checkpoints());
     assert_eq!(dir.registered_logs(), [partition("a-0"), partition("b-1")]);

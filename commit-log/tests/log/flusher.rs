@@ -9,7 +9,7 @@ use trimaran_types::Offset;
 
 use crate::rig::{Gate, Rig};
 
-/// Determines only how long a broken flusher takes to fail the test.
+/// A generous timeout that expires only if the flusher is broken.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]

@@ -150,8 +150,8 @@ fn epoch_checkpoint_and_partition_metadata_are_checked() {
     let rig = several_segments();
     let epochs = rig.dir().join("leader-epoch-checkpoint");
     fs::write(&epochs, "0\n2\n0 7\n1 9\n").unwrap();
-    // The file is always rebuilt above the recovery point, and below it if the batches contradict
-    // it.
+    // Recovery always rebuilds the epochs above the recovery point. It rebuilds those below only if
+    // the batches contradict the epoch checkpoint.
     for point in [None, Some(Offset(61))] {
         let (_, findings) = inspect(&rig.dir(), point);
         assert!(

@@ -19,10 +19,10 @@ use crate::clean_rig::CleanerPass;
 use crate::cleaner;
 use crate::rig::{Faults, NOW, Rig, batch_of, log_in, new_log, read_all};
 
-/// Determines only how long a broken flusher takes to fail the test.
+/// A generous timeout that expires only if the flusher is broken.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Each half holds sixteen blocks.
+/// Each half of the journal holds sixteen blocks.
 pub(crate) const LIMITS: JournalLimits = JournalLimits {
     half_bytes: 64 * 1024,
     flush_bytes_limit: 16 * 1024,

@@ -15,7 +15,7 @@ use trimaran_types::{LeaderEpoch, Offset};
 use crate::journal::{LIMITS, append, open};
 use crate::rig::{FaultyDisk, Gate, Rig, log_in, topic_id};
 
-/// Determines only how long a broken journal takes to fail the test.
+/// A generous timeout that expires only if the journal is broken.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn goes_through_journal(root: &Path, log: &mut Log, flusher: &Flusher) -> bool {

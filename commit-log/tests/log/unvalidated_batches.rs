@@ -10,7 +10,8 @@ use crate::rig::{Rig, batch_at, flush};
 
 const DAY_MS: i64 = 24 * 3_600_000;
 
-/// Retention compares with the modification times of real files.
+/// Returns the real time in milliseconds, because retention compares it with file modification
+/// times.
 fn wall_clock() -> i64 {
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     i64::try_from(elapsed.as_millis()).unwrap()
@@ -25,7 +26,8 @@ fn zstd(batch: &RecordBatch) -> RecordBatch {
     .unwrap()
 }
 
-/// Batches whose last record has the time `fresh`, and whose header hides that.
+/// Builds batches whose last record has the timestamp `fresh`, but whose header declares a maximum
+/// timestamp of `old` or -1.
 fn understating_batches(old: i64, fresh: i64) -> Vec<RecordBatch> {
     let plain = batch_at(&[(old, b"old"), (fresh, b"fresh")]);
     let unreadable = RecordBatch::assemble(zstd(&plain).header(), b"not zstd").unwrap();

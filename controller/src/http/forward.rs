@@ -20,8 +20,8 @@ use crate::node::{Node, PROBE_TIMEOUT};
 
 /// How long an admin call waits for an active controller.
 pub(super) const ADMIN_WAIT: Duration = Duration::from_secs(2);
-/// The time that a heartbeat waits for an active controller; short, because a new one supersedes
-/// it.
+/// The time that a heartbeat waits for an active controller; short, because the next heartbeat
+/// supersedes it.
 pub(super) const HEARTBEAT_WAIT: Duration = Duration::from_millis(500);
 
 /// The delays between attempts to reach the active controller. The maximum is short because it adds

@@ -63,8 +63,8 @@ impl LeaderCall {
         proposer.propose(confirm, decide).await
     }
 
-    /// Proposes a decision, and requests leader elections if `follow_up` of its response requires
-    /// them.
+    /// Proposes a decision, and requests leader elections unless `follow_up` returns `Nothing` for
+    /// its response.
     ///
     /// # Errors
     /// Fails if the proposal fails.

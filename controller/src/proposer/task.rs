@@ -293,7 +293,8 @@ impl ProposerTask {
             }
         };
         let (responder, receipt) = ProgressResponder::complete_only();
-        // Write only as the leader of the deciding term, in addition to the entry's own guard.
+        // Raft accepts the write only in the term in which it was decided. This check is in
+        // addition to the entry's own guard.
         let sent = self
             .raft
             .write(data)

@@ -61,7 +61,7 @@ pub(super) async fn fence(
             },
         )
     };
-    // Commit the written partitions separately, so that brokers see them first.
+    // Commit the changes to actively written partitions separately, so that brokers see them first.
     let written = node.sessions().lock().written_partitions();
     if matches!(move_urgent_partitions(Some(written)).await, Ok((_, true))) {
         tokio::time::sleep(DELAY_AFTER_URGENT).await;
@@ -78,7 +78,8 @@ pub(super) async fn fence(
         match proposal.await {
             Ok((FollowUp::DecideAgain, _)) => {}
             Ok((follow_up, has_records)) => {
-                // Otherwise a late heartbeat arrived, or the broker was already fenced.
+                // There are no records if a late heartbeat arrived or the broker was already
+                // fenced.
                 if has_records {
                     tracing::warn!(%broker, cause = %cause.reason(), "fenced a broker");
                 }

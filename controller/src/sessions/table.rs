@@ -256,7 +256,8 @@ impl Sessions {
         self.elections_due
     }
 
-    /// Takes the pending election request, if any. The caller must request them again if they fail.
+    /// Takes the pending election request, if any. The caller must repeat the request if the
+    /// elections fail.
     #[must_use]
     pub(crate) fn take_requested_elections(&mut self) -> bool {
         std::mem::take(&mut self.elections_due)

@@ -38,8 +38,8 @@ async fn restore_old_backup(part: &str) -> (Cluster, [usize; 3]) {
     panic!("leadership changed during every attempt");
 }
 
-/// Returns `None` if leadership changed during the setup. Log ids reveal the loss only if it did
-/// not, because a lost vote can cause the same term to be used twice.
+/// Returns `None` if leadership changed during the setup. Log ids reveal the loss only under an unchanged
+/// leader, because a lost vote can cause the same term to be used twice.
 async fn try_restore_old_backup(cluster: &mut Cluster, part: &str) -> Option<[usize; 3]> {
     let old_leader = cluster.leader().await;
     let term = term(cluster, old_leader).await;

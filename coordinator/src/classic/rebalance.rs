@@ -23,7 +23,8 @@ pub(super) fn rebalance(step: &mut GroupOperation<'_, '_>) {
         }
     }
     if step.group.phase == Phase::Syncing {
-        // The assignments are two generations old by now.
+        // The leader has sent no assignments for this generation, so the stored ones will be two
+        // generations old when the next one starts.
         step.group.clear_assignments();
     }
     let is_new = step.group.phase == Phase::Empty;

@@ -45,7 +45,7 @@ pub(crate) fn heartbeat(
     }
     let subscription_changed = update.subscription_changed;
     let assignor = |changes: &Changes<'_>| changes.consumer(id).map(preferred_assignor);
-    // Counting the members' preferences takes time, so it is done only if this member's can have changed.
+    // Finding the preferred assignor visits every member, so do it only if this member's metadata changes.
     let assignor_before = update.metadata.as_ref().map(|_| assignor(changes));
     update.write(changes, request);
     let has_new_assignor = assignor_before.is_some_and(|previous| previous != assignor(changes));

@@ -35,8 +35,8 @@ pub(super) fn next_assignment(
     }
 }
 
-/// Revokes what the target takes away. Only when that is released does the member move to the target's epoch
-/// and receive those of its new partitions that are free.
+/// Revokes the partitions that are not in the target. Once the member has released them, it moves to the
+/// target's epoch and receives the new partitions that no other member holds.
 fn move_towards_target(
     current: &CurrentAssignment,
     target: Target<'_>,

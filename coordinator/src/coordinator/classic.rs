@@ -200,8 +200,8 @@ impl Coordinator {
             generation: epoch.0,
         };
         if kind == CommitKind::Transactional {
-            // The producer commits independently of the consumer's rebalance, and proves nothing about the
-            // consumer being alive.
+            // A transactional commit comes from the producer, so it is allowed during a rebalance and does
+            // not renew the consumer's session.
             return Some(group.check_sender(id, &sender));
         }
         let checked = classic::check_committer(group, id, &sender);

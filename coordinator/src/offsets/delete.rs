@@ -9,7 +9,8 @@ use crate::pending_offsets::OffsetKey;
 use crate::records::Payload;
 use crate::{CommittedOffset, GroupError, GroupId, RejectedOffset};
 
-/// Deletes committed and pending offsets, and returns those that stay because `is_subscribed` to their topic.
+/// Deletes committed and pending offsets. Partitions of topics for which `is_subscribed` returns true keep
+/// their offsets and are returned as rejected.
 pub(crate) fn delete_offsets(
     changes: &mut Changes<'_>,
     id: &GroupId,

@@ -18,8 +18,8 @@ pub(crate) enum CommitKind {
 
 /// Validates the sender of a commit. An error rejects the whole request.
 ///
-/// A commit can cross the heartbeat that raises the member's epoch. An earlier epoch is therefore accepted
-/// if the member has held every committed partition since that epoch (KIP-1251).
+/// A commit can race with the heartbeat that raises the member's epoch. An earlier epoch is therefore
+/// accepted if the member has held every committed partition since that epoch (KIP-1251).
 pub(crate) fn check_consumer_commit(
     group: &ConsumerGroup,
     context: Context<'_>,

@@ -290,7 +290,7 @@ impl<'a> Translator<'a> {
         } else if name == "Cs" {
             EMPTY_CLASS.to_owned()
         } else if is_word(name) && name.starts_with(char::is_uppercase) {
-            // The crate rejects the name if it is not that of a script.
+            // The `regex` crate rejects the name unless it is a Unicode script.
             format!(r"\p{{sc={name}}}")
         } else {
             return Err(SyntaxError::Class);

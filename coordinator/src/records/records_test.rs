@@ -222,7 +222,8 @@ fn a_heartbeat_pattern_is_restored_and_older_releases_can_read_its_record() {
         let encoded = written.encode();
         let value = encoded.value.unwrap();
         assert_eq!(Record::decode(&encoded.key, Some(&value)), Ok(written));
-        // Older releases skip the tagged fields, which start at the last byte of a record without any.
+        // Older releases skip the tagged fields. In a record that has none, they are just the last byte
+        // (the count), so all earlier bytes must match.
         let old = record(pattern_field.map(|it| TopicPattern::new(it).unwrap()));
         let old = old.encode().value.unwrap();
         assert!(value.starts_with(&old[..old.len() - 1]), "{text}");

@@ -49,7 +49,8 @@ impl PendingMarkers {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RequestEpoch {
     Current,
-    /// The end of the latest transaction bumped it, and the producer may not know that yet (KIP-890).
+    /// The request has the previous epoch: ending the latest transaction bumped the epoch, and the producer
+    /// may not know that yet (KIP-890).
     BeforeBump,
 }
 
@@ -81,7 +82,7 @@ impl Transactions {
                 })
             }
             (S::Ongoing, _, Current) => self.prepare_end(now, request, new_producer_id),
-            // `InitProducerId` made the bump, or the next transaction has begun.
+            // Not a retry: `InitProducerId` bumped the epoch, or the next transaction has begun.
             (S::Empty | S::Ongoing, _, BeforeBump) => {
                 TransactionDecision::rejected(fenced(id, request.sender))
             }
@@ -95,7 +96,8 @@ impl Transactions {
             (S::CompleteAbort, Commit, BeforeBump) if stored.has_timed_out() => {
                 TransactionDecision::rejected(TransactionError::AlreadyAborted { id: id.clone() })
             }
-            // The producer does not know whether any partition was added.
+            // Allow an abort without an ongoing transaction, because the producer may not know whether any
+            // partition was added.
             (S::Empty | S::CompleteCommit | S::CompleteAbort, Abort, Current) if bumps_epoch => {
                 self.prepare_end(now, request, new_producer_id)
             }
@@ -116,7 +118,7 @@ impl Transactions {
             if stored.previous_producer == Some(sender.producer) {
                 return sender.is_epoch_exhausted() && current.epoch == ProducerEpoch(0);
             }
-            // A takeover that exhausts the epochs leaves nothing for the fenced producer to continue with.
+            // If another producer's takeover used the maximum epoch, the fenced producer cannot continue.
             let can_continue = !current.is_fencing_epoch()
                 || stored.next_producer.is_some()
                 || stored.last_epoch.is_some();

@@ -426,7 +426,8 @@ fn producer_id_rotates_when_its_epochs_are_exhausted() {
     assert!(world.end(identity, Abort, V2).is_err());
     assert_eq!(world.initialize(None).unwrap().producer, ProducerId(2));
 
-    // A timeout spends it too, and the producer continues with a new id by either request.
+    // A timeout also uses the maximum epoch. The producer then gets a new id from either EndTxn or
+    // InitProducerId.
     for aborts in [true, false] {
         let (mut world, identity) = at_last_epoch();
         time_out(&mut world, identity, V2);

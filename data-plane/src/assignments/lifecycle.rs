@@ -39,7 +39,8 @@ pub(super) struct ReplicaLifecycle {
     to_delete: BTreeSet<(TopicPartition, TopicId)>,
     /// The log directories with a deletion in progress.
     deleting: BTreeSet<LogDirId>,
-    /// Sorted by partition index first, so that a small topic does not wait for all of a large one.
+    /// The replicas to open, sorted by partition index first, so that a small topic does not wait for all
+    /// partitions of a large one.
     to_open: BTreeSet<(PartitionIndex, TopicId)>,
     opening: BTreeMap<TopicIdPartition, LogDirId>,
     running: FuturesUnordered<BoxFuture<'static, Completion>>,

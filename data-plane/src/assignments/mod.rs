@@ -270,8 +270,8 @@ fn assignment_for(
     ))
 }
 
-/// Sends the assignment to the replica's owner and updates the fetchers. A replica that
-/// `has_transferred_leaderships` does not fetch.
+/// Sends the assignment to the replica's owner and updates the fetchers. If `has_handed_over` is true, the
+/// replica does not fetch.
 async fn assign(
     fetchers: &Fetchers,
     handle: PartitionHandle,

@@ -52,7 +52,7 @@ struct PendingReply {
     receiver: oneshot::Receiver<NextFetch>,
     bytes: usize,
     high_watermark: Offset,
-    /// The other partitions wait for this reply until then.
+    /// When the other partitions stop waiting for this reply.
     deadline: Instant,
 }
 

@@ -53,7 +53,8 @@ impl Failures {
 }
 
 impl Fetchers {
-    /// Probes the other brokers after fetch failures and adds the result to the heartbeats, until it is dropped.
+    /// Probes the other brokers after fetch failures and adds the result to the heartbeats. Runs until the
+    /// future is dropped.
     pub async fn probe_peers(self: Arc<Self>, replicas: Arc<Replicas>) {
         let mut failures = Failures::default();
         loop {

@@ -11,11 +11,11 @@ use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition};
 use crate::context::BrokerContext;
 use crate::rate_limit::RateLimit;
 
-/// Kafka's setting for the bytes per second that a broker fetches for all such replicas. Unlimited
-/// if unset.
+/// Kafka's setting for the bytes per second that a broker fetches for all throttled replicas. Unlimited if
+/// unset.
 const FOLLOWER_RATE_KEY: &str = "follower.replication.throttled.rate";
 
-/// Kafka's setting for the bytes per second that a broker sends to all such replicas.
+/// Kafka's setting for the bytes per second that a broker sends to all throttled replicas.
 const LEADER_RATE_KEY: &str = "leader.replication.throttled.rate";
 
 /// The replication throttle that all fetch loops of a broker share.

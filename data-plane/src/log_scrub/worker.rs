@@ -192,8 +192,8 @@ impl Shared {
         }
     }
 
-    /// Reports corrupt logs again that stayed in service as the last in-sync replica, in case
-    /// another replica has caught up.
+    /// Repeats the corruption report for each log that stayed in service as the last in-sync replica, in
+    /// case another replica has caught up.
     fn recheck_last_in_sync(&self) {
         let mut corrupt = self.corrupt_last_in_sync.lock();
         corrupt.retain(|_, handle| {

@@ -43,7 +43,8 @@ impl Owner {
         self.append_now(requests);
     }
 
-    /// Runs before any check, because every reason to reject a first batch lets the second one overtake it.
+    /// Records the first sequences of transactional producers. This runs before any check, because any
+    /// rejection of a first batch would let the second one overtake it.
     fn record_first_sequences(&mut self, requests: &[AppendRequest]) {
         if !matches!(self.role, Role::Leader(_)) {
             return;

@@ -50,7 +50,7 @@ impl DelayedAppends {
         self.queue.push_back((deadline, request));
     }
 
-    /// Pops appends while `may` accepts the total bytes popped so far.
+    /// Pops appends while the predicate `may` returns true for the total bytes popped so far.
     fn take_while(&mut self, may: impl Fn(u64) -> bool) -> Vec<AppendRequest> {
         let (mut taken, mut bytes_ahead) = (Vec::new(), 0);
         while !self.queue.is_empty() && may(bytes_ahead) {

@@ -35,7 +35,7 @@ impl Owner {
             Event::Assign(assignment) => {
                 assignment.settings.log.compacted && !self.settings.log.compacted
             }
-            // The log is going to be truncated, or to record its purged end.
+            // The response makes the follower truncate its log or persist its purged end offset.
             Event::Fetched(fetched) => {
                 let result = &fetched.result;
                 result.diverging.is_some()

@@ -42,7 +42,8 @@ pub(crate) enum Event {
         LeaderEpoch,
         oneshot::Sender<Result<EpochEnd, PartitionError>>,
     ),
-    /// Writes a recovery point. The sender completes or is dropped when that is done.
+    /// Writes a recovery point. The owner replies if there was nothing to write, and otherwise drops the
+    /// sender when it is done.
     Checkpoint(oneshot::Sender<()>),
     /// A client deletes the records before an offset.
     DeleteRecords(Box<DeleteRecordsRequest>),

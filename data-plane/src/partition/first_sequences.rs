@@ -10,9 +10,11 @@ use std::collections::BTreeMap;
 use trimaran_records::BatchProducer;
 use trimaran_types::{MonotonicTime, ProducerEpoch, ProducerId};
 
-/// Producers remembered for one partition. Beyond it, the least recently seen one is forgotten.
+/// The maximum number of producers tracked per partition. Beyond it, the least recently seen one is
+/// evicted.
 const PRODUCERS_MAX: usize = 1_024;
-/// A producer that has sent nothing for this long is forgotten: the default of `transaction.max.timeout.ms`.
+/// A producer that has sent nothing for this long is evicted. The value is the default of
+/// `transaction.max.timeout.ms`.
 const EXPIRATION_MS: u64 = 15 * 60 * 1_000;
 
 #[derive(Debug, Clone, Copy)]

@@ -78,7 +78,7 @@ impl DiskReads {
     }
 }
 
-/// Lists a read as running until its thread drops this, even if the request has given up on it.
+/// A guard that marks a read as running until its thread finishes, even if the request has stopped waiting.
 struct RunningRead {
     running: Arc<Mutex<Vec<Instant>>>,
     started: Instant,

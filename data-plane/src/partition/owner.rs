@@ -98,7 +98,7 @@ pub(super) struct Owner {
     /// Deletions of records that wait for the in-sync replicas.
     pub(super) deletions: Vec<PendingDeletion>,
     pub(super) reported_stall: ReportedStall,
-    /// When client writes were last recorded in `Written`.
+    /// When a client write was last recorded in `RecentWrites`.
     pub(super) write_recorded_at: Option<MonotonicTime>,
     pub(super) first_sequences: FirstSequences,
     /// Shared by all replicas of the log's directory.

@@ -108,7 +108,7 @@ async fn an_append_waits_for_the_followers_disk() {
                 before: Offset(1)
             }
         );
-        // In the follower's memory only: the high watermark stays.
+        // The follower has not flushed the record, so the high watermark does not advance.
         assert_eq!(
             fixture.peer_fetches(1, 0, 0).await.high_watermark,
             Offset(0)

@@ -29,7 +29,7 @@ impl RecentWrites {
         }
     }
 
-    /// Waits for a partition that was not written to before.
+    /// Waits for a write to a partition that is not tracked yet.
     pub(crate) async fn wait_for_new_partition(&self) {
         self.notify.notified().await;
     }

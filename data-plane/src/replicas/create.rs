@@ -88,8 +88,8 @@ pub enum CreateError {
 pub(super) enum LogOrigin {
     /// The log existed when this process started.
     FromLastRun,
-    /// The log is being created, so the last shutdown is irrelevant. If it was ever synced, its
-    /// absence counts as corruption.
+    /// The log is being created, so the last shutdown is irrelevant. If this log was synced earlier
+    /// and is now missing, that counts as corruption.
     New,
     /// The log existed at start-up but the metadata marks it as lost, so it is verified in full.
     MarkedLost,

@@ -13,8 +13,8 @@ pub(super) enum DamageStage {
     AtOpening,
     /// The replica was in service, and its owner is stopping.
     Stopping,
-    /// The owner has stopped after serving up to this leader epoch, whose leader may still rely on
-    /// its reported position.
+    /// The owner has stopped after serving up to this leader epoch. The leader of that epoch may
+    /// still rely on the position that the replica reported.
     Stopped(LeaderEpoch),
 }
 
@@ -42,9 +42,10 @@ impl Damage {
         }
     }
 
-    /// Returns whether an empty log may replace the replica. The partition must not depend on it,
-    /// and no leader may attribute its old position to the new log. A new leader epoch ensures
-    /// that, as does a new broker epoch without a fetch (KIP-903).
+    /// Returns whether an empty log may replace the replica. The partition must not depend on the
+    /// replica, and no leader may attribute the replica's old position to the new log. A new leader
+    /// epoch ensures the latter, as does a new broker epoch in which the replica has not fetched
+    /// (KIP-903).
     pub(super) fn may_recreate(&self, state: &PartitionState, local_id: BrokerId) -> bool {
         self.is_position_fenced(state) && is_spare(state, local_id)
     }

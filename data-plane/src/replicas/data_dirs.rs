@@ -33,7 +33,8 @@ pub struct DataDir {
 struct OwnerThreads(Option<Runtime>);
 
 impl OwnerThreads {
-    /// Starts as many threads as the current runtime has, or none if the directory has no siblings.
+    /// Starts as many threads as the current runtime has, or none if this is the broker's only log
+    /// directory.
     fn start(has_siblings: bool) -> std::io::Result<Self> {
         if !has_siblings {
             return Ok(Self(None));

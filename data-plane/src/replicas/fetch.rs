@@ -110,7 +110,8 @@ async fn result_of(
                     KafkaError::NotLeaderOrFollower,
                     bounds,
                 )),
-                // The owner must check the follower's position against the new purge first.
+                // The cleaner may have purged tombstones or markers since the owner replied, so the
+                // owner must check the follower's position again.
                 Ok(_) if is_overtaken_by_purge(handle.reader(), reply, from) => None,
                 Ok(records) => Some(success(None, records)),
                 // The log was truncated during the read. The follower learns of it from its next
@@ -192,7 +193,7 @@ pub(super) fn error_result(
     }
 }
 
-/// The partitions from `first` on, then those before it.
+/// Returns the due partitions in order, starting at `first` and wrapping around.
 pub(super) fn rotate_from(
     due: &BTreeSet<TopicIdPartition>,
     first: Option<TopicIdPartition>,

@@ -44,7 +44,8 @@ impl Replicas {
         let status = handle.status();
         let mut epochs = handle.reader().epochs();
         if let (Some(epoch), Some(start)) = (status.leader_epoch, status.epoch_start) {
-            // This fails only if the log already has a later epoch, which then ends this one.
+            // `assign` fails only if the log already has a later epoch, whose start is the end of
+            // this epoch.
             let _ = epochs.assign(epoch, start);
         }
         Ok(epochs)

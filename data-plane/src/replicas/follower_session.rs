@@ -32,7 +32,7 @@ use crate::partition::{
 /// How long a response waits for one partition's owner.
 const OWNER_REPLY_TIMEOUT: Duration = Duration::from_millis(5);
 
-/// Partitions of one log directory that are read from its disk at once.
+/// The maximum number of partitions per log directory that are read from disk concurrently.
 const READS_MAX: usize = 5;
 
 /// The leader's state for one follower's stream.
@@ -63,7 +63,7 @@ struct OwnerQuery {
     handle: PartitionHandle,
     epoch: LeaderEpoch,
     reply: oneshot::Receiver<FetchReply>,
-    /// The response waits for this reply until then.
+    /// The time at which the fetch response stops waiting for `reply`.
     deadline: Instant,
 }
 

@@ -182,9 +182,9 @@ impl Replicas {
         Ok(())
     }
 
-    /// Rebuilds a missing file of creation records, including the lost logs. If it omitted them,
-    /// the next start-up would create them empty while the metadata still relies on them. A lost
-    /// log's record is removed when it is quarantined.
+    /// Rebuilds a missing file of creation records, including the lost logs. If the file omitted
+    /// those logs, the next start-up would create them empty while the metadata still relies on
+    /// them. A lost log's record is removed when it is quarantined.
     fn restore_creation_records(
         &self,
         to_open: &BTreeMap<DirectoryId, Vec<LogToOpen>>,

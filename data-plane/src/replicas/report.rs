@@ -38,7 +38,7 @@ pub struct DamageReport {
     pub has_more: bool,
 }
 
-/// The current report and its time-dependent input.
+/// The current report, and the replicas that the next one lists as out of space.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     current: watch::Sender<Arc<DamageReport>>,

@@ -45,7 +45,7 @@ pub(super) struct LostLog {
 }
 
 impl ScanResult {
-    /// Files a log that will not be opened under its category.
+    /// Adds a log that will not be opened to the list for `kind`.
     fn add(&mut self, kind: Unassigned, log_dir: DirectoryId, topic: TopicPartition) {
         match kind {
             Unassigned::Deleted => self.deleted.entry(log_dir).or_default().push(topic),

@@ -59,13 +59,13 @@ impl Replicas {
         if let Err(cause) = handle.close(CloseMode::Discard).await {
             tracing::warn!(partition = %handle.topic(), cause, "a damaged replica did not close its log");
         }
-        // The replica that replaces this one starts without its failures.
+        // Clear this replica's failures, so that its replacement does not inherit them.
         let replica = Subject::Replica(partition);
         self.context
             .failures
             .retain(|_, subject| subject != replica);
-        // The replica's assignments came from images no newer than this one, so its leader epoch is
-        // an upper bound.
+        // The replica's assignments came from images no newer than the current one, so the current
+        // leader epoch is an upper bound on the epochs in which the replica served.
         let image = self.context.current_image();
         let state = image.partition(partition);
         let served_up_to = state.map_or(LeaderEpoch::FIRST, |state| state.leader_epoch);

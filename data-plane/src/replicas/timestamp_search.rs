@@ -88,12 +88,13 @@ pub(super) fn search(
     Ok(found?.map(|(timestamp, offset)| OffsetAndTimestamp { offset, timestamp }))
 }
 
-/// Searches that run at one time in a log directory.
+/// The maximum number of concurrent searches per log directory.
 pub(super) const RUNNING_MAX: usize = 4;
-/// How long a search waits for its turn.
+/// How long a search waits for a permit.
 const TURN_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a request waits for a search, including its turn, if the broker has other log directories. The search
-/// continues and fills the page cache, so a retry gets further.
+/// How long a request waits for a search, including the wait for a permit, if the broker has
+/// several log directories. After a timeout the search continues and fills the page cache, so a
+/// retry gets further.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Limits the searches of each log directory.
@@ -110,8 +111,9 @@ impl SearchLimiter {
     /// Runs a search in the log of `handle` on a blocking thread.
     ///
     /// # Errors
-    /// `THROTTLING_QUOTA_EXCEEDED` if it did not get a turn in time, and `KAFKA_STORAGE_ERROR` if it timed out. Both
-    /// are retriable. It also fails if the process stops or `search` panics.
+    /// `THROTTLING_QUOTA_EXCEEDED` if no permit became free in time, and `KAFKA_STORAGE_ERROR` if
+    /// the search timed out. Both are retriable. The call also fails if the process stops or
+    /// `search` panics.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         handle: &PartitionHandle,

@@ -131,7 +131,8 @@ impl BrowserPolicy {
     fn allows_host(&self, host: &str) -> bool {
         let name = host_name(host).to_ascii_lowercase();
         let ipv6 = name.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-        // No outside DNS server controls these: names under `localhost` are reserved for loopback (RFC 6761).
+        // No outside DNS server controls IP addresses or `localhost`. Names under `localhost` are
+        // reserved for loopback (RFC 6761).
         name == "localhost"
             || name.ends_with(".localhost")
             || name.parse::<Ipv4Addr>().is_ok()
@@ -140,8 +141,9 @@ impl BrowserPolicy {
     }
 }
 
-/// Browsers send `Sec-Fetch-Site` only to HTTPS and loopback URLs, and `Origin` not with a same-origin `GET`. A
-/// read after DNS rebinding has neither, so `User-Agent` counts too. `Sec-Fetch-Mode` does not: Node sends it.
+/// Browsers send `Sec-Fetch-Site` only to HTTPS and loopback URLs, and omit `Origin` from a
+/// same-origin `GET`. A read after DNS rebinding has neither header, so `User-Agent` is checked
+/// too. `Sec-Fetch-Mode` is ignored, because Node.js also sends it.
 fn is_from_browser(headers: &HeaderMap) -> bool {
     // PowerShell, WinHTTP and crawlers also begin with `Mozilla/`.
     let is_browser_agent = |agent: &str| {

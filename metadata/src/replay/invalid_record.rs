@@ -116,9 +116,9 @@ pub enum InvalidRecord {
     /// The record would reallocate producer ids that are already allocated.
     #[error("next producer id {requested} is below {next}")]
     ProducerIdsReused {
-        /// The id in the record.
+        /// The next producer id according to the record.
         requested: u64,
-        /// The id in the image.
+        /// The next producer id according to the image.
         next: u64,
     },
 }

@@ -14,7 +14,7 @@ pub fn can_take_replicas(image: &MetadataImage, broker: &BrokerRegistration) -> 
         && !image.is_cordoned(broker.broker_id)
 }
 
-/// The replication factor of a topic that is created now without one.
+/// Returns the replication factor for a new topic that does not specify one.
 pub fn default_replication_factor(image: &MetadataImage) -> i64 {
     let mut cluster = image.configs.cluster();
     let configured = cluster.find(|(name, _)| *name == "default.replication.factor");

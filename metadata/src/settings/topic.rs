@@ -5,7 +5,7 @@ use super::{AllowedValues, SettingScope};
 /// A setting of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TopicSetting {
-    /// Its name on a topic.
+    /// The setting's topic-level name.
     pub name: &'static str,
     /// The broker setting that holds its default (Kafka's `ServerTopicConfigSynonyms`); `None` if it can
     /// be set only on a topic.

@@ -3,8 +3,9 @@
 use super::zstd;
 use crate::{BATCH_HEADER_BYTES, BatchHeader, Compression};
 
-/// The cost of decompressing and scanning the batch at the front of `bytes`, in bytes of gzip input that take about
-/// as long. Callers use it to decide whether the work may run on a network thread.
+/// Estimates the cost of decompressing and scanning the batch at the start of `bytes`. The unit is
+/// the time that one byte of gzip input takes. Callers use the estimate to decide whether the work
+/// may run on a network thread.
 pub fn decompression_effort(header: &BatchHeader, bytes: &[u8]) -> usize {
     let block = bytes.get(BATCH_HEADER_BYTES..header.total_bytes());
     let block = block.unwrap_or_default();

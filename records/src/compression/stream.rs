@@ -18,7 +18,8 @@ use crate::Compression;
 
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// A thread keeps a buffer or a context up to this size. It covers the 2 MiB window of zstd's default level.
+/// The maximum size of a buffer or zstd context that a thread keeps for reuse. This size covers the
+/// 2 MiB window of zstd's default level.
 const REUSED_BYTES_MAX: usize = 3 * 1024 * 1024;
 
 thread_local! {

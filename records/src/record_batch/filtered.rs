@@ -113,7 +113,7 @@ impl FilteredBatch {
         codec: Compression,
         compressed: &[u8],
     ) -> Result<RecordBatch, BatchTooLarge> {
-        // Readers would not decompress more.
+        // Readers reject records that decompress beyond the size limit, so let `build` fail on them.
         if self.buffer.len() > BATCH_BYTES_MAX {
             return self.build();
         }

@@ -7,13 +7,13 @@ use crate::{BatchError, DecompressError, ScanError, TimestampOutOfBounds};
 /// The topic rule that one record violates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RecordFault {
-    /// Compaction could never replace the record.
+    /// The record has no key, so compaction could never replace it.
     #[error("a topic with cleanup.policy=compact cannot accept a record without a key")]
     MissingKey,
     /// The timestamp is too far from the broker's clock.
     #[error(transparent)]
     Timestamp(#[from] TimestampOutOfBounds),
-    /// Only the leader sets this timestamp type.
+    /// The producer set `LogAppendTime`, which only the leader may set.
     #[error("a producer must not set the timestamp type LogAppendTime")]
     AppendTime,
 }
@@ -53,7 +53,7 @@ pub enum ValidationError {
     /// Only coordinators write transaction markers.
     #[error("a producer must not write control records")]
     Control,
-    /// No marker could ever end the transaction.
+    /// A transactional batch has no producer id, so no marker could ever end its transaction.
     #[error("a transactional batch must have a producer id")]
     NoProducer,
     /// An idempotent producer must number its records (KIP-98).

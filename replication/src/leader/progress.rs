@@ -70,7 +70,7 @@ impl FollowerProgress {
             .map(|offsets| durability.effective_end(offsets.flushed, offsets.log))
     }
 
-    /// The time and the fetch offset of its last fetch.
+    /// Returns the time and the fetch offset of the follower's last fetch.
     pub(super) fn last_fetch(&self) -> Option<(MonotonicTime, Offset)> {
         Some((self.targets?.newest.at, self.offsets?.log))
     }

@@ -13,7 +13,7 @@ use crate::RESYNC_EPOCH;
 /// for much longer than `replica.lag.time.max.ms`.
 const COPY_IDLE_MS_MAX: u64 = 10 * 60 * 1_000;
 
-/// The purges of the leader's log, as they concern each follower.
+/// Tracks which purges of the leader's log each follower may have missed.
 #[derive(Debug, Default)]
 pub(super) struct Purges {
     /// The offset after the last purged tombstone or marker, if there is one.
@@ -23,7 +23,7 @@ pub(super) struct Purges {
 }
 
 impl Purges {
-    /// The offset that the log of `replica` must reach, or it may have missed a purge.
+    /// Returns the offset that the log of `replica` must reach. A shorter log may have missed a purge.
     fn end_for(&self, replica: BrokerId) -> Option<Offset> {
         let copy = self.copies.iter().find(|(id, _)| *id == replica);
         copy.map(|(_, end)| *end).or(self.end)
@@ -70,7 +70,8 @@ impl Leader {
         }
         // The purged end may be an overestimate, even beyond the log end.
         let purged_end = self.purges.end_for(replica)?.min(self.positions.log_end);
-        // An electable replica has every committed record, and so every purged one. It must keep them (P-ACKED).
+        // An electable replica has every committed record, so it has missed no purged tombstone or marker.
+        // It must not discard its log (P-ACKED).
         let is_electable =
             self.is_in_maximal_isr(replica) || self.committed.eligible.contains(&replica);
         (fetch.fetch_offset < purged_end && !is_electable).then_some(FetchDecision::Diverging {

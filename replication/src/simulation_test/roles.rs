@@ -72,7 +72,7 @@ impl Cluster {
                 actions
             }
             Some(leader) => {
-                // What Kafka did before KIP-101.
+                // This mutant truncates as Kafka did before KIP-101.
                 if mutant == Mutant::TruncateToHighWatermark {
                     node.truncate(high_watermark);
                 }

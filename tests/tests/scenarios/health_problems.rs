@@ -35,7 +35,7 @@ fn health_reports_exhausted_file_descriptors() {
         ];
         let report = cluster.wait_for_health(1, "DEGRADED", &parts).await?;
         ensure!(!report.contains("full or failed disk"), "{report}");
-        // The broker still accepts a new connection for the remedy.
+        // The broker still accepts a new connection, so the topic can be deleted to free descriptors.
         cluster.trimaran(&["topic", "delete", TOPIC]).await?;
         cluster.wait_for_health(1, "HEALTHY", &[]).await.map(drop)
     });

@@ -221,7 +221,7 @@ async fn produce(cluster: &Cluster, batch: &RecordBatch) -> Result<()> {
     .await
 }
 
-/// The first batch of the log. A consumer receives it whole, although it allows only one byte.
+/// Fetches the first batch of the log. The broker returns it whole, although the fetch limit is one byte.
 async fn fetch(cluster: &Cluster) -> Result<Option<RecordBatch>> {
     let topic = FetchTopic::default()
         .with_topic(StrBytes::from_static_str(TOPIC).into())

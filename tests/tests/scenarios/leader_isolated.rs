@@ -22,7 +22,7 @@ fn spec() -> ClusterSpec {
     ClusterSpec::new(1, 3).with_links()
 }
 
-/// The lag time is out of reach, so only the controllers can take the old leader out of the ISR.
+/// The lag time is longer than the test, so only the controllers can remove the old leader from the ISR.
 #[test]
 fn in_sync_followers_take_over_from_an_isolated_leader() {
     let spec = spec().broker_setting("replica.lag.time.max.ms", 600_000);
@@ -34,7 +34,8 @@ fn in_sync_followers_take_over_from_an_isolated_leader() {
     });
 }
 
-/// Every link is cut, and the leader shrinks the ISR to itself. Then only the followers find each other again.
+/// All links between brokers are cut, and the leader shrinks the ISR to itself. Then only the link between
+/// the followers heals.
 #[test]
 fn eligible_replicas_take_over_only_once_they_reach_each_other() {
     let spec = spec().broker_setting("replica.lag.time.max.ms", 3_000);
@@ -97,7 +98,8 @@ async fn wait_for_heartbeats(admin: &Admin) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the followers have formed an ISR and acknowledge writes, then mends the cut and checks the history.
+/// Waits until the followers have formed an ISR and acknowledge writes, then heals the network partition and
+/// checks the history.
 async fn fail_over(
     cluster: &Cluster,
     mut workload: Workload,

@@ -19,7 +19,7 @@ use trimaran_types::{BrokerId, ProducerEpoch, ProducerId, Timestamp};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "purged";
-/// Also the lowest replication throttle, in bytes per second.
+/// The topic's segment size. It is also the lowest replication throttle, in bytes per second.
 const SEGMENT_BYTES: usize = 100 * 1024;
 /// The replica that misses the purge.
 const LATE: u32 = 3;
@@ -118,7 +118,8 @@ async fn create_topic(admin: &Admin, replicas: &[u32]) -> Result<()> {
     Ok(())
 }
 
-/// Leaves broker [`LATE`] stopped, with a key and two open transactions of which the leader has no trace left.
+/// Leaves broker [`LATE`] stopped. Its log still has a deleted key and two open transactions, all of which
+/// the leader has purged.
 async fn purge_while_a_replica_is_away(cluster: &mut Cluster) -> Result<Admin> {
     let (_, admin) = cluster.clients()?;
     create_topic(&admin, &[1, 2, LATE]).await?;

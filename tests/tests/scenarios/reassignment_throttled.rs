@@ -16,10 +16,10 @@ const BUSY: &str = "busy";
 const BYTES_PER_SECOND: usize = 102_400;
 const RECORD_BYTES: usize = 300_000;
 
-/// Replicating these takes 44 s at the throttled rate.
+/// Replicating this many records takes 44 s at the throttled rate.
 const MOVED_RECORDS: usize = 15;
 
-/// Replicating these would take 18 s at the throttled rate.
+/// Replicating this many records would take 18 s at the throttled rate.
 const BUSY_RECORDS: usize = 6;
 
 #[test]

@@ -184,7 +184,7 @@ fn a_delayed_end_txn_does_not_end_the_next_transaction() {
         );
         producer.end(&mut current, false).await?;
 
-        // A client with a connection pool does commit on an older connection, by retrying.
+        // A client with a connection pool can still commit on an older connection, because it retries.
         producer.begin(&mut current).await?;
         producer.produce("2").await?;
         producer.end(&mut first, true).await?;
@@ -192,7 +192,8 @@ fn a_delayed_end_txn_does_not_end_the_next_transaction() {
     });
 }
 
-/// The reloads of the coordinator in a broker's log: those with a line of their own, and those in summaries.
+/// Counts the coordinator reloads in a broker's log: those logged individually, and those reported as
+/// suppressed in summary lines.
 fn count_reloads(log: &str) -> (u64, u64) {
     let suppressed = |line: &str| {
         let (_, rest) = line.split_once(" suppressed=")?;

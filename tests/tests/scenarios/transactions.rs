@@ -317,7 +317,7 @@ async fn copy_while_brokers_die(cluster: &mut Cluster) -> Result<()> {
     for id in 1..=3 {
         cluster.kill(NodeName::Controller(id))?;
     }
-    // A broker retries an admin request for longer than any lease lasts.
+    // The broker retries this request for longer than any lease, so all leases have expired when it fails.
     let creation = admin.try_create(&cluster_id, "never", 1, 1, &[]).await?;
     ensure!(!creation.is_success(), "{creation}");
     end += 120;

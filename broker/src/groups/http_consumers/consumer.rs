@@ -71,8 +71,8 @@ pub(super) struct HttpConsumer {
     pub(super) is_settled: bool,
     /// The assigned partitions and the consumer's position in each.
     pub(super) positions: BTreeMap<TopicIdPartition, HeldPosition>,
-    /// Partitions that a rebalance revoked while the client had uncommitted records of them, with the end of
-    /// those records. The next commit without a body reports them.
+    /// Partitions that a rebalance revoked while they had delivered but uncommitted records, each with the
+    /// end offset of those records. The next commit without a body reports these partitions.
     pub(super) revoked: BTreeMap<TopicIdPartition, Offset>,
     /// The checkpoint from which the first assignment after a load restores the positions.
     pub(super) restored: Option<Checkpoint>,

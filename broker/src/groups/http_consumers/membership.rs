@@ -141,7 +141,7 @@ impl Shard {
         !revoked.is_empty()
     }
 
-    /// Takes partitions from a consumer, and remembers those of which its client has uncommitted records.
+    /// Revokes partitions from a consumer, and remembers those with delivered but uncommitted records.
     fn revoke(&mut self, name: &ConsumerName, partitions: &[TopicIdPartition]) {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;

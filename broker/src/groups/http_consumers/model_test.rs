@@ -80,13 +80,13 @@ struct Client {
     partitions: BTreeMap<TopicIdPartition, Option<Progress>>,
     /// The ends of the uncommitted records of revoked partitions.
     revoked: Offsets,
-    /// Whether a partition was revoked since the last commit of everything.
+    /// Whether a partition was revoked since the last commit without a body.
     has_lost_partitions: bool,
     stream: Option<ReaderId>,
     has_committed_all: bool,
     /// Whether the coordinator changed since the last read.
     has_failed_over: bool,
-    /// Whether the documentation permits a commit of everything to fail because of that failover.
+    /// Whether the documentation permits a commit without a body to fail because of a failover.
     may_lose_deliveries: bool,
     last_read_ms: u64,
     last_request_ms: u64,

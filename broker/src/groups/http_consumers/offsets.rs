@@ -76,7 +76,8 @@ impl Shard {
         result
     }
 
-    /// Fails, once, if the group has not committed the delivered records of a revoked partition.
+    /// Fails if the group has not committed the delivered records of a revoked partition. Clears the list
+    /// of revoked partitions, so the error is reported only once.
     fn report_revoked(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
         let revoked = std::mem::take(&mut self.touch_consumer(name)?.revoked);
         if revoked.is_empty() {

@@ -63,7 +63,7 @@ impl HeldPosition {
         self.has_uncommitted_records = offset < position;
     }
 
-    /// The offset that the group must reach to cover what the client received and has not committed.
+    /// Returns the offset that the group must commit to cover the delivered but uncommitted records.
     pub(super) fn uncommitted_end(&self) -> Option<Offset> {
         if self.is_position_uncertain {
             return Some(Offset(i64::MAX));

@@ -55,8 +55,8 @@ pub struct PositionAdvance {
 }
 
 impl Shard {
-    /// Starts a poll, and ends any open stream. A poll with the `last_poll_number` number of the previous one is a retry
-    /// after a lost response, and receives the same records.
+    /// Starts a poll, and ends any open stream. A poll with the same `poll_number` as the previous one is a
+    /// retry after a lost response, and receives the same records.
     ///
     /// # Errors
     /// The consumer does not exist, or has neither a subscription nor an assignment.
@@ -99,7 +99,7 @@ impl Shard {
         self.plan(name)
     }
 
-    /// The consumer, if `reader` is still its reader.
+    /// Returns the consumer, or an error if `reader` is no longer its current reader.
     fn used_by(
         &mut self,
         name: &ConsumerName,
@@ -165,7 +165,8 @@ impl Shard {
             .values_mut()
             .for_each(HeldPosition::rewind);
         consumer.notify_changed();
-        // The last checkpoint must not claim deliveries that were undone, or that a stream will outrun.
+        // The delivered positions in the last checkpoint are stale after the rewind, or become stale once a
+        // stream delivers records without checkpointing them.
         if checkpointed_deliveries || consumer.checkpoints_deliveries() {
             self.checkpoint(name);
         }

@@ -264,7 +264,7 @@ pub(super) fn append_json_array(array: &mut Vec<u8>, more: &[u8]) {
     array.push(b']');
 }
 
-/// The effort of decompressing the batches, and the offset after the last one.
+/// Returns the cost of decompressing the batches, and the offset after the last batch.
 fn scan_batch_headers(batches: &[u8]) -> (usize, Option<Offset>) {
     let (mut rest, mut effort, mut end) = (batches, 0_usize, None);
     while let Ok(header) = BatchHeader::parse(rest) {

@@ -113,8 +113,9 @@ async fn expand(
         replicas.collect::<Result<_, _>>()
     });
     let assignments = match assignments.transpose() {
-        // An unknown topic or an invalid count takes precedence over a negative broker id. The controller reports
-        // those, and otherwise rejects the empty list.
+        // An unknown topic or an invalid count takes precedence over a negative broker id. Send an empty
+        // assignment list: the controller reports either of those errors first, and otherwise rejects the
+        // list.
         Err(_) if expansion.new_partitions(&context.service.image()) == 0 => Some(Vec::new()),
         assignments => assignments?,
     };

@@ -15,7 +15,7 @@ use crate::kafka::{
     error_code_and_message,
 };
 
-/// The settings that a group inherits from the broker, where they have the prefix `group.`.
+/// The settings that a group inherits from the broker. Their broker names have the prefix `group.`.
 const GROUP_SETTINGS: [&str; 2] = [
     "consumer.heartbeat.interval.ms",
     "consumer.session.timeout.ms",
@@ -93,7 +93,8 @@ async fn settings(service: &Service, resource: ResolvedResource) -> Vec<SettingD
             let mut settings = inheritance.resolve(image.configs.topic(&name));
             for setting in &mut settings {
                 setting.value = Some(topic_value(setting).to_owned());
-                // Kafka lists a default only as the value of a broker setting, and only if it is not null.
+                // Kafka lists a default among the synonyms only if it belongs to a broker setting and is
+                // not null.
                 setting.synonyms.retain(|synonym| {
                     synonym.source != ConfigSource::DefaultConfig
                         || (synonym.value.is_some() && broker_setting(&synonym.name).is_some())
@@ -130,7 +131,8 @@ fn group_settings(service: &Service) -> Vec<SettingData> {
     inherited.collect()
 }
 
-/// The value of a topic setting, which is never null in Kafka: no limit is the largest `long`.
+/// Returns the value of a topic setting. Kafka never reports null, so an unset limit is reported as the
+/// largest `long`.
 pub(in crate::kafka) fn topic_value(setting: &SettingData) -> &str {
     setting.value.as_deref().unwrap_or(UNLIMITED)
 }

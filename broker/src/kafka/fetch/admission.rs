@@ -22,7 +22,8 @@ pub(super) async fn admit_all(
 ) {
     let needs_leader = fetch.needs_leader();
     for place in places {
-        // A current consumer needs no check here: the result of its read carries the epoch.
+        // A consumer that may read from followers and sends no last fetched epoch needs no check here,
+        // because the result of its read carries the leader epoch.
         let needs_check = needs_leader || place.params.last_fetched_epoch != NO_EPOCH;
         let (Ok(id), true) = (place.id, needs_check) else {
             continue;
@@ -73,7 +74,8 @@ async fn admit(
     if end.is_some_and(|(epoch, end)| epoch == last_fetched && end >= offset) {
         return Ok(None);
     }
-    // Both remaining outcomes move the client back, which only the current leader may do (P-VISIBLE).
+    // A diverging epoch and `OFFSET_OUT_OF_RANGE` both move the client back, which only the current leader
+    // may do (P-VISIBLE). The offset query confirms the leadership.
     local
         .offsets(id, None)
         .await

@@ -60,7 +60,7 @@ pub(super) struct FetchPosition {
 /// The effect of a fetch on its connection's fetch session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SessionAction {
-    /// It uses no session, and closes the one with this id.
+    /// Uses no session, and closes the session with the id `closes`.
     Sessionless { closes: i32 },
     /// Creates a new session, replacing the current one.
     Create,

@@ -47,8 +47,8 @@ impl Session {
     /// Returns `None` if the client uses no session, the session became empty, or there is no memory for a new one.
     ///
     /// # Errors
-    /// The session is unknown or outgrows the memory. Or the epoch or the form of topics is wrong, which leaves the
-    /// session in `current`.
+    /// Fails if the session is unknown or exceeds the memory budget. Also fails if the epoch is wrong or
+    /// the fetch switches between topic names and ids; the session then stays in `current`.
     pub(super) fn resolve(
         current: &mut Option<Self>,
         fetch: &mut Fetch,

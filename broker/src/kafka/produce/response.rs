@@ -52,7 +52,7 @@ impl Failure {
         let ValidationError::Records { mut rejected, .. } = error else {
             return cause.into();
         };
-        // The appends of a request run on one task, so the two steps do not race.
+        // The appends of a request run on one task, so the load and the store do not race.
         let remaining = budget.load(Ordering::Relaxed);
         budget.store(remaining.saturating_sub(rejected.len()), Ordering::Relaxed);
         rejected.truncate(remaining.max(1));

@@ -23,8 +23,9 @@ pub(in crate::kafka) struct Transaction<'a> {
 }
 
 impl Transaction<'_> {
-    /// Appends transactional batches. The partition accepts the first ones after the coordinator has verified the
-    /// transaction, unless a marker of their producer has arrived in the meantime.
+    /// Appends transactional batches. The partition accepts a transaction's first batches once the
+    /// coordinator has verified the transaction, unless a marker for the same producer has arrived in the
+    /// meantime.
     pub(in crate::kafka) async fn append(
         &self,
         context: &Context,
@@ -40,7 +41,7 @@ impl Transaction<'_> {
         };
         let adds_partition = self.version >= ADDS_PARTITIONS_FROM;
         let mut author = AppendOrigin::Client;
-        // This repeats only after a new marker, and ends at the deadline.
+        // Verification repeats only if a new marker has arrived, and the deadline bounds the loop.
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let local = service.router().local();

@@ -228,7 +228,7 @@ async fn end_txn_on_an_older_connection_must_be_repeated_from_the_second_transac
         end_transaction(&mut old, 3, "tx", producer, true).await.0,
         0
     );
-    // Neither does a request whose epoch identifies its transaction.
+    // A request whose epoch identifies its transaction needs no retry either.
     assert_eq!(add_partition(&mut new, 3, "tx", producer, 0).await, 0);
     assert_eq!(
         end_transaction(&mut old, 5, "tx", producer, true).await.0,

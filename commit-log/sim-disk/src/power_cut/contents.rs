@@ -8,8 +8,8 @@ use super::{Change, FileState, PAGE_BYTES};
 
 /// One possible content of a file, and the changes that produced it.
 pub(super) struct Content {
-    /// The number of changes that determine the file length. `pages` holds that number for each
-    /// page.
+    /// The number of changes that the file length reflects. `pages` holds, for each page, the number of
+    /// changes that the page reflects.
     pub(super) length: usize,
     pub(super) pages: Vec<(usize, usize)>,
     pub(super) bytes: Arc<Vec<u8>>,

@@ -124,7 +124,7 @@ impl Debug for SubsetDescription<'_> {
     }
 }
 
-/// The fingerprint of what can be reached from the root.
+/// Returns the fingerprint of the files and directories that are reachable from the root.
 fn fingerprint_of(dirs: &BTreeMap<Node, Names>, of_file: &dyn Fn(Node) -> u64) -> u64 {
     fn walk(
         dirs: &BTreeMap<Node, Names>,

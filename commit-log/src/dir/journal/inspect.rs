@@ -106,7 +106,7 @@ pub struct JournalSummary {
     pub groups: usize,
     /// The number of groups that the next start replays.
     pub live_groups: usize,
-    /// The number of the newest group.
+    /// The sequence number of the newest group.
     pub newest: Option<u64>,
     /// The locations of up to 100 incomplete groups, which are either a torn last write or corrupt.
     pub torn: Vec<(PathBuf, u64)>,

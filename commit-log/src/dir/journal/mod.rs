@@ -64,8 +64,8 @@ use writer::Writer;
 /// The approximate maximum size of a group's entries. Further entries go into another group.
 const GROUP_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The number of flushes that may still use the journal after enough logs were last waiting at
-/// once. This hysteresis is needed because the journal itself keeps the queue short.
+/// The number of flushes that may still use the journal after the count of waiting logs falls below the
+/// threshold. This hysteresis is needed because the journal itself keeps the queue short.
 const CONTENDED_FLUSHES: u32 = 1_024;
 
 /// The flush journal of one log directory.

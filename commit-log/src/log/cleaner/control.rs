@@ -14,8 +14,9 @@ pub trait CleanControl {
     /// interrupt the pause.
     fn throttle(&mut self, bytes: u64) -> Option<Duration>;
 
-    /// The offset from which expired tombstones and transaction markers must stay, because another replica is still
-    /// copying them. The pass calls this before each group of segments.
+    /// Returns the offset at and above which expired tombstones and transaction markers must be
+    /// retained, because another replica is still copying them. The pass calls this before each group
+    /// of segments.
     fn purge_limit(&mut self) -> Option<Offset> {
         None
     }

@@ -54,8 +54,8 @@ impl<'a> GroupCopier<'a> {
         Ok(bytes)
     }
 
-    /// Syncs in advance most of the files that purging this log from the journal requires, because
-    /// the log's owner waits for that purge during the swap.
+    /// The swap purges this log from the journal, which requires syncing files while the log's owner
+    /// waits. This syncs most of those files in advance to shorten the wait.
     fn sync_journalled(&self) -> Result<(), CleanError> {
         let shared = self.task.shared;
         let Some(journal) = &shared.context.journal else {

@@ -56,13 +56,13 @@ pub struct CleanReport {
 pub struct CleanJob<'a> {
     /// The log.
     pub log: &'a LogReader,
-    /// Its settings.
+    /// The log's settings.
     pub config: &'a LogConfig,
     /// The range to clean.
     pub plan: CleanPlan,
-    /// Its topic's settings.
+    /// The topic's compaction settings.
     pub settings: &'a CompactionSettings,
-    /// The positions of its live producers ([`crate::Log::producer_positions`]).
+    /// The positions of the log's live producers ([`crate::Log::producer_positions`]).
     pub producer_ends: &'a [ProducerPosition],
     /// The wall clock, for delete horizons.
     pub now: Timestamp,

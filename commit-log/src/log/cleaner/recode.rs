@@ -11,10 +11,11 @@ pub(super) fn decompress_records(batch: &RecordBatch) -> Result<PlainRecords, De
     decompress(batch, &DecompressLimits::default())
 }
 
-/// The batch of the records that remain, compressed with the source's codec.
+/// Builds a batch from the retained records, compressed with the source's codec.
 ///
 /// # Errors
-/// The batch would be too large, which can happen only if it gets a delete horizon.
+/// Fails if compression fails or the batch would be too large. The batch can become too large only by
+/// gaining a delete horizon.
 pub(super) fn rebuild(
     source: &RecordBatch,
     filtered: FilteredBatch,

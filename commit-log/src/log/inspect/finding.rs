@@ -9,8 +9,8 @@ use crate::segment::damage::Damage;
 /// What a finding means for the broker that opens the directory next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// No action is needed. This is expected in some circumstances that the files alone do not
-    /// show.
+    /// No action is needed. The finding can result from normal operation, although the files alone do
+    /// not show whether it did.
     Note,
     /// The file is derived from the log, and the next start rebuilds it.
     Rebuilt,
@@ -39,8 +39,8 @@ pub enum Problem {
         /// The number of zero bytes.
         bytes: u64,
     },
-    /// Some bytes are durable only in the journal. The next start replays them, and inspection read
-    /// them as if it had.
+    /// Some bytes are durable only in the journal. The next start replays them, and inspection treats
+    /// them as already replayed.
     #[error("{bytes} bytes are in the flush journal, the next start puts them in place")]
     Journalled {
         /// The number of bytes.

@@ -15,8 +15,8 @@ use crate::segment::names::SegmentFile;
 /// The maximum index size that is inspected; `segment.index.bytes` has 31 bits.
 const INDEX_BYTES_MAX: u64 = i32::MAX as u64;
 
-/// What the indexes are compared with: each batch's last offset relative to the base, its
-/// position, and the largest timestamp up to it.
+/// The scanned batches that the indexes are checked against. Each entry holds a batch's last offset
+/// relative to the base, its position, and the largest timestamp up to that batch.
 #[derive(Debug, Default)]
 pub(super) struct ScannedBatches {
     batches: Vec<(u32, u64, Timestamp)>,

@@ -20,7 +20,7 @@ use crate::segment::scan::{check_order, has_valid_batch_after};
 /// The state of the scan across all segments so far.
 #[derive(Debug, Default)]
 pub(super) struct ScanProgress {
-    /// Where the good batches end; `None` before the first segment.
+    /// The end offset of the valid batches; `None` before the first segment.
     pub(super) end: Option<Offset>,
     /// Whether the previous segment's scan stopped early, so that the next segment's start cannot
     /// be checked.

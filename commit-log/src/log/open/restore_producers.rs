@@ -27,7 +27,7 @@ pub(crate) struct RestoredProducers {
     pub aborted: TxnIndexTail,
     /// The checksums of the sealed segments' transaction indexes.
     pub sealed_txn_checksums: TxnIndexChecksums,
-    /// What `txnindex-checksums` holds; `None` when it is damaged.
+    /// The content of `txnindex-checksums`; `None` if the file is corrupt.
     pub sums_on_disk: Option<TxnIndexChecksums>,
 }
 
@@ -222,8 +222,8 @@ impl ProducerRestorer<'_> {
         // deleted segments.
         let loaded = loaded.filter(|(_, end)| *end >= first);
         let (mut states, from) = loaded.unwrap_or_else(|| (ProducerStates::default(), first));
-        // Recovery has already scanned all headers from its start, so that range is replayed only
-        // if it has producers.
+        // Recovery has already scanned all headers from `scanned_from` on, so that range is replayed
+        // only if one of its batches has a producer id.
         let end = if recovered.has_producers {
             log_end
         } else {

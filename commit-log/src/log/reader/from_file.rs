@@ -63,7 +63,7 @@ struct ReadVerifier<'a> {
     /// The requested bytes, followed by the first bytes of the next batch.
     bytes: &'a [u8],
     requested_bytes: usize,
-    /// Bytes of the segment from the first batch on.
+    /// The number of bytes from the first batch to the end of the segment.
     remaining_bytes: usize,
     gaps_allowed: bool,
 }
@@ -82,8 +82,8 @@ impl ReadVerifier<'_> {
                     valid_bytes += header.total_bytes();
                     expected = header.next_offset();
                 }
-                // Verify the first batch before reporting it as not yet visible, so that corrupt
-                // offsets are not mistaken for that.
+                // Check the first batch against its successor before reporting it as not yet visible,
+                // because a corrupt offset can also place a batch beyond `end`.
                 Ok(header) if valid_bytes == 0 => {
                     self.check_successor(header.total_bytes(), header.next_offset())?;
                     return Ok(0);

@@ -69,7 +69,7 @@ pub struct ScrubProgress {
     pub next: Option<ScrubCursor>,
     /// The number of bytes verified.
     pub bytes: u64,
-    /// The step has verified the last byte of its segment.
+    /// Whether the step has verified the last byte of its segment.
     pub is_end_of_segment: bool,
 }
 

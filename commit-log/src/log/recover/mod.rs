@@ -241,8 +241,8 @@ impl<'a> Recovery<'a> {
             .saturating_sub(1)
     }
 
-    /// Returns whether the log's very first batch has an older epoch than the checkpoint, which has
-    /// then not been verified at all.
+    /// Returns whether the log's very first batch has an older epoch than the checkpoint. In that case
+    /// no batch has confirmed the checkpoint.
     fn first_batch_contradicts_epochs(&self, prefix: &IndexPrefix, scanned: &ScanResult) -> bool {
         let is_first = scanned.batches == 0 && prefix.expected <= self.first_readable();
         is_first

@@ -76,7 +76,7 @@ pub(crate) fn plan(
         .map_or(0, |bytes_max| limits.bytes.saturating_sub(bytes_max));
     let mut end = None;
     for segment in segments {
-        // An empty segment is the active one.
+        // Only the active segment can be empty.
         if segment.bytes == 0 || segment.end > limits.high_watermark {
             break;
         }

@@ -1,8 +1,8 @@
 //! The purged end: the offset below which compaction may have removed tombstones or transaction markers.
 //!
 //! A replica whose log ends below it cannot continue from this log, because it may hold records whose tombstone or
-//! marker it would never receive (ADR 0030). The offset is stored in the `gaps-allowed` file, and is durable before
-//! the first byte that it describes.
+//! marker it would never receive (ADR 0030). The offset is stored in the `gaps-allowed` file, and is
+//! durable before any data from which tombstones or markers were removed enters the log.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -17,13 +17,14 @@ use crate::segment::names::GAPS_ALLOWED;
 
 const PREFIX: &str = "version: 1\npurged-end: ";
 
-/// What a log knows about its purges. Only the log's owner changes it.
+/// A log's purged end offset and purge count. Only the log's owner changes them.
 #[derive(Debug)]
 pub(crate) struct Purges {
     end: AtomicI64,
-    /// Segment swaps that purged something since the log was opened.
+    /// The number of segment swaps that purged tombstones or markers since the log was opened.
     swaps: AtomicU64,
-    /// The file has no valid offset, and `end` is the log end at the time of opening.
+    /// Whether `gaps-allowed` has no valid offset. `end` is then the log end offset at the time of
+    /// opening.
     is_estimated: AtomicBool,
 }
 
@@ -42,7 +43,7 @@ impl Purges {
     }
 }
 
-/// The content of `gaps-allowed`.
+/// Formats the content of `gaps-allowed`.
 pub(super) fn format(purged_end: Offset) -> String {
     checksum_line::append_checksum(format!("{PREFIX}{}\n", purged_end.0))
 }
@@ -68,7 +69,7 @@ impl Log {
     /// Blocks for two syncs, unless the offset is already recorded.
     ///
     /// # Errors
-    /// The offset could not be made durable, and is unchanged.
+    /// Fails if the offset cannot be made durable. The purged end is then unchanged.
     pub fn raise_purged_end(&mut self, to: Offset) -> Result<(), CloseError> {
         let known = self.purged_end();
         if to <= known && !self.shared.purges.is_estimated.load(Ordering::SeqCst) {
@@ -84,7 +85,8 @@ impl Log {
         Ok(())
     }
 
-    /// Records the purge of a cleaned segment that is about to be swapped in, if it has one.
+    /// Records the purged end of a cleaned segment that is about to be swapped in. `purged_end` is
+    /// `None` if the cleaner removed no expired tombstones or markers from the segment.
     pub(super) fn record_purge(&mut self, purged_end: Option<Offset>) -> Result<(), CloseError> {
         self.raise_purged_end(purged_end.unwrap_or(Offset::ZERO))?;
         if purged_end.is_some() {
@@ -112,8 +114,8 @@ impl Log {
 }
 
 impl LogReader {
-    /// Counts the segment swaps that purged something. The count rises before a swap is visible, so a read saw no
-    /// new purge if the count is the same before and after it.
+    /// Returns the number of segment swaps that purged tombstones or markers. The count rises before a
+    /// swap is visible, so a read saw no new purge if the count is the same before and after it.
     pub fn purge_count(&self) -> u64 {
         self.shared.purges.swaps.load(Ordering::SeqCst)
     }

@@ -185,7 +185,7 @@ impl Log {
     }
 
     /// Returns whether appends must wait for a flush, because the broker has too much unsynced data
-    /// and this log holds some that no request is waiting for.
+    /// and this log holds unsynced data that no request is waiting for.
     pub fn must_throttle_appends(&self) -> bool {
         self.config.flush_messages > 1 && self.flush.unsynced.must_throttle()
     }

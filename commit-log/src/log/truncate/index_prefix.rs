@@ -2,7 +2,8 @@
 //!
 //! The last entry of each index is verified against its batch. The scan resumes at the offset
 //! entry, with the time entry as the largest timestamp so far. If either is wrong, no entries are
-//! retained. A wrong next time entry has the same effect if it may have held the largest timestamp.
+//! retained. No entries are retained either if the time entry after the prefix is wrong and may have
+//! held the largest timestamp.
 
 use std::io;
 

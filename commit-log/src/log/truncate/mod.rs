@@ -272,8 +272,8 @@ impl Log {
         Ok(())
     }
 
-    /// Replaces all segments with the new empty one. That is synced first, because a directory
-    /// without segments counts as a lost log.
+    /// Replaces all segments with the new empty one. The new segment is synced first, because a
+    /// directory without segments counts as a lost log.
     fn reset_segments(
         &mut self,
         removed: &[SegmentView],

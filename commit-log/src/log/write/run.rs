@@ -264,8 +264,8 @@ impl Log {
             if self.config.flush_messages <= 1 && unsynced.journal().is_contended() {
                 unsynced.appended(position, self.log_end, &run.bytes, !cache_tail);
             } else {
-                // This flush will sync the file, because it batches many appends or few logs are
-                // flushing.
+                // The next flush will sync the segment file instead of using the journal, because it
+                // covers many appends or because few logs are flushing.
                 unsynced.discard(self.log_end);
             }
         }

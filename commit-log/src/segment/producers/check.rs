@@ -22,7 +22,7 @@ pub(crate) enum AppendOrigin {
 pub(crate) enum AppendDecision {
     /// The batch is new and must be appended.
     New,
-    /// The batch is a duplicate of this batch in the log.
+    /// The batch is a duplicate. The field describes the original batch in the log.
     Duplicate(BatchMetadata),
 }
 

@@ -10,7 +10,7 @@ use trimaran_types::Offset;
 
 use super::owner::{BLOCK, HALVES, Owner, assert_ends, cut_at_every_change};
 
-/// Determines only how long a sync that never starts takes to fail the test.
+/// The time after which the test fails if an expected sync has not started. It has no other effect.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Flushes do not wait when both halves are full and their segment files are not yet synced.

@@ -130,7 +130,8 @@ pub(super) fn assert_ends(disk: &SimDisk, ends: &[Offset], context: &str) {
 
 /// Cuts the power after each operation from the `from`-th on, with none, all and random subsets of
 /// the unsynced changes surviving, and with each page or directory entry alone lost or preserved.
-/// Each log must reach its offset in `before`, and in `record` following the last operation.
+/// Each log must reach its offset in `before`. After the last operation, it must reach its offset in
+/// `after`.
 pub(super) fn cut_at_every_change(
     disk: &SimDisk,
     from: usize,

@@ -135,7 +135,7 @@ impl CleanerOracle {
         for batch in original {
             if let Some((producer, _)) = batch.producer {
                 ends.insert((producer, batch.last < self.before), batch.base);
-                // A batch within the processed range counts for both.
+                // A batch within the processed range may also be the producer's last batch overall.
                 ends.entry((producer, false))
                     .and_modify(|base| *base = batch.base)
                     .or_insert(batch.base);

@@ -62,8 +62,9 @@ impl Replica {
         segments
     }
 
-    /// Returns the log start offset that retention should produce. `pick_write_time` selects a
-    /// segment's write time, which is used if it has a timestamp in the future.
+    /// Returns the log start offset that retention should produce. A segment with a future
+    /// timestamp ages from its last write, and `pick_write_time` selects that time from the
+    /// possible range.
     fn expected_log_start(
         &self,
         (bytes_max, ms_max): (Option<u64>, Option<u64>),

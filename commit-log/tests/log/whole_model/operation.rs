@@ -10,7 +10,7 @@ pub(super) const DELETE_RETENTION_MS: i64 = 1500;
 /// `segment.ms` of every log.
 pub(super) const SEGMENT_MS: i64 = 4000;
 
-/// Each half holds six small flushes.
+/// Each half of the journal holds six small flushes.
 pub(super) const JOURNAL: JournalLimits = JournalLimits {
     half_bytes: 8 * 4096,
     flush_bytes_limit: 1500,

@@ -120,8 +120,9 @@ pub(super) fn heartbeat_with_budget(
     Ok(decision(reached, work))
 }
 
-/// The changes for partitions that the broker cannot serve, because its disk is full or it is isolated. One decision
-/// has only one of the two kinds, so that it never changes a partition twice.
+/// Returns the changes for partitions that the broker cannot serve, because its disk is full or it
+/// is isolated. A decision handles only one of these two causes, so that it never changes a
+/// partition twice.
 fn handovers(
     view: &MetadataImage,
     request: &HeartbeatRequest,
@@ -217,7 +218,8 @@ fn transition_inputs(
 }
 
 /// Returns whether this incarnation has transferred leaderships for a shutdown that is not recorded
-/// yet. Clients and other brokers may still treat it as the leader, so it counts as one.
+/// yet. Clients and other brokers may not have seen the transfer, so the broker still counts as a
+/// leader.
 fn has_transferred_leaderships(view: &MetadataImage, registration: &BrokerRegistration) -> bool {
     let (broker, epoch) = (registration.broker_id, registration.broker_epoch);
     let is_transfer = |partition: PartitionRef<'_>| {

@@ -198,7 +198,8 @@ fn downgrade_from_level_3_is_rejected_while_a_topic_accepts_large_batches() {
         );
         assert!(error_message.starts_with("topic large has max.message.bytes=9437185"));
     }
-    // At level 2 the setting has never let a larger batch in.
+    // At level 2, `max.message.bytes` never admitted a batch that is too large for an earlier
+    // release.
     let mut cluster = TestCluster::at_level(V2, 1);
     cluster.create_topic("large", &[&[1]], &large);
     update_features(

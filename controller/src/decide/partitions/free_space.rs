@@ -57,7 +57,7 @@ impl FullReplicas {
     }
 
     /// Returns whether the replica is out of space. A report of maximum length may be truncated, so
-    /// it covers all the broker's replicas.
+    /// all of that broker's replicas then count as full.
     pub(super) fn contains(&self, broker: BrokerId, partition: TopicIdPartition) -> bool {
         self.0.get(&broker).is_some_and(|reported| {
             reported.len() >= REPLICAS_REPORTED_MAX || reported.contains(&partition)

@@ -1,13 +1,15 @@
 //! Moves leadership away from a broker that reaches the controllers but not the other replicas (ADR 0031).
 //!
-//! One replica *outranks* another if enough replicas confirm that they reach it to form an ISR, and they are more
-//! than could possibly reach the other. The relation has no cycles, so leadership cannot flap while the network stays
-//! as it is. Dead followers confirm nothing, and neither do brokers that are all cut off from each other.
+//! Replica A *outranks* replica B if the replicas confirmed to reach A (including A) satisfy the
+//! minimum ISR and outnumber those that could possibly reach B (including B). The relation has no
+//! cycles, so leadership cannot flap while connectivity is unchanged. Dead followers confirm
+//! nothing, and neither do brokers that are all cut off from each other.
 //!
 //! There are two steps, both decided on a heartbeat of the isolated broker:
-//! 1. A replica that outranks it becomes the leader. The old leader stays in the ISR, because it may serve offsets
-//!    under its lease until it learns of the election (ADR 0015).
-//! 2. Once it has replayed the election, it leaves the ISR, so that writes need not wait for the lag time.
+//! 1. A replica that outranks the isolated leader replaces it. The old leader stays in the ISR,
+//!    because it may serve offsets under its lease until it learns of the election (ADR 0015).
+//! 2. Once the old leader has replayed the election, it leaves the ISR, so that writes need not wait
+//!    for the lag time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +60,8 @@ impl Connectivity {
         report.is_some_and(|report| is_listed(view, &report.reachable, to))
     }
 
-    /// See the module documentation.
+    /// Returns whether the replicas confirmed to reach `replica` satisfy the minimum ISR and
+    /// outnumber the largest ISR that `other` could have.
     fn outranks(
         &self,
         view: &MetadataImage,
@@ -123,8 +126,9 @@ pub(in crate::decide) fn changes_for_isolation(
     collect_within_budget(changes, budget).0
 }
 
-/// Step 1. If the leader has already shrunk the ISR below the minimum, an eligible leader replica takes over: the
-/// high watermark has not moved since it left, so it has every acknowledged record (P-ACKED).
+/// Step 1: elects a replica that outranks the isolated leader. If the leader has already shrunk the
+/// ISR below the minimum, an eligible leader replica takes over. The high watermark has not moved
+/// since that replica left the ISR, so it has every acknowledged record (P-ACKED).
 fn replace_leader(
     view: &MetadataImage,
     partition: PartitionRef<'_>,
@@ -152,7 +156,8 @@ fn replace_leader(
         .build()
 }
 
-/// Step 2. A follower that can still fetch stays, since its leader would only add it again.
+/// Step 2: removes an isolated follower from the ISR. A follower that can still fetch stays, since
+/// its leader would only add it again.
 fn remove_follower(
     view: &MetadataImage,
     partition: PartitionRef<'_>,

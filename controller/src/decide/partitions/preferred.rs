@@ -18,8 +18,9 @@ use crate::decide::{Decision, FollowUp};
 /// producers.
 const ELECTIONS_MAX: usize = 1_000;
 
-/// Elects the first replica wherever another one leads, if it is in sync, has free space and is reachable for the
-/// other replicas. `only` restricts the election to the given partitions.
+/// Returns each partition's leadership to its first replica, if that replica is in sync, has free
+/// space and is reachable from the other replicas. `only` restricts the election to the given
+/// partitions.
 pub fn elect_preferred(
     view: &MetadataImage,
     full_replicas: &FullReplicas,

@@ -46,7 +46,7 @@ async fn duplicate_waits_until_the_original_is_replicated() {
     let fixture = fixture();
     fixture.lead(&[LOCAL, PEER], 0, 2).await;
     fixture.peer_fetches(0, 0, 0).await;
-    // The producer gives up on the first one, which is in the leader's log alone.
+    // The first attempt times out while only the leader has the batch.
     let error = fixture
         .send(
             vec![producer_batch(7, 0, 2)],

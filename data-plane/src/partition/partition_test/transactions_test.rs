@@ -116,7 +116,7 @@ async fn first_append_of_a_transaction_requires_verification() {
 async fn the_second_batch_of_a_transaction_cannot_overtake_the_rejected_first_one() {
     let fixture = fixture();
     fixture.lead(&[LOCAL], 0, 1).await;
-    // Producer 1 fails the verification, and the request of producer 2 times out before it.
+    // Producer 1's batch is rejected as unverified. Producer 2's request times out before that check.
     let mark = fixture
         .expect_unverified(AppendOrigin::Client, transactional_batch(1, 0))
         .await;

@@ -162,8 +162,8 @@ async fn last_replica_is_preserved_and_leads_again_once_intact() {
     assert_eq!(records_on(&pair, ONE, id), ["a", "b", "c"]);
 }
 
-/// Checks that a log that `delete_log_dir` removes before its first recovery point is detected as
-/// lost and replicated again.
+/// Checks that a log that `lose` removes before its first recovery point is detected as lost and
+/// replicated again.
 async fn check_lost_log_is_rebuilt(lose: impl FnOnce(&Pair)) {
     let mut pair = Pair::start().await;
     let id = create_filled_partition(&pair, &[ONE, TWO]).await;
@@ -334,8 +334,8 @@ async fn quarantined_logs_are_limited() {
     assert_eq!(records_on(&pair, TWO, id), ["a", "b", "c"]);
 }
 
-/// In an earlier release one bad journal block could distrust every log of a directory, so no limit
-/// applies.
+/// In an earlier release one bad journal block could mark every log of a directory as distrusted,
+/// so the quarantine limit does not apply to such logs.
 #[tokio::test]
 async fn distrusted_logs_are_exempt_from_the_quarantine_limit() {
     let mut pair = Pair::start().await;

@@ -413,7 +413,8 @@ async fn follower_gets_records_appended_after_an_overdue_reply() {
             partition: id,
             current_leader_epoch: LeaderEpoch(0),
             fetch_offset: Offset(1),
-            // Differs from broker 2's last fetch, which would bypass the owner.
+            // Use a different value than broker 2's last fetch, because an identical fetch would
+            // bypass the owner.
             flushed_end: Offset(0),
             last_fetched_epoch: Some(LeaderEpoch(0)),
             log_start: Offset(0),

@@ -44,8 +44,8 @@ async fn offsets_require_leadership_and_a_lease() {
     assert_eq!(end(&pair, ONE, id).await, NOT_LEADING);
 }
 
-/// Completing the reassignment removes it from the ISR, and others may commit before it learns of
-/// that.
+/// Completing the reassignment removes the leader from the ISR, and other replicas may commit
+/// records before the leader learns of its removal.
 #[tokio::test]
 async fn a_leader_that_is_being_moved_away_relies_on_no_lease() {
     let (pair, id) = written().await;
@@ -112,7 +112,7 @@ async fn recreated_empty_log_never_reports_a_lower_end() {
     }
 }
 
-/// A corrupt follower only costs the leader a new epoch.
+/// A corrupt follower causes a new leader epoch, and does not otherwise affect the leader.
 #[tokio::test]
 async fn leader_keeps_serving_offsets_when_a_follower_is_corrupt() {
     let (mut pair, id) = written().await;

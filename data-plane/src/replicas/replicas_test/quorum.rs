@@ -88,7 +88,7 @@ impl Quorum {
         };
         let reason = ChangeReason::IsrExpanded;
         let mut change = PartitionChange::new(id.topic_id, id.partition, reason);
-        // A replica that joins gets its broker's directory again.
+        // Record the directories again, as the controllers do when a replica joins the ISR.
         change.directories = Some(state.replicas.iter().copied().map(directory).collect());
         let members = proposal.members.iter().map(|member| member.broker);
         change.isr = Some(members.collect());

@@ -148,7 +148,7 @@ async fn corrupt_last_in_sync_replica_serves_until_another_catches_up() {
         last_in_sync_count() == Some(0)
     })
     .await;
-    // It is offline only briefly, before it is quarantined and recreated.
+    // The replica is offline only briefly, before it is quarantined and recreated.
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
     until("the replica to be recreated", || {
         replicas.recreated_replicas() == 1

@@ -23,7 +23,7 @@ fn isr_shrink_takes_effect_only_through_the_metadata_log() {
     run(
         &mut leader,
         vec![
-            // Broker 2 has not fetched for as long, but has all records.
+            // Broker 2's last fetch is old too, but it has all records and stays in the ISR.
             (
                 now,
                 Event::Tick,

@@ -40,7 +40,8 @@ fn a_copy_from_an_empty_log_restarts_only_for_a_later_purge_ahead_of_it() {
     assert!(!must_copy_again(&mut leader, 3, 20));
     leader.purged(Offset(20));
     assert!(!must_copy_again(&mut leader, 3, 20));
-    // A commit marker can expire long after later tombstones did, so the purged end need not rise.
+    // A commit marker can expire long after tombstones at higher offsets, so a new purge may end below an
+    // earlier one.
     leader.purged(Offset(30));
     assert!(must_copy_again(&mut leader, 3, 20));
 }

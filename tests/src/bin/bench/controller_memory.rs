@@ -47,7 +47,7 @@ async fn fill(options: &Options, cluster: &Cluster) -> Result<(f64, f64)> {
         });
         controller.post("/v1/topics", &topic).await?;
     }
-    // The followers apply the last entries, and snapshots are written.
+    // Wait for the followers to apply the last entries and for snapshots to be written.
     sleep(options.row_duration()).await;
     if let Some(ended) = brokers.try_join_next() {
         ended.context("a broker panicked")??;

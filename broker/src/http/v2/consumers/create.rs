@@ -26,7 +26,7 @@ const INSTANCE_TIMEOUT_MS: std::ops::RangeInclusive<i64> = 1_000..=86_400_000;
 /// The largest body that may carry extra settings. Parsing them takes many times the body's size in memory.
 const EXTRA_SETTINGS_BODY_BYTES_MAX: usize = 128 * 1024;
 
-/// A request from a client of Karapace.
+/// A consumer creation body with extra Kafka consumer settings, as Karapace's clients send it.
 #[derive(Debug, Default, Deserialize)]
 struct BodyWithExtraSettings {
     #[serde(flatten)]

@@ -19,7 +19,7 @@ use crate::http::query::QueryArgs;
 /// The offset that is reported for a partition without a committed offset.
 const NOTHING_COMMITTED: Offset = Offset(-1);
 
-/// The fields that a commit of everything may have.
+/// The fields allowed in a request that commits all delivered records.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct CommitAllBody {

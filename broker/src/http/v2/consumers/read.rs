@@ -90,7 +90,7 @@ impl ConsumerPoll<'_> {
             },
         };
         if !is_plan_current {
-            // The request that held the turn may have moved the positions.
+            // The request that held `poll_lock` may have moved the positions.
             plan = self.next_plan().await?;
         }
         loop {
@@ -174,7 +174,8 @@ impl ConsumerPoll<'_> {
         let reads = self.partition_reads(positions, Duration::ZERO);
         let mut reads = stream::iter(reads).buffer_unordered(READ_CONCURRENCY);
         loop {
-            // Until the deadline, `wait_for_records` takes over stalled reads. After it, this is their only chance.
+            // Before the deadline, `wait_for_records` retries stalled reads. After the deadline nothing
+            // retries them, so a poll that has no records yet waits longer here.
             let mut give_up_at = Instant::now() + STALL_TIMEOUT;
             if collected.bytes == 0 && give_up_at >= self.deadline {
                 give_up_at = give_up_at.max(self.deadline + DEADLINE_GRACE);

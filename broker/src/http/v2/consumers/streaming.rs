@@ -129,8 +129,9 @@ impl StreamState {
             return Ok(Bytes::from_static(framing.ping()));
         }
         let chunk = framing.encode_records(&array)?;
-        // The positions have advanced, so the piece must be sent: a commit would otherwise cover records that the
-        // client never received. If the budget is exhausted, the array's slightly smaller share stands for it.
+        // The positions have advanced, so the chunk must be sent: a commit would otherwise cover records
+        // that the client never received. If the budget is exhausted, hold the array's slightly smaller
+        // share instead.
         self.share =
             Some(reserve_response(&app.response_budget, chunk.len()).unwrap_or(array_share));
         Ok(chunk.into())

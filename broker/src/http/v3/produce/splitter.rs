@@ -10,7 +10,7 @@ const RETAINED_BYTES_MAX: usize = 1024 * 1024;
 /// Splits a byte stream into JSON objects.
 #[derive(Debug)]
 pub(super) struct Splitter {
-    /// The longest text of one object.
+    /// Maximum size of one JSON object, in bytes.
     object_bytes_max: usize,
     buffer: BytesMut,
     /// Number of bytes of the current object that have been scanned.
