@@ -177,12 +177,14 @@ pub(crate) fn advice(key: &str, value: &str, is_known: impl Fn(&str) -> bool) ->
     let matches_key = |name: &str| key == name || (name.ends_with('.') && key.starts_with(name));
     let (_, mapping) = MAPPINGS.iter().find(|(name, _)| matches_key(name))?;
     match mapping {
-        Renamed(native_key) if is_known(native_key) => Some(format!("here it is '{native_key}'")),
+        Renamed(native_key) if is_known(native_key) => {
+            Some(format!("in Trimaran it is called '{native_key}'"))
+        }
         Renamed(_) => None,
         TopicDefault => Some(topic_default_advice(key, value, 1)),
         ScaledTopicDefault(name, factor) => Some(topic_default_advice(name, value, *factor)),
         BrokerOnly => Some(
-            "this setting belongs in the files of brokers; remove it from this file".to_owned(),
+            "this setting belongs in the broker configuration; remove it from this file".to_owned(),
         ),
         Alternative(explanation) => Some(format!("{explanation}; remove this key")),
         NoEquivalent => {
@@ -228,9 +230,17 @@ mod tests {
             ("zookeeper.connect", "h:2181", "no ZooKeeper"),
             ("ssl.keystore.location", "x", "no TLS"),
             ("num.io.threads", "8", "no equivalent"),
-            ("group.initial.rebalance.delay.ms", "0", "files of brokers"),
+            (
+                "group.initial.rebalance.delay.ms",
+                "0",
+                "the broker configuration",
+            ),
             ("group.share.enable", "true", "no equivalent"),
-            ("offsets.topic.segment.bytes", "1", "files of brokers"),
+            (
+                "offsets.topic.segment.bytes",
+                "1",
+                "the broker configuration",
+            ),
             // The same value would mean a different timeout.
             (
                 "controller.quorum.fetch.timeout.ms",

@@ -304,7 +304,7 @@ mod tests {
             ),
             ("broker.session.timeout.ms = 1", "must lie between"),
             ("process.roles = 'broker,controller'", "trimaran-broker"),
-            ("num.partitions = 3", "the files of brokers"),
+            ("num.partitions = 3", "the broker configuration"),
             ("listeners = 'SSL://:9093'", "not supported yet"),
         ];
         for (line, expected) in cases {

@@ -75,7 +75,7 @@ fn each_error_names_the_key_and_the_remedy() {
         ("default.replication.factor = 0", "between 1 and 100"),
         ("logging.level = 'lots'", "expected error, warn, info"),
         ("logging.level = 'info,broker=lots'", "'logging.level'"),
-        ("port = 9092", "here it is 'listeners.kafka'"),
+        ("port = 9092", "in Trimaran it is called 'listeners.kafka'"),
         ("queued.max.request.bytes = -2", "must lie between"),
         ("num.partitions = 2147483647", "between 1 and 10000"),
         ("num.partitions = ''", "expected a whole number"),

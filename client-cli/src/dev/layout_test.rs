@@ -94,6 +94,6 @@ fn corrupt_layout_file_is_reported() {
         Layout::open(directory.path())
             .unwrap_err()
             .message()
-            .contains("format 9")
+            .contains("format version 9")
     );
 }
