@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use trimaran_config::{Address, ConfigError, Settings};
-use trimaran_listener::AllowedHost;
+use trimaran_transport::AllowedHost;
 use trimaran_types::{ClusterId, ControllerId};
 
 use crate::voter_address::{PORT_DEFAULT, VoterAddress};

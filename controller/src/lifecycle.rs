@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use trimaran_listener::{AllowedHost, BindError, BrowserPolicy, Limits, Listener};
+use trimaran_transport::{AllowedHost, BindError, BrowserPolicy, Limits, Listener};
 
 use crate::bootstrap::{BootstrapState, bootstrap_cluster};
 use crate::config::ControllerConfig;
@@ -70,7 +70,7 @@ impl Controller {
     /// Fails if the directory or the listener cannot be opened.
     pub async fn start(config: ControllerConfig) -> Result<Self, StartError> {
         let listener =
-            trimaran_listener::bind(&config.listen_address.to_string(), config.allow_insecure)
+            trimaran_transport::bind(&config.listen_address.to_string(), config.allow_insecure)
                 .await?;
         Self::start_on(config, listener).await
     }
@@ -176,7 +176,7 @@ async fn run_controller(
     mut stop: tokio::sync::watch::Receiver<Option<StopMode>>,
 ) -> Result<(), Fatal> {
     let listener_stop = CancellationToken::new();
-    let serving = tokio::spawn(trimaran_listener::serve(
+    let serving = tokio::spawn(trimaran_transport::serve(
         listener,
         router(Arc::clone(&app)),
         listener_limits(&config),

@@ -1,4 +1,4 @@
-// Wrote commit-log/tests/golden/t-0, the checkpoint beside it, and commit-log/tests/data/java-none.batch, with Apache
+// Wrote crates/commit-log/tests/golden/t-0, the checkpoint beside it, and crates/commit-log/tests/data/java-none.batch, with Apache
 // Kafka's own classes. Run once, by hand: java -cp "$HOME/.cache/trimaran/kafka-jars/*" tests/kafka-dump/Golden.java DIR
 
 import java.io.File;
@@ -50,7 +50,7 @@ public class Golden {
         System.exit(0);
     }
 
-    // What commit-log/tests/data/README.md describes, not compressed.
+    // What crates/commit-log/tests/data/README.md describes, not compressed.
     static byte[] batch() {
         var builder = MemoryRecords.builder(ByteBuffer.allocate(1 << 20), (byte) 2, Compression.NONE, TimestampType.CREATE_TIME,
             1000, -1, 4711, (short) 3, 42, false, 9);

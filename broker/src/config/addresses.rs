@@ -1,7 +1,7 @@
 //! [`ListenersConfig`]: the broker's listeners and advertised addresses, and the controller addresses. Host names are not resolved until they are used.
 
 use trimaran_config::{Address, ConfigError, InvalidAddress, Settings};
-use trimaran_listener::{AllowedHost, AllowedOrigin};
+use trimaran_transport::{AllowedHost, AllowedOrigin};
 
 const CLIENT: &str = "listeners.client";
 const CLIENT_PORT: u16 = 8082;

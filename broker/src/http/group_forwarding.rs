@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use trimaran_api::client::{CallError, call_bytes};
 use trimaran_api::{ApiError, headers, paths};
 use trimaran_coordinator::GroupError;
-use trimaran_listener::Peer;
+use trimaran_transport::Peer;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::{Backoff, BrokerId, KafkaError};
 

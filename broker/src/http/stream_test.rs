@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
-use trimaran_listener::{Limits, bind, serve};
+use trimaran_transport::{Limits, bind, serve};
 
 use super::test_client::{TestBroker, cluster_id};
 

@@ -17,8 +17,8 @@ use tokio::time::Instant;
 use trimaran_api::client::{CallError, Controllers, call_bytes};
 use trimaran_api::controller::{BrokersResponse, ClusterStatus, QuorumStatus};
 use trimaran_api::{ApiError, paths};
-use trimaran_listener::Peer;
 use trimaran_metadata::MetadataVersion;
+use trimaran_transport::Peer;
 use trimaran_types::{Backoff, KafkaError};
 
 use super::admin::{json_bytes, to_client_error};

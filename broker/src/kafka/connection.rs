@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
 use trimaran_data_plane::partition::{AppendOrder, AppendsQueued};
-use trimaran_listener::ClientStream;
+use trimaran_transport::ClientStream;
 
 use super::apis::{API_VERSIONS, Api, PRODUCE, find_api};
 use super::context::Context;

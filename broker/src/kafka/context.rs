@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use trimaran_listener::Peer;
+use trimaran_transport::Peer;
 
 use super::fetch::Session;
 use crate::http::{App, Service};

@@ -21,8 +21,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use trimaran_data_plane::partition::not_serving;
-use trimaran_listener::{Limits, bind};
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
+use trimaran_transport::{Limits, bind};
 use trimaran_types::{BrokerId, KafkaError, Timestamp};
 
 use super::apis::find_api;

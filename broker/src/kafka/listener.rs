@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
-use trimaran_listener::{Limits, Listener, serve_streams};
+use trimaran_transport::{Limits, Listener, serve_streams};
 
 use super::connection::handle_connection;
 use crate::http::App;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use trimaran_commit_log::LogDirError;
 use trimaran_config::directory_advice;
 use trimaran_data_plane::replicas::OpenAllError;
-use trimaran_listener::BindError;
+use trimaran_transport::BindError;
 
 use crate::metadata_follower::FollowerError;
 use crate::session::SessionError;

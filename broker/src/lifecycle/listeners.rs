@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use trimaran_config::Address;
-use trimaran_listener::{AllowedHost, BindError, BrowserPolicy, Limits, Listener, bind, serve};
+use trimaran_transport::{AllowedHost, BindError, BrowserPolicy, Limits, Listener, bind, serve};
 
 use super::Fatal;
 use super::advertised::advertised_address;

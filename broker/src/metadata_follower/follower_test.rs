@@ -125,10 +125,10 @@ async fn controller(script: Arc<Script>) -> String {
         .route(paths::METADATA_LOG, get(log))
         .route(paths::METADATA_SNAPSHOT, get(snapshot))
         .with_state(script);
-    let serving = trimaran_listener::serve(
+    let serving = trimaran_transport::serve(
         listener,
         router,
-        trimaran_listener::Limits::default(),
+        trimaran_transport::Limits::default(),
         CancellationToken::new(),
     );
     tokio::spawn(serving);

@@ -27,7 +27,7 @@ const HOLD_MIN: Duration = Duration::from_secs(10);
 const TEXT_BYTES_MAX: usize = 500;
 
 /// Warnings with this log target mean that clients cannot connect, so they count as errors.
-const ACCEPT_TARGET: &str = "trimaran_listener::accept";
+const ACCEPT_TARGET: &str = "trimaran_transport::accept";
 
 /// The series of each log statement, by the name that `tracing` derives from its file and line.
 static SERIES: Mutex<BTreeMap<&'static str, (Series, Line)>> = Mutex::new(BTreeMap::new());

@@ -136,10 +136,10 @@ async fn serve(controller: &Arc<MockController>) -> String {
         .route(paths::BROKER_SESSION, get(session))
         .with_state(Arc::clone(controller));
     let (limits, never) = (
-        trimaran_listener::Limits::default(),
+        trimaran_transport::Limits::default(),
         CancellationToken::new(),
     );
-    tokio::spawn(trimaran_listener::serve(listener, router, limits, never));
+    tokio::spawn(trimaran_transport::serve(listener, router, limits, never));
     address
 }
 

@@ -13,7 +13,7 @@ fn commit_log_layers_never_depend_on_higher_layers() {
     let mut violations = Vec::new();
     let mut seen = [false; LAYERS.len()];
     for source in sources() {
-        let Ok(path) = source.path.strip_prefix("commit-log/src") else {
+        let Ok(path) = source.path.strip_prefix("crates/commit-log/src") else {
             continue;
         };
         if path == Path::new("lib.rs") {
@@ -37,7 +37,7 @@ fn commit_log_layers_never_depend_on_higher_layers() {
 
 /// Returns the lines that refer to a layer above `own`, or that leave the layer through `super`.
 fn upward_references(source: &Source, own: usize) -> Vec<String> {
-    let is_layer_root = source.path.iter().count() == 4 && source.path.ends_with("mod.rs");
+    let is_layer_root = source.path.iter().count() == 5 && source.path.ends_with("mod.rs");
     let goes_up = |line: &str| {
         let mut named = line.split("crate::").skip(1).map(|rest| {
             let end = rest.find(|letter: char| !letter.is_alphanumeric() && letter != '_');

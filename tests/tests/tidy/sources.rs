@@ -37,7 +37,8 @@ fn collect(dir: &Path, sources: &mut Vec<Source>) {
             .expect("the directory entry should be readable")
             .path();
         if path.is_dir() {
-            if path.file_name().is_some_and(|name| name != "target") {
+            // A directory with a manifest is another package.
+            if !path.ends_with("target") && !path.join("Cargo.toml").exists() {
                 collect(&path, sources);
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {

@@ -21,10 +21,10 @@ const NON_CRATE_ENTRIES: &[&str] = &[
     "README.md",
     "SECURITY.md",
     "clippy.toml",
+    "crates",
     "deny.toml",
     "deploy",
     "docs",
-    "fuzz",
     "rust-toolchain.toml",
     "rustfmt.toml",
 ];

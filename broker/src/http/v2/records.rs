@@ -12,8 +12,8 @@ use trimaran_api::ApiError;
 use trimaran_api::headers::NEXT_OFFSET;
 use trimaran_api::replica::{Isolation, ReadQuery, TimestampQuery, UnknownIsolation};
 use trimaran_data_plane::codec_work::CodecWork;
-use trimaran_listener::Peer;
 use trimaran_records::{BatchHeader, decompression_effort};
+use trimaran_transport::Peer;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{Backoff, KafkaError, Offset, TopicIdPartition, TopicName};
 

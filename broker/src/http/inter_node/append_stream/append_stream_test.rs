@@ -14,8 +14,8 @@ use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame};
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{headers, paths, write_outcome};
 use trimaran_data_plane::partition::not_serving;
-use trimaran_listener::{Limits, bind};
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
+use trimaran_transport::{Limits, bind};
 use trimaran_types::{BrokerId, KafkaError, Timestamp};
 
 use crate::http::test_client::{TestBroker, cluster_id};
@@ -35,7 +35,7 @@ async fn leader_and_forwarder() -> (TestBroker, PartitionRouter, CancellationTok
     let listener = bind("127.0.0.1:0", false).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let stop = CancellationToken::new();
-    let serving = trimaran_listener::serve(
+    let serving = trimaran_transport::serve(
         listener,
         leader.inter_node_routes(),
         Limits::default(),

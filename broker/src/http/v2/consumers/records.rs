@@ -9,7 +9,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use tokio::time::Instant;
 use trimaran_api::ApiError;
-use trimaran_listener::Peer;
+use trimaran_transport::Peer;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
 use super::read::ConsumerPoll;

@@ -16,7 +16,7 @@ use futures_util::stream;
 use tokio::time::Instant;
 use trimaran_api::replica::Isolation;
 use trimaran_data_plane::byte_budget::ByteShare;
-use trimaran_listener::Peer;
+use trimaran_transport::Peer;
 
 use super::read::ConsumerPoll;
 use crate::groups::{ConsumerName, CoordinatorHandle, ReadPlan, ReaderId};

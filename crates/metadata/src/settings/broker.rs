@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn every_setting_is_documented() {
-        let page = include_str!("../../../docs/settings.md");
+        let page = include_str!("../../../../docs/settings.md");
         let topic_setting_names = TOPIC_SETTINGS.iter().map(|setting| setting.name);
         let broker_setting_names = broker_settings().map(|setting| setting.name);
         let missing: Vec<&str> = topic_setting_names
