@@ -1,29 +1,22 @@
 //! The broker. It hosts partition replicas, serves the Kafka protocol and the HTTP API, and runs
-//! the group and transaction coordinators. HTTP requests for a partition that another broker leads
-//! are forwarded to that broker.
+//! the group and transaction coordinators.
 //!
-//! Start with `lifecycle`, which starts and stops a broker. Then read `metadata_follower` and
-//! `session`, which maintain the metadata image and the registration with the controllers; `kafka`
-//! and `http`, the two client front ends; and `routing`, which selects the broker for a request.
+//! Each module is a layer, and depends only on the layers below it:
+//!
+//! - `server` reads the configuration, and starts and stops everything else.
+//! - `kafka` and `rest` are the front ends. They decode a request, call `ops` and encode the result.
+//! - `ops` has one function for each operation.
+//! - `coordinators` runs the group and transaction coordinators.
+//! - `peer` routes partition requests, and holds the client and the server between brokers.
+//! - `cluster` maintains the metadata image and the session with the controllers.
+//!
 //! The replicas themselves are in the `trimaran-data-plane` crate.
 
-pub mod config;
-pub mod controller_link;
-pub mod coordination;
-pub mod groups;
-pub mod http;
+pub mod cluster;
+pub mod coordinators;
 pub mod kafka;
-pub mod lifecycle;
-pub mod logging;
-pub mod metadata_follower;
-pub mod metrics;
-mod network;
-mod node_stream;
-pub mod problems;
-pub mod produce;
-pub mod producer_ids;
-pub mod readiness;
-pub mod routing;
-pub mod session;
-pub mod transactions;
+pub mod ops;
+pub mod peer;
+pub mod rest;
+pub mod server;
 pub mod wall_clock;

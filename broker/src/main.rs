@@ -1,16 +1,16 @@
 //! `trimaran-broker`: the executable of a data broker.
 //!
 //! It parses the arguments, loads the `BrokerConfig` and builds the runtime. Start reading at
-//! `lifecycle::run`, which starts and stops all components.
+//! `server::run`, which starts and stops all components.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Parser;
-use trimaran_broker::config::BrokerConfig;
-use trimaran_broker::lifecycle::Fatal;
-use trimaran_broker::{lifecycle, logging};
+use trimaran_broker::server::Fatal;
+use trimaran_broker::server::config::BrokerConfig;
+use trimaran_broker::server::{self, logging};
 use trimaran_config::ConfigError;
 
 #[global_allocator]
@@ -84,7 +84,7 @@ fn start(arguments: &Arguments) -> anyhow::Result<()> {
         "broker starts"
     );
     let runtime = runtime(config.network_threads).context("cannot start the worker threads")?;
-    let result = lifecycle::run(&runtime, config);
+    let result = server::run(&runtime, config);
     // Do not wait for running tasks, because nothing may be written after a fatal error.
     runtime.shutdown_background();
     if let Err(fatal) = &result {

@@ -21,7 +21,7 @@ use super::frame_reader::{FrameError, FrameReader};
 use super::request::{ParsedRequest, Request, RequestHeader, parse};
 use super::wire::{DecodeError, Response};
 use super::{NoResponse, api_versions};
-use crate::http::App;
+use crate::ops::App;
 
 /// The most produce requests that may await acknowledgement on one connection. Idempotent producers
 /// send up to five.
@@ -35,7 +35,7 @@ pub(super) async fn handle_connection(
 ) {
     let address = stream.address();
     // Close connections until the broker is ready, so that clients try another broker.
-    let Some(service) = app.service().cloned() else {
+    let Some(service) = app.ops().cloned() else {
         return;
     };
     let context = Context {

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use trimaran_transport::Peer;
 
 use super::fetch::Session;
-use crate::http::{App, Service};
+use crate::ops::{App, Ops};
 
 /// The state that is available to every handler on one connection.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(super) struct Context {
     /// The broker's shared state, memory budgets and metrics.
     pub(super) app: Arc<App>,
     /// The broker's metadata, partition router and controller client.
-    pub(super) service: Arc<Service>,
+    pub(super) service: Arc<Ops>,
     /// The client's end of the connection. Long polls end when the client disconnects.
     pub(super) peer: Peer,
     /// The client's address.

@@ -13,8 +13,8 @@ use super::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
 };
-use crate::http::setting_values::TopicInheritance;
-use crate::http::{Service, create_topic};
+use crate::rest::setting_values::TopicInheritance;
+use crate::rest::{Ops, create_topic};
 
 /// The name under which Kafka's tools address the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -79,7 +79,7 @@ pub(super) async fn handle(
 
 /// Like Kafka, rejects the whole request if it would create more than 10,000 partitions.
 fn check_request_size<'a>(
-    service: &Service,
+    service: &Ops,
     topics: impl Iterator<Item = &'a NewTopic>,
 ) -> Result<(), ResponseError> {
     let image = service.image();
@@ -114,7 +114,7 @@ fn check_name(topic: &NewTopic, count: usize) -> Result<(), ResponseError> {
 }
 
 async fn create(
-    service: &Service,
+    service: &Ops,
     topic: &NewTopic,
     validate_only: bool,
 ) -> Result<TopicStatus, ResponseError> {
@@ -206,7 +206,7 @@ impl NewTopic {
 fn write_topic_result(
     reply: &mut Writer,
     version: i16,
-    service: &Service,
+    service: &Ops,
     topic: &NewTopic,
     result: &Result<TopicStatus, ResponseError>,
 ) {

@@ -12,7 +12,7 @@ use super::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
 };
-use crate::http::{Service, delete_topic};
+use crate::rest::{Ops, delete_topic};
 
 /// The first version whose clients know `TOPIC_DELETION_DISABLED`.
 const DELETION_DISABLED_FROM: i16 = 3;
@@ -77,7 +77,7 @@ pub(super) async fn handle(
     Ok(())
 }
 
-async fn delete_all(service: &Service, topics: Vec<TopicRef>) -> Vec<TopicResult> {
+async fn delete_all(service: &Ops, topics: Vec<TopicRef>) -> Vec<TopicResult> {
     let mut results = Vec::new();
     let mut reject = |topic, message| {
         results.push((
@@ -124,7 +124,7 @@ async fn delete_all(service: &Service, topics: Vec<TopicRef>) -> Vec<TopicResult
 }
 
 /// Waits briefly for this broker's metadata to contain all `ids`.
-async fn wait_for_topics(service: &Service, ids: &BTreeSet<TopicId>) {
+async fn wait_for_topics(service: &Ops, ids: &BTreeSet<TopicId>) {
     let mut images = service.images();
     let known = images.wait_for(|image| ids.iter().all(|id| image.topics.get(*id).is_some()));
     // An id that is still missing is reported as unknown.
@@ -132,7 +132,7 @@ async fn wait_for_topics(service: &Service, ids: &BTreeSet<TopicId>) {
 }
 
 /// Deletes one topic, and returns both its name and its id.
-async fn delete(service: &Service, topic: &TopicRef) -> Result<TopicRef, ResponseError> {
+async fn delete(service: &Ops, topic: &TopicRef) -> Result<TopicRef, ResponseError> {
     let name = match topic.id {
         Some(id) => {
             let image = service.image();

@@ -4,6 +4,8 @@ use trimaran_api::ApiError;
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::KafkaError;
 
+use crate::ops::OpError;
+
 /// Returns the error code of a result, which is 0 for success.
 pub(super) fn error_code<T>(result: &Result<T, KafkaError>) -> i16 {
     result.as_ref().err().map_or(0, |error| error.code())
@@ -50,6 +52,21 @@ impl From<PartitionError> for ResponseError {
     }
 }
 
+impl From<OpError> for ResponseError {
+    fn from(error: OpError) -> Self {
+        let code = match error.code {
+            // No controller could decide. A Kafka broker that cannot forward a request reports a timeout,
+            // which clients treat as retriable.
+            KafkaError::NotController
+            | KafkaError::BrokerNotAvailable
+            | KafkaError::NetworkException => KafkaError::RequestTimedOut,
+            code => code,
+        };
+        Self::new(code, error.message)
+    }
+}
+
+// TRANSITION: remove when no handler receives a REST error.
 /// Converts an error of the operations that the HTTP and Kafka front ends share.
 impl From<ApiError> for ResponseError {
     fn from(api_error: ApiError) -> Self {

@@ -6,7 +6,7 @@ use trimaran_types::KafkaError;
 
 use super::fetch_test::client_with_two_partitions;
 use super::kafka_test::{Client, batch, fetch, produce, versions};
-use crate::routing::fake::partition;
+use crate::peer::routing::fake::partition;
 
 /// Returns the index of each partition in a response, and whether it has records.
 fn returned_partitions(response: &FetchResponse) -> Vec<(i32, bool)> {

@@ -26,8 +26,8 @@ use trimaran_transport::{Limits, bind};
 use trimaran_types::{BrokerId, KafkaError, Timestamp};
 
 use super::apis::find_api;
-use crate::http::test_client::TestBroker;
-use crate::routing::fake::{image_with, partition, uuid, with_fenced, with_topic};
+use crate::peer::routing::fake::{image_with, partition, uuid, with_fenced, with_topic};
+use crate::rest::test_client::TestBroker;
 use crate::wall_clock;
 
 /// A connection to an in-memory test broker.

@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 use trimaran_transport::{Limits, Listener, serve_streams};
 
 use super::connection::handle_connection;
-use crate::http::App;
+use crate::ops::App;
 
 /// Serves Kafka clients on `listener` until `stop` is cancelled.
 pub async fn serve(listener: Listener, app: Arc<App>, limits: Limits, stop: CancellationToken) {

@@ -10,8 +10,8 @@ use uuid::Uuid;
 
 use super::topics::{TopicRef, wire_partition_index};
 use super::{Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer};
-use crate::coordination::internal_topic_kind;
-use crate::http::{create_topic, topic_exists};
+use crate::coordinators::runtime::internal_topic_kind;
+use crate::rest::{create_topic, topic_exists};
 use crate::wall_clock;
 
 /// The value of an authorized-operations field that the client did not request.

@@ -7,7 +7,7 @@ use trimaran_metadata::{MetadataRecord, Snapshot};
 use trimaran_types::{BrokerId, DirectoryId, KafkaError, Timestamp};
 
 use super::kafka_test::Client;
-use crate::routing::fake::{uuid, with_fenced};
+use crate::peer::routing::fake::{uuid, with_fenced};
 
 #[tokio::test]
 async fn a_replica_in_a_failed_directory_is_offline() {

@@ -24,8 +24,8 @@ use super::{
     Context, DecodeError, HandlerResult, NoResponse, Reader, Request, ResponseError, Writer,
     await_leader,
 };
-use crate::coordination::internal_topic_kind;
-use crate::produce::compress;
+use crate::coordinators::runtime::internal_topic_kind;
+use crate::ops::records::produce::compress;
 use crate::wall_clock;
 
 /// The first version that may carry zstd batches (KIP-110).

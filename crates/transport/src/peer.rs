@@ -7,7 +7,7 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::io::{self, ErrorKind, IoSlice};
-use std::net::Shutdown;
+use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -23,13 +23,18 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 /// The client of a request. A request without a connection, as in tests, has a peer that never
 /// closes.
 #[derive(Debug, Clone, Default)]
-pub struct Peer(Option<(Arc<OwnedWriteHalf>, Instant)>);
+pub struct Peer(Option<(Arc<OwnedWriteHalf>, Instant, Option<SocketAddr>)>);
 
 impl Peer {
     /// Returns when the listener accepted the connection. One task accepts all connections, so
     /// these times reflect the order in which they were accepted.
     pub fn accepted_at(&self) -> Option<Instant> {
-        self.0.as_ref().map(|(_, accepted_at)| *accepted_at)
+        self.0.as_ref().map(|(_, accepted_at, _)| *accepted_at)
+    }
+
+    /// Returns the client's address.
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.0.as_ref().and_then(|(_, _, address)| *address)
     }
 
     /// Runs `work`, or cancels it and returns `None` when the client closes its write half.
@@ -42,7 +47,7 @@ impl Peer {
     }
 
     async fn wait_for_close(&self) {
-        if let Some((half, _)) = &self.0 {
+        if let Some((half, ..)) = &self.0 {
             let stream: &TcpStream = half.as_ref().as_ref();
             // Further data is a pipelined request, so the client is still connected.
             if !matches!(stream.peek(&mut [0]).await, Ok(1..)) {
@@ -80,7 +85,11 @@ impl Connection {
     }
 
     pub(crate) fn peer(&self) -> Peer {
-        Peer(Some((Arc::clone(&self.writing), self.accepted_at)))
+        Peer(Some((
+            Arc::clone(&self.writing),
+            self.accepted_at,
+            self.stream().peer_addr().ok(),
+        )))
     }
 
     fn stream(&self) -> &TcpStream {

@@ -7,11 +7,11 @@ use trimaran_api::controller::{ReassignRequest, Reassignment};
 use trimaran_types::KafkaError;
 
 use super::partitions::{parse_broker_ids, resolve_partition};
-use crate::http::reassign;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
 };
+use crate::rest::reassign;
 
 /// A partition index and its target replicas. `None` cancels the reassignment.
 type RequestedAssignment = (i32, Option<Vec<i32>>);

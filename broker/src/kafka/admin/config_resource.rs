@@ -6,8 +6,8 @@ use trimaran_api::controller::{AlterBrokerConfigsRequest, AlterTopicConfigsReque
 use trimaran_metadata::settings::{CONTROLLER_SETTINGS, STATIC_BROKER_SETTINGS, broker_setting};
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
-use crate::http::{alter_broker_configs, alter_topic_configs, topic_exists};
 use crate::kafka::{Context, DecodeError, Reader, ResponseError, Writer, error_code_and_message};
+use crate::rest::{alter_broker_configs, alter_topic_configs, topic_exists};
 
 /// Kafka's resource type ids (`ConfigResource.Type`).
 pub(super) const TOPIC: i8 = 2;

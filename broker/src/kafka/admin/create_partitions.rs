@@ -8,12 +8,12 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, TopicName};
 
 use super::partitions::parse_broker_ids;
-use crate::http::add_partitions;
 use crate::kafka::metadata::find_by_name;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
 };
+use crate::rest::add_partitions;
 
 /// The most partitions that one request may add, over all of its topics. Kafka has the same limit.
 const NEW_PARTITIONS_MAX: usize = 10_000;

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use trimaran_types::{KafkaError, Offset};
 
 use super::partitions::resolve_partition;
-use crate::coordination::internal_topic_kind;
+use crate::coordinators::runtime::internal_topic_kind;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code, to_kafka_error,
 };

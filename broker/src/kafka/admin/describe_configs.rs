@@ -8,12 +8,12 @@ use trimaran_api::rest::{ConfigSource, SettingData};
 use trimaran_metadata::settings::{ValueType, broker_setting, descriptions, value_type};
 
 use super::config_resource::{ConfigResource, ResolvedResource};
-use crate::http::setting_values::{TopicInheritance, UNLIMITED};
-use crate::http::{Service, file_settings, setting_values};
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
 };
+use crate::rest::setting_values::{TopicInheritance, UNLIMITED};
+use crate::rest::{Ops, file_settings, setting_values};
 
 /// The settings that a group inherits from the broker. Their broker names have the prefix `group.`.
 const GROUP_SETTINGS: [&str; 2] = [
@@ -80,7 +80,7 @@ pub(crate) async fn handle(
     Ok(())
 }
 
-async fn settings(service: &Service, resource: ResolvedResource) -> Vec<SettingData> {
+async fn settings(service: &Ops, resource: ResolvedResource) -> Vec<SettingData> {
     let image = service.image();
     match resource {
         ResolvedResource::Topic(name) => {
@@ -119,7 +119,7 @@ async fn settings(service: &Service, resource: ResolvedResource) -> Vec<SettingD
 }
 
 /// Groups have no settings of their own, so every group reports the broker's.
-fn group_settings(service: &Service) -> Vec<SettingData> {
+fn group_settings(service: &Ops) -> Vec<SettingData> {
     let (file, defaults) = (service.file_settings(), service.default_settings());
     let of_broker =
         setting_values::describe_broker(&service.image(), service.broker_id(), file, defaults);

@@ -7,11 +7,11 @@ use trimaran_types::KafkaError;
 use uuid::Uuid;
 
 use super::partitions::PerTopic;
-use crate::http::{broker_statuses, quorum_status};
 use crate::kafka::metadata::wire_broker_id;
 use crate::kafka::{
     Context, HandlerResult, Reader, Request, ResponseError, Writer, error_code_and_message,
 };
+use crate::rest::{broker_statuses, quorum_status};
 use crate::wall_clock;
 
 /// Kafka's topic name for the metadata log, which has one partition.

@@ -8,7 +8,7 @@ use trimaran_types::{KafkaError, PartitionIndex};
 use uuid::Uuid;
 
 use super::partitions::write_brokers;
-use crate::coordination::internal_topic_kind;
+use crate::coordinators::runtime::internal_topic_kind;
 use crate::kafka::metadata::{
     TOPIC_OPERATIONS, find_by_name, is_reachable, offline_replicas, operations_if, wire_broker_id,
 };

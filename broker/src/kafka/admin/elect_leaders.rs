@@ -8,12 +8,12 @@ use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::{KafkaError, TopicIdPartition};
 
 use super::partitions::{PerTopic, ResolvedPartition, resolve_partition};
-use crate::http::elect_leaders;
 use crate::kafka::topics::wire_partition_index;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
 };
+use crate::rest::elect_leaders;
 
 struct ElectionRequest {
     /// `None` if the election type is unknown.

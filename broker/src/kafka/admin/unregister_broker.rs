@@ -3,10 +3,10 @@
 use trimaran_api::controller::RemoveBrokerRequest;
 use trimaran_types::{BrokerId, KafkaError};
 
-use crate::http::remove_broker;
 use crate::kafka::{
     Context, HandlerResult, Request, ResponseError, Writer, error_code_and_message,
 };
+use crate::rest::remove_broker;
 
 pub(crate) async fn handle(
     context: &Context,

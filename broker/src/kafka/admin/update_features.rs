@@ -4,12 +4,12 @@ use trimaran_api::controller::UpdateFeaturesRequest;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::KafkaError;
 
-use crate::http::change_features;
 use crate::kafka::features::{Feature, features};
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
 };
+use crate::rest::change_features;
 
 /// Kafka's `FeatureUpdate.UpgradeType` codes.
 const UPGRADE: i8 = 1;

@@ -12,7 +12,7 @@ use trimaran_records::BatchHeader;
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
 
 use super::Context;
-use crate::routing::Records;
+use crate::peer::routing::Records;
 
 /// One partition's data for a Fetch response.
 pub(super) struct FetchedPartition {

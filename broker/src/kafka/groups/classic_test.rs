@@ -28,10 +28,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::KafkaError;
 
-use crate::http::test_client::TestBroker;
 use crate::kafka::apis::APIS;
 use crate::kafka::kafka_test::{Client, versions};
-use crate::routing::fake::partition;
+use crate::peer::routing::fake::partition;
+use crate::rest::test_client::TestBroker;
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())

@@ -9,7 +9,7 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, Topi
 use super::assignment::write_ids;
 use super::sender::parse_instance_id;
 use super::{client_identity, local_coordinator};
-use crate::groups::{CoordinationError, SubscriptionChange};
+use crate::coordinators::groups::{CoordinationError, SubscriptionChange};
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,

@@ -10,10 +10,10 @@ use trimaran_api::replica::Isolation;
 use trimaran_coordinator::{GroupId, Subscription};
 use trimaran_types::{KafkaError, TopicName};
 
-use crate::groups::{ConsumerName, ConsumerSettings, OffsetReset, RecordFormat};
-use crate::http::test_client::TestBroker;
+use crate::coordinators::groups::{ConsumerName, ConsumerSettings, OffsetReset, RecordFormat};
 use crate::kafka::kafka_test::{Client, versions};
-use crate::routing::fake::uuid;
+use crate::peer::routing::fake::uuid;
+use crate::rest::test_client::TestBroker;
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
@@ -158,7 +158,7 @@ async fn http_consumer_releases_partitions_immediately() {
     let coordinator = client
         .broker
         .app
-        .service()
+        .ops()
         .unwrap()
         .groups()
         .local_for_key("g")

@@ -10,7 +10,7 @@ use trimaran_types::KafkaError;
 
 use super::assignment::encode_classic_member;
 use super::{authorized_operations, client_host, coordinator_allowing_empty_id};
-use crate::groups::CoordinationError;
+use crate::coordinators::groups::CoordinationError;
 use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
 pub(crate) async fn handle(

@@ -4,13 +4,13 @@
 use futures_util::future::join_all;
 use trimaran_types::{BrokerId, KafkaError};
 
-use crate::coordination::CoordinatorLocation;
-use crate::http::Service;
+use crate::coordinators::runtime::CoordinatorLocation;
 use crate::kafka::metadata::{kafka_address, wire_broker_id};
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
 };
+use crate::ops::Ops;
 
 /// The first version that can look up several keys in one request.
 const FIRST_BATCHED_VERSION: i16 = 4;
@@ -103,7 +103,7 @@ async fn find_coordinator(
     Ok((wire_broker_id(broker), host.to_owned(), port))
 }
 
-fn coordinator_broker_id<S>(service: &Service, coordinator: CoordinatorLocation<S>) -> BrokerId {
+fn coordinator_broker_id<S>(service: &Ops, coordinator: CoordinatorLocation<S>) -> BrokerId {
     match coordinator {
         CoordinatorLocation::Local(_) => service.broker_id(),
         CoordinatorLocation::Remote { broker_id, .. } => broker_id,

@@ -6,7 +6,7 @@ use trimaran_types::KafkaError;
 
 use super::sender::parse_instance_id;
 use super::{CLIENT_ID_BYTES_MAX, client_identity, local_coordinator};
-use crate::groups::CoordinationError;
+use crate::coordinators::groups::CoordinationError;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, NoResponse, Reader, Request, Writer, error_code,
 };

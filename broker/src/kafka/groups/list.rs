@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use trimaran_coordinator::{GroupDescription, GroupKind};
 use trimaran_types::KafkaError;
 
-use crate::groups::CoordinationError;
+use crate::coordinators::groups::CoordinationError;
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 /// The group states and types to list. An empty list matches all.

@@ -31,7 +31,7 @@ mod consumer_test;
 use trimaran_coordinator::{Client, GroupError, GroupId};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
 
-use crate::groups::{CoordinationError, CoordinatorHandle};
+use crate::coordinators::groups::{CoordinationError, CoordinatorHandle};
 use crate::kafka::metadata::NO_OPERATIONS;
 use crate::kafka::{Context, Request};
 

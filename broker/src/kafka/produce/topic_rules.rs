@@ -6,7 +6,7 @@ use trimaran_types::limits::{BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX};
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
 use crate::kafka::ResponseError;
-use crate::produce::{cluster_batch_bytes_max, timestamp_bounds, topic_compression};
+use crate::ops::records::produce::{cluster_batch_bytes_max, timestamp_bounds, topic_compression};
 
 /// The settings of one topic, read once for each request.
 #[derive(Debug, Clone, Copy)]

@@ -8,7 +8,7 @@ use trimaran_types::{KafkaError, TopicName, TopicPartition};
 
 use super::add_partitions::add_to_transaction;
 use super::{downgrade_fenced_error, read_identity};
-use crate::groups::OFFSETS_TOPIC;
+use crate::coordinators::groups::OFFSETS_TOPIC;
 use crate::kafka::{Context, HandlerResult, Request, Writer, error_code};
 
 pub(crate) async fn handle(

@@ -7,10 +7,10 @@ use trimaran_coordinator::ProducerIdentity;
 use trimaran_types::{KafkaError, TopicPartition};
 
 use super::{connection_id, downgrade_fenced_error, local_coordinator, read_identity};
-use crate::coordination::internal_topic_kind;
+use crate::coordinators::runtime::internal_topic_kind;
+use crate::coordinators::transactions::retry_concurrent_transactions;
 use crate::kafka::groups::parse_partition;
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
-use crate::transactions::retry_concurrent_transactions;
 
 /// Topic names with their partition indexes.
 type Topics = Vec<(String, Vec<i32>)>;

@@ -7,13 +7,13 @@ use trimaran_types::{KafkaError, TopicPartition};
 
 use super::add_offsets::offsets_partition;
 use super::{downgrade_fenced_error, read_identity};
-use crate::groups::TransactionalCommit;
+use crate::coordinators::groups::TransactionalCommit;
+use crate::coordinators::transactions::verify_partition;
 use crate::kafka::groups::partition_offsets::{
     self, ByTopic, PartitionErrors, RequestedPartitions,
 };
 use crate::kafka::groups::{Sender, local_coordinator};
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer};
-use crate::transactions::verify_partition;
 
 /// The first version that identifies the group member that consumed the records (KIP-447).
 const MEMBER_FROM: i16 = 3;

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use trimaran_coordinator::{Pattern, Transaction, TransactionState, TransactionalId};
 use trimaran_types::{KafkaError, ProducerId};
 
-use crate::coordination::CoordinationError;
+use crate::coordinators::runtime::CoordinationError;
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 use crate::wall_clock;
 

@@ -21,9 +21,11 @@ use std::time::Instant;
 use trimaran_coordinator::{ProducerIdentity, TransactionalId};
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId};
 
-use crate::coordination::{CoordinationError, Handle};
+use crate::coordinators::runtime::{CoordinationError, Handle};
+use crate::coordinators::transactions::{
+    ConnectionId, TransactionShard, retry_concurrent_transactions,
+};
 use crate::kafka::{Context, DecodeError, Reader};
-use crate::transactions::{ConnectionId, TransactionShard, retry_concurrent_transactions};
 
 type CoordinatorHandle = Handle<TransactionShard>;
 

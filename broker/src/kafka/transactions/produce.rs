@@ -7,8 +7,8 @@ use trimaran_data_plane::partition::{AppendOrigin, PartitionError};
 use trimaran_records::RecordBatch;
 use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
 
+use crate::coordinators::transactions::verify_partition;
 use crate::kafka::{Context, ResponseError};
-use crate::transactions::verify_partition;
 
 /// The first Produce version that implicitly adds the partition to the transaction (KIP-890).
 const ADDS_PARTITIONS_FROM: i16 = 12;

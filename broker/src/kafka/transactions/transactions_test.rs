@@ -25,9 +25,9 @@ use kafka_protocol::protocol::StrBytes;
 use trimaran_records::{BatchBuilder, BatchProducer, EndMarker, TimestampType, TransactionEnd};
 use trimaran_types::{KafkaError, ProducerEpoch, Timestamp};
 
-use crate::http::test_client::TestBroker;
 use crate::kafka::kafka_test::{Client, produce, versions};
-use crate::routing::fake::partition;
+use crate::peer::routing::fake::partition;
+use crate::rest::test_client::TestBroker;
 
 /// Producer id and epoch.
 type Identity = (i64, i16);
@@ -243,7 +243,7 @@ async fn end_txn_on_a_connection_from_before_the_coordinator_loaded_must_be_repe
     assert_eq!(add_partition(&mut client, 3, "tx", producer, 0).await, 0);
     // The broker loses the leadership and regains it.
     let image = client.broker.images.send_replace(std::sync::Arc::default());
-    let coordinators = client.broker.app.service().unwrap().transactions();
+    let coordinators = client.broker.app.ops().unwrap().transactions();
     assert!(coordinators.all_local().is_empty());
     client.broker.images.send_replace(image);
 

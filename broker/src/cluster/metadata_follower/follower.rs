@@ -1,0 +1,449 @@
+//! [`MetadataFollower`]: the task that fetches and replays the metadata log, and publishes and checkpoints the image.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use trimaran_api::client::CallError;
+use trimaran_api::controller::SnapshotPointer;
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{Backoff, ClusterId, KafkaError};
+
+use super::replay::{Fork, ReplayOutcome, next_index, replay_page};
+use super::verified_controller::VerifiedController;
+use super::{Checkpoint, FeedStatus, FollowerError, RemovedTopics, feed, snapshot};
+use crate::cluster::controller_link::ControllerLink;
+
+/// Delays between attempts once every controller has failed.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 250);
+/// Delay after a response from a controller whose metadata history has diverged.
+const FORK_PAUSE: Duration = Duration::from_millis(100);
+/// Delay after a response from a controller that lags behind this broker.
+const LAGGING_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The number of consecutive responses from lagging controllers after which an error is logged. One
+/// controller may still be starting, but some controller must have every committed entry.
+const LAGGING_RESPONSES_MAX: usize = 60;
+/// Minimum interval between checkpoints. A restart replays the entries after the last one.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The inputs of a metadata follower.
+#[derive(Debug)]
+pub struct FollowerStart {
+    /// The link to the controllers.
+    pub link: Arc<ControllerLink>,
+    /// The cluster of the log directory. `None` for an empty directory, which joins the cluster of
+    /// the first controller that responds.
+    pub cluster_id: Option<ClusterId>,
+    /// The location of the checkpoint.
+    pub checkpoint: Checkpoint,
+    /// Ends the task.
+    pub stop: CancellationToken,
+}
+
+/// Follows the metadata log of one cluster.
+#[derive(Debug)]
+pub struct MetadataFollower {
+    start: FollowerStart,
+    image: watch::Sender<Arc<MetadataImage>>,
+    status: watch::Sender<FeedStatus>,
+    /// The end of the committed log at the time of the first response.
+    catch_up_to: Option<u64>,
+    failures: usize,
+    backoff: Backoff,
+    lagging_responses: usize,
+    verified: VerifiedController,
+    /// The last fork that was logged, so that it is logged only once.
+    logged_fork: Option<Fork>,
+    checkpointed_index: u64,
+    next_checkpoint_at: Instant,
+    checkpoint_task: Option<JoinHandle<()>>,
+    removed: RemovedTopics,
+}
+
+impl MetadataFollower {
+    /// Loads the checkpoint, if there is one. [`MetadataFollower::run`] then follows the log.
+    pub async fn open(start: FollowerStart) -> Self {
+        let image = match start.cluster_id {
+            Some(cluster_id) => load_checkpoint(&start.checkpoint, cluster_id).await,
+            None => MetadataImage::default(),
+        };
+        let checkpointed_index = image.position.index;
+        let status = FeedStatus {
+            cluster_id: start.cluster_id,
+            ..FeedStatus::default()
+        };
+        Self {
+            start,
+            image: watch::Sender::new(Arc::new(image)),
+            status: watch::Sender::new(status),
+            catch_up_to: None,
+            failures: 0,
+            backoff: RETRY_BACKOFF,
+            lagging_responses: 0,
+            verified: VerifiedController::default(),
+            logged_fork: None,
+            checkpointed_index,
+            next_checkpoint_at: Instant::now() + CHECKPOINT_INTERVAL,
+            checkpoint_task: None,
+            removed: RemovedTopics::default(),
+        }
+    }
+
+    /// Returns a receiver of the latest image.
+    pub fn image(&self) -> watch::Receiver<Arc<MetadataImage>> {
+        self.image.subscribe()
+    }
+
+    /// Starts recording the topics that later entries remove. No checkpoint is written until the
+    /// caller calls [`RemovedTopics::finish`].
+    pub fn watch_removals(&self) -> RemovedTopics {
+        self.removed.recorder()
+    }
+
+    /// Returns a receiver of the follower's status.
+    pub fn status(&self) -> watch::Receiver<FeedStatus> {
+        self.status.subscribe()
+    }
+
+    /// Follows the log until it is stopped, and then writes a final checkpoint.
+    ///
+    /// # Errors
+    /// Fails if the controllers belong to another cluster.
+    pub async fn run(mut self) -> Result<(), FollowerError> {
+        let stop = self.start.stop.clone();
+        loop {
+            tokio::select! {
+                () = stop.cancelled() => break,
+                polled = self.poll() => polled?,
+            }
+            self.checkpoint_if_due();
+        }
+        if let Some(checkpoint_task) = self.checkpoint_task.take() {
+            let _ = checkpoint_task.await;
+        }
+        if let Some(final_checkpoint) = self.start_checkpoint() {
+            let _ = final_checkpoint.await;
+        }
+        Ok(())
+    }
+
+    fn current(&self) -> Arc<MetadataImage> {
+        Arc::clone(&self.image.borrow())
+    }
+
+    fn cluster_id(&self) -> Option<ClusterId> {
+        self.status.borrow().cluster_id
+    }
+
+    async fn poll(&mut self) -> Result<(), FollowerError> {
+        let image = self.current();
+        let poll = if self.status.borrow().is_caught_up {
+            feed::PollMode::Long
+        } else {
+            feed::PollMode::Immediate
+        };
+        let from = self
+            .verified
+            .first_index(&image, &self.start.link.address());
+        let result = feed::fetch_page(&self.start.link, self.cluster_id(), from, poll).await;
+        let feed::FetchedPage {
+            address,
+            page,
+            has_quorum,
+        } = match result {
+            Ok(page) => page,
+            Err(error) => return self.on_failure(&error).await,
+        };
+        self.check_cluster(&address, page.cluster_id)?;
+        if !self.verified.may_replay(&image, &address, from) {
+            return Ok(());
+        }
+        let outcome = replay_page(&image, &page);
+        // Ignore the log end of a diverged history, which this broker would never reach.
+        if !matches!(outcome, Ok(ReplayOutcome::Forked(_))) {
+            self.catch_up_to.get_or_insert(page.applied_end);
+        }
+        match outcome {
+            Ok(ReplayOutcome::Idle) => {
+                self.on_success(&address, page.applied_end, None);
+                // Another controller may have a quorum and newer metadata. Switch only after an
+                // empty page, which means that the long poll expired, so that this loop does not
+                // spin while no controller has a quorum.
+                if !has_quorum && page.entries.is_empty() && page.snapshot.is_none() {
+                    self.start.link.mark_failed(&address);
+                }
+            }
+            Ok(ReplayOutcome::Advanced(image)) => {
+                // Record the removals before publishing the image without those topics.
+                self.removed.record_page(&page);
+                self.on_success(&address, page.applied_end, Some(*image));
+            }
+            Ok(ReplayOutcome::LoadSnapshot(pointer)) => {
+                return self
+                    .load_snapshot(&address, &pointer, page.applied_end)
+                    .await;
+            }
+            Ok(ReplayOutcome::ControllerLagging) => {
+                self.on_lagging_controller(&address, page.applied_end).await
+            }
+            Ok(ReplayOutcome::Forked(fork)) => self.on_fork(&address, fork).await,
+            Err(error) => {
+                let cause = error.to_string();
+                self.start.link.mark_failed(&address);
+                return self
+                    .on_failure(&CallError::Unreadable { address, cause })
+                    .await;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_cluster(
+        &self,
+        address: &str,
+        controller_cluster_id: ClusterId,
+    ) -> Result<(), FollowerError> {
+        match self.cluster_id() {
+            Some(local_cluster_id) if local_cluster_id != controller_cluster_id => {
+                Err(FollowerError::ForeignCluster {
+                    address: address.to_owned(),
+                    local_cluster_id,
+                    controller_cluster_id,
+                })
+            }
+            Some(_) => Ok(()),
+            None => {
+                self.status
+                    .send_modify(|status| status.cluster_id = Some(controller_cluster_id));
+                Ok(())
+            }
+        }
+    }
+
+    fn on_success(&mut self, address: &str, applied_end: u64, newer_image: Option<MetadataImage>) {
+        if let Some(image) = newer_image {
+            let previous = self.image.send_replace(Arc::new(image));
+            if previous.position.index == self.checkpointed_index {
+                // Delay the checkpoint, because a change such as a broker failure causes enough
+                // work already.
+                self.next_checkpoint_at = Instant::now() + CHECKPOINT_INTERVAL;
+            }
+        }
+        if self.failures >= self.start.link.bootstrap().len() {
+            tracing::info!("the controllers are reachable again");
+        }
+        self.failures = 0;
+        self.backoff.reset();
+        self.lagging_responses = 0;
+        self.verified.mark_verified(address);
+        let position = next_index(&self.image.borrow());
+        let is_caught_up = self.catch_up_to.is_some_and(|end| position >= end);
+        if is_caught_up {
+            self.start.link.mark_joined();
+        }
+        self.status.send_if_modified(|status| {
+            let old = status.clone();
+            status.applied_end = applied_end;
+            status.is_caught_up |= is_caught_up;
+            status.problem = None;
+            *status != old
+        });
+    }
+
+    /// Counts a failed request, and logs a warning once when every controller has failed.
+    async fn on_failure(&mut self, error: &CallError) -> Result<(), FollowerError> {
+        if let CallError::Refused(rejection) = error
+            && rejection.body.kafka_error == Some(KafkaError::InconsistentClusterId)
+        {
+            let message = rejection.body.message.clone();
+            return Err(FollowerError::Rejected { message });
+        }
+        tracing::debug!(%error, "failed to fetch the metadata log");
+        self.verified.clear();
+        self.failures = self.failures.saturating_add(1);
+        let controllers = self.start.link.bootstrap().len();
+        if self.failures == controllers {
+            let problem = format!("no controller is reachable: {error}");
+            let addresses = self.start.link.bootstrap().join(", ");
+            tracing::warn!(controllers = addresses, %error, "waiting for a controller to respond");
+            self.status
+                .send_modify(|status| status.problem = Some(problem));
+        }
+        if self.failures >= controllers {
+            tokio::time::sleep(self.backoff.next_delay()).await;
+        }
+        Ok(())
+    }
+
+    /// Switches away from a controller that has fewer entries than this broker.
+    async fn on_lagging_controller(&mut self, address: &str, applied_end: u64) {
+        if let Some(fork) = self.detect_shorter_fork(address, applied_end).await {
+            return self.on_fork(address, fork).await;
+        }
+        tracing::debug!(address, applied_end, "controller lags behind");
+        self.lagging_responses = self.lagging_responses.saturating_add(1);
+        if self.lagging_responses == LAGGING_RESPONSES_MAX {
+            let index = self.current().position.index;
+            let problem = format!(
+                "the controllers have less metadata than this broker: this broker is at entry \
+                 {index}, but the controller at {address} is at {applied_end}; a controller may \
+                 have lost synced data"
+            );
+            tracing::error!("{problem}");
+            self.status
+                .send_modify(|status| status.problem = Some(problem));
+        }
+        self.start.link.mark_failed(address);
+        tokio::time::sleep(LAGGING_RETRY_DELAY).await;
+    }
+
+    /// Returns a fork if a controller with a shorter log ends in a later term, which a merely
+    /// lagging controller cannot. This happens after the quorum is recovered from a controller that
+    /// was missing entries.
+    async fn detect_shorter_fork(&self, address: &str, applied_end: u64) -> Option<Fork> {
+        let (last_index, local_term) = (applied_end.checked_sub(1)?, self.current().position.term);
+        let fetch = feed::fetch_page(
+            &self.start.link,
+            self.cluster_id(),
+            last_index,
+            feed::PollMode::Immediate,
+        );
+        let feed::FetchedPage { page, .. } = fetch
+            .await
+            .ok()
+            .filter(|fetched| fetched.address == address)?;
+        let snapshot_end = page.snapshot.map(|pointer| (pointer.index, pointer.term));
+        let entry = page.entries.last().map(|entry| (entry.index, entry.term));
+        let (index, controller_term) = entry.or(snapshot_end)?;
+        (controller_term > local_term).then_some(Fork::Term {
+            index,
+            controller_term,
+            local_term,
+        })
+    }
+
+    /// Handles a controller whose history has diverged. If the quorum has adopted that history, a
+    /// broker that has not opened its logs reloads its metadata from the start. A serving broker
+    /// must not, because it would treat partitions that the new history lacks as deleted.
+    async fn on_fork(&mut self, address: &str, fork: Fork) {
+        let is_controller_newer = fork.is_controller_history_newer();
+        let resets_image = is_controller_newer && !self.status.borrow().is_caught_up;
+        let remedy = match (resets_image, is_controller_newer) {
+            (true, _) => "this broker discards its own metadata and loads the controller's",
+            (false, true) => {
+                "restart this broker to load the controller's metadata; logs that it does not \
+                 list are kept as strays"
+            }
+            (false, false) => "trying another controller; restart or repair that one",
+        };
+        let problem = format!(
+            "the controller at {address} has another metadata history than this broker: {fork}; a \
+             controller has lost synced data; {remedy}"
+        );
+        if self.logged_fork.as_ref() != Some(&fork) {
+            tracing::error!("{problem}");
+            self.logged_fork = Some(fork);
+        }
+        self.verified.clear();
+        // The catch-up target of one history does not apply to another.
+        self.catch_up_to = None;
+        if resets_image {
+            self.image.send_replace(Arc::default());
+            return;
+        }
+        self.status.send_if_modified(|status| {
+            let old = status.clone();
+            if is_controller_newer && status.diverged_history.is_none() {
+                status.diverged_history = Some(problem.clone());
+            }
+            status.problem = Some(problem);
+            *status != old
+        });
+        self.start.link.mark_failed(address);
+        tokio::time::sleep(FORK_PAUSE).await;
+    }
+
+    async fn load_snapshot(
+        &mut self,
+        address: &str,
+        pointer: &SnapshotPointer,
+        applied_end: u64,
+    ) -> Result<(), FollowerError> {
+        let Some(cluster_id) = self.cluster_id() else {
+            return Ok(());
+        };
+        tracing::info!(
+            address,
+            index = pointer.index,
+            "loading a metadata snapshot"
+        );
+        let link = &self.start.link;
+        let loaded = match snapshot::load(link, cluster_id, address, pointer).await {
+            Ok(loaded) => loaded,
+            Err(error) => {
+                link.mark_failed(address);
+                return self.on_failure(&error).await;
+            }
+        };
+        self.check_cluster(address, loaded.cluster_id)?;
+        if loaded.image.position.index > self.current().position.index {
+            self.on_success(address, applied_end, Some(loaded.image));
+        }
+        Ok(())
+    }
+
+    fn checkpoint_if_due(&mut self) {
+        if self
+            .checkpoint_task
+            .as_ref()
+            .is_some_and(JoinHandle::is_finished)
+        {
+            self.checkpoint_task = None;
+        }
+        if self.checkpoint_task.is_none() && Instant::now() >= self.next_checkpoint_at {
+            self.checkpoint_task = self.start_checkpoint();
+        }
+    }
+
+    /// Writes a checkpoint in the background, unless the current image is already checkpointed or
+    /// topic removals are being recorded. An interrupted start-up must replay those removals again.
+    fn start_checkpoint(&mut self) -> Option<JoinHandle<()>> {
+        let cluster_id = self.cluster_id()?;
+        let image = self.current();
+        if image.position.index == self.checkpointed_index || self.removed.is_recording() {
+            return None;
+        }
+        self.checkpointed_index = image.position.index;
+        let checkpoint = self.start.checkpoint.clone();
+        Some(tokio::task::spawn_blocking(move || {
+            if let Err(error) = checkpoint.save(cluster_id, &image) {
+                tracing::warn!(
+                    ?error,
+                    "cannot write the metadata image; the next start loads it from the controllers"
+                );
+            }
+        }))
+    }
+}
+
+async fn load_checkpoint(checkpoint: &Checkpoint, cluster_id: ClusterId) -> MetadataImage {
+    let checkpoint = checkpoint.clone();
+    let loaded = tokio::task::spawn_blocking(move || checkpoint.load(cluster_id)).await;
+    match loaded {
+        Ok(Ok(Some(image))) => {
+            tracing::info!(index = image.position.index, "metadata image found on disk");
+            image
+        }
+        Ok(Ok(None)) | Err(_) => MetadataImage::default(),
+        Ok(Err(error)) => {
+            tracing::warn!(
+                ?error,
+                "the metadata image on disk is not usable; loading it from the controllers"
+            );
+            MetadataImage::default()
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Broker registration, retried until the controllers accept it (KIP-631).
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use trimaran_api::client::CallError;
+use trimaran_api::controller::{RegisterBrokerRequest, RegisterBrokerResponse};
+use trimaran_api::{ErrorBody, headers, paths};
+use trimaran_types::{ClusterId, KafkaError};
+
+use super::{BrokerIdentity, SessionError};
+use crate::cluster::controller_link::ControllerLink;
+
+const BACKOFF_MIN: Duration = Duration::from_millis(50);
+const BACKOFF_MAX: Duration = Duration::from_millis(250);
+/// Timeout of one attempt. The controller responds once the registration is committed.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Registers the broker, and retries indefinitely while the controllers are unreachable.
+///
+/// `cluster_id` is the cluster of the log directory, or `None` if the directory is empty. A
+/// previous process that is still registered may block the registration for up to `timeout`.
+///
+/// # Errors
+/// Fails if the controllers permanently reject the broker.
+pub async fn register(
+    link: &ControllerLink,
+    identity: &BrokerIdentity,
+    cluster_id: Option<ClusterId>,
+    timeout: Duration,
+) -> Result<RegisterBrokerResponse, SessionError> {
+    let request = identity.request(cluster_id);
+    let started = Instant::now();
+    let mut attempt = RetryState::default();
+    loop {
+        match register_once(link, &request, CALL_TIMEOUT).await {
+            Ok(response) => return check_cluster_id(response, cluster_id),
+            Err(error) => {
+                check_retriable(&error, started.elapsed(), timeout)?;
+                attempt.log_failure(&error);
+                tokio::time::sleep(attempt.backoff()).await;
+            }
+        }
+    }
+}
+
+/// Sends one registration request.
+pub(super) async fn register_once(
+    link: &ControllerLink,
+    request: &RegisterBrokerRequest,
+    timeout: Duration,
+) -> Result<RegisterBrokerResponse, CallError> {
+    let call = link.call(|http, base| {
+        let call = http
+            .post(format!("{base}{}", paths::BROKERS))
+            .json(request)
+            .timeout(timeout);
+        match request.cluster_id {
+            Some(id) => call.header(headers::CLUSTER_ID, id.to_string()),
+            None => call,
+        }
+    });
+    call.await
+}
+
+fn check_cluster_id(
+    response: RegisterBrokerResponse,
+    ours: Option<ClusterId>,
+) -> Result<RegisterBrokerResponse, SessionError> {
+    match ours {
+        Some(ours) if ours != response.cluster_id => Err(SessionError::ClusterIdMismatch {
+            ours,
+            theirs: response.cluster_id,
+        }),
+        _ => Ok(response),
+    }
+}
+
+/// Returns `Ok` if the registration should be retried after `error`.
+fn check_retriable(
+    error: &CallError,
+    waited: Duration,
+    timeout: Duration,
+) -> Result<(), SessionError> {
+    let CallError::Refused(rejection) = error else {
+        return Ok(());
+    };
+    let ErrorBody {
+        message,
+        kafka_error,
+        ..
+    } = &*rejection.body;
+    let message = message.clone();
+    match kafka_error {
+        Some(KafkaError::DuplicateBrokerRegistration) if waited >= timeout => {
+            Err(SessionError::DuplicateRegistration { waited, message })
+        }
+        Some(
+            KafkaError::InconsistentClusterId
+            | KafkaError::InvalidRegistration
+            | KafkaError::InvalidRequest
+            | KafkaError::ClusterAuthorizationFailed,
+        ) => Err(SessionError::Rejected { message }),
+        _ => Ok(()),
+    }
+}
+
+/// The retry state: the number of attempts and the last logged cause.
+#[derive(Debug, Default)]
+struct RetryState {
+    count: u32,
+    last_logged_cause: String,
+}
+
+impl RetryState {
+    /// Logs the failure, unless its cause is the same as the last one.
+    fn log_failure(&mut self, error: &CallError) {
+        let cause = error.to_string();
+        if self.last_logged_cause != cause {
+            tracing::warn!(%cause, "cannot register with the controllers yet; trying again");
+            self.last_logged_cause = cause;
+        }
+    }
+
+    /// Returns 50 ms, doubled with each attempt up to 250 ms. The low cap lets the broker register
+    /// soon after the previous session expires.
+    fn backoff(&mut self) -> Duration {
+        let pause = BACKOFF_MIN.saturating_mul(1 << self.count.min(5));
+        self.count = self.count.saturating_add(1);
+        pause.min(BACKOFF_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use trimaran_api::ApiError;
+
+    fn rejection_with(error: KafkaError) -> CallError {
+        CallError::Refused(ApiError::kafka(error, "no"))
+    }
+
+    #[test]
+    fn only_permanent_rejections_stop_the_retries() {
+        let second = Duration::from_secs(1);
+        let minute = Duration::from_secs(60);
+        let duplicate = rejection_with(KafkaError::DuplicateBrokerRegistration);
+        assert!(check_retriable(&duplicate, second, minute).is_ok());
+        assert!(matches!(
+            check_retriable(&duplicate, minute, minute),
+            Err(SessionError::DuplicateRegistration { .. })
+        ));
+        assert!(
+            check_retriable(&rejection_with(KafkaError::NotController), minute, second).is_ok()
+        );
+        for error in [
+            KafkaError::InconsistentClusterId,
+            KafkaError::InvalidRegistration,
+        ] {
+            assert!(matches!(
+                check_retriable(&rejection_with(error), Duration::ZERO, minute),
+                Err(SessionError::Rejected { .. })
+            ));
+        }
+    }
+
+    #[test]
+    fn cluster_id_must_match_unless_the_directory_is_empty() {
+        let id = |number| ClusterId::from_uuid(uuid::Uuid::from_u128(number));
+        let response = RegisterBrokerResponse {
+            cluster_id: id(1),
+            broker_epoch: trimaran_types::BrokerEpoch(5),
+        };
+        assert!(check_cluster_id(response.clone(), None).is_ok());
+        assert!(check_cluster_id(response.clone(), Some(id(1))).is_ok());
+        assert!(check_cluster_id(response, Some(id(2))).is_err());
+    }
+
+    #[test]
+    fn backoff_doubles_up_to_the_maximum() {
+        let mut attempts = RetryState::default();
+        let pauses: Vec<u128> = (0..7).map(|_| attempts.backoff().as_millis()).collect();
+        assert_eq!(pauses, [50, 100, 200, 250, 250, 250, 250]);
+    }
+}

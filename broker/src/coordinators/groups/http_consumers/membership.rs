@@ -1,0 +1,260 @@
+//! Group membership of HTTP consumers, whose heartbeats the coordinator sends on their behalf.
+
+use std::collections::BTreeSet;
+
+use trimaran_coordinator::{
+    Client, CommittedOffset, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch,
+    MemberId,
+};
+use trimaran_types::TopicIdPartition;
+
+use super::ConsumerName;
+use super::consumer::{Checkpoint, ConsumerSubscription};
+use super::position::HeldPosition;
+use crate::coordinators::groups::shard::Shard;
+
+/// The client host reported for HTTP consumers, whose requests may come from any address.
+pub(crate) const HTTP_HOST: &str = "http";
+/// Maximum number of consecutive heartbeats for one member to release partitions, report that, and
+/// receive new ones.
+const HEARTBEATS_MAX: usize = 8;
+/// Maximum number of heartbeat rounds over a group's HTTP consumers. Each round moves some
+/// partitions.
+const ROUNDS_MAX: usize = 1_000;
+
+impl Shard {
+    /// Sends heartbeats for a group's HTTP consumers until none has partitions to release or
+    /// receive.
+    pub(in crate::coordinators::groups) fn reconcile_http_consumers(&mut self, group: &GroupId) {
+        for _ in 0..ROUNDS_MAX {
+            let members = self.groups.members_to_reconcile(group);
+            let names = members.iter().map(|member| ConsumerName {
+                group: group.clone(),
+                instance: member.to_string(),
+            });
+            let http_members: Vec<_> = names
+                .filter(|name| self.consumers.get(name).is_some())
+                .collect();
+            if http_members.is_empty() {
+                return;
+            }
+            for name in http_members {
+                if let Err(error) = self.send_heartbeat(&name) {
+                    tracing::warn!(
+                        %error,
+                        ?name,
+                        "heartbeat of an HTTP consumer failed; retrying on its next poll"
+                    );
+                }
+            }
+        }
+        tracing::error!(%group, "a consumer group keeps rebalancing; please report this as a bug");
+    }
+
+    /// Sends a heartbeat for the consumer and applies the resulting assignment.
+    pub(super) fn send_heartbeat(&mut self, name: &ConsumerName) -> Result<(), GroupError> {
+        for _ in 0..HEARTBEATS_MAX {
+            let Some(request) = self.build_heartbeat(name) else {
+                return Ok(());
+            };
+            match self.try_decide(|groups, context| groups.heartbeat(context, &request)) {
+                Ok(reply) => {
+                    if !self.apply_assignment(name, &reply) {
+                        return Ok(());
+                    }
+                }
+                // The member is unknown or fenced, so it drops its partitions and rejoins.
+                Err(
+                    GroupError::UnknownGroup { .. }
+                    | GroupError::UnknownMember { .. }
+                    | GroupError::FencedMemberEpoch { .. },
+                ) if request.epoch != MemberEpoch::JOIN => {
+                    if let Some(consumer) = self.consumers.get_mut(name) {
+                        consumer.epoch = None;
+                        let revoked: Vec<_> = consumer.positions.keys().copied().collect();
+                        self.revoke(name, &revoked);
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn build_heartbeat(&self, name: &ConsumerName) -> Option<Heartbeat> {
+        let consumer = self.consumers.get(name)?;
+        let ConsumerSubscription::Topics(subscription) = &consumer.subscription else {
+            return None;
+        };
+        Some(Heartbeat {
+            group: name.group.clone(),
+            member: MemberId::new(&name.instance).ok()?,
+            epoch: consumer.epoch.unwrap_or(MemberEpoch::JOIN),
+            instance: None,
+            rack: None,
+            client: Client {
+                id: name.instance.clone(),
+                host: HTTP_HOST.to_owned(),
+            },
+            subscription: Some(subscription.clone()),
+            owned: Some(consumer.positions.keys().copied().collect()),
+            rebalance_timeout_ms: Some(consumer.session_timeout_ms()),
+            session_timeout_ms: Some(consumer.session_timeout_ms()),
+            assignor: None,
+        })
+    }
+
+    /// Applies a heartbeat reply. Returns whether partitions were revoked, which the next heartbeat
+    /// must report.
+    fn apply_assignment(&mut self, name: &ConsumerName, reply: &HeartbeatReply) -> bool {
+        let now = self.now;
+        // Use the group's copy of the subscription, which shares its compiled pattern with other
+        // members.
+        let member = MemberId::new(&name.instance).ok();
+        let subscription = member
+            .and_then(|member| self.groups.subscription(&name.group, &member))
+            .filter(|subscription| subscription.pattern.is_some())
+            .cloned();
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return false;
+        };
+        if let (ConsumerSubscription::Topics(own), Some(shared)) =
+            (&mut consumer.subscription, subscription)
+        {
+            *own = shared;
+        }
+        consumer.epoch = Some(reply.epoch);
+        consumer.is_settled = reply.settled;
+        consumer.last_heartbeat_at = now;
+        let assigned: BTreeSet<TopicIdPartition> = reply.assignment.iter().copied().collect();
+        let revoked: Vec<_> = consumer
+            .positions
+            .keys()
+            .filter(|id| !assigned.contains(id))
+            .copied()
+            .collect();
+        if !revoked.is_empty() {
+            self.auto_commit(name, &|id| !assigned.contains(id));
+            self.revoke(name, &revoked);
+        }
+        self.add_partitions(name, &assigned);
+        !revoked.is_empty()
+    }
+
+    /// Revokes partitions from a consumer, and remembers those with delivered but uncommitted records.
+    fn revoke(&mut self, name: &ConsumerName, partitions: &[TopicIdPartition]) {
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        for id in partitions {
+            let held = consumer.positions.remove(id);
+            if let Some(end) = held.and_then(|held| held.uncommitted_end()) {
+                let known = consumer.revoked.entry(*id).or_insert(end);
+                *known = end.max(*known);
+            }
+        }
+        let topics = &self.image.topics;
+        consumer
+            .revoked
+            .retain(|id, _| topics.get(id.topic_id).is_some());
+        consumer.notify_changed();
+        // An older checkpoint would restore stale positions if the partitions came back.
+        self.checkpoint(name);
+    }
+
+    /// Gives a consumer those of `partitions` that it does not hold yet. They start at the group's committed
+    /// offsets, except that the first assignment after a load continues from the checkpoint.
+    pub(super) fn add_partitions(
+        &mut self,
+        name: &ConsumerName,
+        partitions: &BTreeSet<TopicIdPartition>,
+    ) {
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        let checkpoint = consumer.restored.take();
+        let mut added = partitions.clone();
+        added.retain(|id| !consumer.positions.contains_key(id));
+        consumer.notify_changed();
+        // The checkpoint may name partitions that were reassigned while no coordinator was running.
+        let delivered = checkpoint
+            .iter()
+            .flat_map(|it| it.delivered.iter().flatten());
+        let revoked = delivered.filter(|(id, _)| !partitions.contains(id));
+        consumer.revoked.extend(revoked);
+        if added.is_empty() {
+            return;
+        }
+        let committed = self.committed_by_id(&name.group);
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        for id in added {
+            let committed = committed.get(&id);
+            let held = match &checkpoint {
+                Some(checkpoint) => restore_position(checkpoint, id, committed),
+                None => HeldPosition::starting_at(committed.map(|it| it.next_offset)),
+            };
+            consumer.positions.insert(id, held);
+        }
+    }
+
+    /// Clears the consumer's partitions and removes it from its group, if it is a member.
+    pub(super) fn leave(&mut self, name: &ConsumerName) {
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        consumer.positions.clear();
+        consumer.revoked.clear();
+        consumer.restored = None;
+        consumer.notify_changed();
+        if !matches!(consumer.subscription, ConsumerSubscription::Topics(_)) {
+            return;
+        }
+        consumer.epoch = None;
+        let Ok(member) = MemberId::new(&name.instance) else {
+            return;
+        };
+        let leave = Leave {
+            group: name.group.clone(),
+            member,
+            instance: None,
+            temporary: false,
+        };
+        if let Err(error) = self.try_decide(|groups, context| groups.leave(context, &leave)) {
+            tracing::debug!(%error, ?name, "an HTTP consumer had already been removed from its group");
+        }
+        self.reconcile_http_consumers(&name.group);
+    }
+}
+
+/// Continues a partition from the checkpoint, or from the group's committed offset if that is newer.
+fn restore_position(
+    checkpoint: &Checkpoint,
+    id: TopicIdPartition,
+    committed: Option<&CommittedOffset>,
+) -> HeldPosition {
+    let mut held = HeldPosition::starting_at(committed.map(|it| it.next_offset));
+    let processed = checkpoint.processed.get(&id).copied();
+    // Every commit of the consumer is checkpointed. A newer commit therefore comes from another consumer, or from
+    // a coordinator of an earlier release, which does not record deliveries.
+    let is_outdated =
+        processed.is_some() && committed.is_some_and(|it| it.committed_at > checkpoint.written_at);
+    if let Some(processed) = processed.filter(|_| !is_outdated) {
+        held.seek(processed);
+        held.checkpointed_offset = Some(processed);
+    }
+    match checkpoint.delivered.as_ref().filter(|_| !is_outdated) {
+        Some(delivered) => {
+            if let Some(position) = delivered.get(&id) {
+                held.position = Some(*position);
+                held.has_uncommitted_records = true;
+            }
+        }
+        None => {
+            held.is_position_uncertain = true;
+            held.has_uncommitted_records = held.processed_offset > held.committed_offset;
+        }
+    }
+    held
+}

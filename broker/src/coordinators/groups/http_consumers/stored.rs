@@ -1,0 +1,217 @@
+//! The records that store HTTP consumers in `__consumer_offsets`, alongside Kafka's record types.
+//!
+//! Their keys start with a version that Kafka does not use, so Kafka's tools skip them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use trimaran_coordinator::{EncodedRecord, GroupId, Subscription, TopicPattern};
+use trimaran_types::{
+    MonotonicTime, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
+};
+
+use super::consumer::{Checkpoint, ConsumerSubscription, HttpConsumer};
+use super::settings::ConsumerSettings;
+use super::{ConsumerName, HttpConsumers};
+use crate::coordinators::runtime::LogRecord;
+
+/// The two bytes that take the place of Kafka's key version.
+const KEY_VERSION: [u8; 2] = *b"TR";
+
+/// The record key, which is stored as `KEY_VERSION` followed by JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::coordinators::groups) struct Key {
+    group: String,
+    http_consumer: String,
+}
+
+/// The record value, which is stored as JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Value {
+    #[serde(flatten)]
+    settings: ConsumerSettings,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    topics: Option<Vec<TopicName>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    topic_pattern: Option<String>,
+    /// The manually assigned partitions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    partitions: Option<Vec<(TopicId, PartitionIndex)>>,
+    /// The processed offsets. A commit that is newer than this record takes precedence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    positions: StoredOffsets,
+    /// The positions of partitions with uncommitted records. It is present only if every later delivery writes
+    /// another checkpoint. Earlier releases neither write nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    delivered: Option<StoredOffsets>,
+    /// See [`HttpConsumer::revoked`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    revoked: StoredOffsets,
+}
+
+type StoredOffsets = Vec<(TopicId, PartitionIndex, Offset)>;
+
+fn encode_offsets<'a>(
+    offsets: impl Iterator<Item = (&'a TopicIdPartition, Option<Offset>)>,
+) -> StoredOffsets {
+    offsets
+        .filter_map(|(id, offset)| Some((id.topic_id, id.partition, offset?)))
+        .collect()
+}
+
+fn decode_offsets(offsets: StoredOffsets) -> BTreeMap<TopicIdPartition, Offset> {
+    let entry = |(topic_id, partition, offset)| {
+        let id = TopicIdPartition {
+            topic_id,
+            partition,
+        };
+        (id, offset)
+    };
+    offsets.into_iter().map(entry).collect()
+}
+
+impl Key {
+    /// Parses a key. Returns `None` if it is not the key of an HTTP consumer.
+    pub(in crate::coordinators::groups) fn parse(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes.strip_prefix(&KEY_VERSION)?).ok()
+    }
+}
+
+fn key(name: &ConsumerName) -> Vec<u8> {
+    let key = Key {
+        group: name.group.to_string(),
+        http_consumer: name.instance.clone(),
+    };
+    let mut bytes = KEY_VERSION.to_vec();
+    serde_json::to_writer(&mut bytes, &key).expect("strings serialise to JSON");
+    bytes
+}
+
+/// The checkpoint of a consumer.
+pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRecord {
+    let (mut topics, mut topic_pattern, mut partitions) = (None, None, None);
+    match &consumer.subscription {
+        ConsumerSubscription::Unsubscribed => {}
+        ConsumerSubscription::Topics(subscription) => {
+            topics = Some(subscription.names.iter().cloned().collect());
+            topic_pattern = subscription
+                .pattern
+                .as_ref()
+                .map(|it| it.as_str().to_owned());
+        }
+        ConsumerSubscription::Partitions(assigned) => {
+            partitions = Some(
+                assigned
+                    .iter()
+                    .map(|it| (it.topic_id, it.partition))
+                    .collect(),
+            );
+        }
+    }
+    let held = || consumer.positions.iter();
+    let are_deliveries_known =
+        consumer.checkpoints_deliveries() && held().all(|(_, held)| !held.is_position_uncertain);
+    let value = Value {
+        settings: consumer.settings.clone(),
+        topics,
+        topic_pattern,
+        partitions,
+        positions: encode_offsets(held().map(|(id, held)| (id, held.processed_offset))),
+        delivered: are_deliveries_known
+            .then(|| encode_offsets(held().map(|(id, held)| (id, held.uncommitted_end())))),
+        revoked: encode_offsets(consumer.revoked.iter().map(|(id, end)| (id, Some(*end)))),
+    };
+    EncodedRecord {
+        key: key(name),
+        value: Some(serde_json::to_vec(&value).expect("a consumer serialises to JSON")),
+    }
+}
+
+/// Encodes the tombstone of a deleted consumer.
+pub(super) fn tombstone(name: &ConsumerName) -> EncodedRecord {
+    EncodedRecord {
+        key: key(name),
+        value: None,
+    }
+}
+
+impl HttpConsumers {
+    /// Applies a record from the log.
+    pub(in crate::coordinators::groups) fn replay(&mut self, key: Key, record: &LogRecord<'_>) {
+        let Ok(group) = GroupId::new(&key.group) else {
+            return;
+        };
+        let name = ConsumerName {
+            group,
+            instance: key.http_consumer,
+        };
+        let Some(bytes) = record.value else {
+            self.remove(&name);
+            return;
+        };
+        match serde_json::from_slice::<Value>(bytes) {
+            Ok(value) => self.insert(&name, value.into_consumer(record.timestamp)),
+            Err(error) => tracing::warn!(
+                %error,
+                ?name,
+                "skipped an unreadable HTTP consumer in __consumer_offsets; its client has to \
+                 create it again"
+            ),
+        }
+    }
+}
+
+impl Value {
+    fn into_consumer(self, written_at: Timestamp) -> HttpConsumer {
+        let mut consumer = HttpConsumer::new(self.settings, MonotonicTime::default());
+        let id = |(topic_id, partition)| TopicIdPartition {
+            topic_id,
+            partition,
+        };
+        consumer.subscription = match (self.topics, self.partitions) {
+            (Some(names), _) => ConsumerSubscription::Topics(Subscription {
+                names: names.into_iter().collect(),
+                pattern: self
+                    .topic_pattern
+                    .and_then(|text| TopicPattern::new(&text).ok()),
+            }),
+            (None, Some(partitions)) => {
+                ConsumerSubscription::Partitions(partitions.into_iter().map(id).collect())
+            }
+            (None, None) => ConsumerSubscription::Unsubscribed,
+        };
+        consumer.reader = None;
+        consumer.commits_manually |= self.delivered.is_some();
+        consumer.revoked = decode_offsets(self.revoked);
+        consumer.restored = Some(Checkpoint {
+            written_at,
+            processed: decode_offsets(self.positions),
+            delivered: self.delivered.map(decode_offsets),
+        });
+        consumer
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::routing::fake::uuid;
+
+    #[test]
+    fn a_checkpoint_of_the_previous_release_restores_offsets_but_no_deliveries() {
+        let topic_id = serde_json::to_string(&TopicId::from_uuid(uuid(1))).unwrap();
+        let stored = format!(
+            r#"{{"format":"json","reset":"earliest","auto_commit":false,"fetch_min_bytes":null,
+                "request_timeout_ms":null,"instance_timeout_ms":300000,"topics":["t"],
+                "positions":[[{topic_id},2,7]]}}"#
+        );
+        let value: Value = serde_json::from_str(&stored).unwrap();
+        let checkpoint = value.into_consumer(Timestamp(5)).restored.unwrap();
+        let processed = checkpoint.processed.iter();
+        let processed: Vec<_> = processed
+            .map(|(id, position)| (id.partition.0, position.0))
+            .collect();
+        assert_eq!(processed, [(2, 7)]);
+        assert_eq!(checkpoint.delivered, None);
+    }
+}

@@ -1,0 +1,64 @@
+//! Broker-side handling of KIP-848 members, which send their own heartbeats.
+
+use std::collections::BTreeSet;
+
+use trimaran_coordinator::{Heartbeat, HeartbeatReply, Leave, Subscription, TopicPattern};
+use trimaran_types::TopicName;
+
+use super::shard::Shard;
+use crate::coordinators::runtime::CoordinationError;
+
+/// The subscription fields of a heartbeat. A field that is `None` keeps its previous value.
+#[derive(Debug, Clone, Default)]
+pub struct SubscriptionChange {
+    /// The subscribed topic names.
+    pub names: Option<BTreeSet<TopicName>>,
+    /// The subscribed pattern. `Some(None)` removes it.
+    pub pattern: Option<Option<TopicPattern>>,
+}
+
+impl Shard {
+    /// Handles a member's heartbeat. The group's HTTP consumers are reconciled immediately, so that
+    /// no member waits for their partitions.
+    pub fn consumer_heartbeat(
+        &mut self,
+        mut request: Heartbeat,
+        change: SubscriptionChange,
+    ) -> Result<HeartbeatReply, CoordinationError> {
+        if change.names.is_some() || change.pattern.is_some() {
+            let previous = self.groups.subscription(&request.group, &request.member);
+            let previous = previous.cloned().unwrap_or_default();
+            request.subscription = Some(Subscription {
+                names: change.names.unwrap_or(previous.names),
+                pattern: change.pattern.unwrap_or(previous.pattern),
+            });
+        }
+        let mut reply = self.try_decide(|groups, context| groups.heartbeat(context, &request))?;
+        let written = self.pending_writes.len();
+        self.reconcile_http_consumers(&request.group);
+        // HTTP consumers may just have released the partitions that this member waits for.
+        if !reply.settled && self.pending_writes.len() > written {
+            let follow_up = Heartbeat {
+                epoch: reply.epoch,
+                subscription: None,
+                owned: None,
+                ..request
+            };
+            let second_reply =
+                self.try_decide(|groups, context| groups.heartbeat(context, &follow_up))?;
+            let assignment_changed = reply.assignment_changed || second_reply.assignment_changed;
+            reply = HeartbeatReply {
+                assignment_changed,
+                ..second_reply
+            };
+        }
+        Ok(reply)
+    }
+
+    /// Removes a member that leaves the group.
+    pub fn consumer_leave(&mut self, request: &Leave) -> Result<(), CoordinationError> {
+        self.try_decide(|groups, context| groups.leave(context, request))?;
+        self.reconcile_http_consumers(&request.group);
+        Ok(())
+    }
+}

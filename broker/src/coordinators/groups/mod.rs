@@ -1,0 +1,69 @@
+//! The group coordinators of this broker, and the `__consumer_offsets` topic that stores their
+//! state.
+//!
+//! The group protocols are implemented in the `coordinator` crate. This module connects them to the
+//! log and adds the consumers that clients use over HTTP. The tasks that own the topic's partitions
+//! are in `coordination`.
+//!
+//! Reading order: `shard` (the groups of one partition), `transactional` (offsets in transactions),
+//! `http_consumers`.
+
+mod classic;
+mod config;
+mod http_consumers;
+mod inspection;
+mod members;
+mod metrics;
+mod shard;
+mod transactional;
+
+use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_types::TopicName;
+
+use crate::coordinators::runtime;
+
+#[cfg(test)]
+mod instances_test;
+
+pub use config::GroupsConfig;
+pub(crate) use http_consumers::HTTP_HOST;
+pub use http_consumers::{
+    AssignmentStatus, CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription,
+    OffsetReset, PositionAdvance, PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat,
+};
+pub use inspection::GroupSnapshot;
+pub use members::SubscriptionChange;
+pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics};
+pub use runtime::{CoordinationError, partition_of_key as partition_of_group};
+pub use shard::{GroupsContext, Shard};
+pub use transactional::TransactionalCommit;
+
+/// The name of the internal topic that stores groups and committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The coordinators of consumer groups on this broker.
+pub type Coordinators = runtime::Coordinators<Shard>;
+
+/// The location of a group's coordinator.
+pub type Coordinator = runtime::CoordinatorLocation<Shard>;
+
+/// A handle for sending requests to the task that owns one partition's groups.
+pub type CoordinatorHandle = runtime::Handle<Shard>;
+
+impl Coordinators {
+    /// Returns the group configuration.
+    pub const fn config(&self) -> &GroupsConfig {
+        &self.shared().config
+    }
+
+    /// Returns this broker's group counters.
+    pub const fn counts(&self) -> &GroupCounts {
+        &self.shared().counts
+    }
+}
+
+/// Returns `__consumer_offsets` from `image`, if the topic exists.
+pub fn offsets_topic(image: &MetadataImage) -> Option<&TopicImage> {
+    let name = TopicName::new(OFFSETS_TOPIC).expect("a valid name");
+    image.topics.by_name(&name)
+}

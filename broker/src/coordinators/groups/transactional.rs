@@ -1,0 +1,251 @@
+//! Transactional offset commits, which take effect when the producer's transaction commits.
+//!
+//! A transaction can end while one of its offset commits is in flight, and offsets written after
+//! the marker would stay pending forever. The first commit of a transaction is therefore verified
+//! with the transaction coordinator, and is written only if no transaction of the producer has
+//! ended in the meantime.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use trimaran_api::replica::AppendResponse;
+use trimaran_coordinator::{GroupId, OffsetCommit, ProducerIdentity, RejectedOffset};
+use trimaran_data_plane::partition::PartitionError;
+use trimaran_data_plane::replicas::MarkerWriter;
+use trimaran_records::{BatchProducer, EndMarker};
+use trimaran_replication::leader::Outcome;
+use trimaran_types::{KafkaError, LeaderEpoch, ProducerId, TopicIdPartition, TopicPartition};
+
+use super::{Coordinators, Shard};
+use crate::coordinators::runtime::{CoordinationError, PendingWrite};
+
+/// The number of counters that producers are hashed to. Ending a transaction makes the few
+/// producers that share its counter verify again.
+const COUNTERS: usize = 64;
+
+/// Counts the transactions that have ended in this partition. The counters are not persisted and
+/// start at a random value, so a verification is invalid after a coordinator change.
+#[derive(Debug)]
+pub(super) struct EndCounters([u64; COUNTERS]);
+
+impl Default for EndCounters {
+    fn default() -> Self {
+        let (random_start, _) = uuid::Uuid::new_v4().as_u64_pair();
+        Self([random_start; COUNTERS])
+    }
+}
+
+impl EndCounters {
+    const fn counter_mut(&mut self, producer: ProducerId) -> &mut u64 {
+        let index = producer.0.unsigned_abs() % COUNTERS as u64;
+        &mut self.0[index as usize]
+    }
+}
+
+/// The result of a transactional offset commit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TransactionalCommit {
+    /// The offsets were written, except for these rejected ones.
+    Written(Vec<RejectedOffset>),
+    /// Nothing was written. The caller must verify with the transaction coordinator that the group
+    /// is part of the transaction, and then retry with this counter value.
+    NeedsVerification(u64),
+}
+
+impl Shard {
+    /// Writes offsets that take effect when the transaction of `writer` commits. `verified_at` is
+    /// the counter value that the previous attempt returned.
+    ///
+    /// # Errors
+    /// Fails if the group rejects the whole request.
+    pub fn commit_in_transaction(
+        &mut self,
+        writer: ProducerIdentity,
+        request: &OffsetCommit,
+        verified_at: Option<u64>,
+    ) -> Result<TransactionalCommit, CoordinationError> {
+        let is_open = self.groups.open_transaction(writer.producer) == Some(writer);
+        let end_count = *self.end_counters.counter_mut(writer.producer);
+        if !is_open && verified_at != Some(end_count) {
+            return Ok(TransactionalCommit::NeedsVerification(end_count));
+        }
+        let image = Arc::clone(&self.image);
+        let context = self.context(&image);
+        let decision = self
+            .groups
+            .commit_in_transaction(context, writer, request)?;
+        self.create_group(&request.group);
+        if !decision.records.is_empty() {
+            self.pending_writes
+                .push(PendingWrite::InTransaction(writer, decision.records));
+        }
+        Ok(TransactionalCommit::Written(decision.reply))
+    }
+
+    /// Returns the group's partitions that have an offset pending in an open transaction.
+    pub fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
+        self.groups.pending_offsets_of(group)
+    }
+
+    /// Ends a producer's transaction by queueing its marker and committing or discarding its
+    /// offsets.
+    ///
+    /// # Errors
+    /// Fails if the marker has an older epoch than the open transaction.
+    pub fn end_transaction(
+        &mut self,
+        writer: ProducerIdentity,
+        marker: EndMarker,
+    ) -> Result<(), CoordinationError> {
+        let end_count = self.end_counters.counter_mut(writer.producer);
+        *end_count = end_count.wrapping_add(1);
+        match self.groups.open_transaction(writer.producer) {
+            // The producer has written nothing to this partition, or the transaction has already
+            // ended.
+            None => Ok(()),
+            Some(open) if writer.epoch < open.epoch => Err(CoordinationError::StaleMarker),
+            Some(_) => {
+                self.pending_writes
+                    .push(PendingWrite::Marker(writer, marker));
+                self.groups.end_transaction(writer.producer, marker.end);
+                Ok(())
+            }
+        }
+    }
+}
+
+impl MarkerWriter for Coordinators {
+    fn handles(&self, partition: TopicIdPartition) -> bool {
+        self.is_state_partition(partition)
+    }
+
+    fn write(
+        &self,
+        partition: TopicIdPartition,
+        writer: BatchProducer,
+        marker: EndMarker,
+    ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
+        let writer = ProducerIdentity {
+            producer: writer.id,
+            epoch: writer.epoch,
+        };
+        async move {
+            let handle = self.local_for_partition(partition);
+            let handle = handle.ok_or(PartitionError::NoReplica { partition })?;
+            // Check the coordinator epoch first. If the log rejected the marker, the groups would
+            // have to be reloaded.
+            let producers = self.local().producers(partition).await?;
+            let mut producer_states = producers.iter().filter(|it| it.producer == writer.producer);
+            if producer_states.any(|last| last.coordinator_epoch > Some(marker.coordinator_epoch)) {
+                return Err(marker_error(
+                    partition,
+                    &CoordinationError::DeposedCoordinator,
+                ));
+            }
+            let result = handle.call(move |shard| shard.end_transaction(writer, marker));
+            match result.await {
+                Ok(()) => Ok(AppendResponse {
+                    base_offset: None,
+                    log_append_time: None,
+                    leader_epoch: LeaderEpoch(0),
+                    is_duplicate: false,
+                }),
+                Err(error) => Err(marker_error(partition, &error)),
+            }
+        }
+        .boxed()
+    }
+}
+
+/// Converts a failure to write a marker into a partition error. Retrying is safe, because duplicate
+/// markers are harmless.
+fn marker_error(partition: TopicIdPartition, error: &CoordinationError) -> PartitionError {
+    let (error, outcome) = match error {
+        CoordinationError::StaleMarker => {
+            (KafkaError::InvalidProducerEpoch, Outcome::NothingWritten)
+        }
+        CoordinationError::DeposedCoordinator => {
+            let error = KafkaError::TransactionCoordinatorFenced;
+            (error, Outcome::NothingWritten)
+        }
+        CoordinationError::NotCoordinator => {
+            (KafkaError::NotLeaderOrFollower, Outcome::NothingWritten)
+        }
+        _ => (KafkaError::RequestTimedOut, Outcome::Unknown),
+    };
+    PartitionError::Rejected {
+        partition: format!("{}-{}", super::OFFSETS_TOPIC, partition.partition).into(),
+        error,
+        outcome,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use trimaran_coordinator::Committer;
+    use trimaran_data_plane::partition::AppendOrigin;
+    use trimaran_records::TransactionEnd;
+    use trimaran_types::replica::RequiredAcks;
+    use trimaran_types::{ProducerEpoch, Timestamp};
+
+    use super::*;
+    use crate::coordinators::groups::instances_test::shard;
+    use crate::peer::routing::LocalPartitions;
+    use crate::rest::test_client::TestBroker;
+
+    #[tokio::test]
+    async fn marker_of_a_deposed_coordinator_is_rejected_before_the_append() {
+        let broker = TestBroker::coordinating();
+        let image = Arc::clone(&broker.images.borrow());
+        let groups = broker.app.ops().unwrap().groups();
+        let partition = groups.partition_of(&image, "g").unwrap();
+        let marker = |coordinator_epoch| {
+            let marker = EndMarker {
+                end: TransactionEnd::Commit,
+                coordinator_epoch,
+                timestamp: Timestamp(1),
+            };
+            vec![marker.to_batch(ProducerId(1), ProducerEpoch(0))]
+        };
+        let (acks, timeout) = (RequiredAcks::All, Duration::from_secs(5));
+        let (local, author) = (&broker.partitions, AppendOrigin::Coordinator(None));
+        let later = local.append_from(author, partition, marker(6), acks, timeout);
+        later.await.unwrap();
+        let append = |epoch| local.append(partition, marker(epoch), acks, timeout);
+        let error = append(5).await.unwrap_err();
+        assert_eq!(
+            error.kafka_error(),
+            KafkaError::TransactionCoordinatorFenced
+        );
+        assert!(append(6).await.is_ok());
+    }
+
+    #[test]
+    fn verification_is_repeated_after_a_coordinator_change() {
+        let writer = ProducerIdentity {
+            producer: ProducerId(1),
+            epoch: ProducerEpoch(0),
+        };
+        let request = OffsetCommit {
+            group: GroupId::new("g").unwrap(),
+            committer: Committer::Standalone,
+            offsets: Vec::new(),
+        };
+        let commit = |shard: &mut Shard, verified_at| {
+            let committed = shard.commit_in_transaction(writer, &request, verified_at);
+            match committed.unwrap() {
+                TransactionalCommit::Written(_) => None,
+                TransactionalCommit::NeedsVerification(end_count) => Some(end_count),
+            }
+        };
+        let (mut before, mut after) = (shard(), shard());
+        let verified_at = commit(&mut before, None);
+        assert_ne!(verified_at, None);
+        assert_eq!(commit(&mut before, verified_at), None);
+        assert_ne!(commit(&mut after, verified_at), None);
+    }
+}

@@ -1,0 +1,95 @@
+//! [`App`]: the state shared by all listeners, which open before the broker is ready to serve.
+
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::Semaphore;
+use trimaran_api::rest::WriteOutcome;
+use trimaran_data_plane::byte_budget::ByteBudget;
+use trimaran_types::KafkaError;
+
+use super::{OpError, OpResult, Ops, RequestsConfig};
+use crate::ops::status::metrics::Metrics;
+use crate::ops::status::problems::Problems;
+use crate::ops::status::readiness::Readiness;
+
+/// Maximum number of concurrent streams from other brokers. Each broker opens one for appends and
+/// one for fetches.
+const NODE_STREAMS_MAX: usize = 1_024;
+
+/// Memory limit for all fetch sessions, enough for about 500,000 partitions. Above it, clients
+/// fetch without a session.
+const FETCH_SESSION_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// State shared by all request handlers.
+#[derive(Debug)]
+pub struct App {
+    /// Whether the broker is ready to serve requests.
+    pub readiness: Arc<Readiness>,
+    /// The broker's current problems.
+    pub problems: Problems,
+    /// The broker's metrics.
+    pub metrics: Arc<Metrics>,
+    /// Memory budget for request bodies.
+    pub body_budget: Arc<ByteBudget>,
+    /// Memory budget for responses that contain records.
+    pub response_budget: Arc<ByteBudget>,
+    /// Memory budget for the fetch sessions of Kafka clients.
+    pub fetch_session_budget: Arc<ByteBudget>,
+    /// One permit for each open stream from another broker.
+    pub(crate) node_streams: Arc<Semaphore>,
+    ops: OnceLock<Arc<Ops>>,
+}
+
+impl App {
+    /// Creates the state without the operations. Until they are set, all requests except health
+    /// checks are rejected.
+    pub fn new(readiness: Arc<Readiness>, metrics: Arc<Metrics>, config: &RequestsConfig) -> Self {
+        Self {
+            readiness,
+            problems: Problems::default(),
+            metrics,
+            body_budget: ByteBudget::new(config.body_bytes_max),
+            response_budget: ByteBudget::new(config.response_bytes_max),
+            fetch_session_budget: ByteBudget::new(FETCH_SESSION_BYTES_MAX),
+            node_streams: Arc::new(Semaphore::new(NODE_STREAMS_MAX)),
+            ops: OnceLock::new(),
+        }
+    }
+
+    /// Sets the operations, once the broker knows its cluster and has opened its logs. Only the first
+    /// call takes effect.
+    pub fn set_ops(&self, ops: Ops) {
+        if self.ops.set(Arc::new(ops)).is_err() {
+            tracing::error!("the operations were started twice; keeping the first instance");
+        }
+    }
+
+    /// Returns the operations, or `None` while the broker is starting.
+    pub fn ops(&self) -> Option<&Arc<Ops>> {
+        self.ops.get()
+    }
+
+    /// Returns the operations for a client's request.
+    ///
+    /// # Errors
+    /// Fails unless the broker accepts requests.
+    pub fn ready_ops(&self) -> OpResult<&Arc<Ops>> {
+        let ops = self.ops().filter(|_| self.readiness.accepts_requests());
+        ops.ok_or_else(|| self.not_ready_error())
+    }
+
+    /// Returns the operations for another node's request.
+    ///
+    /// # Errors
+    /// Fails until the logs are open.
+    pub fn started_ops(&self) -> OpResult<&Arc<Ops>> {
+        self.ops().ok_or_else(|| self.not_ready_error())
+    }
+
+    fn not_ready_error(&self) -> OpError {
+        let reasons = self.readiness.reasons().join("; ");
+        let message = format!("the broker is not ready to serve yet: {reasons}");
+        OpError::new(KafkaError::BrokerNotAvailable, message)
+            .with_outcome(WriteOutcome::NothingWritten)
+    }
+}

@@ -1,0 +1,1 @@
+//! Operations on the cluster: brokers, the quorum, features, elections and reassignments.

@@ -1,0 +1,1 @@
+//! Operations that diagnose the cluster: its health, and explanations of topics and partitions.

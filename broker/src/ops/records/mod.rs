@@ -1,0 +1,3 @@
+//! Operations on records: produce, fetch, offset queries and deletion.
+
+pub mod produce;

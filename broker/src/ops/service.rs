@@ -1,0 +1,253 @@
+//! [`Ops`]: the components that operations use once the broker is running.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+use trimaran_api::client::{CallError, Controllers};
+use trimaran_api::controller::ProducerIdsRequest;
+use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_metadata::{BrokerRegistration, MetadataImage, TopicImage};
+use trimaran_types::{
+    BrokerEpoch, BrokerId, ClusterId, PartitionIndex, ProducerId, TopicIdPartition,
+};
+
+use crate::cluster::producer_ids::ProducerIds;
+use crate::coordinators::groups::Coordinators;
+use crate::coordinators::transactions::TransactionCoordinators;
+use crate::ops::records::produce::{LocalBroker, Sticky};
+use crate::peer::routing::PartitionRouter;
+use crate::rest::group_metrics::NextRecordTimestamps;
+
+/// Maximum number of concurrent produce streams. Each may buffer a few MiB.
+const STREAMS_MAX: usize = 512;
+/// How long a response waits for a committed change to reach this broker's metadata.
+const METADATA_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of concurrent controller lookups for topics that are not in this broker's
+/// metadata.
+const LOOKUPS_MAX: usize = 16;
+
+/// The limits on client requests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestsConfig {
+    /// `request.timeout.ms`: how long a produce or admin request waits for its result; default
+    /// 30,000.
+    pub timeout: Duration,
+    /// `queued.max.request.bytes`: the memory limit for request bodies across all connections;
+    /// default 256 MiB.
+    pub body_bytes_max: usize,
+    /// `queued.max.response.bytes`: the memory limit, across all connections, for records waiting
+    /// to be sent to clients and other brokers; default 256 MiB.
+    pub response_bytes_max: usize,
+}
+
+/// Defaults of new topics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TopicDefaults {
+    /// `num.partitions`: default 1.
+    pub partitions: i64,
+    /// `default.replication.factor`: if unset, the controllers use 3, or fewer if there are fewer
+    /// brokers.
+    pub replication_factor: Option<i64>,
+    /// `auto.create.topics.enable`: whether a topic is created when a Kafka client requests it;
+    /// default true. The REST API never creates topics automatically.
+    pub auto_create: bool,
+    /// `delete.topic.enable`: whether this broker accepts requests to delete topics; default true.
+    pub delete_enabled: bool,
+}
+
+/// The components from which [`Ops`] is built.
+#[derive(Debug)]
+pub struct OpsParts {
+    /// This broker's id.
+    pub broker_id: BrokerId,
+    /// The id of this broker's cluster.
+    pub cluster_id: ClusterId,
+    /// The latest cluster metadata that this broker has received.
+    pub image: watch::Receiver<Arc<MetadataImage>>,
+    /// Routes appends, reads and offset queries to the partition's leader, local or remote.
+    pub router: PartitionRouter,
+    /// The consumer group coordinators, local and remote.
+    pub groups: Arc<Coordinators>,
+    /// The transaction coordinators, local and remote.
+    pub transactions: Arc<TransactionCoordinators>,
+    /// The client of the controller quorum, for admin requests and views.
+    pub controllers: Arc<Controllers>,
+    /// Request limits and timeouts.
+    pub requests: RequestsConfig,
+    /// Defaults for new topics.
+    pub topic_defaults: TopicDefaults,
+    /// The settings in this broker's configuration file, by name.
+    pub file_settings: BTreeMap<String, String>,
+    /// The values that apply if the configuration file does not set them, by name.
+    pub default_settings: BTreeMap<String, String>,
+    /// This broker's client address as `host:port`. Links use it if a request names no host.
+    pub client_address: String,
+}
+
+/// The partition count and replication factor of a new topic. The controllers choose any value that
+/// is `None`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct NewTopicCounts {
+    pub(crate) partitions: Option<i64>,
+    pub(crate) replication_factor: Option<i64>,
+}
+
+/// The entry point of all operations, and the components that they use. Clones share all of them.
+#[derive(Debug, Clone)]
+pub struct Ops {
+    parts: Arc<OpsParts>,
+    /// One permit for each open produce stream.
+    pub(crate) streams: Arc<Semaphore>,
+    /// One permit for each controller lookup of an unknown topic.
+    pub(crate) lookups: Arc<Semaphore>,
+    /// Runs record compression and decompression.
+    pub(crate) codecs: CodecWork,
+    /// Tracks the current partition for records without a key.
+    sticky: Arc<Sticky>,
+    /// The metrics page's cache of the timestamps of the records that groups will read next.
+    pub(crate) next_record_timestamps: Arc<Mutex<NextRecordTimestamps>>,
+    /// Allocates ids for idempotent producers.
+    producer_ids: Arc<ProducerIds>,
+}
+
+impl Ops {
+    /// Creates the service from its components.
+    pub fn new(parts: OpsParts) -> Self {
+        Self {
+            parts: Arc::new(parts),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
+            codecs: CodecWork::default(),
+            sticky: Arc::default(),
+            next_record_timestamps: Arc::default(),
+            producer_ids: Arc::default(),
+        }
+    }
+
+    pub(crate) fn broker_id(&self) -> BrokerId {
+        self.parts.broker_id
+    }
+
+    pub(crate) fn cluster_id(&self) -> ClusterId {
+        self.parts.cluster_id
+    }
+
+    /// Returns the latest metadata image.
+    pub(crate) fn image(&self) -> Arc<MetadataImage> {
+        Arc::clone(&self.parts.image.borrow())
+    }
+
+    /// Returns a receiver for waiting on newer metadata images.
+    pub(crate) fn images(&self) -> watch::Receiver<Arc<MetadataImage>> {
+        self.parts.image.clone()
+    }
+
+    /// Waits, up to a timeout, until a change made by the controllers appears in this broker's
+    /// metadata. The change is committed even if the wait times out.
+    pub(crate) async fn wait_for_metadata(&self, is_applied: impl Fn(&MetadataImage) -> bool) {
+        let mut images = self.images();
+        let applied = images.wait_for(|image| is_applied(image));
+        let _ = tokio::time::timeout(METADATA_WAIT_TIMEOUT, applied).await;
+    }
+
+    pub(crate) fn router(&self) -> &PartitionRouter {
+        &self.parts.router
+    }
+
+    /// Returns the current partition for records without a key, and accounts for a request of
+    /// `bytes` bytes.
+    pub(crate) fn sticky_partition(&self, topic: &TopicImage, bytes: usize) -> PartitionIndex {
+        let (topic_id, local) = (topic.topic_id, self.router().local());
+        let local_broker = LocalBroker {
+            broker_id: self.broker_id(),
+            log_end: &|partition| {
+                local.log_end(TopicIdPartition {
+                    topic_id,
+                    partition,
+                })
+            },
+        };
+        self.sticky.partition(topic, bytes, &local_broker)
+    }
+
+    pub(crate) fn codecs(&self) -> &CodecWork {
+        &self.codecs
+    }
+
+    pub(crate) fn groups(&self) -> &Coordinators {
+        &self.parts.groups
+    }
+
+    pub(crate) fn transactions(&self) -> &TransactionCoordinators {
+        &self.parts.transactions
+    }
+
+    pub(crate) fn controllers(&self) -> &Controllers {
+        &self.parts.controllers
+    }
+
+    /// Allocates a cluster-wide unique producer id.
+    ///
+    /// # Errors
+    /// Fails if the controllers cannot currently allocate ids to this broker.
+    pub(crate) async fn allocate_producer_id(&self) -> Result<ProducerId, CallError> {
+        let broker_id = self.broker_id();
+        let epoch = |broker: &BrokerRegistration| broker.broker_epoch;
+        let request = ProducerIdsRequest {
+            broker_id,
+            broker_epoch: self
+                .image()
+                .brokers
+                .get(broker_id)
+                .map_or(BrokerEpoch(0), epoch),
+        };
+        let ids = &self.producer_ids;
+        ids.next(self.controllers(), self.cluster_id(), &request)
+            .await
+    }
+
+    #[cfg(test)]
+    pub(crate) fn producer_ids(&self) -> &ProducerIds {
+        &self.producer_ids
+    }
+
+    /// Returns the timeout of produce and admin requests.
+    pub(crate) fn request_timeout(&self) -> Duration {
+        self.parts.requests.timeout
+    }
+
+    pub(crate) fn topic_defaults(&self) -> &TopicDefaults {
+        &self.parts.topic_defaults
+    }
+
+    /// Returns the counts for a new topic whose request specifies none. Cluster-wide settings,
+    /// which the controllers apply, take precedence over this broker's configuration file.
+    pub(crate) fn default_topic_counts(&self) -> NewTopicCounts {
+        let (image, defaults) = (self.image(), self.topic_defaults());
+        let is_set = |key| image.configs.cluster().any(|(name, _)| name == key);
+        NewTopicCounts {
+            partitions: (!is_set("num.partitions")).then_some(defaults.partitions),
+            replication_factor: defaults
+                .replication_factor
+                .filter(|_| !is_set("default.replication.factor")),
+        }
+    }
+
+    /// Returns the default values of the broker settings. A few, such as thread counts, depend on
+    /// the machine.
+    pub(crate) fn default_settings(&self) -> &BTreeMap<String, String> {
+        &self.parts.default_settings
+    }
+
+    pub(crate) fn file_settings(&self) -> &BTreeMap<String, String> {
+        &self.parts.file_settings
+    }
+
+    /// Returns this broker's client address as `host:port`.
+    pub(crate) fn client_address(&self) -> &str {
+        &self.parts.client_address
+    }
+}

@@ -1,0 +1,1 @@
+//! Operations on the settings of topics, brokers and the cluster.

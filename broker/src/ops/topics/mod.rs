@@ -1,0 +1,1 @@
+//! Operations on topics and their partitions: look up, describe, create, grow and delete.

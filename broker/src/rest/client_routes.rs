@@ -1,0 +1,79 @@
+//! [`ClientRoutes`]: the client listener's routes, with a fast path for produce requests.
+//!
+//! The router passes each request through several middleware layers, each of which allocates. For a
+//! small record that costs more than the write itself, so `POST /topics/{topic}` bypasses the
+//! router. A produce request that needs any special handling still goes through the router.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use axum::Router;
+use axum::body::Body;
+use axum::http::{Method, Request};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::future::RouteFuture;
+use futures_util::future::{BoxFuture, Either};
+use tower::Service as TowerService;
+use trimaran_api::headers;
+
+use super::content_type::{EmbeddedFormat, set_v2_error_content_type};
+use super::{App, Ops, RestCompat, v2};
+
+/// The route pattern of a topic, as it appears in metric labels.
+pub(super) const TOPIC: &str = "/topics/{topic}";
+
+/// The service that the client listener runs. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct ClientRoutes {
+    pub(super) router: Router,
+    pub(super) app: Arc<App>,
+    /// The REST proxy to emulate for requests that do not name one.
+    pub(super) compat: RestCompat,
+}
+
+impl ClientRoutes {
+    /// Returns the service if the request qualifies for the fast path: a plain
+    /// `POST /topics/{topic}` that the router would accept.
+    fn fast_path_service(&self, request: &Request<Body>) -> Option<Arc<Ops>> {
+        let is_plain = request.method() == Method::POST
+            && plain_topic(request.uri().path()).is_some()
+            && self.app.readiness.accepts_requests()
+            && self.compat == RestCompat::default()
+            && !request.headers().contains_key(headers::REST_COMPAT)
+            && EmbeddedFormat::from_accept(request.headers()).is_ok();
+        self.app.ops().filter(|_| is_plain).map(Arc::clone)
+    }
+}
+
+/// Returns the topic name of a `/topics/{topic}` path, if it contains no escapes.
+fn plain_topic(path: &str) -> Option<&str> {
+    let topic = path.strip_prefix("/topics/")?;
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
+    (!topic.is_empty() && topic.bytes().all(is_plain)).then_some(topic)
+}
+
+impl TowerService<Request<Body>> for ClientRoutes {
+    type Response = Response;
+    type Error = Infallible;
+    type Future = Either<BoxFuture<'static, Result<Response, Infallible>>, RouteFuture<Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let Some(service) = self.fast_path_service(&request) else {
+            return Either::Right(self.router.call(request));
+        };
+        let app = Arc::clone(&self.app);
+        Either::Left(Box::pin(async move {
+            let (head, body) = request.into_parts();
+            let topic = plain_topic(head.uri.path()).unwrap_or_default();
+            let result = v2::produce(&app, &service, (topic, None), (head.headers, body)).await;
+            let response = set_v2_error_content_type(result.into_response());
+            app.metrics.count_request(TOPIC, response.status());
+            Ok(response)
+        }))
+    }
+}

@@ -1,0 +1,86 @@
+//! [`HttpError`]: converts an [`OpError`] or an [`ApiError`] into an HTTP response.
+
+use axum::body::Body;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use trimaran_api::{ApiError, with_outcome};
+
+use crate::ops::{OpError, Reason};
+
+/// The result of a request handler.
+pub type HttpResult = Result<Response, HttpError>;
+
+/// An API error that converts into a response with its status and JSON body.
+#[derive(Debug)]
+pub struct HttpError(pub ApiError);
+
+impl<E: Into<ApiError>> From<E> for HttpError {
+    fn from(error: E) -> Self {
+        Self(error.into())
+    }
+}
+
+/// Chooses the status and the error code of the REST API for the error of an operation.
+impl From<OpError> for ApiError {
+    fn from(error: OpError) -> Self {
+        let mut response = Self::kafka(error.code, error.message);
+        response.body.retriable = error.is_retriable;
+        response.body.details = error.details.map(|details| *details);
+        if let Some(reason) = error.reason {
+            let (error_code, names_kafka_error) = rest_error_code(reason);
+            response = response.with_code(error_code);
+            response.body.kafka_error = names_kafka_error.then_some(error.code);
+        }
+        match error.outcome {
+            Some(outcome) => with_outcome(response, outcome),
+            None => response,
+        }
+    }
+}
+
+/// Returns the REST error code for a reason, and whether the response also names Kafka's error.
+const fn rest_error_code(reason: Reason) -> (u32, bool) {
+    match reason {
+        Reason::UnknownTopic | Reason::UnknownConsumer => (40403, true),
+        Reason::UnknownPartition => (40402, true),
+        Reason::NotFound => (404, false),
+        // HTTP's own status, because retrying on another broker would not help.
+        Reason::NoSpace => (507, false),
+        Reason::UnreadableRecord => (42203, true),
+        Reason::IdempotencyKeyReused => (422, false),
+        Reason::OutcomeUnknown => (50003, true),
+        Reason::NoController => (50302, true),
+        Reason::ConsumerExists => (40902, true),
+        Reason::ConsumerConflict => (40903, true),
+        Reason::Relayed {
+            error_code,
+            has_kafka_error,
+        } => (error_code, has_kafka_error),
+    }
+}
+
+impl IntoResponse for HttpError {
+    fn into_response(self) -> Response {
+        let ApiError { status, body } = self.0;
+        let bytes = serde_json::to_vec(&body).unwrap_or_else(|error| {
+            tracing::error!(%error, "failed to encode an error response; please report this bug");
+            Vec::new()
+        });
+        let mut response = Response::new(Body::from(bytes));
+        *response.status_mut() = status;
+        let headers = response.headers_mut();
+        headers.insert(
+            header::CONTENT_TYPE,
+            HeaderValue::from_static("application/json"),
+        );
+        let is_transient = [
+            StatusCode::SERVICE_UNAVAILABLE,
+            StatusCode::TOO_MANY_REQUESTS,
+        ]
+        .contains(&status);
+        if is_transient {
+            headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
+    }
+}

@@ -1,0 +1,23 @@
+//! Fetches a broker's static settings, which are not in the cluster metadata and only that broker
+//! can report.
+
+use std::collections::BTreeMap;
+
+use trimaran_api::paths;
+use trimaran_metadata::BrokerRegistration;
+
+use super::Ops;
+use super::broker_query::query_broker;
+
+/// Returns the settings from the configuration file and command line of `broker`, by name. The map
+/// is empty if that broker does not respond.
+pub(crate) async fn file_settings(
+    service: &Ops,
+    broker: &BrokerRegistration,
+) -> BTreeMap<String, String> {
+    if broker.broker_id == service.broker_id() {
+        return service.file_settings().clone();
+    }
+    let settings = query_broker(service, broker, paths::FILE_SETTINGS).await;
+    settings.unwrap_or_default()
+}

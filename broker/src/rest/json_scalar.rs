@@ -1,0 +1,56 @@
+//! Parses the strings and numbers in a record's JSON, in the forms that clients send.
+
+use std::borrow::Cow;
+
+use serde_json::value::RawValue;
+use trimaran_api::time_text;
+use trimaran_types::{PartitionIndex, Timestamp};
+
+use crate::ops::records::produce::RecordError;
+
+/// Creates the error for a malformed field of a record.
+pub(super) fn malformed(what: &'static str, cause: impl Into<String>) -> RecordError {
+    RecordError::Malformed {
+        what,
+        cause: cause.into(),
+    }
+}
+
+/// Returns the contents of a JSON string, or `None` for any other value. Borrows the text if it has
+/// no escapes.
+pub(super) fn string(raw: &RawValue) -> Option<Cow<'_, str>> {
+    let inner = raw.get().strip_prefix('"')?.strip_suffix('"')?;
+    if inner.as_bytes().contains(&b'\\') {
+        return serde_json::from_str(raw.get()).ok().map(Cow::Owned);
+    }
+    Some(Cow::Borrowed(inner))
+}
+
+/// Returns the UTF-8 bytes of a JSON string.
+pub(super) fn string_bytes(raw: &RawValue) -> Option<Cow<'_, [u8]>> {
+    Some(match string(raw)? {
+        Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
+        Cow::Owned(text) => Cow::Owned(text.into_bytes()),
+    })
+}
+
+/// Returns the text of a number, which may be quoted: some clients, such as those of
+/// `kafka-bridge`, send all numbers as strings.
+fn lenient_text(raw: &RawValue) -> Cow<'_, str> {
+    string(raw).unwrap_or(Cow::Borrowed(raw.get()))
+}
+
+/// Parses a partition index. `what` is the field name for error messages.
+pub(super) fn partition(what: &'static str, raw: &RawValue) -> Result<PartitionIndex, RecordError> {
+    let number: i64 = lenient_text(raw)
+        .parse()
+        .map_err(|_| malformed(what, "expected a non-negative integer"))?;
+    u32::try_from(number)
+        .map(PartitionIndex)
+        .map_err(|_| RecordError::InvalidPartitionIndex { number })
+}
+
+/// Parses a record timestamp.
+pub(super) fn timestamp(raw: &RawValue) -> Result<Timestamp, RecordError> {
+    time_text::parse(&lenient_text(raw)).map_err(|error| malformed("timestamp", error.to_string()))
+}

@@ -1,0 +1,78 @@
+//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API, or add a
+//! new file and list it in `operations`.
+
+mod this_broker;
+mod v1_messages;
+mod v2;
+mod v2_consumers;
+mod v2_records;
+mod v3_clusters;
+mod v3_groups;
+mod v3_partitions;
+mod v3_records;
+mod v3_settings;
+mod v3_topics;
+mod views;
+
+use serde_json::{Value, json};
+
+use super::operation::{ApiGroup, Operation};
+use crate::rest::content_type::V2 as V2_JSON;
+
+/// Returns all operations of the client listener, in document order.
+pub(super) fn operations() -> Vec<Operation> {
+    [
+        v2::operations(),
+        v2_records::operations(),
+        v2_consumers::operations(),
+        v1_messages::operations(),
+        v3_clusters::operations(),
+        v3_groups::operations(),
+        v3_topics::operations(),
+        v3_records::operations(),
+        v3_settings::operations(),
+        v3_partitions::operations(),
+        v3_partitions::elections(),
+        v3_partitions::reassignments(),
+        views::operations(),
+        views::changes(),
+        this_broker::operations(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
+}
+
+const JSON: &str = "application/json";
+
+/// The v2 API.
+static V2: ApiGroup = ApiGroup {
+    name: "v2",
+    description: "The Kafka REST Proxy API v2, extended with reads that need no consumer.",
+    media: &[V2_JSON],
+    error_media: &[V2_JSON],
+    error_statuses: &[406, 500, 503],
+};
+
+/// The v3 API.
+static V3: ApiGroup = ApiGroup {
+    name: "v3",
+    description: "The Kafka REST API v3. Every path is also served under `/kafka/v3`.",
+    media: &[JSON],
+    error_media: &[JSON],
+    error_statuses: &[406, 500, 503],
+};
+
+/// Returns the schema of the `kafka-rest-compat` header.
+fn compat_schema() -> Value {
+    json!({ "enum": ["confluent", "redpanda", "karapace", "strimzi"] })
+}
+
+/// The description of the `kafka-rest-compat` header.
+const COMPAT_DESCRIPTION: &str = "The REST proxy whose behaviour the client expects. The proxies differ in the meaning of \
+     `offsets` in a commit, in consumer defaults, and in a few status codes.";
+
+/// Returns the schema of an integer parameter from 0 to `maximum`.
+fn integer_schema(maximum: u64) -> Value {
+    json!({ "type": "integer", "minimum": 0, "maximum": maximum })
+}

@@ -1,0 +1,230 @@
+//! Buffers a request body, subject to a size limit, the memory budget and a timeout. The body is
+//! text, and is converted from its original charset to UTF-8 without a byte order mark.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, HttpBody as _};
+use axum::http::{HeaderMap, HeaderValue, header};
+use bytes::{Bytes, BytesMut};
+use http_body_util::BodyExt as _;
+use trimaran_api::ApiError;
+use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
+use trimaran_types::TopicName;
+use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
+
+use super::text_body::TextBody;
+use super::{Ops, topic_lookup};
+use crate::ops::records::produce::produce_body_bytes_max;
+
+/// How long a body may take to arrive.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Limits on how much of a rejected body is still drained from the connection, and for how long.
+const DISCARDED_BYTES_MAX: usize = 4 * REQUEST_BODY_BYTES_MAX;
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A fully buffered body. It counts against the memory budget until it is dropped.
+#[derive(Debug)]
+pub(super) struct BufferedBody {
+    pub(super) bytes: Bytes,
+    share: ByteShare,
+}
+
+impl BufferedBody {
+    /// Splits the body into its bytes and its budget share, so that the share can cover data
+    /// derived from the bytes.
+    pub(super) fn into_parts(self) -> (Bytes, ByteShare) {
+        (self.bytes, self.share)
+    }
+}
+
+/// Reads the body of a request that carries no records.
+pub(super) async fn read(
+    budget: &Arc<ByteBudget>,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<BufferedBody, ApiError> {
+    read_up_to(REQUEST_BODY_BYTES_MAX, budget, headers, body).await
+}
+
+/// Reads a body of at most `bytes_max`. A body that declares a greater length is rejected without being read.
+pub(super) async fn read_up_to(
+    bytes_max: usize,
+    budget: &Arc<ByteBudget>,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<BufferedBody, ApiError> {
+    // A retry could never succeed for a body that exceeds the whole budget.
+    let bytes_max = bytes_max.min(budget.bytes_max().max(REQUEST_BODY_BYTES_MAX));
+    if let Err(error) = check_content_encoding(headers) {
+        discard(body);
+        return Err(error);
+    }
+    if declared_bytes(headers).is_some_and(|bytes| bytes > bytes_max as u64) {
+        discard(body);
+        return Err(too_large(bytes_max));
+    }
+    let mut share = budget.share();
+    let mut text = TextBody::new(headers, body)?;
+    let reading = collect(&mut share, &mut text, bytes_max);
+    match tokio::time::timeout(READ_TIMEOUT, reading).await {
+        Ok(Ok(bytes)) => Ok(BufferedBody { bytes, share }),
+        Ok(Err(error)) => {
+            discard(text.into_inner());
+            Err(error)
+        }
+        Err(_) => {
+            let seconds = READ_TIMEOUT.as_secs();
+            let message = format!("the body did not arrive within {seconds} s");
+            Err(ApiError::new(408, message))
+        }
+    }
+}
+
+async fn collect(
+    share: &mut ByteShare,
+    text: &mut TextBody,
+    bytes_max: usize,
+) -> Result<Bytes, ApiError> {
+    // Charge the budget as bytes arrive, not up front, because the declared length cannot be
+    // trusted.
+    let Some(first) = next_chunk(text).await? else {
+        return Ok(Bytes::new());
+    };
+    charge_budget(share, 0, first.len(), bytes_max)?;
+    if text.is_end_stream() {
+        return Ok(first);
+    }
+    let mut buffer = BytesMut::with_capacity(first.len().saturating_mul(2));
+    buffer.extend_from_slice(&first);
+    drop(first);
+    while let Some(chunk) = next_chunk(text).await? {
+        charge_budget(share, buffer.len(), chunk.len(), bytes_max)?;
+        buffer.extend_from_slice(&chunk);
+    }
+    Ok(buffer.freeze())
+}
+
+async fn next_chunk(text: &mut TextBody) -> Result<Option<Bytes>, ApiError> {
+    let frame = text.frame().await.transpose()?;
+    Ok(frame.and_then(|frame| frame.into_data().ok()))
+}
+
+/// Drains a rejected body in the background, within limits, while the error response is sent.
+///
+/// If the connection closes while the client is still sending, the client may never see the
+/// response, because the operating system discards it together with the unread data.
+pub(super) fn discard(body: Body) {
+    if body.is_end_stream() {
+        return;
+    }
+    let reading = async move {
+        let (mut body, mut drained_bytes) = (body, 0_usize);
+        while let Some(Ok(frame)) = body.frame().await {
+            drained_bytes = drained_bytes.saturating_add(frame.data_ref().map_or(0, Bytes::len));
+            if drained_bytes > DISCARDED_BYTES_MAX {
+                return;
+            }
+        }
+    };
+    tokio::spawn(tokio::time::timeout(DISCARD_TIMEOUT, reading));
+}
+
+fn charge_budget(
+    share: &mut ByteShare,
+    buffered: usize,
+    additional: usize,
+    bytes_max: usize,
+) -> Result<(), ApiError> {
+    if buffered.saturating_add(additional) > bytes_max {
+        return Err(too_large(bytes_max));
+    }
+    if share.grow(additional) {
+        return Ok(());
+    }
+    Err(ApiError::throttled(
+        "queued.max.request.bytes is exhausted by other requests; try again in a moment",
+    ))
+}
+
+/// Rejects any `Content-Encoding` other than `identity`, because a compressed body would be misread
+/// as plain text.
+///
+/// # Errors
+/// Returns 415 for such an encoding.
+pub(super) fn check_content_encoding(headers: &HeaderMap) -> Result<(), ApiError> {
+    let codings = headers.get_all(header::CONTENT_ENCODING);
+    let is_identity = |coding: &HeaderValue| coding.as_bytes().eq_ignore_ascii_case(b"identity");
+    match codings.iter().find(|coding| !is_identity(coding)) {
+        None => Ok(()),
+        Some(coding) => {
+            let truncated: String = String::from_utf8_lossy(coding.as_bytes())
+                .chars()
+                .take(64)
+                .collect();
+            let message = format!(
+                "Content-Encoding '{truncated}' is not supported: send the body without it (the topic's \
+                 compression.type compresses what is stored)"
+            );
+            Err(ApiError::new(415, message))
+        }
+    }
+}
+
+/// Returns the `Content-Length` header, if it is a number.
+pub(super) fn declared_bytes(headers: &HeaderMap) -> Option<u64> {
+    headers
+        .get(header::CONTENT_LENGTH)?
+        .to_str()
+        .ok()?
+        .trim()
+        .parse()
+        .ok()
+}
+
+fn too_large(bytes_max: usize) -> ApiError {
+    let message = format!(
+        "the body is larger than {bytes_max} bytes; for a produce request, the limit follows the topic's \
+         max.message.bytes, up to the broker's queued.max.request.bytes"
+    );
+    ApiError::new(413, message)
+}
+
+/// Returns the body size limit of a produce request. An unknown topic may have just been created
+/// with a higher limit, so the controllers are queried if the body might exceed the default limit.
+pub(super) async fn produce_limit(service: &Ops, topic: &TopicName, headers: &HeaderMap) -> usize {
+    if declared_bytes(headers).is_none_or(|bytes| bytes > REQUEST_BODY_BYTES_MAX as u64) {
+        topic_lookup::topic_exists(service, topic).await;
+    }
+    produce_body_bytes_max(&service.image(), topic)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compressed_content_encoding_is_rejected() {
+        let with_encoding = |coding: &[u8]| {
+            let mut headers = HeaderMap::new();
+            let coding = HeaderValue::from_bytes(coding).unwrap();
+            headers.append(header::CONTENT_ENCODING, coding);
+            headers
+        };
+        assert!(check_content_encoding(&HeaderMap::new()).is_ok());
+        assert!(check_content_encoding(&with_encoding(b"Identity")).is_ok());
+        for coding in [&b"gzip"[..], b"br", b"identity, gzip", b"\xff", b""] {
+            assert_eq!(
+                check_content_encoding(&with_encoding(coding))
+                    .unwrap_err()
+                    .body
+                    .error_code,
+                415
+            );
+        }
+        let mut two_encodings = with_encoding(b"identity");
+        two_encodings.append(header::CONTENT_ENCODING, HeaderValue::from_static("zstd"));
+        assert!(check_content_encoding(&two_encodings).is_err());
+    }
+}

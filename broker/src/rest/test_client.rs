@@ -1,0 +1,243 @@
+//! Test harness that sends requests directly to the listeners' routers, with in-memory partitions
+//! and no socket.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::http::{HeaderMap, Request, StatusCode};
+use axum::response::Response;
+use serde_json::Value;
+use tokio::sync::watch;
+use tower::ServiceExt as _;
+use trimaran_api::client::Controllers;
+use trimaran_coordinator::CoordinatorSettings;
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{BrokerId, ClusterId};
+
+use super::{App, ClientRoutes, Ops, RestCompat, client_router, inter_node_router};
+use crate::coordinators::groups::{Coordinators, GroupsConfig, OFFSETS_TOPIC};
+use crate::coordinators::runtime::InternalTopicConfig;
+use crate::coordinators::transactions::{
+    MarkerWriter, TRANSACTIONS_TOPIC, TransactionCoordinators, TransactionsConfig,
+    TransactionsContext,
+};
+use crate::ops::status::metrics::Metrics;
+use crate::ops::status::readiness::{Phase, Readiness};
+use crate::ops::{OpsParts, RequestsConfig, TopicDefaults};
+use crate::peer::routing::fake::{FakePartitions, image, uuid, with_topic};
+use crate::peer::routing::{PartitionRouter, Remote};
+
+const TOPIC_DEFAULTS: TopicDefaults = TopicDefaults {
+    partitions: 1,
+    replication_factor: None,
+    auto_create: true,
+    delete_enabled: true,
+};
+
+fn groups_config() -> GroupsConfig {
+    GroupsConfig {
+        topic: InternalTopicConfig {
+            creation_timeout: Duration::from_millis(20),
+            ..InternalTopicConfig::new(OFFSETS_TOPIC)
+        },
+        groups: CoordinatorSettings {
+            classic_session_timeout_min_ms: 10,
+            classic_join_delay_ms: 20,
+            ..CoordinatorSettings::default()
+        },
+        ..GroupsConfig::default()
+    }
+}
+
+fn transactions_config() -> TransactionsConfig {
+    TransactionsConfig {
+        topic: InternalTopicConfig {
+            creation_timeout: Duration::from_millis(20),
+            ..InternalTopicConfig::new(TRANSACTIONS_TOPIC)
+        },
+        ..TransactionsConfig::default()
+    }
+}
+
+/// A broker's two listeners with a topic `t` of three partitions. This broker leads partitions 0
+/// and 1; partition 2 has no leader.
+pub(crate) struct TestBroker {
+    pub(crate) app: Arc<App>,
+    pub(crate) partitions: Arc<FakePartitions>,
+    pub(crate) images: watch::Sender<Arc<MetadataImage>>,
+    client_routes: ClientRoutes,
+    inter_node_routes: Router,
+}
+
+/// A fully buffered HTTP response.
+#[derive(Debug)]
+pub(crate) struct TestResponse {
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    pub(crate) text: String,
+}
+
+impl TestResponse {
+    pub(super) fn json(&self) -> Value {
+        serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {}", self.text))
+    }
+
+    pub(super) fn error_code(&self) -> u64 {
+        self.json()["error_code"].as_u64().expect("an error_code")
+    }
+}
+
+pub(super) fn cluster_id() -> ClusterId {
+    ClusterId::from_uuid(uuid(77))
+}
+
+impl TestBroker {
+    pub(crate) fn serving() -> Self {
+        // Nothing listens on port 1, so every connection to the controllers fails immediately.
+        Self::serving_with_controller("127.0.0.1:1".to_owned())
+    }
+
+    /// Creates a serving broker that uses the controller at this address.
+    pub(super) fn serving_with_controller(controller: String) -> Self {
+        let broker = Self::starting_with_controller(controller);
+        broker.app.readiness.set_phase(Phase::Serving);
+        broker.app.readiness.set_fenced(false);
+        broker
+    }
+
+    /// Creates a serving broker that coordinates all groups and transactions, because it leads
+    /// every partition of their internal topics.
+    pub(crate) fn coordinating() -> Self {
+        let broker = Self::serving();
+        let image = with_topic(&broker.images.borrow(), OFFSETS_TOPIC, 2, 3);
+        let image = with_topic(&image, TRANSACTIONS_TOPIC, 3, 3);
+        broker.images.send_replace(Arc::new(image));
+        let service = broker.app.ops().expect("the service is set");
+        service.producer_ids().fill(1..1_000);
+        broker
+    }
+
+    pub(crate) fn starting() -> Self {
+        Self::starting_with_controller("127.0.0.1:1".to_owned())
+    }
+
+    fn starting_with_controller(controller: String) -> Self {
+        let readiness = Arc::new(Readiness::default());
+        let metrics = Arc::new(Metrics::default());
+        let requests = RequestsConfig {
+            timeout: Duration::from_millis(200),
+            body_bytes_max: 64 * 1024 * 1024,
+            response_bytes_max: 64 * 1024 * 1024,
+        };
+        let app = Arc::new(App::new(readiness, metrics, &requests));
+        let (images, image_receiver) =
+            watch::channel(Arc::new(image("t", &[Some(1), Some(1), None])));
+        let partitions = Arc::new(FakePartitions::default());
+        let http = reqwest::Client::builder().no_proxy().build().unwrap();
+        let router = PartitionRouter::new(
+            BrokerId(1),
+            image_receiver.clone(),
+            Arc::clone(&partitions) as _,
+            Remote::new(http.clone(), cluster_id()),
+        );
+        let controllers = Controllers::new(http, vec![controller]);
+        let controllers = Arc::new(controllers);
+        let groups = Coordinators::new(
+            BrokerId(1),
+            image_receiver.clone(),
+            Arc::clone(&partitions) as _,
+            Arc::clone(&controllers),
+            groups_config(),
+        );
+        let transactions = TransactionCoordinators::new(
+            BrokerId(1),
+            image_receiver.clone(),
+            Arc::clone(&partitions) as _,
+            Arc::clone(&controllers),
+            TransactionsContext::new(
+                transactions_config(),
+                MarkerWriter::new(image_receiver.clone(), router.clone()),
+            ),
+        );
+        let groups = Arc::new(groups);
+        let _ = partitions.marker_keeper.set(Arc::clone(&groups) as _);
+        app.set_ops(Ops::new(OpsParts {
+            transactions: Arc::new(transactions),
+            groups,
+            broker_id: BrokerId(1),
+            cluster_id: cluster_id(),
+            image: image_receiver,
+            router,
+            controllers,
+            requests,
+            topic_defaults: TOPIC_DEFAULTS,
+            client_address: "127.0.0.1:8082".to_owned(),
+            file_settings: std::collections::BTreeMap::from([(
+                "node.id".to_owned(),
+                "1".to_owned(),
+            )]),
+            default_settings: std::collections::BTreeMap::from([(
+                "num.partitions".to_owned(),
+                "1".to_owned(),
+            )]),
+        }));
+        Self {
+            client_routes: client_router(Arc::clone(&app), RestCompat::default()),
+            inter_node_routes: inter_node_router(Arc::clone(&app)),
+            app,
+            partitions,
+            images,
+        }
+    }
+
+    pub(super) fn client_routes(&self) -> ClientRoutes {
+        self.client_routes.clone()
+    }
+
+    pub(super) fn inter_node_routes(&self) -> Router {
+        self.inter_node_routes.clone()
+    }
+
+    pub(super) async fn request(&self, request: Request<Body>) -> TestResponse {
+        call_routes(self.client_routes.clone(), request).await
+    }
+
+    /// Sends a request to a router derived from this broker's.
+    pub(super) async fn request_via(router: Router, request: Request<Body>) -> TestResponse {
+        call_routes(router, request).await
+    }
+
+    pub(super) async fn request_as_node(&self, request: Request<Body>) -> TestResponse {
+        call_routes(self.inter_node_routes.clone(), request).await
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> TestResponse {
+        self.request(Request::get(path).body(Body::empty()).unwrap())
+            .await
+    }
+
+    pub(super) async fn post(&self, path: &str, content_type: &str, body: &str) -> TestResponse {
+        let request = Request::post(path)
+            .header("content-type", content_type)
+            .body(Body::from(body.to_owned()))
+            .unwrap();
+        self.request(request).await
+    }
+}
+
+async fn call_routes(
+    routes: impl tower::Service<Request<Body>, Response = Response, Error = Infallible>,
+    request: Request<Body>,
+) -> TestResponse {
+    let response = routes.oneshot(request).await.unwrap();
+    let (parts, body) = response.into_parts();
+    let bytes = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+    TestResponse {
+        status: parts.status,
+        headers: parts.headers,
+        text: String::from_utf8(bytes.to_vec()).unwrap(),
+    }
+}

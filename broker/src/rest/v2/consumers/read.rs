@@ -1,0 +1,375 @@
+//! [`ConsumerPoll`]: collects a consumer's next records from the leaders of its partitions.
+//!
+//! A poll first reads the available records, partition by partition. If there are not enough, it
+//! waits on all partitions concurrently. The consumer's position never advances past a visible
+//! record that was not delivered.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::stream::{self, FuturesUnordered};
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::time::Instant;
+use trimaran_api::ApiError;
+use trimaran_api::replica::Isolation;
+use trimaran_data_plane::byte_budget::ByteShare;
+use trimaran_types::limits::READ_BYTES_MAX;
+use trimaran_types::{KafkaError, Offset, TopicIdPartition};
+
+use super::start_offsets;
+use crate::coordinators::groups::{
+    ConsumerName, CoordinationError, CoordinatorHandle, PositionAdvance, ReadPlan, ReadPosition,
+    ReaderId,
+};
+use crate::rest::Caller;
+use crate::rest::app::App;
+use crate::rest::content_type::EmbeddedFormat;
+use crate::rest::group_forwarding::GroupHttpError;
+use crate::rest::response_body::reserve_response;
+use crate::rest::v2::records::{PartitionReader, ReadLimits, RecordPage, append_json_array};
+
+/// Maximum number of concurrent partition reads while collecting the available records.
+const READ_CONCURRENCY: usize = 8;
+/// Minimum size of a read from one partition, in bytes.
+const PARTITION_BYTES_MIN: usize = 256 * 1024;
+/// Backoff before partitions that cannot be read at the moment are retried.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// How long a partition that does not respond, for example on a hung disk, may delay the records of the others.
+const STALL_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long after its deadline a request that has no records yet still waits for such a partition.
+const DEADLINE_GRACE: Duration = Duration::from_secs(5);
+
+/// One poll for a consumer's records.
+pub(super) struct ConsumerPoll<'a> {
+    pub(super) app: &'a App,
+    pub(super) service: &'a Caller,
+    pub(super) coordinator: &'a CoordinatorHandle,
+    pub(super) name: ConsumerName,
+    pub(super) reader: ReaderId,
+    pub(super) format: EmbeddedFormat,
+    /// Whether to encode records in the v1 format.
+    pub(super) is_v1: bool,
+    /// The consumer's isolation level.
+    pub(super) isolation: Isolation,
+    /// Soft limit on the size of the response, in bytes.
+    pub(super) bytes_max: usize,
+    /// The poll waits for this many bytes, until the deadline.
+    pub(super) bytes_min: u64,
+    pub(super) deadline: Instant,
+}
+
+/// The records that a poll has collected so far.
+#[derive(Default)]
+struct CollectedRecords {
+    /// One JSON array per partition read, in read order.
+    pages: Vec<(TopicIdPartition, Vec<u8>)>,
+    advance: BTreeMap<TopicIdPartition, PositionAdvance>,
+    bytes: usize,
+    /// The first non-retriable error of a partition read.
+    error: Option<ApiError>,
+}
+
+/// The result of reading one partition: its id, the start offset and the page.
+type PartitionRead = (TopicIdPartition, Offset, Result<RecordPage, ApiError>);
+
+impl ConsumerPoll<'_> {
+    /// Returns a JSON array of records and its share of the response budget. The array is empty if
+    /// no record arrived before the deadline.
+    pub(super) async fn next_records(
+        &self,
+        mut plan: ReadPlan,
+    ) -> Result<(Vec<u8>, ByteShare), GroupHttpError> {
+        let poll_lock = std::sync::Arc::clone(&plan.poll_lock);
+        let uncontended = poll_lock.try_lock();
+        let is_plan_current = uncontended.is_ok();
+        let _guard = match uncontended {
+            Ok(guard) => guard,
+            Err(_) => match tokio::time::timeout_at(self.deadline, poll_lock.lock()).await {
+                Ok(guard) => guard,
+                Err(_) => return Ok((b"[]".to_vec(), self.app.response_budget.share())),
+            },
+        };
+        if !is_plan_current {
+            // The request that held `poll_lock` may have moved the positions.
+            plan = self.next_plan().await?;
+        }
+        loop {
+            if plan
+                .positions
+                .iter()
+                .any(|position| position.next_offset.is_none())
+            {
+                start_offsets::initialise_positions(self.service, self.coordinator, &self.name)
+                    .await?;
+                plan = self.next_plan().await?;
+            }
+            let collected = self.collect_records(&mut plan).await;
+            let is_expired = Instant::now() >= self.deadline;
+            let error = collected.error.clone();
+            let (json, share) = self.deliver(collected).await?;
+            if json.len() > b"[]".len() {
+                return Ok((json, share));
+            }
+            if is_expired && error.is_none() {
+                let name = self.name.clone();
+                let keep_alive = self.coordinator.call(move |shard| shard.keep_alive(&name));
+                keep_alive.await?;
+                return Ok((json, share));
+            }
+            if let Some(error) = error {
+                self.reset_out_of_range(error).await?;
+            }
+            plan = self.next_plan().await?;
+        }
+    }
+
+    /// Requests the plan for the next read from the coordinator.
+    pub(super) async fn next_plan(&self) -> Result<ReadPlan, GroupHttpError> {
+        let (name, reader) = (self.name.clone(), self.reader.clone());
+        Ok(self
+            .coordinator
+            .call(move |shard| shard.continue_read(&name, &reader))
+            .await?)
+    }
+
+    /// Reads until there is enough data, the deadline passes, or the plan changes.
+    async fn collect_records(&self, plan: &mut ReadPlan) -> CollectedRecords {
+        let mut collected = CollectedRecords::default();
+        let image = self.service.image();
+        // Skip partitions without a leader, because waiting for one would delay all the others.
+        let has_leader = |position: &&ReadPosition| {
+            image
+                .partition(position.id)
+                .is_some_and(|state| state.leader.is_some())
+        };
+        let readable = plan.positions.iter().filter(has_leader);
+        let mut positions: Vec<(ReadPosition, Offset)> = readable
+            .filter_map(|position| Some((position.clone(), position.next_offset?)))
+            .collect();
+        // Start at a random partition, so that none is starved.
+        let first = rand::random_range(0..positions.len().max(1));
+        positions.rotate_left(first);
+        self.read_available(&positions, &mut collected).await;
+        while !collected.is_enough(self) && Instant::now() < self.deadline {
+            for (position, next) in &mut positions {
+                if let Some(advance) = collected.advance.get(&position.id) {
+                    *next = advance.next_offset;
+                }
+            }
+            let changed = plan.changes.changed();
+            tokio::select! {
+                () = self.wait_for_records(&positions, &mut collected) => {}
+                _ = changed => break,
+            }
+        }
+        collected
+    }
+
+    /// Takes the records that are already there, until there are enough or the remaining reads stall.
+    async fn read_available(
+        &self,
+        positions: &[(ReadPosition, Offset)],
+        collected: &mut CollectedRecords,
+    ) {
+        let reads = self.partition_reads(positions, Duration::ZERO);
+        let mut reads = stream::iter(reads).buffer_unordered(READ_CONCURRENCY);
+        loop {
+            // Before the deadline, `wait_for_records` retries stalled reads. After the deadline nothing
+            // retries them, so a poll that has no records yet waits longer here.
+            let mut give_up_at = Instant::now() + STALL_TIMEOUT;
+            if collected.bytes == 0 && give_up_at >= self.deadline {
+                give_up_at = give_up_at.max(self.deadline + DEADLINE_GRACE);
+            }
+            let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await
+            else {
+                return;
+            };
+            collected.add_page(partition_read, self.bytes_max);
+            if collected.bytes >= self.bytes_max {
+                return;
+            }
+        }
+    }
+
+    /// Waits for the next record in any partition, and also collects all other reads that have
+    /// completed by then.
+    async fn wait_for_records(
+        &self,
+        positions: &[(ReadPosition, Offset)],
+        collected: &mut CollectedRecords,
+    ) {
+        let wait = self.deadline.saturating_duration_since(Instant::now());
+        let mut reads: FuturesUnordered<_> =
+            self.partition_reads(positions, wait).into_iter().collect();
+        let before = collected.advance.clone();
+        let give_up_at = self.deadline + DEADLINE_GRACE;
+        while let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await
+        {
+            collected.add_page(partition_read, self.bytes_max);
+            if collected.advance != before {
+                break;
+            }
+        }
+        while let Some(Some(partition_read)) = reads.next().now_or_never() {
+            collected.add_page(partition_read, self.bytes_max);
+        }
+        if collected.advance == before {
+            // There were no records or no reachable leader, so back off before the next attempt.
+            tokio::time::sleep_until(self.deadline.min(Instant::now() + RETRY_BACKOFF)).await;
+        }
+    }
+
+    /// Returns one read future per partition, none of them started.
+    fn partition_reads(
+        &self,
+        positions: &[(ReadPosition, Offset)],
+        wait: Duration,
+    ) -> Vec<impl Future<Output = PartitionRead>> {
+        let read = |(position, next): &(ReadPosition, Offset)| {
+            self.read_partition(position.clone(), *next, positions.len(), wait)
+        };
+        positions.iter().map(read).collect()
+    }
+
+    async fn read_partition(
+        &self,
+        position: ReadPosition,
+        from: Offset,
+        partition_count: usize,
+        wait: Duration,
+    ) -> PartitionRead {
+        let mut reader = PartitionReader::for_partition(
+            self.app,
+            self.service,
+            position.topic,
+            position.id,
+            self.format,
+        )
+        .with_isolation(self.isolation);
+        reader.is_v1 = self.is_v1;
+        let share = self.bytes_max / partition_count.clamp(1, READ_CONCURRENCY);
+        let limits = ReadLimits {
+            read_bytes_max: share.clamp(PARTITION_BYTES_MIN, READ_BYTES_MAX),
+            bytes_max: self.bytes_max,
+            records_max: usize::MAX,
+            wait,
+        };
+        (position.id, from, reader.read_page(from, &limits).await)
+    }
+
+    /// Advances the consumer's position, and returns the records of the partitions for which the
+    /// coordinator accepts the advance.
+    ///
+    /// # Errors
+    /// Also fails if the response budget is exhausted. The position then stays unchanged, because
+    /// the consumer's next poll marks all records before its position as processed.
+    async fn deliver(
+        &self,
+        collected: CollectedRecords,
+    ) -> Result<(Vec<u8>, ByteShare), GroupHttpError> {
+        let mut json = b"[]".to_vec();
+        let bytes = collected.pages.iter().map(|(_, page)| page.len()).sum();
+        let share = reserve_response(&self.app.response_budget, bytes)?;
+        if collected.advance.is_empty() {
+            return Ok((json, share));
+        }
+        let advance: Vec<PositionAdvance> = collected.advance.into_values().collect();
+        let ids: Vec<_> = advance.iter().map(|advance| advance.id).collect();
+        let accepted: BTreeMap<_, _> = ids.into_iter().zip(self.advance(advance).await?).collect();
+        for (id, page) in collected.pages {
+            if accepted.get(&id) == Some(&true) {
+                append_json_array(&mut json, &page);
+            }
+        }
+        Ok((json, share))
+    }
+
+    /// Advances the positions. After a timeout the coordinator may still do so, although the client receives an
+    /// error instead of the records, so the read is then undone.
+    async fn advance(&self, moved: Vec<PositionAdvance>) -> Result<Vec<bool>, CoordinationError> {
+        let (name, reader) = (self.name.clone(), self.reader.clone());
+        let advanced = self
+            .coordinator
+            .call_cancellable(move |shard| shard.advance(&name, &reader, &moved))
+            .await;
+        if matches!(advanced, Err(CoordinationError::TimedOut { .. })) {
+            let (name, reader) = (self.name.clone(), self.reader.clone());
+            let abandoned = self
+                .coordinator
+                .call(move |shard| shard.abandon_read(&name, &reader));
+            // A queued job runs before the client's next request, even if this call times out as well.
+            let _ = abandoned.await;
+        }
+        advanced
+    }
+
+    /// Resets the position in each partition whose offset is out of range. Any other error is
+    /// returned to the client.
+    async fn reset_out_of_range(&self, error: ApiError) -> Result<(), GroupHttpError> {
+        if error.body.kafka_error != Some(KafkaError::OffsetOutOfRange) {
+            return Err(error.into());
+        }
+        let name = self.name.clone();
+        let plan = self.next_plan().await?;
+        let positions = plan
+            .positions
+            .into_iter()
+            .filter_map(|position| Some((position.id, position.next_offset?)));
+        for (id, next) in positions {
+            let bounds = self.service.router().offsets(id, None).await?;
+            if next < bounds.log_start || next > bounds.high_watermark {
+                tracing::info!(partition = %id, offset = %next, "a consumer's offset is out of range; resetting its position");
+                let name = name.clone();
+                let reset = self
+                    .coordinator
+                    .call(move |shard| shard.reset_out_of_range_position(&name, id, next));
+                reset.await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl CollectedRecords {
+    fn is_enough(&self, poll: &ConsumerPoll<'_>) -> bool {
+        let bytes = u64::try_from(self.bytes).unwrap_or(u64::MAX);
+        self.error.is_some() || bytes >= poll.bytes_min || self.bytes >= poll.bytes_max
+    }
+
+    /// Adds the page of one partition, unless it would make the response too large.
+    fn add_page(&mut self, (id, from, page): PartitionRead, bytes_max: usize) {
+        let page = match page {
+            Ok(page) => page,
+            Err(error) if error.body.retriable => {
+                tracing::debug!(partition = %id, %error, "a consumer's partition is temporarily unreadable");
+                return;
+            }
+            Err(error) => {
+                self.error.get_or_insert(error);
+                return;
+            }
+        };
+        if page.count == 0 {
+            // Markers and batches emptied by compaction contain no visible records; skip them.
+            if let Some(end) = page.end.filter(|end| *end > from) {
+                self.record_advance(id, from, end);
+            }
+            return;
+        }
+        if self.bytes > 0 && self.bytes + page.json.len() > bytes_max {
+            return;
+        }
+        self.bytes += page.json.len();
+        self.record_advance(id, from, page.next);
+        self.pages.push((id, page.json));
+    }
+
+    fn record_advance(&mut self, id: TopicIdPartition, from: Offset, next: Offset) {
+        let advance = self.advance.entry(id).or_insert(PositionAdvance {
+            id,
+            from,
+            next_offset: next,
+        });
+        advance.next_offset = next;
+    }
+}

@@ -1,0 +1,144 @@
+//! Extractors and helpers shared by the consumer handlers: the consumer's name, optional bodies and
+//! responses.
+
+use std::sync::Arc;
+
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use trimaran_api::ApiError;
+use trimaran_coordinator::{GroupId, MemberId};
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
+
+use crate::coordinators::groups::{ConsumerName, CoordinatorHandle};
+use crate::rest::admin::json_bytes;
+use crate::rest::app::App;
+use crate::rest::content_type::V2;
+use crate::rest::group_forwarding::{GroupHttpError, LocalCoordinator};
+use crate::rest::path_params::PathParams;
+use crate::rest::{HttpError, json_error, request_body};
+
+/// Parses a group id from a path.
+pub(in crate::rest) fn group_id(text: &str) -> Result<GroupId, ApiError> {
+    GroupId::new(text)
+        .map_err(|invalid| ApiError::kafka(KafkaError::InvalidGroupId, invalid.to_string()))
+}
+
+/// Validates a group id and an instance name from a path or a body.
+pub(super) fn consumer_name(group: &str, instance: &str) -> Result<ConsumerName, ApiError> {
+    let checked = MemberId::new(instance);
+    checked.map_err(|invalid| ApiError::new(422, invalid.to_string()))?;
+    Ok(ConsumerName {
+        group: group_id(group)?,
+        instance: instance.to_owned(),
+    })
+}
+
+/// Extracts the consumer that the path names, and its group's coordinator.
+#[derive(Debug)]
+pub(in crate::rest) struct ConsumerPath {
+    pub(super) coordinator: CoordinatorHandle,
+    pub(super) name: ConsumerName,
+}
+
+impl FromRequestParts<Arc<App>> for ConsumerPath {
+    type Rejection = GroupHttpError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, GroupHttpError> {
+        let LocalCoordinator(coordinator) =
+            LocalCoordinator::from_request_parts(parts, app).await?;
+        let path = PathParams::from_request_parts(parts, app).await;
+        let path = path.map_err(|HttpError(error)| error)?;
+        let name = consumer_name(path.at(0), path.at(1))?;
+        Ok(Self { coordinator, name })
+    }
+}
+
+/// An optional JSON body. A missing body is equivalent to an empty object.
+#[derive(Debug)]
+pub(in crate::rest) struct OptionalBody<T>(pub(super) T);
+
+impl<T: DeserializeOwned + Default + Send> FromRequest<Arc<App>> for OptionalBody<T> {
+    type Rejection = HttpError;
+
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
+        let RawBody(body) = RawBody::from_request(request, app).await?;
+        Ok(Self(parse(&body)?))
+    }
+}
+
+/// A body that the handler parses itself.
+#[derive(Debug)]
+pub(in crate::rest) struct RawBody(pub(super) Bytes);
+
+impl FromRequest<Arc<App>> for RawBody {
+    type Rejection = HttpError;
+
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
+        let (parts, body) = request.into_parts();
+        let body = request_body::read(&app.body_budget, &parts.headers, body).await?;
+        Ok(Self(body.bytes))
+    }
+}
+
+/// Parses an optional JSON object.
+pub(super) fn parse<T: DeserializeOwned + Default>(body: &[u8]) -> Result<T, ApiError> {
+    if matches!(body.trim_ascii(), b"" | b"null") {
+        return Ok(T::default());
+    }
+    // Reject arrays, which serde would otherwise accept as the struct's fields in order, or as no
+    // fields if empty.
+    if body.trim_ascii_start().starts_with(b"[") {
+        let message = "invalid request body: expected an object, not an array";
+        return Err(ApiError::new(400, message));
+    }
+    serde_json::from_slice(body).map_err(|error| match json_error::unknown_field(&error) {
+        Some(field) => ApiError::new(422, format!("Unrecognized field: {field}")),
+        None => json_error::invalid_json(&error),
+    })
+}
+
+/// Builds a 200 response with the v2 media type.
+pub(super) fn json<T: Serialize>(value: &T) -> Result<Response, ApiError> {
+    Ok((StatusCode::OK, [(CONTENT_TYPE, V2)], json_bytes(value)?).into_response())
+}
+
+/// Builds a 204 response.
+pub(super) fn no_content() -> Response {
+    StatusCode::NO_CONTENT.into_response()
+}
+
+/// Resolves a topic name and partition index to a partition id.
+///
+/// # Errors
+/// Returns 40403 if the topic does not exist, and 40402 if the partition does not.
+pub(in crate::rest) fn partition_id(
+    image: &MetadataImage,
+    partition: &TopicPartition,
+) -> Result<TopicIdPartition, ApiError> {
+    let not_found = |code, message: String| {
+        let mut error = ApiError::new(code, message);
+        error.body.kafka_error = Some(KafkaError::UnknownTopicOrPartition);
+        error
+    };
+    let TopicPartition { topic, partition } = partition;
+    let Some(topic_image) = image.topics.by_name(topic) else {
+        return Err(not_found(40403, format!("topic {topic} does not exist")));
+    };
+    if topic_image.partition(*partition).is_none() {
+        return Err(not_found(
+            40402,
+            format!("topic {topic} has no partition {partition}"),
+        ));
+    }
+    Ok(TopicIdPartition {
+        topic_id: topic_image.topic_id,
+        partition: *partition,
+    })
+}

@@ -1,0 +1,21 @@
+//! The v2 REST API (Confluent's REST Proxy API v2), plus the stateless reads of Redpanda's HTTP
+//! Proxy.
+
+mod aborted_batches;
+pub(in crate::rest) mod consumers;
+mod messages;
+mod metadata;
+mod number_text;
+mod offsets;
+mod produce;
+mod produce_body;
+mod produce_response;
+mod record_json;
+mod records;
+mod time_query;
+
+pub(super) use messages::messages;
+pub(super) use metadata::{brokers, partition, partitions, topic, topics};
+pub(super) use offsets::offsets;
+pub(super) use produce::{produce, produce_to_partition, produce_to_topic, required_acks};
+pub(super) use records::records;

@@ -1,0 +1,74 @@
+//! Handles a record stream that has an idempotency key. The body is read completely and then sent
+//! as one chunk, so that the same body always produces the same batches.
+
+use axum::body::Body;
+use axum::http::HeaderMap;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use bytes::Bytes;
+use tokio::time::Instant;
+use trimaran_api::ApiError;
+use trimaran_types::limits::REQUEST_RECORDS_MAX;
+
+use super::chunk::{Chunk, ChunkContext};
+use super::receipt::push;
+use super::splitter::Splitter;
+use super::stream::{empty_body, split_error_to_api_error};
+use crate::ops::records::produce::RequestKey;
+use crate::rest::app::App;
+use crate::rest::idempotency_key::replayed_header;
+use crate::rest::{Caller, HttpResult, request_body};
+
+/// Sends all records, and responds once each has a receipt. A body that is not a valid record
+/// stream is rejected as a whole.
+pub(super) async fn send_buffered(
+    (app, service): (&App, &Caller),
+    context: ChunkContext,
+    key: &[u8],
+    (headers, body): (&HeaderMap, Body),
+) -> HttpResult {
+    let bytes_max = request_body::produce_limit(service, &context.topic, headers).await;
+    let body = request_body::read_up_to(bytes_max, &app.body_budget, headers, body).await?;
+    // The timeout starts here, so the time that the client took to send the body does not count.
+    let deadline = Instant::now() + service.request_timeout();
+    let context = ChunkContext {
+        key: Some(RequestKey::new(key, &body.bytes)),
+        ..context
+    };
+    let objects = split_objects(&body.bytes)?;
+    let mut chunk = Chunk::prepare(service, &context, &objects);
+    if let Some(error) = chunk.fatal_error.take() {
+        return Err(error.into());
+    }
+    let (records, bytes) = chunk.record_and_byte_counts();
+    let (receipts, is_replayed) = chunk.send_each(service, &context, deadline).await;
+    let mut out = Vec::with_capacity(objects.len().saturating_mul(200));
+    for receipt in receipts {
+        push(&mut out, receipt);
+    }
+    // Release the body's budget share only now, because it also covered the batches.
+    drop(body);
+    app.metrics.produced(records, bytes);
+    let content_type = [(CONTENT_TYPE, "application/json")];
+    Ok((content_type, replayed_header(is_replayed), out).into_response())
+}
+
+fn split_objects(body: &[u8]) -> Result<Vec<Bytes>, ApiError> {
+    let mut splitter = Splitter::new(body.len());
+    splitter.push(body);
+    let mut objects = Vec::new();
+    while let Some(object) = splitter.next().map_err(split_error_to_api_error)? {
+        if objects.len() == REQUEST_RECORDS_MAX {
+            let message = format!(
+                "a request with an Idempotency-Key may have at most {REQUEST_RECORDS_MAX} records"
+            );
+            return Err(ApiError::new(413, message));
+        }
+        objects.push(object);
+    }
+    splitter.finish().map_err(split_error_to_api_error)?;
+    if objects.is_empty() {
+        return Err(empty_body());
+    }
+    Ok(objects)
+}

@@ -1,0 +1,20 @@
+//! The produce endpoints of Confluent's REST API v3.
+//! `POST /v3/clusters/{cluster}/topics/{topic}/records` receives a stream of records and
+//! concurrently returns a stream of receipts on the same connection. `records:batch` uses one
+//! complete request and response instead.
+
+mod batch;
+mod batch_body;
+mod chunk;
+mod keyed;
+mod open;
+mod receipt;
+mod record;
+mod splitter;
+mod stream;
+
+pub(in crate::rest) use batch::batch;
+pub(in crate::rest) use open::open;
+
+#[cfg(test)]
+mod splitter_test;

@@ -1,0 +1,106 @@
+//! Opens a produce stream: validates the request, then connects its body and the response to the
+//! stream's task.
+
+use std::sync::Arc;
+
+use axum::body::{Body, HttpBody as _};
+use axum::http::HeaderMap;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use futures_util::StreamExt as _;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+use trimaran_api::ApiError;
+use trimaran_types::TopicName;
+
+use super::chunk::ChunkContext;
+use super::keyed;
+use super::receipt::ReceiptBuilder;
+use super::stream::{ProduceStream, empty_body};
+use crate::rest::idempotency_key::idempotency_key;
+use crate::rest::request_body::{check_content_encoding, declared_bytes, discard};
+use crate::rest::text_body::TextBody;
+use crate::rest::topic_lookup::{self, UNKNOWN_TOPIC_ON_PRODUCE};
+use crate::rest::v2::required_acks;
+use crate::rest::v3::cluster_request::ClusterRequest;
+use crate::rest::v3::strict_body::check_content_type;
+use crate::rest::{Caller, HttpResult};
+
+/// Maximum number of receipt chunks that are buffered for the client.
+const UNREAD_MAX: usize = 8;
+
+/// Responds immediately, with a body that delivers receipts as the records arrive.
+pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
+    let name = request.topic();
+    let ClusterRequest {
+        app,
+        service,
+        headers,
+        body,
+        ..
+    } = request;
+    let is_empty = body.is_end_stream() || declared_bytes(&headers) == Some(0);
+    let (context, permit) = match validate_and_admit(&service, name, &headers, is_empty).await {
+        Ok(validated) => validated,
+        Err(error) => {
+            // The client may still be sending, and would miss the error if the connection closed
+            // now.
+            discard(body);
+            return Err(error.into());
+        }
+    };
+    if let Some(key) = idempotency_key(&headers)? {
+        return keyed::send_buffered((&app, &service), context, key, (&headers, body)).await;
+    }
+    let body = Body::new(TextBody::new(&headers, body)?);
+    let (receipts, receipt_receiver) = mpsc::channel(UNREAD_MAX);
+    let stream = ProduceStream {
+        service: Arc::clone(&service),
+        metrics: Arc::clone(&app.metrics),
+        budget: Arc::clone(&app.body_budget),
+        context: Arc::new(context),
+        receipts,
+    };
+    tokio::spawn(async move {
+        stream.run(body).await;
+        drop(permit);
+    });
+    let body = ReceiverStream::new(receipt_receiver).map(Ok::<_, std::convert::Infallible>);
+    let content_type = [(CONTENT_TYPE, "application/json")];
+    Ok((content_type, Body::from_stream(body)).into_response())
+}
+
+/// Performs the checks that do not need the body, and acquires a stream permit unless the request
+/// has an idempotency key.
+async fn validate_and_admit(
+    service: &Caller,
+    name: Result<TopicName, ApiError>,
+    headers: &HeaderMap,
+    is_empty: bool,
+) -> Result<(ChunkContext, Option<OwnedSemaphorePermit>), ApiError> {
+    let name = name?;
+    check_content_type(headers)?;
+    check_content_encoding(headers)?;
+    let acks = required_acks(headers)?;
+    let is_stream = idempotency_key(headers)?.is_none();
+    if is_empty {
+        return Err(empty_body());
+    }
+    let resolved = topic_lookup::resolve_topic(service, &name, UNKNOWN_TOPIC_ON_PRODUCE).await?;
+    let context = ChunkContext {
+        topic_id: resolved.topic().topic_id,
+        topic: name.clone(),
+        acks,
+        receipts: ReceiptBuilder {
+            cluster_id: service.cluster_id(),
+            topic: name,
+        },
+        key: None,
+    };
+    let permit = is_stream.then(|| Arc::clone(&service.streams).try_acquire_owned());
+    let permit = permit.transpose().map_err(|_| {
+        let message = "too many streams of records are open on this broker; try again in a moment";
+        ApiError::throttled(message)
+    })?;
+    Ok((context, permit))
+}

@@ -1,0 +1,289 @@
+//! [`BrokerConfig`]: the broker's configuration. Settings that have a Kafka equivalent use Kafka's name.
+//!
+//! Unknown keys and out-of-range values are rejected. Times are in milliseconds in the file and are
+//! a [`Duration`] here.
+
+mod addresses;
+mod checked;
+mod groups;
+mod kafka;
+mod log_cleaner;
+mod log_scrub;
+mod logs;
+mod transactions;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use trimaran_config::{ConfigError, Settings};
+use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig, ReplicationConfig};
+use trimaran_types::BrokerId;
+
+pub use addresses::ListenersConfig;
+
+use crate::cluster::session::SessionConfig;
+use crate::coordinators::groups::GroupsConfig;
+use crate::coordinators::transactions::TransactionsConfig;
+use crate::ops::{RequestsConfig, TopicDefaults};
+use crate::rest::RestCompat;
+pub use logs::LogsConfig;
+
+/// The configuration of a broker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BrokerConfig {
+    /// `node.id`: unique among the brokers of the cluster.
+    pub broker_id: BrokerId,
+    /// `broker.rack`: the failure domain, for the placement of replicas.
+    pub rack: Option<String>,
+    /// The log directories and their maintenance.
+    pub logs: LogsConfig,
+    /// `controller.quorum.bootstrap.servers`: at least one controller address, as `host:port`.
+    pub controllers: Vec<String>,
+    /// The listeners and their advertised addresses.
+    pub listeners: ListenersConfig,
+    /// The session with the controllers.
+    pub session: SessionConfig,
+    /// The replication of partitions.
+    pub replication: ReplicationConfig,
+    /// The limits on client requests.
+    pub requests: RequestsConfig,
+    /// `rest.compat`: the proxy that the v2 API imitates unless a request selects one; default
+    /// `confluent`.
+    pub rest_compat: RestCompat,
+    /// `num.network.threads`: the threads that serve connections and own partitions. The default is
+    /// half of the processors, and at least 1. Syncs run on separate threads.
+    pub network_threads: usize,
+    /// The defaults for new topics.
+    pub topics: TopicDefaults,
+    /// The group coordinator.
+    pub groups: GroupsConfig,
+    /// The transaction coordinator.
+    pub transactions: TransactionsConfig,
+    /// Log compaction.
+    pub log_cleaner: LogCleanerConfig,
+    /// The background check of logs for corruption.
+    pub log_scrub: LogScrubConfig,
+    /// The level and format of the process log.
+    pub logging: LoggingConfig,
+    /// The settings given explicitly in the file or on the command line, by name, with values
+    /// stripped of unit suffixes.
+    pub explicit_settings: BTreeMap<String, String>,
+    /// The default value of each setting on this machine, by name.
+    pub defaults: BTreeMap<String, String>,
+}
+
+/// The level and format of the process log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LoggingConfig {
+    /// `logging.level`: `error`, `warn`, `info`, `debug`, or a filter such as
+    /// `info,trimaran_broker=debug`; default `info`.
+    pub level: String,
+    /// `logging.format`: `text` (default) or `json`.
+    pub format: LogFormat,
+}
+
+/// The format of a log line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogFormat {
+    /// Human-readable text.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+impl std::fmt::Display for LogFormat {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Text => "text",
+            Self::Json => "json",
+        })
+    }
+}
+
+impl std::str::FromStr for LogFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "text" => Ok(Self::Text),
+            "json" => Ok(Self::Json),
+            _ => Err("expected 'text' or 'json'".to_owned()),
+        }
+    }
+}
+
+impl BrokerConfig {
+    /// Reads the file at `path`. The key-value pairs in `overrides` take precedence over it.
+    ///
+    /// # Errors
+    /// Returns the first invalid setting.
+    pub fn load(path: &Path, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
+        Self::from_settings(Settings::load(path, overrides)?)
+    }
+
+    /// Parses and validates untyped settings.
+    ///
+    /// # Errors
+    /// Returns the first invalid setting or unknown key.
+    pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
+        kafka::translate(&mut settings)?;
+        let request_timeout =
+            duration_setting(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
+        let mut config = Self {
+            broker_id: BrokerId(settings.required("node.id", "set it to this broker's unique id")?),
+            rack: settings.optional("broker.rack")?,
+            logs: LogsConfig::from_settings(&settings)?,
+            controllers: addresses::controllers(&settings)?,
+            listeners: ListenersConfig::from_settings(&settings)?,
+            session: session_config(&settings)?,
+            replication: replication_config(&settings)?,
+            requests: RequestsConfig {
+                timeout: request_timeout,
+                body_bytes_max: request_bytes_max(&settings)?,
+                response_bytes_max: settings.limit(
+                    "queued.max.response.bytes",
+                    256 * MIB,
+                    32 * MIB,
+                    64 * 1024 * MIB,
+                )?,
+            },
+            rest_compat: settings.or("rest.compat", RestCompat::default())?,
+            network_threads: settings.bounded(
+                "num.network.threads",
+                network_threads_default(),
+                1,
+                NETWORK_THREADS_MAX,
+            )?,
+            topics: TopicDefaults {
+                partitions: settings.bounded("num.partitions", 1, 1, 10_000)?,
+                replication_factor: checked::replication_factor(
+                    &settings,
+                    "default.replication.factor",
+                )?,
+                auto_create: settings.or("auto.create.topics.enable", true)?,
+                delete_enabled: settings.or("delete.topic.enable", true)?,
+            },
+            groups: groups::from_settings(&settings, request_timeout)?,
+            transactions: transactions::from_settings(&settings, request_timeout)?,
+            log_cleaner: log_cleaner::from_settings(&settings)?,
+            log_scrub: log_scrub::from_settings(&settings)?,
+            logging: LoggingConfig {
+                level: checked::log_level(&settings)?,
+                format: settings.or("logging.format", LogFormat::Text)?,
+            },
+            explicit_settings: BTreeMap::new(),
+            defaults: settings.defaults(),
+        };
+        config.explicit_settings = settings.finish()?;
+        if config.logs.is_retention_unlimited {
+            // Topics inherit the value under this name, whichever unit the file uses.
+            let retention = config
+                .explicit_settings
+                .entry("log.retention.ms".to_owned());
+            retention.or_insert_with(|| "-1".to_owned());
+        }
+        Ok(config)
+    }
+}
+
+const NETWORK_THREADS_MAX: usize = 1_024;
+
+/// Returns half of the processors. The other half is left for syncs, kernel networking and other
+/// processes.
+fn network_threads_default() -> usize {
+    let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    (processors / 2).clamp(1, NETWORK_THREADS_MAX)
+}
+
+const MIB: usize = 1024 * 1024;
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+/// Ten years: the upper bound of times that Kafka lets an operator set to "never".
+const NEVER_MS: u64 = 10 * 365 * DAY_MS;
+
+/// Parses `queued.max.request.bytes`. In Kafka, -1 and 0 mean unlimited; here they select the
+/// largest budget.
+fn request_bytes_max(settings: &Settings) -> Result<usize, ConfigError> {
+    let (key, largest) = ("queued.max.request.bytes", 64 * 1024 * MIB);
+    match settings.limit(key, 256 * MIB, 16 * MIB, largest) {
+        Err(_) if matches!(settings.peek(key), Some("-1" | "0")) => Ok(largest),
+        result => result,
+    }
+}
+
+fn duration_setting(
+    settings: &Settings,
+    key: &str,
+    default: u64,
+    min: u64,
+    max: u64,
+) -> Result<Duration, ConfigError> {
+    settings
+        .limit(key, default, min, max)
+        .map(Duration::from_millis)
+}
+
+fn replication_config(settings: &Settings) -> Result<ReplicationConfig, ConfigError> {
+    Ok(ReplicationConfig {
+        lag_time_max: duration_setting(settings, "replica.lag.time.max.ms", 20_000, 100, NEVER_MS)?,
+        lag_bytes_max: settings.limit(
+            "replica.lag.bytes.max",
+            16 * MIB as u64,
+            64 * 1024,
+            64 * 1024 * MIB as u64,
+        )?,
+        fetch_wait_max: duration_setting(settings, "replica.fetch.wait.max.ms", 500, 1, 60_000)?,
+        append_bytes_max: settings.limit(
+            "queued.append.max.bytes",
+            64 * MIB,
+            16 * MIB,
+            64 * 1024 * MIB,
+        )?,
+    })
+}
+
+fn session_config(settings: &Settings) -> Result<SessionConfig, ConfigError> {
+    let session = SessionConfig {
+        heartbeat_interval: duration_setting(
+            settings,
+            "broker.heartbeat.interval.ms",
+            250,
+            10,
+            60_000,
+        )?,
+        session_timeout: duration_setting(
+            settings,
+            "broker.session.timeout.ms",
+            9_000,
+            100,
+            600_000,
+        )?,
+        registration_timeout: duration_setting(
+            settings,
+            "initial.broker.registration.timeout.ms",
+            60_000,
+            100,
+            NEVER_MS,
+        )?,
+        shutdown_timeout: duration_setting(
+            settings,
+            "controlled.shutdown.timeout.ms",
+            30_000,
+            0,
+            600_000,
+        )?,
+    };
+    if session.heartbeat_interval * 2 > session.session_timeout {
+        return Err(ConfigError::Value {
+            key: "broker.heartbeat.interval.ms".to_owned(),
+            value: session.heartbeat_interval.as_millis().to_string(),
+            cause: "must be at most half of broker.session.timeout.ms, or one late heartbeat \
+                    fences the broker"
+                .to_owned(),
+        });
+    }
+    Ok(session)
+}
+
+#[cfg(test)]
+mod config_test;

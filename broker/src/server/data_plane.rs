@@ -1,0 +1,263 @@
+//! Starts the data plane: opens the logs, applies the replica assignments and spawns the background
+//! tasks.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use trimaran_api::client::Controllers;
+use trimaran_data_plane::assignments::Assignments;
+use trimaran_data_plane::context::BrokerContext;
+use trimaran_data_plane::fetcher::Fetchers;
+use trimaran_data_plane::isr_changes::IsrWorker;
+use trimaran_data_plane::log_cleaner::LogCleaner;
+use trimaran_data_plane::log_retention::LogRetention;
+use trimaran_data_plane::log_scrub::LogScrub;
+use trimaran_data_plane::partition::LogDefaults;
+use trimaran_data_plane::replicas::{DataDirs, OpenProgress, Replicas};
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{BrokerEpoch, DirectoryId, TopicId};
+
+use super::Fatal;
+use super::directory::LogDirs;
+use super::membership::RegisteredBroker;
+use super::tasks::Tasks;
+use crate::cluster::session::{DamageReport, SessionState};
+use crate::ops::status::readiness::{OutOfService, Phase, Readiness};
+use crate::peer::network::NodeNetwork;
+use crate::server::config::BrokerConfig;
+
+/// The running data plane, whose parts must be stopped in order.
+#[derive(Debug)]
+pub(super) struct DataPlane {
+    pub(super) replicas: Arc<Replicas>,
+    pub(super) fetchers: Arc<Fetchers>,
+    pub(super) log_cleaner: Arc<LogCleaner>,
+    pub(super) log_scrub: Arc<LogScrub>,
+    pub(super) controllers: Arc<Controllers>,
+    pub(super) http: reqwest::Client,
+    /// Stops the tasks that change replicas.
+    pub(super) stop: CancellationToken,
+}
+
+/// Opens the logs that `image` assigns to this broker, and applies the assignments.
+pub(super) async fn open(
+    config: &BrokerConfig,
+    member: RegisteredBroker,
+    image: Arc<MetadataImage>,
+    readiness: &Arc<Readiness>,
+    tasks: &Tasks,
+) -> Result<DataPlane, Fatal> {
+    let stop = CancellationToken::new();
+    let controllers = member.controllers;
+    let context = BrokerContext {
+        broker_id: config.broker_id,
+        broker_epoch: watch_broker_epoch(&member.state, tasks, &stop),
+        network: Arc::new(NodeNetwork {
+            broker_id: config.broker_id,
+            cluster_id: member.cluster_id,
+            http: member.http.clone(),
+            controllers: Arc::clone(&controllers),
+        }),
+        image: member.image.clone(),
+        lease: member.lease.clone(),
+        replication: config.replication.clone(),
+        log_defaults: Arc::new(LogDefaults {
+            broker_id: config.broker_id,
+            log: config.logs.log_defaults(),
+        }),
+        failures: Arc::default(),
+    };
+    let LogDirs { dirs, unusable } = member.locked_dirs;
+    let dirs = DataDirs::new(dirs, unusable).map_err(|cause| Fatal::System {
+        what: "threads for the flushers",
+        cause,
+    })?;
+    let replicas = Replicas::new(context.clone(), dirs);
+    let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);
+    recover(&replicas, (&image, &removed), recovery_threads, readiness).await?;
+    member.removed.finish();
+    let probed_replicas = Arc::clone(&replicas);
+    readiness.set_replica_probe(move || OutOfService {
+        names: probed_replicas.out_of_service(),
+        reasons: probed_replicas.out_of_service_reasons(),
+        out_of_space: probed_replicas.lacking_space(),
+        retained_strays: probed_replicas.dirs().strays_kept(),
+    });
+    let probed_replicas = Arc::clone(&replicas);
+    readiness.set_dir_probe(move || probed_replicas.dir_statuses());
+    replicas.remove_deleted();
+    let fetchers = Arc::new(Fetchers::new(context.clone()));
+    let mut assignments = Assignments::new(Arc::clone(&replicas), Arc::clone(&fetchers));
+    assignments.apply(image).await;
+    report_damage(&replicas, member.damage, tasks, &stop);
+    tasks.run_forever("assignments", &stop, assignments.run(member.image.clone()));
+    tasks.run_forever("replicas", &stop, Arc::clone(&replicas).watch_replicas());
+    let probes = Arc::clone(&fetchers).probe_peers(Arc::clone(&replicas));
+    tasks.run_forever("peer probes", &stop, probes);
+    start_maintenance_tasks(config, &context, &replicas, tasks, &stop);
+    let reporting = report_failed_directories(
+        Arc::clone(&replicas),
+        member.offline_directories,
+        Arc::clone(readiness),
+    );
+    tasks.run_forever("failed directories", &stop, reporting);
+    let (log_cleaner, log_scrub) = start_threads(config, &replicas)?;
+    Ok(DataPlane {
+        replicas,
+        fetchers,
+        log_cleaner,
+        log_scrub,
+        controllers,
+        http: member.http,
+        stop,
+    })
+}
+
+/// Starts the log cleaner and the log scrub, which run on their own threads.
+fn start_threads(
+    config: &BrokerConfig,
+    replicas: &Arc<Replicas>,
+) -> Result<(Arc<LogCleaner>, Arc<LogScrub>), Fatal> {
+    let system_error = |what| move |cause| Fatal::System { what, cause };
+    let cleaner = LogCleaner::start(Arc::clone(replicas), config.log_cleaner.clone());
+    let scrub = LogScrub::start(
+        Arc::clone(replicas),
+        config.log_scrub.clone(),
+        config.logs.initial_task_delay,
+        rand::random(),
+    );
+    Ok((
+        cleaner.map_err(system_error("threads for the log cleaner"))?,
+        scrub.map_err(system_error("a thread for the log scrub"))?,
+    ))
+}
+
+/// Starts the background tasks of the logs, such as ISR changes, checkpoints and retention.
+fn start_maintenance_tasks(
+    config: &BrokerConfig,
+    context: &BrokerContext,
+    replicas: &Arc<Replicas>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) {
+    let worker = IsrWorker::new(
+        context.clone(),
+        replicas.isr_changes().clone(),
+        Arc::clone(replicas.table()),
+    );
+    tasks.run_forever("isr changes", stop, worker.run());
+    let checkpoints = Arc::clone(replicas).write_checkpoints();
+    tasks.run_forever("checkpoints", stop, checkpoints);
+    let flushed_ends = Arc::clone(replicas).sync_flushed_ends();
+    tasks.run_forever("flushed ends", stop, flushed_ends);
+    let logs = &config.logs;
+    let retention = LogRetention::new(
+        Arc::clone(replicas),
+        logs.initial_task_delay,
+        logs.retention_check_interval,
+    );
+    tasks.run_forever("log retention", stop, retention.run());
+    let directories = Arc::clone(replicas).watch_directories();
+    tasks.run_forever("log directories", stop, directories);
+    let watch = Arc::clone(replicas).watch_free_space();
+    tasks.run_forever("free space", stop, watch);
+    let writes = Arc::clone(replicas).watch_writes();
+    tasks.run_forever("written partitions", stop, writes);
+    let failures = Arc::clone(replicas).watch_failures();
+    tasks.run_forever("failures", stop, failures);
+}
+
+/// Reports failed log directories to the controllers through the heartbeats, and marks the broker
+/// as failed once all have failed.
+async fn report_failed_directories(
+    replicas: Arc<Replicas>,
+    offline: watch::Sender<Vec<DirectoryId>>,
+    readiness: Arc<Readiness>,
+) {
+    let mut failed = replicas.failed_dirs();
+    while failed.changed().await.is_ok() {
+        let failed_ids = failed.borrow_and_update().clone();
+        tracing::error!(
+            failed = ?failed_ids,
+            "these log directories are offline because a write or sync failed; their replicas \
+             are being rebuilt elsewhere. Check the disks, then restart this broker, removing \
+             any unusable directory from log.dirs"
+        );
+        if replicas.dirs().have_all_failed() {
+            let cause = "every log directory is offline: check the disks, then restart this broker";
+            readiness.set_failure(cause.to_owned());
+        }
+        offline.send_replace(failed_ids);
+    }
+    // The replicas own the sender, so this is only reached at shutdown.
+    std::future::pending::<()>().await;
+}
+
+/// Forwards the replicas' corruption reports to the heartbeats. Corruption found during start-up is
+/// forwarded immediately, so that the controllers know of it before the broker requests to be
+/// unfenced.
+fn report_damage(
+    replicas: &Replicas,
+    session_reports: watch::Sender<Arc<DamageReport>>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) {
+    let mut reports = replicas.reports();
+    session_reports.send_replace(Arc::clone(&reports.borrow_and_update()));
+    tasks.run_forever("damage reports", stop, async move {
+        while reports.changed().await.is_ok() {
+            session_reports.send_replace(Arc::clone(&reports.borrow_and_update()));
+        }
+        // The replicas were dropped, so the broker is shutting down.
+        std::future::pending::<()>().await;
+    });
+}
+
+/// Returns a watch of the current broker epoch, in the form that the data plane needs.
+fn watch_broker_epoch(
+    state: &watch::Receiver<SessionState>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) -> watch::Receiver<Option<BrokerEpoch>> {
+    let mut state = state.clone();
+    let initial_epoch = Some(state.borrow_and_update().broker_epoch);
+    let (sender, receiver) = watch::channel(initial_epoch);
+    tasks.run_forever("broker epoch", stop, async move {
+        while state.changed().await.is_ok() {
+            let epoch = Some(state.borrow_and_update().broker_epoch);
+            sender.send_if_modified(|current| std::mem::replace(current, epoch) != epoch);
+        }
+        // The session has ended, so the broker is shutting down.
+        std::future::pending::<()>().await;
+    });
+    receiver
+}
+
+async fn recover(
+    replicas: &Arc<Replicas>,
+    (image, removed): (&MetadataImage, &BTreeSet<TopicId>),
+    recovery_threads: usize,
+    readiness: &Readiness,
+) -> Result<(), Fatal> {
+    let (progress_sender, mut progress) = watch::channel(OpenProgress::default());
+    readiness.set_phase(Phase::Recovering {
+        opened: 0,
+        total: 0,
+    });
+    let opening = replicas.open_all(image, removed, recovery_threads, &progress_sender);
+    tokio::pin!(opening);
+    loop {
+        tokio::select! {
+            opened = &mut opening => {
+                opened?;
+                return Ok(());
+            }
+            Ok(()) = progress.changed() => {
+                let current = *progress.borrow_and_update();
+                readiness.set_phase(Phase::Recovering { opened: current.done, total: current.total });
+            }
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Joins the cluster: catches up with the metadata log, locks the log directories and registers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use trimaran_api::client::{Controllers, http_client};
+use trimaran_commit_log::LogDir;
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, IncarnationId};
+use uuid::Uuid;
+
+use super::Fatal;
+use super::directory::{self, LogDirs};
+use super::listeners::Addresses;
+use super::tasks::Tasks;
+use crate::cluster::controller_link::ControllerLink;
+use crate::cluster::metadata_follower::{
+    Checkpoint, FeedStatus, FollowerStart, MetadataFollower, RemovedTopics,
+};
+use crate::cluster::session::{
+    BrokerIdentity, DamageReport, Lease, Session, SessionIntent, SessionStart, SessionState,
+    register,
+};
+use crate::ops::status::readiness::{Phase, Readiness};
+use crate::server::config::BrokerConfig;
+
+/// Timeout for connecting to another node. On a healthy network, connections open immediately.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A registered broker, which stays fenced until it reports that it is ready.
+#[derive(Debug)]
+pub(super) struct RegisteredBroker {
+    pub(super) cluster_id: ClusterId,
+    pub(super) http: reqwest::Client,
+    /// The client for all requests to the controllers except the metadata feed and the session.
+    pub(super) controllers: Arc<Controllers>,
+    pub(super) locked_dirs: LogDirs,
+    pub(super) image: watch::Receiver<Arc<MetadataImage>>,
+    /// The topics that the metadata log removes while the broker catches up.
+    pub(super) removed: RemovedTopics,
+    pub(super) feed: watch::Receiver<FeedStatus>,
+    pub(super) state: watch::Receiver<SessionState>,
+    pub(super) intent: watch::Sender<SessionIntent>,
+    pub(super) lease: watch::Receiver<Option<Lease>>,
+    pub(super) offline_directories: watch::Sender<Vec<DirectoryId>>,
+    /// The per-replica status that the heartbeats report.
+    pub(super) damage: watch::Sender<Arc<DamageReport>>,
+}
+
+/// Joins the controllers' cluster, waiting indefinitely for them to respond.
+pub(super) async fn join(
+    config: &BrokerConfig,
+    addresses: Addresses,
+    readiness: &Arc<Readiness>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) -> Result<RegisteredBroker, Fatal> {
+    let http = client()?;
+    let link = Arc::new(ControllerLink::new(
+        http.clone(),
+        config.controllers.clone(),
+    ));
+    let log_dirs = &config.logs.dirs;
+    let stored_cluster = directory::stored_cluster_id(log_dirs)?;
+    // Lock initialised directories before reading or writing anything else in them.
+    let journal = config.logs.journal;
+    let lock_dirs =
+        |cluster_id| directory::lock_directories(log_dirs, cluster_id, config.broker_id, journal);
+    let locked_dirs = match stored_cluster {
+        Some(cluster_id) => Some(lock_dirs(cluster_id).await?),
+        None => None,
+    };
+    let follower = MetadataFollower::open(FollowerStart {
+        link: Arc::clone(&link),
+        cluster_id: stored_cluster,
+        checkpoint: Checkpoint::in_log_dir(&log_dirs[0]),
+        stop: stop.clone(),
+    })
+    .await;
+    let (image, mut feed) = (follower.image(), follower.status());
+    let removed = follower.watch_removals();
+    tasks.run("metadata follower", stop, follower.run());
+    report_diverged_history(readiness, feed.clone(), tasks, stop);
+    let cluster_id = wait_until_caught_up(&mut feed, readiness).await?;
+    let locked_dirs = match locked_dirs {
+        Some(locked_dirs) => locked_dirs,
+        None => lock_dirs(cluster_id).await?,
+    };
+    readiness.set_phase(Phase::Registering);
+    let identity = identity(config, addresses, &locked_dirs);
+    let timeout = config.session.registration_timeout;
+    let registered = register(&link, &identity, Some(cluster_id), timeout).await?;
+    tracing::info!(epoch = %registered.broker_epoch, "registered");
+    let (offline_directories, reported) = watch::channel(Vec::new());
+    let (damage, damage_reported) = watch::channel(Arc::default());
+    let controllers = Arc::new(Controllers::new(http.clone(), config.controllers.clone()));
+    let session = Session::new(SessionStart {
+        link: session_link(&controllers)?,
+        identity,
+        cluster_id,
+        state: SessionState::registered(registered.broker_epoch),
+        image: image.clone(),
+        feed: feed.clone(),
+        offline_directories: reported,
+        damage: damage_reported,
+        config: config.session.clone(),
+        lag_time_max: config.replication.lag_time_max,
+        stop: stop.clone(),
+    });
+    let (state, intent, lease) = (session.state(), session.intent_sender(), session.lease());
+    tasks.run("session", stop, session.run_on_own_thread());
+    Ok(RegisteredBroker {
+        cluster_id,
+        http,
+        controllers,
+        locked_dirs,
+        image,
+        removed,
+        feed,
+        state,
+        intent,
+        lease,
+        offline_directories,
+        damage,
+    })
+}
+
+/// Creates the session's controller link. It has its own connections, because a shared connection hangs if
+/// the thread that opened it is blocked. Heartbeats discover a new active controller first, so the link
+/// shares that address with `controllers`.
+fn session_link(controllers: &Arc<Controllers>) -> Result<Arc<ControllerLink>, Fatal> {
+    let link = ControllerLink::new(client()?, controllers.addresses().to_vec());
+    Ok(Arc::new(
+        link.share_active_controller_with(Arc::clone(controllers)),
+    ))
+}
+
+fn client() -> Result<reqwest::Client, Fatal> {
+    http_client(CONNECT_TIMEOUT).map_err(|error| Fatal::System {
+        what: "an HTTP client",
+        cause: std::io::Error::other(error),
+    })
+}
+
+/// Fails the readiness check once the quorum has adopted a different metadata history.
+fn report_diverged_history(
+    readiness: &Arc<Readiness>,
+    mut feed: watch::Receiver<FeedStatus>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) {
+    let readiness = Arc::clone(readiness);
+    tasks.run_forever("metadata history", stop, async move {
+        let diverged = feed.wait_for(|status| status.diverged_history.is_some());
+        if let Ok(diverged) = diverged.await
+            && let Some(problem) = diverged.diverged_history.clone()
+        {
+            readiness.set_failure(problem);
+        }
+        std::future::pending::<()>().await;
+    });
+}
+
+/// Waits until everything that was committed at the first controller response has been replayed.
+async fn wait_until_caught_up(
+    feed: &mut watch::Receiver<FeedStatus>,
+    readiness: &Readiness,
+) -> Result<ClusterId, Fatal> {
+    loop {
+        let status = feed.borrow_and_update().clone();
+        if let (true, Some(cluster_id)) = (status.is_caught_up, status.cluster_id) {
+            return Ok(cluster_id);
+        }
+        readiness.set_phase(Phase::Metadata {
+            problem: status.problem,
+        });
+        // The follower only ends this early if it fails, and its task then reports the error.
+        if feed.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+fn identity(config: &BrokerConfig, addresses: Addresses, locked_dirs: &LogDirs) -> BrokerIdentity {
+    // The shutdown counts as clean only if every directory has a marker with the same epoch
+    // (KIP-966).
+    let mut marks = locked_dirs
+        .dirs
+        .iter()
+        .map(|dir| dir.clean_shutdown().and_then(|mark| mark.broker_epoch));
+    let first = marks.next().flatten();
+    let is_clean_everywhere = locked_dirs.unusable.is_empty() && marks.all(|mark| mark == first);
+    BrokerIdentity {
+        broker_id: config.broker_id,
+        incarnation_id: IncarnationId::from_uuid(Uuid::new_v4()),
+        client_address: addresses.client,
+        inter_node_address: addresses.inter_node,
+        kafka_address: addresses.kafka,
+        rack: config.rack.clone(),
+        directories: locked_dirs.dirs.iter().map(LogDir::directory_id).collect(),
+        previous_broker_epoch: first.filter(|_| is_clean_everywhere),
+    }
+}
+
+/// Waits until the image contains this broker's current registration. From then on the broker knows
+/// whether its restart was unclean, and sees every later change that concerns it.
+pub(super) async fn wait_for_own_registration(
+    config: &BrokerConfig,
+    image: &watch::Receiver<Arc<MetadataImage>>,
+    state: &watch::Receiver<SessionState>,
+) -> Result<Arc<MetadataImage>, Fatal> {
+    let (mut image, state) = (image.clone(), state.clone());
+    let has_registration = |image: &Arc<MetadataImage>| {
+        let epoch: BrokerEpoch = state.borrow().broker_epoch;
+        let registration = image.brokers.get(config.broker_id);
+        registration.is_some_and(|registration| registration.broker_epoch >= epoch)
+    };
+    let result = image
+        .wait_for(has_registration)
+        .await
+        .map(|image| Arc::clone(&image));
+    result.map_err(|_| Fatal::TaskEnded {
+        task: "metadata follower",
+    })
+}
