@@ -25,6 +25,10 @@ pub const TIMEOUT_MS: &str = "trimaran-timeout-ms";
 /// respond. The value is ignored.
 pub const LINEARIZABLE: &str = "trimaran-linearizable";
 
+/// In a request that a broker makes for a client: the client's context, as MessagePack in URL-safe
+/// base64 without padding. A receiver that does not know the header ignores it.
+pub const CLIENT_CONTEXT: &str = "trimaran-client-context";
+
 /// On produce requests: `all` (default, also `-1`), `leader` (also `1`) or `none` (also `0`).
 pub const KAFKA_ACKS: &str = "kafka-acks";
 

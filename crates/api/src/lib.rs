@@ -3,8 +3,8 @@
 //! Each of the three listeners has a module. Users call [`rest`] on a broker, brokers call
 //! [`replica`] on each other, and brokers and operators call [`controller`] on a controller. All of
 //! them report failures as an [`ApiError`], which is the place to start reading. The messages
-//! contain no logic, so their receiver validates them. The feature `client` adds an HTTP client for
-//! nodes and tools.
+//! contain no logic, so their receiver validates them. The feature `rpc` adds the requests between
+//! nodes, and the feature `client` an HTTP client for tools.
 
 mod accept;
 pub mod body;
@@ -20,6 +20,8 @@ pub mod paths;
 pub mod problems;
 pub mod replica;
 pub mod rest;
+#[cfg(feature = "rpc")]
+pub mod rpc;
 pub mod time_text;
 mod tree;
 

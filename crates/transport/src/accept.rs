@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::keepalive::enable_keepalive;
+use crate::connection::Connection;
 use crate::{Limits, Listener};
 
 /// Delay after a failed `accept` (for example, no free file descriptors), to avoid a busy loop.
@@ -23,7 +22,7 @@ const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// the current request finishes. `reject` handles a connection that exceeds the limit.
 pub(crate) struct ConnectionHandlers<T> {
     pub(crate) on_accept: T,
-    pub(crate) reject: fn(TcpStream),
+    pub(crate) reject: fn(Connection),
 }
 
 /// Accepts connections until `Limits::linger` after `stop` is cancelled, then drains them for at
@@ -34,7 +33,7 @@ pub(crate) async fn accept<T, F>(
     limits: &Limits,
     stop: CancellationToken,
 ) where
-    T: Fn(TcpStream, CancellationToken) -> F,
+    T: Fn(Connection, CancellationToken) -> F,
     F: Future<Output = ()> + Send + 'static,
 {
     let mut open = OpenConnections {
@@ -56,7 +55,7 @@ pub(crate) async fn accept<T, F>(
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((stream, _)) => open.admit(stream),
+            Ok(stream) => open.admit(stream),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -64,7 +63,7 @@ pub(crate) async fn accept<T, F>(
         }
     }
     // Serve the connections already in the backlog. The operating system rejects later ones.
-    while let Some(Ok((stream, _))) = listener.accept().now_or_never() {
+    while let Some(Ok(stream)) = listener.accept().now_or_never() {
         open.admit(stream);
     }
     drop(listener);
@@ -104,27 +103,21 @@ impl RejectionCounter {
 
 impl<T, F> OpenConnections<T>
 where
-    T: Fn(TcpStream, CancellationToken) -> F,
+    T: Fn(Connection, CancellationToken) -> F,
     F: Future<Output = ()> + Send + 'static,
 {
-    fn admit(&mut self, stream: TcpStream) {
+    fn admit(&mut self, stream: Connection) {
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             if let Some(rejected_count) = self.rejected_count.record(Instant::now()) {
                 tracing::warn!(
                     rejected_count,
                     open = self.connections.len(),
-                    listener = ?stream.local_addr().ok(),
+                    listener = ?stream.local_address(),
                     "rejected connections: the max.connections limit is reached"
                 );
             }
             return (self.handlers.reject)(stream);
         };
-        if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "cannot set TCP_NODELAY");
-        }
-        if let Err(error) = enable_keepalive(&stream) {
-            tracing::debug!(%error, "cannot set SO_KEEPALIVE");
-        }
         let connection = (self.handlers.on_accept)(stream, self.close.clone());
         self.connections.spawn(async move {
             connection.await;

@@ -232,7 +232,7 @@ mod tests {
             let (connected, accepted) =
                 tokio::join!(TcpStream::connect(address), listener.accept());
             let (connected, accepted) = (connected.unwrap(), accepted.unwrap());
-            assert_eq!(connected.local_addr().unwrap(), accepted.1);
+            assert_eq!(connected.local_addr().unwrap(), accepted.peer_address());
         }
     }
 }

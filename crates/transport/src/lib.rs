@@ -1,25 +1,35 @@
-//! A TCP listener for HTTP/1.1 or a custom protocol, with bind restrictions, connection limits,
-//! graceful shutdown and dead-peer detection.
+//! The listener and the connector, through which all of a server's network traffic passes.
 //!
-//! Start with `bind`, which opens a `Listener`, and then `serve` (HTTP) or `serve_streams` (other
-//! protocols). [`Limits`] holds the configurable limits. The caller's router handles the requests.
+//! The listener serves HTTP/1.1 or a custom protocol, with bind restrictions, connection limits,
+//! graceful shutdown and dead-peer detection. Start with `bind`, which opens a `Listener`, and then
+//! `serve` (HTTP) or `serve_streams` (other protocols). [`Limits`] holds the configurable limits. The
+//! caller's router handles the requests.
+//!
+//! The [`Connector`] sends requests to other nodes.
+//!
+//! Sockets are created in two places only: `Listener::accept` and `Dialer::dial`.
 
 mod accept;
 mod bind;
 mod browser;
+mod connection;
+mod connector;
+mod dial;
 mod host;
 mod keepalive;
 mod limits;
 mod listener;
-mod peer;
 mod serve;
 mod streams;
 mod write_timeout;
 
+pub use axum::body::Body;
 pub use bind::{BindError, bind};
 pub use browser::{AllowedHost, AllowedOrigin, BrowserPolicy};
+pub use connection::Peer;
+pub use connector::{Connector, ResponseBody, TransportError, Upgraded, upgrade};
+pub use dial::Stream;
 pub use limits::Limits;
 pub use listener::Listener;
-pub use peer::Peer;
 pub use serve::{Routes, serve};
 pub use streams::{ClientStream, serve_streams};

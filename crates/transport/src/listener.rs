@@ -5,7 +5,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::Poll;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
+
+use crate::connection::Connection;
+use crate::keepalive::enable_keepalive;
 
 /// A port bound on one or more addresses. For example, `localhost` has an IPv4 and an IPv6 address.
 #[derive(Debug)]
@@ -42,12 +45,19 @@ impl Listener {
     ///
     /// # Errors
     /// Returns the error of the `accept` system call.
-    pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
-        poll_fn(|cx| {
+    pub(crate) async fn accept(&self) -> io::Result<Connection> {
+        let (stream, address) = poll_fn(|cx| {
             let mut accepted = self.sockets().map(|socket| socket.poll_accept(cx));
             accepted.find(Poll::is_ready).unwrap_or(Poll::Pending)
         })
-        .await
+        .await?;
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%error, "cannot set TCP_NODELAY");
+        }
+        if let Err(error) = enable_keepalive(&stream) {
+            tracing::debug!(%error, "cannot set SO_KEEPALIVE");
+        }
+        Ok(Connection::new(stream, address))
     }
 }
 

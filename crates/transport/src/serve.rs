@@ -12,14 +12,13 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tower::Service;
 
 use crate::accept::{ConnectionHandlers, accept};
 use crate::browser::Admission;
+use crate::connection::Connection;
 use crate::host;
-use crate::peer::Connection;
 use crate::write_timeout::WriteTimeout;
 use crate::{BrowserPolicy, Limits, Listener};
 
@@ -106,12 +105,11 @@ impl<R: Routes> RequestHandler<R> {
 }
 
 async fn serve_connection(
-    stream: TcpStream,
+    stream: Connection,
     handler: Arc<RequestHandler<impl Routes>>,
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let stream = Connection::new(stream);
     let peer = stream.peer();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
@@ -145,7 +143,7 @@ async fn serve_connection(
 }
 
 /// Sends the 503 response in the background and closes the connection.
-fn reject_connection(mut stream: TcpStream) {
+fn reject_connection(mut stream: Connection) {
     tokio::spawn(async move {
         let write = stream.write_all(OVERLOADED);
         let _ = tokio::time::timeout(Duration::from_secs(1), write).await;
@@ -158,6 +156,7 @@ mod tests {
     use axum::Router;
     use axum::routing::get;
     use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpStream;
 
     async fn start_server(limits: Limits) -> (std::net::SocketAddr, CancellationToken) {
         let listener = crate::bind("127.0.0.1:0", false).await.unwrap();

@@ -1,16 +1,15 @@
 //! [`serve_streams`]: serves a custom protocol with the listener's connection limits.
 
 use std::io::{IoSlice, Result};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::accept::{ConnectionHandlers, accept};
-use crate::peer::Connection;
+use crate::connection::Connection;
 use crate::write_timeout::WriteTimeout;
 use crate::{Limits, Listener, Peer};
 
@@ -23,12 +22,9 @@ pub struct ClientStream {
 }
 
 impl ClientStream {
-    fn new(stream: TcpStream, limits: &Limits) -> Self {
-        // The peer address is unavailable if the client has already disconnected.
-        let address = stream.peer_addr();
-        let stream = Connection::new(stream);
+    fn new(stream: Connection, limits: &Limits) -> Self {
         Self {
-            address: address.unwrap_or_else(|_| (Ipv4Addr::UNSPECIFIED, 0).into()),
+            address: stream.peer_address(),
             peer: stream.peer(),
             stream: WriteTimeout::new(stream, limits.write_timeout),
         }
@@ -107,6 +103,7 @@ impl AsyncWrite for ClientStream {
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpStream;
 
     use super::*;
 

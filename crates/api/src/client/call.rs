@@ -1,15 +1,12 @@
 //! Sends one HTTP request, and reads its response or error within a size limit.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use http::{HeaderMap, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::CallError;
-use crate::{ApiError, ErrorBody, body, headers};
-
-/// Maximum size of a response body, in bytes. The limit fits the largest record encoded as base64.
-const RESPONSE_BYTES_MAX: usize = 2 * trimaran_types::limits::BATCH_BYTES_MAX;
+use crate::rpc::response::{collect_body, decode_body, decode_error};
 
 /// Sends `request` and decodes the response as JSON or MessagePack, according to its content type.
 pub async fn call<T: DeserializeOwned>(
@@ -27,25 +24,8 @@ pub async fn call_with_headers<T: DeserializeOwned>(
 ) -> Result<(HeaderMap, T), CallError> {
     let mut response = call_bytes(request, address).await?;
     let response_headers = std::mem::take(response.headers_mut());
-    let is_msgpack = response_headers
-        .get(http::header::CONTENT_TYPE)
-        .is_some_and(|content_type| {
-            content_type
-                .as_bytes()
-                .starts_with(headers::MSGPACK.as_bytes())
-        });
     let bytes = read_body(response, address).await?;
-    let unreadable = |cause: String| CallError::Unreadable {
-        address: address.to_owned(),
-        cause,
-    };
-    let decoded = if is_msgpack {
-        body::from_msgpack(&bytes).map_err(|error| unreadable(error.to_string()))
-    } else {
-        // An empty response (204) is decoded as null, so that the caller can expect `()`.
-        let json: &[u8] = if bytes.is_empty() { b"null" } else { &bytes };
-        serde_json::from_slice(json).map_err(|error| unreadable(error.to_string()))
-    };
+    let decoded = decode_body(&response_headers, &bytes, address);
     Ok((response_headers, decoded?))
 }
 
@@ -68,17 +48,7 @@ pub async fn call_bytes(
     }
     let status = response.status();
     let bytes = read_body(response, address).await?;
-    let api_error = match serde_json::from_slice::<ErrorBody>(&bytes) {
-        Ok(body) => ApiError {
-            status,
-            body: Box::new(body),
-        },
-        Err(_) => {
-            let text: String = String::from_utf8_lossy(&bytes).chars().take(200).collect();
-            ApiError::new(u32::from(status.as_u16()), format!("{status}: {text}"))
-        }
-    };
-    Err(CallError::Refused(api_error))
+    Err(CallError::Refused(decode_error(status, &bytes)))
 }
 
 /// Reads a response body of at most 256 MiB.
@@ -86,18 +56,35 @@ pub async fn call_bytes(
 /// # Errors
 /// Fails if the connection breaks, the request times out, or the body exceeds the limit.
 pub async fn read_body(response: reqwest::Response, address: &str) -> Result<Bytes, CallError> {
-    let mut buffer = BytesMut::new();
-    let mut stream = response.bytes_stream();
-    while let Some(chunk) = stream.next().await {
-        let chunk = chunk.map_err(|error| CallError::of(&error, address))?;
-        if buffer.len() + chunk.len() > RESPONSE_BYTES_MAX {
-            let cause = format!("the response is larger than {RESPONSE_BYTES_MAX} bytes");
-            return Err(CallError::Unreadable {
-                address: address.to_owned(),
-                cause,
-            });
+    let chunks = response.bytes_stream();
+    let chunks = chunks.map(|chunk| chunk.map_err(|error| CallError::of(&error, address)));
+    collect_body(chunks, address).await
+}
+
+impl CallError {
+    /// Classifies a `reqwest` error from a request to `address`.
+    pub fn of(error: &reqwest::Error, address: &str) -> Self {
+        let address = address.to_owned();
+        if error.is_connect() {
+            Self::Unreachable {
+                address,
+                cause: root_cause(error),
+            }
+        } else if error.is_timeout() {
+            Self::TimedOut { address }
+        } else {
+            Self::Broken {
+                address,
+                cause: root_cause(error),
+            }
         }
-        buffer.extend_from_slice(&chunk);
     }
-    Ok(buffer.freeze())
+}
+
+fn root_cause(error: &dyn std::error::Error) -> String {
+    let mut cause = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    cause.to_string()
 }

@@ -1,8 +1,8 @@
-//! Builds the HTTP client that all nodes use.
+//! Builds the HTTP client of the CLI and the tests.
 
 use std::time::Duration;
 
-/// Creates a client for requests between nodes. It uses no proxy, follows no redirects, and closes
+/// Creates a client for requests to nodes. It uses no proxy, follows no redirects, and closes
 /// idle connections soon.
 ///
 /// A peer that was killed and restarted leaves dead connections in the pool. The short idle timeout

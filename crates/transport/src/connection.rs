@@ -1,4 +1,5 @@
-//! [`Peer`]: lets long-running handlers detect that the client has closed its connection.
+//! [`Connection`]: an accepted connection, and [`Peer`], through which handlers identify its client
+//! and detect that the client has closed it.
 //!
 //! A client that has closed its write half may be waiting for a response or may have disconnected,
 //! and TCP cannot distinguish the two. The handler therefore stops waiting but still sends a
@@ -23,18 +24,28 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 /// The client of a request. A request without a connection, as in tests, has a peer that never
 /// closes.
 #[derive(Debug, Clone, Default)]
-pub struct Peer(Option<(Arc<OwnedWriteHalf>, Instant, Option<SocketAddr>)>);
+pub struct Peer {
+    connection: Option<Arc<Shared>>,
+}
+
+/// The part of a connection that its [`Peer`] handles share.
+#[derive(Debug)]
+struct Shared {
+    socket: OwnedWriteHalf,
+    address: SocketAddr,
+    accepted_at: Instant,
+}
 
 impl Peer {
     /// Returns when the listener accepted the connection. One task accepts all connections, so
     /// these times reflect the order in which they were accepted.
     pub fn accepted_at(&self) -> Option<Instant> {
-        self.0.as_ref().map(|(_, accepted_at, _)| *accepted_at)
+        self.connection.as_ref().map(|shared| shared.accepted_at)
     }
 
     /// Returns the client's address.
     pub fn address(&self) -> Option<SocketAddr> {
-        self.0.as_ref().and_then(|(_, _, address)| *address)
+        self.connection.as_ref().map(|shared| shared.address)
     }
 
     /// Runs `work`, or cancels it and returns `None` when the client closes its write half.
@@ -47,8 +58,8 @@ impl Peer {
     }
 
     async fn wait_for_close(&self) {
-        if let Some((half, ..)) = &self.0 {
-            let stream: &TcpStream = half.as_ref().as_ref();
+        if let Some(shared) = &self.connection {
+            let stream: &TcpStream = shared.socket.as_ref();
             // Further data is a pipelined request, so the client is still connected.
             if !matches!(stream.peek(&mut [0]).await, Ok(1..)) {
                 return;
@@ -70,26 +81,32 @@ impl<S: Sync> FromRequestParts<S> for Peer {
 #[derive(Debug)]
 pub(crate) struct Connection {
     reading: OwnedReadHalf,
-    writing: Arc<OwnedWriteHalf>,
-    accepted_at: Instant,
+    shared: Arc<Shared>,
 }
 
 impl Connection {
-    pub(crate) fn new(stream: TcpStream) -> Self {
-        let (reading, writing) = stream.into_split();
-        Self {
-            reading,
-            writing: Arc::new(writing),
+    pub(crate) fn new(stream: TcpStream, address: SocketAddr) -> Self {
+        let (reading, socket) = stream.into_split();
+        let shared = Arc::new(Shared {
+            socket,
+            address,
             accepted_at: Instant::now(),
-        }
+        });
+        Self { reading, shared }
     }
 
     pub(crate) fn peer(&self) -> Peer {
-        Peer(Some((
-            Arc::clone(&self.writing),
-            self.accepted_at,
-            self.stream().peer_addr().ok(),
-        )))
+        Peer {
+            connection: Some(Arc::clone(&self.shared)),
+        }
+    }
+
+    pub(crate) fn peer_address(&self) -> SocketAddr {
+        self.shared.address
+    }
+
+    pub(crate) fn local_address(&self) -> Option<SocketAddr> {
+        self.stream().local_addr().ok()
     }
 
     fn stream(&self) -> &TcpStream {
@@ -159,21 +176,21 @@ impl AsyncWrite for Connection {
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncWriteExt as _;
-    use tokio::net::TcpListener;
 
     use super::*;
 
     async fn connected() -> (TcpStream, Peer) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = crate::bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();
         let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let connection = Connection::new(accepted.unwrap().0);
+        let connection = accepted.unwrap();
         (client.unwrap(), connection.peer())
     }
 
     #[tokio::test]
     async fn half_close_cancels_pending_work() {
         let (mut client, peer) = connected().await;
+        assert_eq!(peer.address(), client.local_addr().ok());
         assert_eq!(peer.while_open(async { 7 }).await, Some(7));
         client.shutdown().await.unwrap();
         assert_eq!(peer.while_open(pending::<()>()).await, None);

@@ -1,5 +1,7 @@
 //! [`CallError`]: the ways in which an HTTP request can fail.
 
+use trimaran_transport::TransportError;
+
 use crate::ApiError;
 
 /// The reason why a request failed. The variant shows whether the server may have executed the
@@ -56,29 +58,12 @@ impl CallError {
         matches!(self, Self::Unreachable { .. } | Self::Refused(_))
     }
 
-    /// Classifies a `reqwest` error from a request to `address`.
-    pub fn of(error: &reqwest::Error, address: &str) -> Self {
+    pub(super) fn from_transport(error: TransportError, address: &str) -> Self {
         let address = address.to_owned();
-        if error.is_connect() {
-            Self::Unreachable {
-                address,
-                cause: root_cause(error),
-            }
-        } else if error.is_timeout() {
-            Self::TimedOut { address }
-        } else {
-            Self::Broken {
-                address,
-                cause: root_cause(error),
-            }
+        match error {
+            TransportError::Unreachable(cause) => Self::Unreachable { address, cause },
+            TransportError::TimedOut => Self::TimedOut { address },
+            TransportError::Broken(cause) => Self::Broken { address, cause },
         }
     }
-}
-
-fn root_cause(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }

@@ -1,0 +1,190 @@
+//! [`Response`]: reads and decodes another node's response or error, within a size limit.
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{Stream, StreamExt as _};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, StatusCode};
+use serde::de::DeserializeOwned;
+use trimaran_transport::{ResponseBody, Upgraded};
+
+use super::CallError;
+use crate::{ApiError, ErrorBody, body, headers};
+
+/// Maximum size of a response body, in bytes. The limit fits the largest record encoded as base64.
+const RESPONSE_BYTES_MAX: usize = 2 * trimaran_types::limits::BATCH_BYTES_MAX;
+
+/// A response whose body has not been read yet. The request's timeout still applies to the body.
+#[derive(Debug)]
+pub struct Response {
+    address: String,
+    // Boxed, because many futures hold a response.
+    http: Box<http::Response<ResponseBody>>,
+}
+
+impl Response {
+    pub(super) fn new(address: &str, http: http::Response<ResponseBody>) -> Self {
+        Self {
+            address: address.to_owned(),
+            http: Box::new(http),
+        }
+    }
+
+    /// Returns the address of the node that responded.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Returns the status.
+    pub fn status(&self) -> StatusCode {
+        self.http.status()
+    }
+
+    /// Returns the headers.
+    pub fn headers(&self) -> &HeaderMap {
+        self.http.headers()
+    }
+
+    /// Returns the length of the unread body in bytes, if the response stated it.
+    pub fn content_length(&self) -> Option<u64> {
+        self.http.body().remaining_bytes()
+    }
+
+    /// Returns the error for a response that is not the expected message.
+    pub fn unreadable(&self, cause: impl Into<String>) -> CallError {
+        CallError::Unreadable {
+            address: self.address.clone(),
+            cause: cause.into(),
+        }
+    }
+
+    /// Reads the body and decodes it as JSON or MessagePack, according to its content type.
+    ///
+    /// # Errors
+    /// Fails as [`Response::bytes`] does, or if the body is not a `T`.
+    pub async fn decode<T: DeserializeOwned>(mut self) -> Result<T, CallError> {
+        let bytes = self.read_body().await?;
+        decode_body(self.headers(), &bytes, &self.address)
+    }
+
+    /// Reads a body of at most 256 MiB.
+    ///
+    /// # Errors
+    /// Fails if the connection breaks, the request times out, or the body exceeds the limit.
+    pub async fn bytes(mut self) -> Result<Bytes, CallError> {
+        self.read_body().await
+    }
+
+    /// Returns the next chunk of the body, or `None` at its end. This method is cancel safe.
+    ///
+    /// # Errors
+    /// Fails if the connection breaks or the request times out.
+    pub async fn chunk(&mut self) -> Result<Option<Bytes>, CallError> {
+        let chunk = self.http.body_mut().next().await.transpose();
+        chunk.map_err(|error| CallError::from_transport(error, &self.address))
+    }
+
+    /// Returns the body as a stream of chunks, without a size limit.
+    pub fn into_body(self) -> ResponseBody {
+        self.http.into_body()
+    }
+
+    async fn read_body(&mut self) -> Result<Bytes, CallError> {
+        let address = &self.address;
+        let to_call_error = |error| CallError::from_transport(error, address);
+        let chunks = self.http.body_mut().map(|it| it.map_err(to_call_error));
+        collect_body(chunks, address).await
+    }
+
+    /// Turns any status other than a success or an accepted upgrade into [`CallError::Refused`].
+    pub(super) async fn require_success(self) -> Result<Self, CallError> {
+        let status = self.status();
+        if status.is_success() || status == StatusCode::SWITCHING_PROTOCOLS {
+            return Ok(self);
+        }
+        Err(decode_error(status, &self.bytes().await?).into())
+    }
+
+    pub(super) async fn into_upgraded(self) -> Result<Upgraded, CallError> {
+        let upgraded = trimaran_transport::upgrade(*self.http).await;
+        upgraded.map_err(|error| CallError::from_transport(error, &self.address))
+    }
+}
+
+/// Joins the chunks of a body from `address`, up to the size limit.
+pub(crate) async fn collect_body(
+    mut chunks: impl Stream<Item = Result<Bytes, CallError>> + Unpin,
+    address: &str,
+) -> Result<Bytes, CallError> {
+    let mut buffer = BytesMut::new();
+    while let Some(chunk) = chunks.next().await {
+        let chunk = chunk?;
+        if buffer.len() + chunk.len() > RESPONSE_BYTES_MAX {
+            return Err(CallError::Unreadable {
+                address: address.to_owned(),
+                cause: format!("the response is larger than {RESPONSE_BYTES_MAX} bytes"),
+            });
+        }
+        buffer.extend_from_slice(&chunk);
+    }
+    Ok(buffer.freeze())
+}
+
+/// Decodes the body of a successful response from `address`.
+pub(crate) fn decode_body<T: DeserializeOwned>(
+    response_headers: &HeaderMap,
+    bytes: &[u8],
+    address: &str,
+) -> Result<T, CallError> {
+    let content_type = response_headers.get(CONTENT_TYPE);
+    let msgpack = headers::MSGPACK.as_bytes();
+    let decoded = if content_type.is_some_and(|it| it.as_bytes().starts_with(msgpack)) {
+        body::from_msgpack(bytes).map_err(|error| error.to_string())
+    } else {
+        // An empty response (204) is decoded as null, so that the caller can expect `()`.
+        let json = if bytes.is_empty() { b"null" } else { bytes };
+        serde_json::from_slice(json).map_err(|error| error.to_string())
+    };
+    decoded.map_err(|cause| CallError::Unreadable {
+        address: address.to_owned(),
+        cause,
+    })
+}
+
+/// Decodes the body of an error response. Any other text becomes the message, shortened.
+pub(crate) fn decode_error(status: StatusCode, bytes: &[u8]) -> ApiError {
+    match serde_json::from_slice::<ErrorBody>(bytes) {
+        Ok(body) => ApiError {
+            status,
+            body: Box::new(body),
+        },
+        Err(_) => {
+            let text: String = String::from_utf8_lossy(bytes).chars().take(200).collect();
+            ApiError::new(u32::from(status.as_u16()), format!("{status}: {text}"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn body_is_decoded_according_to_its_content_type() {
+        let mut response_headers = HeaderMap::new();
+        assert_eq!(decode_body(&response_headers, b"7", "a:1"), Ok(7));
+        assert_eq!(decode_body(&response_headers, b"", "a:1"), Ok(()));
+        let invalid = decode_body::<u8>(&response_headers, &[7], "a:1");
+        assert!(matches!(invalid, Err(CallError::Unreadable { .. })));
+        response_headers.insert(CONTENT_TYPE, headers::MSGPACK.parse().unwrap());
+        assert_eq!(decode_body(&response_headers, &[7], "a:1"), Ok(7));
+    }
+
+    #[test]
+    fn error_body_of_another_server_becomes_the_message() {
+        let own = ApiError::new(40403, "no topic");
+        let bytes = serde_json::to_vec(&own.body).unwrap();
+        assert_eq!(decode_error(own.status, &bytes), own);
+        let foreign = decode_error(StatusCode::BAD_GATEWAY, b"<html>");
+        assert_eq!(foreign, ApiError::new(502, "502 Bad Gateway: <html>"));
+    }
+}

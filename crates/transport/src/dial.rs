@@ -1,0 +1,186 @@
+//! [`Dialer`]: the only place where a node opens a connection to another node.
+
+use std::error::Error;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use http::Uri;
+use http::uri::{PathAndQuery, Scheme};
+use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tower::Service;
+
+/// Idle time before the first keepalive probe.
+const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(10);
+/// Interval between keepalive probes.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// Number of unacknowledged keepalive probes after which the connection fails.
+const KEEPALIVE_PROBE_COUNT: u32 = 3;
+/// How long sent data may stay unacknowledged before the connection fails.
+#[cfg(target_os = "linux")]
+const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Opens outgoing connections.
+#[derive(Debug, Clone)]
+pub(crate) struct Dialer {
+    /// Resolves host names, and tries each address of a host.
+    tcp: HttpConnector,
+    timeout: Duration,
+}
+
+impl Dialer {
+    pub(crate) fn new(timeout: Duration) -> Self {
+        let mut tcp = HttpConnector::new();
+        // The addresses of a host share this time, so that a silent one cannot use all of it.
+        tcp.set_connect_timeout(Some(timeout));
+        tcp.set_nodelay(true);
+        tcp.set_keepalive(Some(KEEPALIVE_IDLE_TIME));
+        tcp.set_keepalive_interval(Some(KEEPALIVE_INTERVAL));
+        tcp.set_keepalive_retries(Some(KEEPALIVE_PROBE_COUNT));
+        #[cfg(target_os = "linux")]
+        tcp.set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT));
+        Self { tcp, timeout }
+    }
+
+    /// Connects to `address` (`host:port`). The timeout includes the name lookup.
+    ///
+    /// # Errors
+    /// Returns an error with the kind and the message that the operating system reported.
+    pub(crate) async fn dial(&self, address: &str) -> io::Result<Stream> {
+        let uri = node_uri(address, PathAndQuery::from_static("/"))?;
+        let connecting = self.tcp.clone().call(uri);
+        match tokio::time::timeout(self.timeout, connecting).await {
+            Ok(Ok(stream)) => Ok(Stream(stream.into_inner())),
+            Ok(Err(error)) => {
+                let kind = io_error_kind(&error).unwrap_or(io::ErrorKind::Other);
+                Err(io::Error::new(kind, root_cause(&error)))
+            }
+            Err(_) => Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "operation timed out",
+            )),
+        }
+    }
+}
+
+/// The form in which the connection pool calls [`Dialer::dial`].
+impl Service<Uri> for Dialer {
+    type Response = TokioIo<Stream>;
+    type Error = io::Error;
+    type Future = BoxFuture<'static, io::Result<TokioIo<Stream>>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let dialer = self.clone();
+        Box::pin(async move {
+            let address = uri.authority().map_or("", |authority| authority.as_str());
+            dialer.dial(address).await.map(TokioIo::new)
+        })
+    }
+}
+
+/// Returns the absolute URI by which hyper identifies `target` on the node at `address`.
+pub(crate) fn node_uri(address: &str, target: PathAndQuery) -> io::Result<Uri> {
+    let uri = Uri::builder().scheme(Scheme::HTTP).authority(address);
+    uri.path_and_query(target).build().map_err(|error| {
+        let message = format!("invalid address: {error}");
+        io::Error::new(io::ErrorKind::InvalidInput, message)
+    })
+}
+
+/// Returns `error` and its sources, outermost first.
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&cause| cause.source())
+}
+
+/// Returns the kind of the I/O error that caused `error`, if one did.
+pub(crate) fn io_error_kind(error: &(dyn Error + 'static)) -> Option<io::ErrorKind> {
+    causes(error).find_map(|cause| Some(cause.downcast_ref::<io::Error>()?.kind()))
+}
+
+/// Returns the message of the innermost source of `error`.
+pub(crate) fn root_cause(error: &(dyn Error + 'static)) -> String {
+    causes(error).last().unwrap_or(error).to_string()
+}
+
+/// An outgoing connection to another node.
+#[derive(Debug)]
+pub struct Stream(TcpStream);
+
+impl Connection for Stream {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        pieces: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write_vectored(cx, pieces)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.0.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use socket2::SockRef;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn dial_sets_socket_options_and_reports_a_refusal() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let dialer = Dialer::new(Duration::from_secs(10));
+        let Stream(stream) = dialer.dial(&address).await.unwrap();
+        assert!(stream.nodelay().unwrap());
+        let idle_time = SockRef::from(&stream).tcp_keepalive_time().unwrap();
+        assert_eq!(idle_time, KEEPALIVE_IDLE_TIME);
+        drop(listener);
+        let error = dialer.dial(&address).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
+        let error = dialer.dial("not an address").await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
+    }
+}
