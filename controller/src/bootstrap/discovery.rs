@@ -12,8 +12,7 @@ use trimaran_types::ClusterId;
 use uuid::Uuid;
 
 use super::state::{AdoptError, BootstrapState};
-use crate::config::ControllerConfig;
-use crate::voter_address::VoterAddress;
+use crate::config::{ControllerConfig, VoterAddress};
 
 /// Interval between rounds of status requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -271,5 +270,4 @@ async fn broadcast_bootstrap_record(
 }
 
 #[cfg(test)]
-#[path = "founding_test.rs"]
-mod tests;
+mod discovery_test;

@@ -1,4 +1,5 @@
-//! Bootstraps a new quorum, like KIP-853's `--initial-controllers` but without manual formatting.
+//! The identity of the metadata directory, and how an empty directory gets its cluster. A new
+//! quorum forms like one with KIP-853's `--initial-controllers`, but without manual formatting.
 //!
 //! Each empty directory generates a directory id. The voter with the lowest id waits until all
 //! voters respond, generates the cluster id, persists it with every voter's directory id, and sends
@@ -7,8 +8,12 @@
 //! record that lists its directory. If the record lists its id with another directory, the disk was
 //! replaced. The node must not vote under its old id, so it fails to start.
 
+mod directory;
 mod discovery;
+mod meta_properties;
 mod state;
 
+pub use directory::DirectoryError;
+pub(crate) use directory::MetadataDirectory;
 pub(crate) use discovery::{BootstrapError, bootstrap_cluster};
 pub(crate) use state::{AdoptError, BootstrapState};

@@ -10,9 +10,9 @@ use trimaran_api::controller::{BootstrapRequest, BootstrapStatus, BootstrapVoter
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ClusterId, ControllerId, DirectoryId, KafkaError};
 
+use super::directory::{DirectoryError, MetadataDirectory};
+use super::meta_properties::MetaProperties;
 use crate::config::ControllerConfig;
-use crate::directory::{DirectoryError, MetadataDirectory};
-use crate::meta_properties::MetaProperties;
 
 /// The reason why this directory cannot adopt a bootstrap record.
 #[derive(Debug, thiserror::Error)]

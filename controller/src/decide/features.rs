@@ -18,7 +18,7 @@ const V2_BATCH_BYTES_MAX: u64 = 9 * 1024 * 1024;
 
 /// The highest level that each node supports; `None` for a node that did not respond.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SupportedLevels {
+pub(crate) struct SupportedLevels {
     /// The levels of the voters.
     pub controllers: BTreeMap<ControllerId, Option<MetadataVersion>>,
     /// The levels of the brokers, by registration.
@@ -30,7 +30,7 @@ pub struct SupportedLevels {
 /// # Errors
 /// Fails if a node does not support the level or has not reported its levels, or if a downgrade is
 /// not allowed or would lose metadata.
-pub fn update_features(
+pub(crate) fn update_features(
     view: &MetadataImage,
     request: &UpdateFeaturesRequest,
     supported: &SupportedLevels,
@@ -66,7 +66,7 @@ pub fn update_features(
 ///
 /// # Errors
 /// Fails if a node has not reported its level.
-pub fn highest_common_level(
+pub(crate) fn highest_common_level(
     view: &MetadataImage,
     supported: &SupportedLevels,
 ) -> Result<MetadataVersion, DecisionError> {

@@ -9,17 +9,17 @@
 //! fit into one entry and tells the caller to repeat it ([`FollowUp`]). Every intermediate state is
 //! safe.
 
-pub mod brokers;
+pub(crate) mod brokers;
 mod budget;
-pub mod features;
-pub mod partitions;
+pub(crate) mod features;
+pub(crate) mod partitions;
 mod producer_ids;
-pub mod rebalance;
+pub(crate) mod rebalance;
 mod recovery_snapshot;
-pub mod settings;
-pub mod topics;
+pub(crate) mod settings;
+pub(crate) mod topics;
 
-pub use producer_ids::allocate_producer_ids;
+pub(crate) use producer_ids::allocate_producer_ids;
 pub(crate) use recovery_snapshot::build_recovery_snapshot;
 
 use trimaran_metadata::MetadataRecord;
@@ -27,7 +27,7 @@ use trimaran_types::KafkaError;
 
 /// The records to commit atomically, and the response to send after the commit.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Decision<R> {
+pub(crate) struct Decision<R> {
     /// The records, in order. Empty if nothing has to change.
     pub records: Vec<MetadataRecord>,
     /// The response to the caller. It must not be sent before the records are committed.
@@ -37,7 +37,7 @@ pub struct Decision<R> {
 /// The error for a rejected request, which produces no records.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct DecisionError {
+pub(crate) struct DecisionError {
     /// The Kafka error code.
     pub error: KafkaError,
     /// A description of the problem, including the offending values.
@@ -46,7 +46,7 @@ pub struct DecisionError {
 
 /// The action that the caller must take after a bounded decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FollowUp {
+pub(crate) enum FollowUp {
     /// The decision is complete.
     Nothing,
     /// Repeat the decision immediately, because some records did not fit.

@@ -16,7 +16,7 @@ const BLOCK_SIZE: u64 = 1_000;
 ///
 /// # Errors
 /// Fails if the broker is not registered with this epoch, or if the ids are exhausted.
-pub fn allocate_producer_ids(
+pub(crate) fn allocate_producer_ids(
     view: &MetadataImage,
     request: &ProducerIdsRequest,
 ) -> Result<Decision<ProducerIdBlock>, DecisionError> {

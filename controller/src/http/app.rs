@@ -1,4 +1,5 @@
-//! [`App`]: the state shared by all HTTP handlers. It provides the running node, or the reason why the node is still starting.
+//! [`App`]: the state shared by all HTTP handlers. It provides the running [`Node`], or the reason
+//! why the node is still starting.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -7,7 +8,10 @@ use tokio::sync::Notify;
 use trimaran_api::ApiError;
 
 use crate::bootstrap::BootstrapState;
-use crate::node::Node;
+use crate::config::ControllerConfig;
+use crate::proposer::{Proposer, UncleanElections};
+use crate::raft::{RaftNode, SyncTimes};
+use crate::sessions::BrokerSessions;
 
 /// The time that a peer's request waits for a starting node. Rejecting a vote request would cost
 /// the candidate a full election timeout.
@@ -35,11 +39,11 @@ impl App {
     }
 
     /// Returns the node's name, `controller-{id}`.
-    pub(crate) fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         &self.name
     }
 
-    pub(crate) fn bootstrap(&self) -> &BootstrapState {
+    pub(super) fn bootstrap(&self) -> &BootstrapState {
         &self.bootstrap
     }
 
@@ -55,7 +59,7 @@ impl App {
     ///
     /// # Errors
     /// Returns a retriable 503 with the reason while the node is starting.
-    pub(crate) fn node(&self) -> Result<Arc<Node>, ApiError> {
+    pub(super) fn node(&self) -> Result<Arc<Node>, ApiError> {
         self.node.get().cloned().ok_or_else(|| {
             let message = format!(
                 "{} is starting: {}",
@@ -67,7 +71,7 @@ impl App {
     }
 
     /// Returns the running node, waiting up to `START_WAIT` if it is still starting.
-    pub(crate) async fn wait_for_node(&self) -> Result<Arc<Node>, ApiError> {
+    pub(super) async fn wait_for_node(&self) -> Result<Arc<Node>, ApiError> {
         // Register before checking, so that a start in between is not missed.
         let started = self.started.notified();
         if self.node.get().is_none() {
@@ -76,4 +80,15 @@ impl App {
         }
         self.node()
     }
+}
+
+/// The parts of a running controller that the handlers use.
+pub(crate) struct Node {
+    pub(crate) config: ControllerConfig,
+    pub(crate) raft: Arc<RaftNode>,
+    pub(crate) proposer: Proposer,
+    pub(crate) sessions: Arc<BrokerSessions>,
+    pub(crate) http: reqwest::Client,
+    pub(crate) sync_times: SyncTimes,
+    pub(crate) unclean_elections: UncleanElections,
 }

@@ -1,29 +1,40 @@
-//! Handlers for `/v1/brokers`: registration, removal, heartbeats and the status of all brokers.
+//! `/v1/brokers`, `/v1/broker-configs` and `/v1/producer-ids`: registration, removal, heartbeats,
+//! session connections, status, dynamic settings and blocks of producer ids.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use axum::extract::{Request, State};
+use axum::body::Body;
+use axum::extract::{Path, Query, Request, State};
+use axum::http::header;
+use axum::response::IntoResponse as _;
+use bytes::Bytes;
+use futures_util::stream;
+use serde::Deserialize;
 use tokio::sync::oneshot;
 use trimaran_api::ApiError;
 use trimaran_api::controller::{
-    BrokerState, BrokerStatus, BrokersResponse, HeartbeatRequest, HeartbeatResponse,
-    RegisterBrokerRequest, RemoveBrokerRequest, RemoveBrokerResponse, SessionLease,
+    AlterBrokerConfigsRequest, BrokerState, BrokerStatus, BrokersResponse, HeartbeatRequest,
+    HeartbeatResponse, ProducerIdsRequest, RegisterBrokerRequest, RemoveBrokerRequest,
+    RemoveBrokerResponse, SessionLease,
 };
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
-use trimaran_types::KafkaError;
+use trimaran_types::{BrokerEpoch, KafkaError};
 
-use super::codec::encode_response;
+use super::app::{App, Node};
+use super::codec::{HandlerResult, encode_response};
 use super::forward::{ADMIN_WAIT, HEARTBEAT_WAIT, on_leader, on_leader_or_locally};
-use super::{App, HandlerResult};
 use crate::decide::brokers::{self, HeartbeatContext, HeartbeatOutcome, RegisterContext};
-use crate::decide::{Decision, FollowUp};
-use crate::node::Node;
+use crate::decide::settings::alter_broker_configs;
+use crate::decide::{Decision, FollowUp, allocate_producer_ids};
 use crate::proposer::Confirm;
+use crate::sessions::SessionGuard;
 
 /// The maximum lease duration (ADR 0015). It spans several heartbeats. Controllers of earlier
 /// builds also honour it, because their default session timeout is equally long.
 const LEASE_MAX: Duration = Duration::from_millis(1_500);
+/// Interval between keep-alive line feeds, which let both sides detect a dead peer.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Registers a broker, and responds after the commit.
 pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
@@ -34,17 +45,17 @@ pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> H
         loop {
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
             let proposal = call.propose(Confirm::Quorum, move |view| {
-                let now = node.clock().now();
+                let now = node.raft.clock().now();
                 let context = RegisterContext {
-                    cluster_id: node.identity().cluster_id,
-                    session_is_valid: node.sessions().lock().blocks_registration(broker, now),
+                    cluster_id: node.raft.identity().cluster_id,
+                    session_is_valid: node.sessions.lock().blocks_registration(broker, now),
                 };
                 brokers::register(view, &request, context)
             });
             let outcome = proposal.await?;
             if let (Some(response), FollowUp::Nothing) = (outcome.response, outcome.follow_up) {
-                let now = call.node.clock().now();
-                call.node.sessions().lock().record_registration(broker, now);
+                let now = call.node.raft.clock().now();
+                call.node.sessions.lock().record_registration(broker, now);
                 tracing::info!(%broker, epoch = %response.broker_epoch, "a broker registered");
                 return call.respond(&response);
             }
@@ -63,7 +74,7 @@ pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> Han
         });
         proposal.await?;
         tracing::info!(%broker, "a broker has left the cluster");
-        let image = call.node.published().image();
+        let image = call.node.raft.published().image();
         let remaining = image.brokers.iter().map(|broker| broker.broker_id);
         call.respond(&RemoveBrokerResponse {
             brokers: remaining.collect(),
@@ -75,7 +86,7 @@ pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> Han
 /// Handles a broker heartbeat.
 pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     // Fail immediately, so that the broker tries another controller.
-    if app.node()?.has_lost_quorum() {
+    if app.node()?.raft.has_lost_quorum() {
         let message = "this controller cannot reach a majority of the controllers";
         return Err(ApiError::kafka(KafkaError::NotController, message).into());
     }
@@ -89,7 +100,7 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
             let (early_response_tx, early_response_rx) = oneshot::channel();
             let proposal = call.propose(Confirm::Nothing, move |view| {
-                let sessions = node.sessions().lock();
+                let sessions = node.sessions.lock();
                 let context = HeartbeatContext {
                     lowest_active_metadata_end: sessions.lowest_active_metadata_end(view),
                     full_replicas: sessions.full_replicas(),
@@ -104,9 +115,14 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
                 let decision = brokers::heartbeat(view, &request, context)?;
                 // Do this before the commit, because a disconnect would cancel this handler.
                 if decision.response.follow_up == FollowUp::ElectLeaderless {
-                    node.sessions().request_elections();
+                    node.sessions.request_elections();
                 }
-                if can_respond_before_commit(&decision, &request, view, &node.published().image()) {
+                if can_respond_before_commit(
+                    &decision,
+                    &request,
+                    view,
+                    &node.raft.published().image(),
+                ) {
                     let response = with_lease(&node, decision.response.response.clone(), view);
                     // The caller may have disconnected.
                     drop(early_response_tx.send(response));
@@ -123,7 +139,7 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
                 log_full_replicas(&logged_request);
                 continue;
             }
-            let image = call.node.published().image();
+            let image = call.node.raft.published().image();
             return call.respond(&with_lease(&call.node, outcome.response, &image));
         }
     })
@@ -133,7 +149,7 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
 /// Clamps the broker's reported metadata end to this controller's. This is harmless for a broker
 /// that saw a commit first.
 fn clamp_metadata_end(node: &Node, request: &mut HeartbeatRequest) {
-    let own_end = node.published().image().position.next_offset;
+    let own_end = node.raft.published().image().position.next_offset;
     request.metadata_end = request.metadata_end.min(own_end);
 }
 
@@ -186,9 +202,9 @@ fn with_lease(
     image: &MetadataImage,
 ) -> HeartbeatResponse {
     let grants_lease = !response.is_fenced && !response.should_shut_down;
-    let quorum_age = node.quorum_age().filter(|_| grants_lease);
+    let quorum_age = node.raft.quorum_age().filter(|_| grants_lease);
     response.lease = quorum_age.map(|quorum_age| SessionLease {
-        session_ms: milliseconds(node.config().broker_session_timeout.min(LEASE_MAX)),
+        session_ms: milliseconds(node.config.broker_session_timeout.min(LEASE_MAX)),
         quorum_age_ms: milliseconds(quorum_age),
         metadata_end: image.position.next_offset,
     });
@@ -201,14 +217,14 @@ fn milliseconds(duration: Duration) -> u64 {
 
 /// Records the heartbeat in the session table, if it is from the broker's current registration.
 fn record_heartbeat(node: &Node, request: &HeartbeatRequest) {
-    let image = node.published().image();
+    let image = node.raft.published().image();
     let is_current = image
         .brokers
         .get(request.broker_id)
         .is_some_and(|broker| broker.broker_epoch == request.broker_epoch);
-    if is_current && let Some(term) = node.proposer().active_term() {
-        let now = node.clock().now();
-        let mut sessions = node.sessions().lock();
+    if is_current && let Some(term) = node.proposer.active_term() {
+        let now = node.raft.clock().now();
+        let mut sessions = node.sessions.lock();
         sessions.begin_term(term, &image, now);
         sessions.record_heartbeat(request.broker_id, request.metadata_end, now);
         let (log_end, problem) = (image.position.next_offset, &request.metadata_problem);
@@ -229,7 +245,7 @@ pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> Handl
 }
 
 fn list_brokers(node: &Node) -> BrokersResponse {
-    let image = node.published().image();
+    let image = node.raft.published().image();
     let brokers = image
         .brokers
         .iter()
@@ -240,10 +256,11 @@ fn list_brokers(node: &Node) -> BrokersResponse {
 
 fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration) -> BrokerStatus {
     let id = broker.broker_id;
-    let contact = node
-        .proposer()
-        .active_term()
-        .and_then(|_| node.sessions().lock().last_contact(id, node.clock().now()));
+    let contact = node.proposer.active_term().and_then(|_| {
+        node.sessions
+            .lock()
+            .last_contact(id, node.raft.clock().now())
+    });
     let state = if broker.fenced {
         BrokerState::Fenced
     } else if broker.in_controlled_shutdown {
@@ -275,7 +292,7 @@ fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration
 }
 
 /// Parses a broker id from a path segment.
-pub(super) fn parse_broker_id(text: &str) -> Result<trimaran_types::BrokerId, ApiError> {
+fn parse_broker_id(text: &str) -> Result<trimaran_types::BrokerId, ApiError> {
     text.parse().map(trimaran_types::BrokerId).map_err(|_| {
         ApiError::kafka(
             KafkaError::InvalidRequest,
@@ -283,4 +300,101 @@ pub(super) fn parse_broker_id(text: &str) -> Result<trimaran_types::BrokerId, Ap
         )
         .with_code(400)
     })
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct SessionQuery {
+    broker_epoch: u64,
+}
+
+/// Opens a broker's session connection. Only the active controller accepts it. The controller
+/// closes the connection when it stops being active or loses its quorum, so that the broker
+/// connects to the next active controller.
+pub(super) async fn open_session(
+    State(app): State<Arc<App>>,
+    Path(broker): Path<String>,
+    query: Result<Query<SessionQuery>, axum::extract::rejection::QueryRejection>,
+) -> HandlerResult {
+    let node = app.node()?;
+    let broker = parse_broker_id(&broker)?;
+    let Query(query) = query.map_err(|error| {
+        ApiError::kafka(KafkaError::InvalidRequest, error.body_text()).with_code(400)
+    })?;
+    let epoch = BrokerEpoch(query.broker_epoch);
+    let active_term = node.proposer.watch_active_term();
+    let Some(term) = active_term
+        .borrow()
+        .filter(|_| !node.raft.has_lost_quorum())
+    else {
+        let message = "this controller is not the active one";
+        return Err(ApiError::kafka(KafkaError::NotController, message).into());
+    };
+    let image = node.raft.published().image();
+    let registered = image.brokers.get(broker).map(|broker| broker.broker_epoch);
+    match registered {
+        Some(registered) if registered == epoch => {}
+        Some(registered) => {
+            let message = format!("broker {broker} is registered under epoch {registered}");
+            return Err(ApiError::kafka(KafkaError::StaleBrokerEpoch, message).into());
+        }
+        None => {
+            let message = format!("broker {broker} is not registered");
+            return Err(ApiError::kafka(KafkaError::BrokerIdNotRegistered, message).into());
+        }
+    }
+    let guard = SessionGuard::open(&node.sessions, broker, epoch);
+    let state = (guard, active_term, node.raft.stopping(), true);
+    let node = Arc::downgrade(&node);
+    let lines = stream::unfold(state, move |(mut guard, mut active, stop, is_first)| {
+        let node = Weak::clone(&node);
+        async move {
+            if !is_first {
+                tokio::select! {
+                    () = tokio::time::sleep(KEEP_ALIVE_INTERVAL) => {
+                        if node.upgrade().is_none_or(|node| node.raft.has_lost_quorum()) {
+                            guard.disarm();
+                            return None;
+                        }
+                    }
+                    _ = active.wait_for(|current_term| *current_term != Some(term)) => {
+                        guard.disarm();
+                        return None;
+                    }
+                    () = stop.cancelled() => {
+                        guard.disarm();
+                        return None;
+                    }
+                }
+            }
+            let line = Ok::<_, std::convert::Infallible>(Bytes::from_static(b"\n"));
+            Some((line, (guard, active, stop, false)))
+        }
+    });
+    let content_type = [(header::CONTENT_TYPE, "text/plain")];
+    Ok((content_type, Body::from_stream(lines)).into_response())
+}
+
+/// Changes the settings of one or all brokers, and responds after the commit.
+pub(super) async fn alter_configs(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
+    on_leader(&app, request, ADMIN_WAIT, |call| async move {
+        let request: AlterBrokerConfigsRequest = call.message()?;
+        let decided = call.propose_with_follow_up(
+            move |view| alter_broker_configs(view, &request),
+            |altered| altered.follow_up,
+        );
+        call.respond(&decided.await?.configs)
+    })
+    .await
+}
+
+/// Allocates a block of producer ids, and responds after the commit.
+pub(super) async fn producer_ids(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
+    on_leader(&app, request, ADMIN_WAIT, |call| async move {
+        let request: ProducerIdsRequest = call.message()?;
+        let proposal = call.propose(Confirm::Quorum, move |view| {
+            allocate_producer_ids(view, &request)
+        });
+        call.respond(&proposal.await?)
+    })
+    .await
 }

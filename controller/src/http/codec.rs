@@ -14,11 +14,11 @@ use trimaran_types::KafkaError;
 pub(super) const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The result of an HTTP handler.
-pub(crate) type HandlerResult = Result<Response, HttpError>;
+pub(super) type HandlerResult = Result<Response, HttpError>;
 
 /// An API error that converts into an HTTP response.
 #[derive(Debug)]
-pub(crate) struct HttpError(pub ApiError);
+pub(super) struct HttpError(pub ApiError);
 
 impl<E: Into<ApiError>> From<E> for HttpError {
     fn from(error: E) -> Self {
@@ -49,7 +49,7 @@ fn response(status: StatusCode, content_type: &'static str, bytes: Vec<u8>) -> R
 }
 
 /// Builds a MessagePack success response.
-pub(crate) fn msgpack_response<T: Serialize>(value: &T) -> HandlerResult {
+pub(super) fn msgpack_response<T: Serialize>(value: &T) -> HandlerResult {
     let bytes = body::to_msgpack(value).map_err(|error| encoding_error(&error))?;
     Ok(response(StatusCode::OK, headers::MSGPACK, bytes))
 }

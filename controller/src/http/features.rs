@@ -14,12 +14,12 @@ use trimaran_api::paths;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId};
 
+use super::app::{App, Node};
+use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use super::{App, HandlerResult};
 use crate::decide::features::{SupportedLevels, highest_common_level, update_features};
-use crate::node::Node;
 use crate::proposer::Confirm;
-use crate::quorum;
+use crate::raft::quorum_status;
 
 /// The timeout for querying one node's status.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ pub(super) async fn status(State(app): State<Arc<App>>, request: Request) -> Han
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         ensure_active(&call.node)?;
         let reports = query_all_nodes(&call.node).await;
-        let image = call.node.published().image();
+        let image = call.node.raft.published().image();
         let supported = supported_levels(&reports);
         call.respond(&FeaturesStatus {
             metadata_version: image.metadata_version(),
@@ -91,8 +91,8 @@ impl NodeReport {
 
 /// Queries all voters and registered brokers concurrently.
 async fn query_all_nodes(node: &Node) -> Vec<NodeReport> {
-    let image = node.published().image();
-    let voters = quorum::status(node).voters.into_iter();
+    let image = node.raft.published().image();
+    let voters = quorum_status(&node.raft).voters.into_iter();
     let voters = voters.map(|voter| (QueriedNode::Controller(voter.controller_id), voter.address));
     let brokers = image.brokers.iter().map(|broker| {
         let target = QueriedNode::Broker(broker.broker_id, broker.broker_epoch);
@@ -100,8 +100,8 @@ async fn query_all_nodes(node: &Node) -> Vec<NodeReport> {
     });
     let queries = voters.chain(brokers).map(|(target, address)| async move {
         let url = format!("http://{address}{}", paths::CLUSTER);
-        let response = call::<ClusterStatus>(node.http().get(url).timeout(QUERY_TIMEOUT), &address);
-        let own = node.identity().cluster_id;
+        let response = call::<ClusterStatus>(node.http.get(url).timeout(QUERY_TIMEOUT), &address);
+        let own = node.raft.identity().cluster_id;
         // Ignore a response from another cluster.
         let status = response.await.ok();
         let status = status.filter(|status| status.cluster_id == Some(own));

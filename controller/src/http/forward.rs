@@ -4,19 +4,26 @@
 //! retried, because it may have taken effect.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::Response;
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use trimaran_api::{ApiError, ErrorBody, headers};
+use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, KafkaError};
 
-use super::codec::read_body;
-use super::{App, HandlerResult, HttpError, LeaderCall};
-use crate::node::{Node, PROBE_TIMEOUT};
+use super::app::{App, Node};
+use super::codec::{HandlerResult, HttpError, decode_body, encode_response, read_body};
+use crate::decide::{Decision, DecisionError, FollowUp};
+use crate::proposer::{Confirm, ProposeError};
+use crate::raft::VOTER_PROBE_TIMEOUT;
 
 /// How long an admin call waits for an active controller.
 pub(super) const ADMIN_WAIT: Duration = Duration::from_secs(2);
@@ -50,23 +57,23 @@ where
     let node = app.node()?;
     let (parts, body) = request.into_parts();
     let is_forwarded = parts.headers.contains_key(headers::FORWARDED);
-    let timeout_max = node.config().request_timeout + wait + FORWARD_MARGIN;
+    let timeout_max = node.config.request_timeout + wait + FORWARD_MARGIN;
     let timeout = requested_timeout(&parts.headers)
         .map_or(timeout_max, |timeout_hint| timeout_hint.min(timeout_max));
     let deadline = Instant::now() + timeout;
     // Reserve time for the reachability probes in the error message.
-    let retry_until = Instant::now() + wait.min(timeout.saturating_sub(PROBE_TIMEOUT));
+    let retry_until = Instant::now() + wait.min(timeout.saturating_sub(VOTER_PROBE_TIMEOUT));
     let body = read_body(body).await?;
     let mut backoff = RETRY_BACKOFF;
     loop {
         let remaining = deadline.saturating_duration_since(Instant::now());
-        let outcome = if node.is_leader() && !node.has_lost_quorum() {
+        let outcome = if node.raft.is_leader() && !node.raft.has_lost_quorum() {
             let call = LeaderCall::new(&node, &parts.headers, &body, remaining);
             handle(call).await
-        } else if let Some((_, address)) = node.leader().filter(|_| !is_forwarded) {
+        } else if let Some((_, address)) = node.raft.leader().filter(|_| !is_forwarded) {
             let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
             let request = node
-                .http()
+                .http
                 .request(parts.method.clone(), format!("http://{address}{path}"))
                 .headers(forwarded_headers(&parts.headers, remaining))
                 .timeout(remaining)
@@ -118,7 +125,7 @@ where
 {
     let node = app.node()?;
     let headers = request.headers().clone();
-    if node.leader().is_some() {
+    if node.raft.leader().is_some() {
         match on_leader(app, request, ADMIN_WAIT, leader_handler).await {
             Err(error) if is_not_controller(&error.0.body) => {}
             result => return result,
@@ -134,7 +141,7 @@ where
 /// Returns `NOT_CONTROLLER` while the controller is catching up. A retry shortly afterwards should
 /// succeed.
 pub(super) fn ensure_active(node: &Node) -> Result<(), HttpError> {
-    if node.proposer().active_term().is_some() {
+    if node.proposer.active_term().is_some() {
         return Ok(());
     }
     let message = "this controller was elected but has not caught up yet";
@@ -215,7 +222,7 @@ async fn forward(request: reqwest::RequestBuilder, address: &str) -> HandlerResu
 
 /// Builds the error for a missing leader, listing the reachable and unreachable voters.
 async fn no_leader_error(node: &Node) -> ApiError {
-    let (reachable, unreachable) = node.reachable_voters().await;
+    let (reachable, unreachable) = node.raft.reachable_voters().await;
     let list = |ids: &[u64]| {
         if ids.is_empty() {
             return "none".to_owned();
@@ -234,4 +241,77 @@ async fn no_leader_error(node: &Node) -> ApiError {
     ApiError::kafka(KafkaError::NotController, message)
         .with_code(503)
         .with_details(details)
+}
+
+/// A request to the active controller, with its body fully read.
+pub(super) struct LeaderCall {
+    /// The active controller.
+    pub(super) node: Arc<Node>,
+    /// The caller's headers.
+    pub(super) headers: HeaderMap,
+    body: Bytes,
+    timeout: Duration,
+}
+
+impl LeaderCall {
+    /// Creates a request that must complete within `timeout`.
+    fn new(node: &Arc<Node>, headers: &HeaderMap, body: &Bytes, timeout: Duration) -> Self {
+        Self {
+            node: Arc::clone(node),
+            headers: headers.clone(),
+            body: body.clone(),
+            timeout,
+        }
+    }
+
+    /// Decodes the request body.
+    ///
+    /// # Errors
+    /// Returns status 400 if the body is not a valid `T`.
+    pub(super) fn message<T: DeserializeOwned>(&self) -> Result<T, HttpError> {
+        decode_body(&self.headers, &self.body)
+    }
+
+    /// Runs `decide` and commits its records, within the request's timeout.
+    ///
+    /// # Errors
+    /// Fails if the decision rejects the request or the commit is not confirmed.
+    pub(super) async fn propose<R: Send + 'static>(
+        &self,
+        confirm: Confirm,
+        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, DecisionError> + Send + 'static,
+    ) -> Result<R, ProposeError> {
+        let proposer = self.node.proposer.within(self.timeout);
+        proposer.propose(confirm, decide).await
+    }
+
+    /// Proposes a decision, and requests leader elections unless `follow_up` returns `Nothing` for
+    /// its response.
+    ///
+    /// # Errors
+    /// Fails if the proposal fails.
+    pub(super) async fn propose_with_follow_up<R: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&MetadataImage) -> Result<Decision<R>, DecisionError> + Send + 'static,
+        follow_up: impl FnOnce(&R) -> FollowUp + Send + 'static,
+    ) -> Result<R, ProposeError> {
+        let node = Arc::clone(&self.node);
+        let proposal = self.propose(Confirm::Quorum, move |view| {
+            let decision = decide(view)?;
+            // Do this before the commit, because a disconnect would cancel this handler.
+            if follow_up(&decision.response) != FollowUp::Nothing {
+                node.sessions.request_elections();
+            }
+            Ok(decision)
+        });
+        proposal.await
+    }
+
+    /// Encodes a successful response in the format that the caller accepts.
+    ///
+    /// # Errors
+    /// Fails if `value` cannot be serialised.
+    pub(super) fn respond<T: Serialize>(&self, value: &T) -> HandlerResult {
+        encode_response(&self.headers, value)
+    }
 }

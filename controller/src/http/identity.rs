@@ -9,11 +9,12 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::http::HeaderMap;
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse as _, Response};
 use trimaran_api::{ApiError, headers};
 use trimaran_types::KafkaError;
 
-use super::{App, HttpError};
+use super::app::App;
+use super::codec::HttpError;
 
 /// The maximum number of header characters echoed in an error.
 const ECHOED_CHARS_MAX: usize = 64;
@@ -45,7 +46,7 @@ fn validate(app: &App, map: &HeaderMap, is_required: bool) -> Result<(), ApiErro
         return Ok(());
     };
     check_headers(
-        &node.identity().cluster_id.to_string(),
+        &node.raft.identity().cluster_id.to_string(),
         app.name(),
         map,
         is_required,

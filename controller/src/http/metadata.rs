@@ -17,10 +17,9 @@ use trimaran_api::{ApiError, describe_query_error};
 use trimaran_metadata::{MetadataImage, Snapshot};
 use trimaran_types::{ClusterId, KafkaError};
 
-use super::codec::encode_response;
-use super::{App, HandlerResult};
-use crate::feed;
-use crate::history::image_at;
+use super::app::App;
+use super::codec::{HandlerResult, encode_response};
+use crate::raft::{image_at, read_page};
 
 /// Returns a page of the committed log, waiting for new entries if there are none yet.
 pub(super) async fn log(
@@ -30,7 +29,7 @@ pub(super) async fn log(
 ) -> HandlerResult {
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
-    encode_response(&headers, &feed::read_page(&node, &query).await?)
+    encode_response(&headers, &read_page(&node.raft, &query).await?)
 }
 
 /// Returns a snapshot of the applied image, or of the image at an earlier index. The snapshot is
@@ -43,10 +42,10 @@ pub(super) async fn snapshot(
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let image = match query.at {
-        Some(index) => Arc::new(image_at(&node, index).await?),
-        None => node.published().image(),
+        Some(index) => Arc::new(image_at(&node.raft, index).await?),
+        None => node.raft.published().image(),
     };
-    let cluster_id = node.identity().cluster_id;
+    let cluster_id = node.raft.identity().cluster_id;
     if accepts_stream(&headers) {
         return Ok(stream_snapshot(cluster_id, image));
     }
@@ -117,7 +116,7 @@ pub(super) async fn subtree(
     Path(path): Path<String>,
     headers: HeaderMap,
 ) -> HandlerResult {
-    let image = app.node()?.published().image();
+    let image = app.node()?.raft.published().image();
     tokio::task::spawn_blocking(move || {
         let tree = serde_json::to_value(image.as_ref())
             .map_err(|error| ApiError::new(500, error.to_string()))?;

@@ -1,28 +1,21 @@
-//! The controller's HTTP API, with one file per resource.
+//! The controller's HTTP API, for brokers, tools and the other controllers.
+//!
+//! `router` lists the routes, `forward` brings a request to the active controller, and `app` holds
+//! the state that the handlers share. The handlers have one file for each group of resources.
 
 mod app;
-mod bootstrap;
-mod broker_configs;
 mod brokers;
-mod cluster;
 mod codec;
 mod features;
 mod forward;
-mod health;
 mod identity;
-mod leader_call;
-mod leaders;
 mod metadata;
-mod metrics;
 mod partitions;
-mod producer_ids;
 mod quorum;
-mod reassignments;
+mod raft;
 mod router;
-mod session;
+mod status;
 mod topics;
 
-pub(crate) use app::App;
-pub(crate) use codec::{HandlerResult, HttpError, msgpack_response};
-use leader_call::LeaderCall;
+pub(crate) use app::{App, Node};
 pub(crate) use router::router;

@@ -1,25 +1,49 @@
-//! `/v1/quorum`: reports the quorum status, transfers leadership, and adds and removes voters.
+//! `/v1/bootstrap` and `/v1/quorum`: forms a new quorum, reports its status, transfers leadership,
+//! and adds and removes voters.
 
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::HeaderMap;
 use trimaran_api::ApiError;
 use trimaran_api::controller::{
-    AddControllerRequest, RemoveControllerRequest, TransferLeadershipRequest,
+    AddControllerRequest, BootstrapRequest, RemoveControllerRequest, TransferLeadershipRequest,
 };
 use trimaran_types::KafkaError;
 
-use super::codec::encode_response;
+use super::app::App;
+use super::codec::{HandlerResult, decode_body, encode_response, read_body};
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
-use super::{App, HandlerResult};
-use crate::handover::{LeadershipTransferError, transfer_leadership};
-use crate::{membership, quorum};
+use crate::raft::{
+    LeadershipTransferError, add_voter, current_quorum, quorum_status, remove_voter,
+    transfer_leadership,
+};
+
+/// Returns this controller's identity and bootstrap record.
+pub(super) async fn bootstrap_status(
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+) -> HandlerResult {
+    encode_response(&headers, &app.bootstrap().status())
+}
+
+/// Adopts the bootstrap record sent by the voter with the lowest id, and responds once it is
+/// durable.
+pub(super) async fn adopt_bootstrap_record(
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+    request: Body,
+) -> HandlerResult {
+    let request: BootstrapRequest = decode_body(&headers, &read_body(request).await?)?;
+    app.bootstrap().adopt(request).await?;
+    encode_response(&headers, &app.bootstrap().status())
+}
 
 /// Returns this controller's view of the quorum. Only the leader knows the log positions of the
 /// other controllers.
 pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
-    encode_response(&headers, &quorum::status(app.node()?.as_ref()))
+    encode_response(&headers, &quorum_status(&app.node()?.raft))
 }
 
 /// Transfers leadership to another controller.
@@ -27,12 +51,12 @@ pub(super) async fn transfer(State(app): State<Arc<App>>, request: Request) -> H
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: TransferLeadershipRequest = call.message()?;
         let requested = request.to.map(|id| id.0);
-        if requested != Some(call.node.identity().controller_id.0) {
-            transfer_leadership(&call.node, requested)
+        if requested != Some(call.node.raft.identity().controller_id.0) {
+            transfer_leadership(&call.node.raft, requested)
                 .await
                 .map_err(transfer_error)?;
         }
-        call.respond(&membership::current_quorum(&call.node))
+        call.respond(&current_quorum(&call.node.raft))
     })
     .await
 }
@@ -54,7 +78,7 @@ pub(super) async fn add(State(app): State<Arc<App>>, request: Request) -> Handle
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         ensure_active(&call.node)?;
         let request: AddControllerRequest = call.message()?;
-        call.respond(&membership::add_voter(&call.node, &request).await?)
+        call.respond(&add_voter(&call.node.raft, &request).await?)
     })
     .await
 }
@@ -64,7 +88,7 @@ pub(super) async fn remove(State(app): State<Arc<App>>, request: Request) -> Han
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         ensure_active(&call.node)?;
         let request: RemoveControllerRequest = call.message()?;
-        call.respond(&membership::remove_voter(&call.node, request).await?)
+        call.respond(&remove_voter(&call.node.raft, request).await?)
     })
     .await
 }

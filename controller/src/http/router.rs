@@ -2,27 +2,25 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderName, HeaderValue};
-use axum::middleware::{self, Next};
+use axum::middleware::Next;
 use axum::response::Response;
 use axum::routing::{get, post};
+use axum::{Router, middleware};
 use trimaran_api::{ApiError, headers, paths};
 
-use super::{
-    App, HttpError, bootstrap, broker_configs, brokers, cluster, features, health, identity,
-    leaders, metadata, metrics, partitions, producer_ids, quorum, reassignments, session, topics,
-};
-use crate::raft_network;
+use super::app::App;
+use super::codec::HttpError;
+use super::{brokers, features, identity, metadata, partitions, quorum, raft, status, topics};
 
 /// Every route of a controller's listener.
 pub(crate) fn router(app: Arc<App>) -> Router {
     let brokers_only = Router::new()
         .route(paths::BROKER_HEARTBEAT, post(brokers::heartbeat))
-        .route(paths::BROKER_SESSION, get(session::open))
+        .route(paths::BROKER_SESSION, get(brokers::open_session))
         .route(paths::ALTER_PARTITIONS, post(partitions::alter))
-        .route(paths::PRODUCER_IDS, post(producer_ids::allocate))
+        .route(paths::PRODUCER_IDS, post(brokers::producer_ids))
         .layer(middleware::from_fn_with_state(
             Arc::clone(&app),
             identity::require_cluster_id,
@@ -30,9 +28,9 @@ pub(crate) fn router(app: Arc<App>) -> Router {
     Router::new()
         .route(
             paths::BOOTSTRAP,
-            get(bootstrap::status).post(bootstrap::adopt),
+            get(quorum::bootstrap_status).post(quorum::adopt_bootstrap_record),
         )
-        .route(paths::CLUSTER, get(cluster::status))
+        .route(paths::CLUSTER, get(status::cluster))
         .route(paths::QUORUM, get(quorum::status))
         .route(paths::QUORUM_TRANSFER, post(quorum::transfer))
         .route(paths::QUORUM_ADD, post(quorum::add))
@@ -43,10 +41,10 @@ pub(crate) fn router(app: Arc<App>) -> Router {
         .route(paths::TOPIC, get(topics::describe).delete(topics::delete))
         .route(paths::TOPIC_CONFIGS, post(topics::alter_configs))
         .route(paths::TOPIC_PARTITIONS, post(topics::add_partitions))
-        .route(paths::REASSIGNMENTS, post(reassignments::reassign))
-        .route(paths::LEADERS, post(leaders::elect))
-        .route(paths::REBALANCE, post(reassignments::plan))
-        .route(paths::BROKER_CONFIGS, post(broker_configs::alter))
+        .route(paths::REASSIGNMENTS, post(partitions::reassign))
+        .route(paths::LEADERS, post(partitions::elect))
+        .route(paths::REBALANCE, post(partitions::plan))
+        .route(paths::BROKER_CONFIGS, post(brokers::alter_configs))
         .route(
             paths::FEATURES,
             get(features::status).post(features::update),
@@ -55,15 +53,15 @@ pub(crate) fn router(app: Arc<App>) -> Router {
         .route(paths::METADATA_SNAPSHOT, get(metadata::snapshot))
         .route(paths::METADATA_TREE, get(metadata::tree))
         .route(paths::METADATA_GET, get(metadata::subtree))
-        .route(paths::HEALTHZ, get(health::healthz))
-        .route(paths::READYZ, get(health::readyz))
-        .route(paths::METRICS, get(metrics::metrics))
+        .route(paths::HEALTHZ, get(status::healthz))
+        .route(paths::READYZ, get(status::readyz))
+        .route(paths::METRICS, get(status::metrics))
         .layer(middleware::from_fn_with_state(
             Arc::clone(&app),
             identity::check,
         ))
         .merge(brokers_only)
-        .merge(raft_network::router())
+        .merge(raft::router())
         .fallback(unknown_path)
         .method_not_allowed_fallback(unknown_method)
         .layer(middleware::from_fn_with_state(
@@ -78,7 +76,7 @@ async fn add_leader_header(State(app): State<Arc<App>>, request: Request, next: 
     let mut response = next.run(request).await;
     if !response.headers().contains_key(headers::CONTROLLER_LEADER)
         && let Ok(node) = app.node()
-        && let Some((id, address)) = node.leader()
+        && let Some((id, address)) = node.raft.leader()
         && let Ok(value) = HeaderValue::try_from(format!("{id}@{address}"))
     {
         response

@@ -13,9 +13,11 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName};
 use uuid::Uuid;
 
-use super::codec::encode_response;
-use super::forward::{ADMIN_WAIT, ensure_active, on_leader, on_leader_or, on_leader_or_locally};
-use super::{App, HandlerResult, LeaderCall};
+use super::app::App;
+use super::codec::{HandlerResult, encode_response};
+use super::forward::{
+    ADMIN_WAIT, LeaderCall, ensure_active, on_leader, on_leader_or, on_leader_or_locally,
+};
 use crate::decide::topics::{
     add_partitions as decide_partitions, alter_topic_configs, create_topic, delete_topic,
     single_partition_topic_status, topic_status,
@@ -70,7 +72,7 @@ pub(super) async fn delete(
         .with_code(400)
     })?;
     on_leader_for_topic(&app, &topic, request, |call, name| async move {
-        if !call.node.config().delete_topic_enabled {
+        if !call.node.config.delete_topic_enabled {
             let message = "topic deletion is disabled: delete.topic.enable is false in the \
                            configuration file of the active controller";
             return Err(ApiError::kafka(KafkaError::TopicDeletionDisabled, message).into());
@@ -122,7 +124,7 @@ pub(super) async fn add_partitions(
 /// active.
 pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader_or_locally(&app, request, |node, headers| {
-        let image = node.published().image();
+        let image = node.raft.published().image();
         let topics = image
             .topics
             .iter()
@@ -166,7 +168,7 @@ pub(super) async fn describe(
             if !is_linearizable {
                 ensure_active(&call.node)?;
                 let applied_status =
-                    find_topic_status(&call.node.published().image(), &name, partition_filter);
+                    find_topic_status(&call.node.raft.published().image(), &name, partition_filter);
                 if let Some(topic) = applied_status {
                     return call.respond(&topic);
                 }
@@ -181,7 +183,8 @@ pub(super) async fn describe(
         return on_leader(&app, request, ADMIN_WAIT, handle_on_leader).await;
     }
     on_leader_or(&app, request, handle_on_leader, |node, headers| {
-        let Some(topic) = find_topic_status(&node.published().image(), &name, partition_filter)
+        let Some(topic) =
+            find_topic_status(&node.raft.published().image(), &name, partition_filter)
         else {
             let message = format!("no active controller, and topic '{name}' is unknown here");
             return Err(ApiError::kafka(KafkaError::NotController, message).into());

@@ -10,16 +10,9 @@
 //! Safety does not depend on this task: each entry carries the term and position it was decided on
 //! (the guard), and replay rejects it anywhere else.
 
-mod caller;
-mod error;
-#[cfg(test)]
-mod guard_test;
 mod handle;
 mod pending;
-#[cfg(test)]
-mod pending_test;
 mod task;
 
-pub(crate) use error::ProposeError;
-pub(crate) use handle::{Confirm, Proposer};
-pub(crate) use task::ProposerTask;
+pub(crate) use handle::{Confirm, ProposeError, Proposer};
+pub(crate) use task::{ProposerTask, UncleanElections};

@@ -139,3 +139,6 @@ fn describe_unsupported_record(
         "record {name} requires metadata.version {needed}, but the cluster is at {level}"
     ))
 }
+
+#[cfg(test)]
+mod pending_test;

@@ -1,25 +1,25 @@
 //! [`ProposerTask`]: receives changes, decides them, proposes them to Raft and responds.
 
-use openraft::type_config::alias::OneshotReceiverOf;
-use openraft::vote::leader_id_std::CommittedLeaderId;
-use openraft::{ReadPolicy, impls::ProgressResponder, raft::ClientWriteResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::ReadPolicy;
+use openraft::impls::ProgressResponder;
+use openraft::raft::ClientWriteResult;
+use openraft::type_config::alias::OneshotReceiverOf;
+use openraft::vote::leader_id_std::CommittedLeaderId;
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use trimaran_metadata::{MetadataEntry, MetadataVersion};
+use trimaran_metadata::{
+    ChangeReason, MetadataEntry, MetadataImage, MetadataRecord, MetadataVersion,
+};
 use trimaran_types::MetadataOffset;
 
-use super::ProposeError;
-use super::handle::{Confirm, Job, MAILBOX_LENGTH, Proposer, Waiter};
+use super::handle::{Confirm, Job, MAILBOX_LENGTH, ProposeError, Proposer, Waiter};
 use super::pending::{Batch, EnqueueOutcome, Pending};
-use crate::clock::Clock;
-use crate::leadership::Leadership;
-use crate::published::Published;
-use crate::type_config::{EntryOutcome, LogData, Raft, TypeConfig};
-use crate::unclean_elections::UncleanElections;
+use crate::raft::{Clock, EntryOutcome, Leadership, LogData, Published, Raft, TypeConfig};
 
 /// The maximum number of in-flight entries. At this limit, changes wait in the mailbox.
 const IN_FLIGHT_MAX: usize = 256;
@@ -395,6 +395,47 @@ async fn next_receipt(
     match in_flight.front_mut() {
         Some((receipt, _)) => receipt.await.ok(),
         None => std::future::pending().await,
+    }
+}
+
+/// Counts the leader elections since this controller started that may have lost acknowledged
+/// records. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct UncleanElections(Counter);
+
+impl UncleanElections {
+    /// Logs and counts the unclean elections in `records`, which were decided on `view`.
+    fn observe(&self, view: &MetadataImage, records: &[MetadataRecord]) {
+        for record in records {
+            let MetadataRecord::PartitionChange(change) = record else {
+                continue;
+            };
+            let (Some(Some(leader)), reason) = (change.leader, change.reason) else {
+                continue;
+            };
+            let may_lose_records = matches!(
+                reason,
+                ChangeReason::ElectedUncleanly | ChangeReason::ElectedLastKnown
+            );
+            if !may_lose_records {
+                continue;
+            }
+            self.0.inc();
+            let topic = view.topics.get(change.topic_id);
+            let name = topic.map_or("?", |topic| topic.name.as_str());
+            let state = topic.and_then(|topic| topic.partition(change.partition));
+            let last = state.map(|state| &state.last_known_eligible[..]);
+            let last_leader = last.and_then(<[_]>::first);
+            tracing::warn!(
+                partition = format!("{name}-{}", change.partition), %leader, ?last_leader, %reason,
+                "elected a leader that may lack acknowledged records; the leader's log reports \
+                 the first affected offset"
+            );
+        }
+    }
+
+    pub(crate) fn counter(&self) -> Counter {
+        self.0.clone()
     }
 }
 

@@ -1,13 +1,14 @@
 //! [`recover`]: the `recover` command, which prints a report, prompts for confirmation and runs the recovery.
 
-use std::io::{self, BufRead as _, Write as _};
+use std::io;
+use std::io::{BufRead as _, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
 use tokio::runtime::Runtime;
 
-use super::{Recovery, RecoveryError};
+use super::offline::{Recovery, RecoveryError};
 
 /// The arguments of the `recover` command.
 #[derive(Debug, Clone, Args)]

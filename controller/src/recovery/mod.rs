@@ -10,11 +10,7 @@
 //! the old voters cannot reach it if they return.
 
 mod command;
-mod error;
 mod offline;
-mod report;
 
 pub use command::{RecoverArguments, recover};
-pub use error::RecoveryError;
-use offline::Recovery;
-use report::RecoveryReport;
+pub use offline::RecoveryError;

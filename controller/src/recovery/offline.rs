@@ -1,26 +1,26 @@
 //! [`Recovery`]: inspects a stopped controller's directory and makes it a single-voter quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+use std::{fs, io};
 
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use openraft::{Entry, EntryPayload, LogId, Membership, Vote};
+use serde::Serialize;
 use trimaran_api::controller::BootstrapVoter;
-use trimaran_metadata::{ImageFile, MetadataImage};
-use trimaran_raft_store::{StoreOptions, StoredLogId, StoredMembership, StoredMeta};
-use trimaran_types::{ClusterId, DirectoryId, Timestamp};
+use trimaran_metadata::{ImageFile, MetadataImage, SnapshotError};
+use trimaran_raft_store::{
+    OpenError, StoreOptions, StoredLogId, StoredMembership, StoredMeta, WriteError,
+};
+use trimaran_types::{ClusterId, ControllerId, DirectoryId, Timestamp};
 use uuid::Uuid;
 
-use super::{RecoveryError, RecoveryReport};
+use crate::bootstrap::{DirectoryError, MetadataDirectory};
 use crate::decide::build_recovery_snapshot;
-use crate::directory::MetadataDirectory;
-use crate::history::replay_to;
-use crate::running::Store;
-use crate::state_machine::read_image;
-use crate::type_config::{ControllerNode, TypeConfig};
+use crate::raft::{ControllerNode, Store, TypeConfig, read_image, replay_to};
 
 /// The number of blank entries written in place of the lost ones. It is small enough that they stay
 /// in the log for a while.
@@ -278,5 +278,125 @@ fn report(stored: &StoredState, cluster_id: ClusterId, own_id: u64) -> RecoveryR
         topics: image.topics.len(),
         partitions: image.partitions().count(),
         brokers: image.brokers.len(),
+    }
+}
+
+/// The reason why a quorum recovery failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryError {
+    /// The metadata directory cannot be used.
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    /// The controller has not taken part in a quorum yet.
+    #[error("controller {0} has never been part of a quorum; there is nothing to recover from")]
+    NeverInitialised(ControllerId),
+    /// The metadata log cannot be opened.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The controller is not a voter.
+    #[error(
+        "controller {node} is not a voter; the voters are controllers {voters}: recover with one of those"
+    )]
+    NotVoter {
+        /// The controller that owns the directory.
+        node: ControllerId,
+        /// The ids of the voters, separated by commas.
+        voters: String,
+    },
+    /// The controller is already the only voter, so there is nothing to recover.
+    #[error("controller {0} is already the only voter; start it")]
+    AlreadyOnlyVoter(ControllerId),
+    /// A broker's image file is unreadable or belongs to another cluster.
+    #[error("cannot use {path} as a metadata image: {cause}")]
+    Image {
+        /// The file.
+        path: String,
+        /// Why the file cannot be used.
+        cause: String,
+    },
+    /// The metadata log cannot be read or written.
+    #[error("cannot use the metadata log: {0}")]
+    Log(#[from] io::Error),
+    /// The metadata log cannot be closed.
+    #[error("cannot close the metadata log: {0}")]
+    Close(#[from] WriteError),
+    /// A metadata snapshot cannot be encoded or decoded.
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    /// The recovery was interrupted.
+    #[error("the recovery was interrupted; run it again")]
+    Interrupted,
+}
+
+impl RecoveryError {
+    fn image(path: &Path, cause: impl ToString) -> Self {
+        Self::Image {
+            path: path.display().to_string(),
+            cause: cause.to_string(),
+        }
+    }
+
+    fn other_cluster(path: &Path, cluster_id: ClusterId) -> Self {
+        Self::image(path, format!("it belongs to cluster {cluster_id}"))
+    }
+}
+
+/// The summary shown before a recovery.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(super) struct RecoveryReport {
+    /// The cluster.
+    pub(super) cluster_id: ClusterId,
+    /// The controller that becomes the only voter.
+    pub(super) controller_id: ControllerId,
+    /// The voters that the recovery removes, as `id@host:port`.
+    pub(super) lost_voters: Vec<String>,
+    /// The source of the retained metadata.
+    pub(super) source: String,
+    /// The index of the last retained entry.
+    pub(super) last_index: u64,
+    /// The term of the last retained entry.
+    pub(super) last_term: u64,
+    /// The time of the last retained change.
+    pub(super) last_change: Option<Timestamp>,
+    pub(super) topics: usize,
+    pub(super) partitions: usize,
+    pub(super) brokers: usize,
+}
+
+impl RecoveryReport {
+    /// Formats the report for the operator.
+    pub(super) fn text(&self) -> String {
+        let Self {
+            cluster_id,
+            controller_id,
+            source,
+            last_index,
+            last_term,
+            topics,
+            partitions,
+            brokers,
+            ..
+        } = self;
+        // The list is empty if an earlier run was interrupted.
+        let lost = match &self.lost_voters[..] {
+            [] => String::new(),
+            lost => format!(", without {}", lost.join(", ")),
+        };
+        let when = self.last_change.and_then(|at| u64::try_from(at.0).ok());
+        let when = when.and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
+        let when = when.map_or_else(String::new, |when| {
+            format!(", written at {}", humantime::format_rfc3339_seconds(when))
+        });
+        format!(
+            "Controller {controller_id} will become the only voter of cluster \
+             {cluster_id}{lost}.\n\nIt will continue from the metadata in {source}: entry \
+             {last_index} of term {last_term}{when}; {topics} topics, {partitions} partitions, \
+             {brokers} brokers.\n\nLater changes that only the other controllers had will be \
+             LOST: changes to topics, settings, brokers and partition leaders. If a partition's \
+             leader has changed since, acknowledged records can be lost too.\nA broker may have \
+             newer metadata: stop one, and pass its log directory with --image.\n\nNever restart \
+             the other controllers with their old directories: they would continue the old \
+             quorum."
+        )
     }
 }

@@ -1,18 +1,136 @@
-//! Fences a broker. If the changes do not fit into one entry, further decisions follow immediately
-//! until the fencing is complete.
+//! Fences a broker whose session has expired or whose process has died. If the changes do not fit
+//! into one entry, further decisions follow immediately until the fencing is complete.
+//!
+//! A session connection is a streaming response that never ends. When a broker process dies, its
+//! operating system closes the connection, and the controller probes the broker's listener. A
+//! refused connection proves that the process is dead, so it is fenced immediately. Any other
+//! result is left to the session timeout, but a new incarnation may register until the next
+//! heartbeat.
+//!
+//! A newly active controller has no connections. A broker that died with the previous controller
+//! never opens one, so the session monitor probes every broker that does not connect.
 
-use std::time::Duration;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use trimaran_metadata::{FenceReason, MetadataImage};
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, TopicIdPartition};
 
-use crate::decide::{Decision, DecisionError, FollowUp, brokers, partitions};
-use crate::node::Node;
+use super::shared::{BrokerSessions, RegistrationKey};
+use crate::decide::{Decision, DecisionError, FollowUp, brokers};
 use crate::proposer::{Confirm, ProposeError};
+use crate::raft::is_refused;
 
+const RETRY_DELAY: Duration = Duration::from_millis(10);
+/// The maximum wait for a broker process to exit. A process with thousands of open files exits
+/// slowly, and its listener accepts connections until then.
+const PROCESS_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum number of attempts to fence a broker after transient failures.
+const FENCE_ATTEMPTS_MAX: usize = 5;
 /// The delay after moving actively written partitions, so that brokers apply those changes before
 /// the bulk of the rest.
 const DELAY_AFTER_URGENT: Duration = Duration::from_millis(50);
+
+/// A guard for one open session connection. Dropping it reports that the connection has closed.
+pub(crate) struct SessionGuard {
+    sessions: Weak<BrokerSessions>,
+    key: RegistrationKey,
+    is_armed: bool,
+}
+
+impl SessionGuard {
+    /// Records a new connection from a registered broker.
+    pub(crate) fn open(
+        sessions: &Arc<BrokerSessions>,
+        broker: BrokerId,
+        epoch: BrokerEpoch,
+    ) -> Self {
+        sessions.connections.add((broker, epoch));
+        Self {
+            sessions: Arc::downgrade(sessions),
+            key: (broker, epoch),
+            is_armed: true,
+        }
+    }
+
+    /// Marks the connection as closed by this controller, so that the broker is not probed.
+    pub(crate) fn disarm(&mut self) {
+        self.is_armed = false;
+    }
+}
+
+impl Drop for SessionGuard {
+    fn drop(&mut self) {
+        let Some(sessions) = self.sessions.upgrade() else {
+            return;
+        };
+        let was_last = sessions.connections.remove(self.key);
+        if !was_last || !self.is_armed || sessions.stopping.is_cancelled() {
+            return;
+        }
+        let (broker, epoch) = self.key;
+        let image = sessions.published.image();
+        let is_current = image
+            .brokers
+            .get(broker)
+            .is_some_and(|registered| registered.broker_epoch == epoch);
+        if is_current {
+            sessions.lock().record_lost_connection(broker);
+        }
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn(probe_and_fence(sessions, self.key));
+        }
+    }
+}
+
+/// Probes a broker whose session connection broke or was never opened, and fences it if its process
+/// has died.
+pub(super) async fn probe_and_fence(
+    sessions: Arc<BrokerSessions>,
+    (broker, epoch): RegistrationKey,
+) {
+    let started_at = Instant::now();
+    let mut attempts = 0;
+    while attempts < FENCE_ATTEMPTS_MAX {
+        let image = sessions.published.image();
+        let Some(registration) = image.brokers.get(broker) else {
+            return;
+        };
+        if registration.broker_epoch != epoch || registration.fenced {
+            return;
+        }
+        if !is_refused(&registration.inter_node_address).await {
+            // A live broker soon sends a heartbeat or reconnects.
+            let has_lost_connection = sessions.lock().has_lost_connection(broker);
+            if has_lost_connection
+                && !sessions.connections.is_connected((broker, epoch))
+                && started_at.elapsed() < PROCESS_EXIT_TIMEOUT
+            {
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            }
+            tracing::debug!(%broker, "broker has no session connection but is still listening");
+            return;
+        }
+        attempts += 1;
+        tracing::warn!(
+            %broker,
+            "a broker's process has ended: its connection broke, and it refuses new ones"
+        );
+        match fence(&sessions, broker, epoch, Cause::ConnectionRefused).await {
+            Ok(()) => return,
+            Err(error) => tracing::warn!(
+                %broker,
+                %error,
+                "cannot fence a broker whose process has ended; trying again"
+            ),
+        }
+        if sessions.proposer.active_term().is_none() {
+            return;
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
 
 /// Why a broker is to be fenced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +157,7 @@ impl Cause {
 /// # Errors
 /// Fails if the fencing was not committed; the caller retries while it is still needed.
 pub(super) async fn fence(
-    node: &Node,
+    sessions: &Arc<BrokerSessions>,
     broker: BrokerId,
     epoch: BrokerEpoch,
     cause: Cause,
@@ -47,7 +165,7 @@ pub(super) async fn fence(
     let registered = (broker, epoch);
     let move_urgent_partitions = |partition_filter: Option<Vec<TopicIdPartition>>| {
         propose_step(
-            node,
+            sessions,
             registered,
             cause,
             Confirm::Nothing,
@@ -62,14 +180,14 @@ pub(super) async fn fence(
         )
     };
     // Commit the changes to actively written partitions separately, so that brokers see them first.
-    let written = node.sessions().lock().written_partitions();
+    let written = sessions.lock().written_partitions();
     if matches!(move_urgent_partitions(Some(written)).await, Ok((_, true))) {
         tokio::time::sleep(DELAY_AFTER_URGENT).await;
     }
     while matches!(move_urgent_partitions(None).await, Ok((_, true))) {}
     loop {
         let proposal = propose_step(
-            node,
+            sessions,
             registered,
             cause,
             Confirm::Quorum,
@@ -84,7 +202,7 @@ pub(super) async fn fence(
                     tracing::warn!(%broker, cause = %cause.reason(), "fenced a broker");
                 }
                 if follow_up == FollowUp::ElectLeaderless {
-                    node.sessions().request_elections();
+                    sessions.request_elections();
                 }
                 return Ok(());
             }
@@ -99,7 +217,7 @@ pub(super) async fn fence(
 /// Proposes one fencing step, unless the session was renewed. Also returns whether it wrote any
 /// records.
 async fn propose_step(
-    node: &Node,
+    sessions: &Arc<BrokerSessions>,
     (broker, _): (BrokerId, BrokerEpoch),
     cause: Cause,
     confirm: Confirm,
@@ -107,10 +225,10 @@ async fn propose_step(
     + Send
     + 'static,
 ) -> Result<(FollowUp, bool), ProposeError> {
-    let (sessions, clock) = (node.sessions().clone(), node.clock());
-    let proposal = node.proposer().propose(confirm, move |view| {
+    let (shared, clock) = (Arc::clone(sessions), sessions.clock);
+    let proposal = sessions.proposer.propose(confirm, move |view| {
         let is_renewed =
-            cause == Cause::SessionTimeout && sessions.lock().is_valid(broker, clock.now());
+            cause == Cause::SessionTimeout && shared.lock().is_valid(broker, clock.now());
         if is_renewed {
             return Ok(Decision {
                 records: Vec::new(),
@@ -132,24 +250,4 @@ fn is_stale_registration(rejection: &DecisionError) -> bool {
         rejection.error,
         KafkaError::BrokerIdNotRegistered | KafkaError::StaleBrokerEpoch
     )
-}
-
-/// Elects leaders for as many leaderless partitions as fit into one decision, and requests another
-/// round for the rest.
-///
-/// # Errors
-/// Fails if the elections were not committed; they are then requested again.
-pub(super) async fn elect_leaderless(node: &Node) -> Result<(), ProposeError> {
-    let proposal = node
-        .proposer()
-        .propose(Confirm::Nothing, |view| {
-            Ok(partitions::elect_leaderless(view))
-        })
-        .await;
-    if !matches!(proposal, Ok(FollowUp::Nothing)) {
-        // Set the flag without a notification. The caller is the session monitor, which checks the
-        // flag itself and backs off after a failure.
-        node.sessions().lock().request_elections();
-    }
-    proposal.map(|_| ())
 }

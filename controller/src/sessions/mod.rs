@@ -5,19 +5,14 @@
 //! and its port refuses connections. Brokers are fenced one at a time, and the commit proves that
 //! this controller still has a quorum.
 //!
-//! The same task runs elections that did not fit into a decision or that a failed predecessor left
-//! unfinished, because the original caller may have disconnected.
+//! The monitor also runs elections that did not fit into a decision or that a failed predecessor
+//! left unfinished, because the original caller may have disconnected.
 
-mod connections;
 mod fencing;
-mod metadata_progress;
 mod monitor;
-mod preferred_leaders;
 mod shared;
 mod table;
 
-pub(crate) use connections::{Connections, SessionGuard};
-pub(crate) use monitor::watch_sessions;
-pub(crate) use preferred_leaders::restore_leaders;
-pub(crate) use shared::SharedSessions;
-pub(crate) use table::Sessions;
+pub(crate) use fencing::SessionGuard;
+pub(crate) use monitor::{restore_leaders, watch_sessions};
+pub(crate) use shared::BrokerSessions;

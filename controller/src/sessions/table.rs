@@ -9,7 +9,6 @@ use trimaran_types::{
     BrokerEpoch, BrokerId, MetadataOffset, MonotonicTime, PartitionIndex, TopicId, TopicIdPartition,
 };
 
-use super::metadata_progress::MetadataProgress;
 use crate::decide::partitions::{Connectivity, FullReplicas};
 
 /// The time for which a broker without a heartbeat since the term began, or since it registered,
@@ -367,6 +366,50 @@ pub(crate) struct LastContact {
     pub(crate) metadata_problem: Option<String>,
 }
 
+/// The maximum stored length of a broker's problem description.
+const PROBLEM_BYTES_MAX: usize = 1_000;
+
+/// A broker's metadata progress, according to its heartbeats.
+#[derive(Debug, Clone, Default)]
+struct MetadataProgress {
+    /// A log end offset that the broker has not reached yet, and the time at which it was observed.
+    awaited: Option<(MetadataOffset, MonotonicTime)>,
+    problem: Option<String>,
+}
+
+impl MetadataProgress {
+    /// Records a heartbeat that has replayed everything before `reached`, while the log ends at
+    /// `log_end`.
+    fn update(
+        &mut self,
+        reached: MetadataOffset,
+        log_end: MetadataOffset,
+        problem: Option<&str>,
+        now: MonotonicTime,
+    ) {
+        self.awaited = match self.awaited {
+            _ if reached >= log_end => None,
+            // The log can grow continuously, so measure how long one particular record has been
+            // missing.
+            Some((end, since)) if reached < end => Some((end, since)),
+            _ => Some((log_end, now)),
+        };
+        self.problem = problem.map(|problem| {
+            let end = problem.floor_char_boundary(PROBLEM_BYTES_MAX);
+            problem[..end].to_owned()
+        });
+    }
+
+    /// Returns a lower bound on how long the broker has been missing a committed record.
+    fn lag_ms(&self, now: MonotonicTime) -> Option<u64> {
+        self.awaited.map(|(_, since)| now.ms_since(since))
+    }
+
+    /// Returns the metadata problem that the broker reported, if any.
+    fn problem(&self) -> Option<&str> {
+        self.problem.as_deref()
+    }
+}
+
 #[cfg(test)]
-#[path = "table_test.rs"]
-mod tests;
+mod table_test;

@@ -23,7 +23,7 @@ use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The session state that a heartbeat decision needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct HeartbeatContext {
+pub(crate) struct HeartbeatContext {
     /// The lowest `metadata_end` last reported by an active broker, or `None` if there is no active
     /// broker. An active broker that has not reported yet counts as 0.
     pub lowest_active_metadata_end: Option<MetadataOffset>,
@@ -37,7 +37,7 @@ pub struct HeartbeatContext {
 
 /// The heartbeat response and the required follow-up.
 #[derive(Debug, Clone, PartialEq)]
-pub struct HeartbeatOutcome {
+pub(crate) struct HeartbeatOutcome {
     /// The response to the broker; final unless `follow_up` is `DecideAgain`.
     pub response: HeartbeatResponse,
     /// The caller's next action. On `DecideAgain` it repeats the heartbeat and uses the later
@@ -49,7 +49,7 @@ pub struct HeartbeatOutcome {
 ///
 /// # Errors
 /// Fails if the broker is not registered with this epoch; it must then register again.
-pub fn heartbeat(
+pub(crate) fn heartbeat(
     view: &MetadataImage,
     request: &HeartbeatRequest,
     context: HeartbeatContext,

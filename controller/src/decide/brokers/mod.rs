@@ -3,16 +3,13 @@
 //! Sessions and heartbeat times are soft state that the caller owns and passes in as arguments.
 
 mod control_state;
-mod fence;
 mod heartbeat;
 mod register;
 mod transition;
-mod unregister;
 
-pub use fence::{fence, fence_urgent_partitions};
-pub use heartbeat::{HeartbeatContext, HeartbeatOutcome, heartbeat};
-pub use register::{RegisterContext, RegisterOutcome, register};
-pub use unregister::unregister;
+pub(crate) use heartbeat::{HeartbeatContext, HeartbeatOutcome, heartbeat};
+pub(crate) use register::{RegisterContext, register, unregister};
+pub(crate) use transition::{fence, fence_urgent_partitions};
 
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError};

@@ -1,4 +1,5 @@
-//! [`register`]: registers a new or restarted broker process (KIP-631).
+//! Registers a new or restarted broker process (KIP-631), and unregisters a broker for good
+//! (Kafka's UnregisterBroker).
 //!
 //! A new incarnation starts fenced, with a new epoch and outside every ISR. Whether it remains an
 //! eligible leader depends on what it may have lost. After a clean shutdown, which it proves with
@@ -6,12 +7,13 @@
 //! records. It has lost everything in a directory that it no longer has.
 
 use trimaran_api::controller::{RegisterBrokerRequest, RegisterBrokerResponse};
-use trimaran_metadata::record::RegisterBroker;
+use trimaran_metadata::record::{RegisterBroker, UnregisterBroker};
 use trimaran_metadata::{
     BrokerRegistration, ChangeReason, FenceReason, MetadataImage, MetadataRecord, MetadataVersion,
 };
-use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, KafkaError};
+use trimaran_types::{BrokerEpoch, BrokerId, ClusterId, DirectoryId, KafkaError};
 
+use super::find_registration;
 use super::transition::view_after;
 use crate::decide::budget::RecordBudget;
 use crate::decide::partitions::{RestartLoss, departure_changes};
@@ -29,7 +31,7 @@ const RACK_LENGTH_MAX: usize = 255;
 
 /// The inputs to a registration that are in neither the request nor the image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RegisterContext {
+pub(crate) struct RegisterContext {
     /// The cluster that this controller belongs to.
     pub cluster_id: ClusterId,
     /// Whether a broker with this id sent a heartbeat within the session timeout.
@@ -38,7 +40,7 @@ pub struct RegisterContext {
 
 /// The result of a registration decision.
 #[derive(Debug, Clone, PartialEq)]
-pub struct RegisterOutcome {
+pub(crate) struct RegisterOutcome {
     /// The response; `None` while `follow_up` is `DecideAgain`.
     pub response: Option<RegisterBrokerResponse>,
     /// The caller's next action: `Nothing` or `DecideAgain`.
@@ -51,7 +53,7 @@ pub struct RegisterOutcome {
 /// Fails on the following, checked in Kafka's order: a different cluster id, an unsupported
 /// metadata version, another live incarnation with this broker id, and invalid directories,
 /// addresses or rack.
-pub fn register(
+pub(crate) fn register(
     view: &MetadataImage,
     request: &RegisterBrokerRequest,
     context: RegisterContext,
@@ -305,6 +307,40 @@ fn is_address(address: &str) -> bool {
         && address.rsplit_once(':').is_some_and(|(host, port)| {
             !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0)
         })
+}
+
+/// Removes the registration of a stopped broker that hosts no replicas.
+///
+/// # Errors
+/// Fails if the broker is not registered, still hosts replicas, or is unfenced (it would only
+/// register again).
+pub(crate) fn unregister(
+    view: &MetadataImage,
+    broker: BrokerId,
+) -> Result<Decision<()>, DecisionError> {
+    let registration = find_registration(view, broker)?;
+    let hosted = view.partitions_hosted_on(broker).count();
+    if hosted > 0 {
+        let message = format!(
+            "broker {broker} has replicas of {hosted} partitions; move them to other brokers \
+             first: trimaran broker drain {broker}"
+        );
+        return Err(DecisionError::new(KafkaError::InvalidRequest, message));
+    }
+    if !registration.fenced {
+        return Err(DecisionError::new(
+            KafkaError::InvalidRequest,
+            format!("broker {broker} is in service; stop it before unregistering it"),
+        ));
+    }
+    let record = UnregisterBroker {
+        broker_id: broker,
+        broker_epoch: registration.broker_epoch,
+    };
+    Ok(Decision {
+        records: vec![record.into()],
+        response: (),
+    })
 }
 
 #[cfg(test)]

@@ -1,16 +1,79 @@
-//! Builds the records for a broker state change and for its effects on partitions.
+//! Takes a broker out of service and returns it to service, with the effects on its partitions.
+//!
+//! [`fence`] removes a broker that has failed or appears to have failed. Each decision fences one
+//! broker, so that the next one sees the resulting ISRs. Heartbeats use the same transitions.
 
 use trimaran_metadata::record::BrokerRegistrationChange;
 use trimaran_metadata::{
     BrokerRegistration, ChangeReason, FenceReason, MetadataImage, MetadataRecord,
 };
-use trimaran_types::{KafkaError, TopicIdPartition};
+use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, TopicIdPartition};
 
+use super::registration_with_epoch;
 use crate::decide::budget::RecordBudget;
 use crate::decide::partitions::{
     RestartLoss, departure_changes, unfence_changes, urgent_departure_changes,
 };
-use crate::decide::{DecisionError, FollowUp};
+use crate::decide::{Decision, DecisionError, FollowUp};
+
+/// Removes `broker` from every ISR and leadership, and fences it.
+///
+/// # Errors
+/// Fails if the broker is not registered with `epoch`, which means that the registration to fence
+/// no longer exists.
+pub(crate) fn fence(
+    view: &MetadataImage,
+    broker: BrokerId,
+    epoch: BrokerEpoch,
+    reason: FenceReason,
+) -> Result<Decision<FollowUp>, DecisionError> {
+    let budget = RecordBudget::small_batch();
+    fence_with_budget(view, (broker, epoch), reason, budget)
+}
+
+/// Performs the urgent part of fencing a broker with many replicas. Moves its leaderships to other
+/// brokers or, if `only` is given, removes it from just those partitions (the ones that clients are
+/// writing to). [`fence`] does the rest, which should then delay no producer.
+///
+/// # Errors
+/// Fails if the broker is not registered with `epoch`.
+pub(crate) fn fence_urgent_partitions(
+    view: &MetadataImage,
+    (broker, epoch): (BrokerId, BrokerEpoch),
+    reason: FenceReason,
+    only: Option<&[TopicIdPartition]>,
+) -> Result<Decision<FollowUp>, DecisionError> {
+    let registration = registration_with_epoch(view, broker, epoch)?;
+    let mut records = Vec::new();
+    if !registration.fenced {
+        let mut change = empty_registration_change(registration, reason);
+        change.fenced = Some(true);
+        records = leave_urgent_partitions(view, change, ChangeReason::BrokerFenced, only)?;
+    }
+    Ok(Decision {
+        records,
+        response: FollowUp::Nothing,
+    })
+}
+
+pub(super) fn fence_with_budget(
+    view: &MetadataImage,
+    (broker, epoch): (BrokerId, BrokerEpoch),
+    reason: FenceReason,
+    budget: RecordBudget,
+) -> Result<Decision<FollowUp>, DecisionError> {
+    let registration = registration_with_epoch(view, broker, epoch)?;
+    if registration.fenced {
+        return Ok(Decision {
+            records: Vec::new(),
+            response: FollowUp::Nothing,
+        });
+    }
+    let mut change = empty_registration_change(registration, reason);
+    change.fenced = Some(true);
+    let (records, response) = leave_service(view, change, ChangeReason::BrokerFenced, budget)?;
+    Ok(Decision { records, response })
+}
 
 /// A broker with fewer in-sync replicas than this is removed in a single entry, because two entries
 /// would be no faster for clients.
@@ -108,3 +171,6 @@ pub(super) fn view_after(
     view.replay_pending(std::slice::from_ref(record))
         .map_err(|cause| DecisionError::new(KafkaError::UnknownServerError, cause.to_string()))
 }
+
+#[cfg(test)]
+mod transition_test;

@@ -33,7 +33,7 @@ use crate::decide::{Decision, DecisionError};
 /// # Errors
 /// Fails if the sender is not registered with the epoch in the request; it must then register
 /// again.
-pub fn alter_partitions(
+pub(crate) fn alter_partitions(
     view: &MetadataImage,
     unresponsive: &BTreeSet<BrokerId>,
     request: &AlterPartitionsRequest,

@@ -23,12 +23,12 @@ use crate::decide::budget::RecordBudget;
 
 /// The replicas that are out of disk space, as last reported by their brokers. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FullReplicas(BTreeMap<BrokerId, Arc<BTreeSet<TopicIdPartition>>>);
+pub(crate) struct FullReplicas(BTreeMap<BrokerId, Arc<BTreeSet<TopicIdPartition>>>);
 
 impl FullReplicas {
     /// Replaces the broker's previous report. Only the first [`REPLICAS_REPORTED_MAX`] partitions
     /// are stored.
-    pub fn update(&mut self, broker: BrokerId, partitions: &[TopicIdPartition]) {
+    pub(crate) fn update(&mut self, broker: BrokerId, partitions: &[TopicIdPartition]) {
         if partitions.is_empty() {
             self.0.remove(&broker);
             return;
@@ -38,7 +38,7 @@ impl FullReplicas {
     }
 
     /// Discards the reports of all brokers.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 

@@ -28,11 +28,11 @@ use crate::decide::budget::RecordBudget;
 
 /// The reachability that each broker reported in its last heartbeat. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Connectivity(BTreeMap<BrokerId, Arc<PeerReachability>>);
+pub(crate) struct Connectivity(BTreeMap<BrokerId, Arc<PeerReachability>>);
 
 impl Connectivity {
     /// Replaces the report of `broker`.
-    pub fn report(&mut self, broker: BrokerId, peers: &PeerReachability) {
+    pub(crate) fn report(&mut self, broker: BrokerId, peers: &PeerReachability) {
         if peers.is_empty() {
             self.0.remove(&broker);
         } else {

@@ -33,7 +33,7 @@ use crate::decide::{Decision, DecisionError};
 ///
 /// # Errors
 /// Fails if any reassignment is invalid or was planned for a different cluster state.
-pub fn reassign(
+pub(crate) fn reassign(
     view: &MetadataImage,
     full_replicas: &FullReplicas,
     request: &ReassignRequest,

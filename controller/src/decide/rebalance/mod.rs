@@ -8,10 +8,8 @@
 //! A plan has no effect by itself. It records the brokers and replicas that it was made for, and
 //! `reassign` rejects it if they have changed.
 
-mod bytes;
 mod layout;
-mod leaders;
-mod replicas;
+mod steps;
 
 use trimaran_api::controller::{BrokerLoad, RebalancePlan, RebalanceRequest};
 use trimaran_api::rest::{PlannedReassignment, ReassignmentPlan};
@@ -31,7 +29,7 @@ const MOVES_MAX: usize = 500;
 ///
 /// # Errors
 /// Fails if the broker to drain does not exist, or if no other active broker accepts replicas.
-pub fn plan(
+pub(crate) fn plan(
     view: &MetadataImage,
     full_replicas: &FullReplicas,
     request: &RebalanceRequest,

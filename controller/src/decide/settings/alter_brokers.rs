@@ -12,7 +12,7 @@ use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The result of changing broker settings.
 #[derive(Debug, Clone, PartialEq)]
-pub struct AlteredBrokerConfigs {
+pub(crate) struct AlteredBrokerConfigs {
     /// The settings after the change.
     pub configs: BrokerConfigs,
     /// The caller's next action, because the change may allow leader elections.
@@ -25,7 +25,7 @@ pub struct AlteredBrokerConfigs {
 /// # Errors
 /// Fails if the broker is not registered, or if a setting is unknown, static, cluster-wide but set
 /// for one broker, duplicated, invalid or in conflict with a topic setting.
-pub fn alter_broker_configs(
+pub(crate) fn alter_broker_configs(
     view: &MetadataImage,
     request: &AlterBrokerConfigsRequest,
 ) -> Result<Decision<AlteredBrokerConfigs>, DecisionError> {

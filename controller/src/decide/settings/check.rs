@@ -1,12 +1,14 @@
-//! Validates the name, scope and value of settings.
+//! Validates the name, scope and value of settings, and suggests a name for an unknown setting.
 
 use trimaran_api::controller::ConfigEntry;
+use trimaran_metadata::settings;
 use trimaran_metadata::settings::{
-    self, BrokerSetting, InvalidValue, SettingScope, broker_setting, removed_setting, topic_setting,
+    BrokerSetting, InvalidValue, STATIC_BROKER_SETTINGS, SettingScope, TOPIC_SETTINGS,
+    TopicSetting, broker_setting, broker_settings, removed_setting, topic_setting,
+    topic_setting_by_cluster_name,
 };
 use trimaran_types::{BrokerId, KafkaError};
 
-use super::hint;
 use crate::decide::DecisionError;
 
 /// The maximum length of a setting's value, which is the maximum string length in Kafka's protocol.
@@ -33,11 +35,11 @@ pub(in crate::decide) fn validate_topic_configs(
                 .map_err(|error| invalid_value_error(name, &error));
         }
         let Some(setting) = removed_setting(name) else {
-            return Err(hint::unknown_topic_setting(name));
+            return Err(unknown_topic_setting(name));
         };
         let Some(value) = value else { return Ok(None) };
         let normalized = setting.normalise(value).ok_or_else(|| {
-            let (truncated_value, reason) = (hint::shorten(value), setting.reason);
+            let (truncated_value, reason) = (shorten(value), setting.reason);
             invalid(format!(
                 "{name} cannot be '{truncated_value}': {reason}; remove the setting"
             ))
@@ -65,7 +67,7 @@ pub(super) fn validate_broker_configs(
                      the controllers' configuration files and restart them one at a time"
                 ));
             }
-            hint::unknown_broker_setting(name)
+            unknown_broker_setting(name)
         })?;
         check_scope(&setting, broker)?;
         let normalized = value.map(|value| setting.values.normalise(value));
@@ -125,6 +127,76 @@ fn invalid_value_error(name: &str, error: &InvalidValue) -> DecisionError {
 
 pub(super) fn invalid(message: String) -> DecisionError {
     DecisionError::new(KafkaError::InvalidConfig, message)
+}
+
+/// The maximum number of characters of an invalid name or value that an error quotes.
+const SHOWN_CHARACTERS_MAX: usize = 64;
+
+/// Suffixes of time units other than milliseconds. Kafka has broker settings in such units, so
+/// users also try them on topics.
+const TIME_UNIT_SUFFIXES: &[&str] = &[".days", ".hours", ".minutes", ".seconds"];
+
+/// Returns the error for an unknown topic setting.
+fn unknown_topic_setting(name: &str) -> DecisionError {
+    let matching_setting =
+        topic_setting_by_cluster_name(name).or_else(|| millisecond_equivalent(name));
+    let suggestion = match matching_setting {
+        Some(setting) => Some(setting.name),
+        None => nearest(name, TOPIC_SETTINGS.iter().map(|setting| setting.name)),
+    };
+    unknown_setting_error("topic setting", name, suggestion)
+}
+
+/// Returns the error for an unknown broker setting.
+fn unknown_broker_setting(name: &str) -> DecisionError {
+    let matching_setting = topic_setting(name).or_else(|| millisecond_equivalent(name));
+    let suggestion = match matching_setting {
+        Some(setting) => setting.cluster_name,
+        None => {
+            let dynamic_names = broker_settings().map(|setting| setting.name);
+            nearest(
+                name,
+                dynamic_names.chain(STATIC_BROKER_SETTINGS.iter().copied()),
+            )
+        }
+    };
+    unknown_setting_error("broker setting", name, suggestion)
+}
+
+/// Returns the millisecond setting that corresponds to a name in another time unit. For example,
+/// `log.retention.hours` and `retention.hours` both map to `retention.ms`.
+fn millisecond_equivalent(name: &str) -> Option<&'static TopicSetting> {
+    let stem = TIME_UNIT_SUFFIXES
+        .iter()
+        .find_map(|unit| name.strip_suffix(unit))?;
+    let in_ms = format!("{stem}.ms");
+    topic_setting(&in_ms).or_else(|| topic_setting_by_cluster_name(&in_ms))
+}
+
+/// Returns the closest name, but only if it is similar enough: a wrong hint is worse than none.
+fn nearest(name: &str, candidate: impl Iterator<Item = &'static str>) -> Option<&'static str> {
+    let name: String = shorten(name).to_lowercase().replace(['_', '-'], ".");
+    let distances =
+        candidate.map(|candidate| (strsim::damerau_levenshtein(candidate, &name), candidate));
+    let (distance, closest) = distances.min()?;
+    (distance * 3 <= closest.len()).then_some(closest)
+}
+
+fn unknown_setting_error(kind: &str, name: &str, suggestion: Option<&str>) -> DecisionError {
+    let is_in_other_unit = millisecond_equivalent(name).is_some();
+    let name = shorten(name);
+    invalid(match suggestion {
+        // Name the unit, because reusing the same number would delete records too early.
+        Some(suggestion) if is_in_other_unit => {
+            format!("unknown {kind} '{name}'; use '{suggestion}', in milliseconds")
+        }
+        Some(suggestion) => format!("unknown {kind} '{name}'; did you mean '{suggestion}'?"),
+        None => format!("unknown {kind} '{name}'"),
+    })
+}
+
+fn shorten(text: &str) -> String {
+    text.chars().take(SHOWN_CHARACTERS_MAX).collect()
 }
 
 #[cfg(test)]

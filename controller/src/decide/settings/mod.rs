@@ -3,8 +3,7 @@
 mod alter_brokers;
 mod check;
 mod consequences;
-mod hint;
 
-pub use alter_brokers::{AlteredBrokerConfigs, alter_broker_configs};
+pub(crate) use alter_brokers::alter_broker_configs;
 pub(super) use check::{Change, validate_topic_configs};
 pub(super) use consequences::{Consequences, check_lags, consequences, touches_lags};

@@ -5,9 +5,9 @@ use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
-use super::create::{check_size, new_partition};
-use super::directory_load::DirectoryLoad;
-use super::{assignment, topic_status};
+use super::assignment::{self, DirectoryLoad};
+use super::lifecycle::{check_size, new_partition};
+use super::topic_status;
 use crate::decide::{Decision, DecisionError};
 
 /// Adds partitions up to the requested count, with the replication factor of partition 0, and
@@ -16,7 +16,7 @@ use crate::decide::{Decision, DecisionError};
 /// # Errors
 /// Fails if the topic does not exist, the count is not higher or exceeds the limit, or there are
 /// too few brokers.
-pub fn add_partitions(
+pub(crate) fn add_partitions(
     view: &MetadataImage,
     name: &TopicName,
     request: &AddPartitionsRequest,

@@ -5,7 +5,7 @@ use trimaran_metadata::record::{Config, ConfigResourceType};
 use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::{KafkaError, TopicName};
 
-use super::create::check_size;
+use super::lifecycle::check_size;
 use super::topic_status;
 use crate::decide::settings::{
     Change, Consequences, check_lags, consequences, touches_lags, validate_topic_configs,
@@ -14,7 +14,7 @@ use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The result of changing a topic's settings.
 #[derive(Debug, Clone, PartialEq)]
-pub struct AlteredConfigs {
+pub(crate) struct AlteredConfigs {
     /// The topic's status after the change.
     pub topic: TopicStatus,
     /// `ElectLeaderless` if a leaderless partition allows unclean elections.
@@ -26,7 +26,7 @@ pub struct AlteredConfigs {
 ///
 /// # Errors
 /// Fails if the topic does not exist, or if a setting is unknown, duplicated or invalid.
-pub fn alter_topic_configs(
+pub(crate) fn alter_topic_configs(
     view: &MetadataImage,
     name: &TopicName,
     request: &AlterTopicConfigsRequest,

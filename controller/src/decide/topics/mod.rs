@@ -3,16 +3,12 @@
 mod add_partitions;
 mod alter_configs;
 mod assignment;
-mod create;
-mod delete;
-mod directory_load;
+mod lifecycle;
 mod placement;
-mod random;
 mod status;
 
-pub use add_partitions::add_partitions;
-pub use alter_configs::alter_topic_configs;
-pub use create::create_topic;
-pub use delete::delete_topic;
-pub(super) use directory_load::DirectoryLoad;
-pub use status::{single_partition_topic_status, topic_status};
+pub(crate) use add_partitions::add_partitions;
+pub(crate) use alter_configs::alter_topic_configs;
+pub(super) use assignment::DirectoryLoad;
+pub(crate) use lifecycle::{create_topic, delete_topic};
+pub(crate) use status::{single_partition_topic_status, topic_status};

@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 
 use trimaran_types::BrokerId;
 
-use super::random::Random;
-
 /// A broker that can host new replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct UsableBroker {
@@ -178,6 +176,40 @@ impl Ring {
         random.shuffle(&mut self.brokers);
         self.epoch = None;
         self.used_count = 0;
+    }
+}
+
+/// A SplitMix64 generator (Steele, Lea, Flood 2014). It is adequate for spreading replicas, but not
+/// cryptographically secure.
+#[derive(Debug, Clone)]
+struct Random {
+    state: u64,
+}
+
+impl Random {
+    const fn new(seed: u64) -> Self {
+        Self { state: seed }
+    }
+
+    const fn next(&mut self) -> u64 {
+        self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        let mut mixed = self.state;
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+        mixed ^ (mixed >> 31)
+    }
+
+    /// Returns a number in `0..end`, or 0 if `end` is 0.
+    fn below(&mut self, end: usize) -> usize {
+        let end = (end as u64).max(1);
+        usize::try_from(self.next() % end).unwrap_or(0)
+    }
+
+    /// Shuffles `items` with the Fisher-Yates algorithm.
+    fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.below(last + 1));
+        }
     }
 }
 

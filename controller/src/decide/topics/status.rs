@@ -6,7 +6,7 @@ use trimaran_metadata::{MetadataImage, PartitionState, TopicImage};
 use trimaran_types::PartitionIndex;
 
 /// Returns the status of `topic` in `view`.
-pub fn topic_status(view: &MetadataImage, topic: &TopicImage) -> TopicStatus {
+pub(crate) fn topic_status(view: &MetadataImage, topic: &TopicImage) -> TopicStatus {
     let partitions = topic.partitions();
     status(
         view,
@@ -16,7 +16,7 @@ pub fn topic_status(view: &MetadataImage, topic: &TopicImage) -> TopicStatus {
 }
 
 /// Returns the topic's status with only `partition`, or with no partitions if it does not exist.
-pub fn single_partition_topic_status(
+pub(crate) fn single_partition_topic_status(
     view: &MetadataImage,
     topic: &TopicImage,
     partition: PartitionIndex,

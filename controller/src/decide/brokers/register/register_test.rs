@@ -1,4 +1,4 @@
-//! Tests the registration rules and the order in which they are checked (KIP-631).
+//! Tests the conditions and effects of registering and unregistering a broker.
 
 use trimaran_types::{BrokerId, IncarnationId};
 
@@ -166,4 +166,29 @@ fn oversized_registration_is_split_across_decisions() {
     );
     cluster.commit(second);
     assert_eq!(cluster.image.partitions_in_sync_on(BrokerId(1)).count(), 0);
+}
+
+#[test]
+fn only_a_fenced_broker_without_replicas_can_be_unregistered() {
+    let mut cluster = TestCluster::with_brokers(3);
+    cluster.create_topic("t", &[&[1, 2]], &[]);
+    cluster.cordon(3);
+    let error = expect_error(unregister(&cluster.image, BrokerId(3)));
+    assert!(error.message.contains("in service"), "{error}");
+    for broker in [2, 3] {
+        cluster.fence(broker);
+    }
+    let error = expect_error(unregister(&cluster.image, BrokerId(2)));
+    assert!(
+        error.message.contains("replicas of 1 partitions"),
+        "{error}"
+    );
+    let decision = unregister(&cluster.image, BrokerId(3)).unwrap();
+    cluster.commit(decision);
+    assert!(cluster.image.brokers.get(BrokerId(3)).is_none());
+    let error = expect_error(unregister(&cluster.image, BrokerId(3)));
+    assert_eq!(error.error, KafkaError::BrokerIdNotRegistered);
+    // A broker that reuses the id inherits no settings.
+    cluster.start(3);
+    assert!(!cluster.image.is_cordoned(BrokerId(3)));
 }

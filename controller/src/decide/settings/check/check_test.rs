@@ -1,7 +1,5 @@
 //! Tests the validation of settings.
 
-use trimaran_metadata::settings::TOPIC_SETTINGS;
-
 use super::*;
 
 fn entry(name: &str, value: Option<&str>) -> ConfigEntry {
@@ -147,4 +145,49 @@ fn static_and_cluster_wide_settings_cannot_be_set_per_broker() {
     );
     let error_text = message(cluster_value("num.partitions", "10001"));
     assert_eq!(error_text, "num.partitions is 10001, expected 1 to 10000");
+}
+
+#[test]
+fn suggests_only_close_matches() {
+    for (name, suggestion) in [
+        ("retention.msec", Some("retention.ms")),
+        ("retention_ms", Some("retention.ms")),
+        ("RETENTION.MS", Some("retention.ms")),
+        ("cleanup.polcy", Some("cleanup.policy")),
+        ("log.retention.ms", Some("retention.ms")),
+        ("message.max.bytes", Some("max.message.bytes")),
+        ("x.ms", None),
+        ("no.such.setting", None),
+    ] {
+        let expected = suggestion.map_or(String::new(), |name_hint| {
+            format!("; did you mean '{name_hint}'?")
+        });
+        let message = unknown_topic_setting(name).message;
+        assert_eq!(message, format!("unknown topic setting '{name}'{expected}"));
+    }
+    for (name, suggestion) in [
+        ("retention.ms", "log.retention.ms"),
+        ("max.message.bytes", "message.max.bytes"),
+        ("num.partition", "num.partitions"),
+        ("log.dir", "log.dirs"),
+    ] {
+        let message = unknown_broker_setting(name).message;
+        assert!(
+            message.ends_with(&format!("did you mean '{suggestion}'?")),
+            "{message}"
+        );
+    }
+    for (name, suggestion) in [
+        ("log.retention.hours", "log.retention.ms"),
+        ("log.roll.hours", "log.roll.ms"),
+    ] {
+        let message = unknown_broker_setting(name).message;
+        let expected = format!("use '{suggestion}', in milliseconds");
+        assert!(message.ends_with(&expected), "{message}");
+    }
+    let message = unknown_topic_setting("log.retention.hours").message;
+    assert!(
+        message.ends_with("'retention.ms', in milliseconds"),
+        "{message}"
+    );
 }

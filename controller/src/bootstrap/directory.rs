@@ -1,0 +1,314 @@
+//! [`MetadataDirectory`]: the controller's directory, its lock and its identity.
+//!
+//! `meta.properties` identifies the owner of the directory. It is replaced atomically: write a
+//! temporary file, sync it, rename it, and sync the directory. A directory of another node or
+//! cluster is rejected. So is one that lost its metadata log after Raft was initialised, because
+//! the node could then vote twice in one term.
+
+use std::fs::{File, TryLockError};
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use trimaran_config::directory_advice;
+use trimaran_types::{ClusterId, ControllerId};
+
+use super::meta_properties::{InvalidMetaProperties, MetaProperties};
+
+const META_PROPERTIES: &str = "meta.properties";
+const LOCK: &str = "LOCK";
+const RAFT: &str = "raft";
+
+/// Why a directory cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum DirectoryError {
+    /// A file system operation failed.
+    #[error(
+        "cannot {operation} {path}: {cause}{}",
+        directory_advice(.cause).map(|advice| format!(": {advice}")).unwrap_or_default()
+    )]
+    Io {
+        /// The operation that failed.
+        operation: &'static str,
+        /// The path of the file or directory.
+        path: String,
+        /// The operating system's error.
+        cause: io::Error,
+    },
+    /// Another process holds the directory lock.
+    #[error(
+        "{path} is in use by another process: check whether this controller is already running"
+    )]
+    InUse {
+        /// The directory.
+        path: String,
+    },
+    /// `meta.properties` cannot be parsed.
+    #[error("{path} is damaged: {cause}")]
+    Damaged {
+        /// The file.
+        path: String,
+        /// The parse error.
+        cause: InvalidMetaProperties,
+    },
+    /// The directory belongs to another controller.
+    #[error(
+        "{path} belongs to controller {found}, but this is controller {expected}: correct \
+         node.id or metadata.log.dir"
+    )]
+    OtherNode {
+        /// The directory.
+        path: String,
+        /// The controller id stored in the directory.
+        found: ControllerId,
+        /// The configured controller id.
+        expected: ControllerId,
+    },
+    /// The directory belongs to another cluster.
+    #[error(
+        "{path} belongs to cluster {found}, but the configuration specifies {expected}: correct \
+         cluster.id or metadata.log.dir"
+    )]
+    OtherCluster {
+        /// The directory.
+        path: String,
+        /// The cluster id stored in the directory.
+        found: ClusterId,
+        /// The configured cluster id.
+        expected: ClusterId,
+    },
+    /// The metadata log is missing although Raft was initialised, so the node may have voted.
+    #[error(
+        "{path} has lost its metadata log, including the votes and acknowledgements of \
+         controller {node}: leave it stopped; the quorum continues while the other controllers \
+         form a majority; never restore a backup here, because an older log rolls back \
+         acknowledged changes"
+    )]
+    LogMissing {
+        /// The directory.
+        path: String,
+        /// This controller's id.
+        node: ControllerId,
+    },
+}
+
+impl DirectoryError {
+    /// Returns whether the error recurs at every start until an operator intervenes. A held lock or
+    /// a full disk may clear by itself.
+    pub fn needs_operator(&self) -> bool {
+        match self {
+            Self::Io { cause, .. } => directory_advice(cause).is_some(),
+            Self::InUse { .. } => false,
+            Self::Damaged { .. }
+            | Self::OtherNode { .. }
+            | Self::OtherCluster { .. }
+            | Self::LogMissing { .. } => true,
+        }
+    }
+}
+
+/// A locked metadata directory and its identity.
+#[derive(Debug)]
+pub(crate) struct MetadataDirectory {
+    path: PathBuf,
+    properties: MetaProperties,
+    /// The directory lock, held for as long as the process may access the directory.
+    _lock: File,
+}
+
+impl MetadataDirectory {
+    /// Locks the directory at `path`, creating it if necessary, and reads its identity. An empty
+    /// directory gets a new directory id. Blocks.
+    ///
+    /// # Errors
+    /// Fails if this node of this cluster cannot use the directory.
+    pub(crate) fn open(
+        path: &Path,
+        node_id: ControllerId,
+        cluster_id: Option<ClusterId>,
+    ) -> Result<Self, DirectoryError> {
+        fs::create_dir_all(path).map_err(io_error("create", path))?;
+        let lock = lock(path)?;
+        let properties = match read_properties(path) {
+            Err(DirectoryError::Io { cause, .. }) if cause.kind() == io::ErrorKind::NotFound => {
+                let generated = MetaProperties::generated(node_id);
+                replace_properties(path, &generated)?;
+                generated
+            }
+            properties => properties?,
+        };
+        let directory = Self {
+            path: path.to_owned(),
+            properties,
+            _lock: lock,
+        };
+        directory.check(node_id, cluster_id)?;
+        Ok(directory)
+    }
+
+    /// Locks an existing controller directory, regardless of its node id. Blocks.
+    ///
+    /// # Errors
+    /// Fails if `path` is not a controller directory, or if its controller is running.
+    pub(crate) fn open_existing(path: &Path) -> Result<Self, DirectoryError> {
+        // Read first, so that no lock file is created in an unrelated directory.
+        let node_id = read_properties(path)?.node_id;
+        let lock = lock(path)?;
+        let directory = Self {
+            path: path.to_owned(),
+            properties: read_properties(path)?,
+            _lock: lock,
+        };
+        directory.check(node_id, None)?;
+        Ok(directory)
+    }
+
+    fn check(
+        &self,
+        node_id: ControllerId,
+        cluster_id: Option<ClusterId>,
+    ) -> Result<(), DirectoryError> {
+        let path = self.path.display().to_string();
+        let found = self.properties.node_id;
+        if found != node_id {
+            return Err(DirectoryError::OtherNode {
+                path,
+                found,
+                expected: node_id,
+            });
+        }
+        if let Some(expected) = cluster_id
+            && let Some(found) = self.properties.cluster_id
+            && found != expected
+        {
+            return Err(DirectoryError::OtherCluster {
+                path,
+                found,
+                expected,
+            });
+        }
+        if self.properties.is_raft_initialized && !self.raft_path().exists() {
+            return Err(DirectoryError::LogMissing {
+                path,
+                node: node_id,
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the identity of the directory.
+    pub(crate) fn properties(&self) -> &MetaProperties {
+        &self.properties
+    }
+
+    /// Returns the path of the Raft store.
+    pub(crate) fn raft_path(&self) -> PathBuf {
+        self.path.join(RAFT)
+    }
+
+    /// Durably replaces the identity. Blocks.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, in which case the old identity remains.
+    pub(crate) fn store(&mut self, properties: MetaProperties) -> Result<(), DirectoryError> {
+        replace_properties(&self.path, &properties)?;
+        self.properties = properties;
+        Ok(())
+    }
+}
+
+fn lock(directory: &Path) -> Result<File, DirectoryError> {
+    let path = directory.join(LOCK);
+    let lock = File::create(&path).map_err(io_error("create", &path))?;
+    match lock.try_lock() {
+        Ok(()) => Ok(lock),
+        Err(TryLockError::WouldBlock) => Err(DirectoryError::InUse {
+            path: directory.display().to_string(),
+        }),
+        Err(TryLockError::Error(cause)) => Err(io_error("lock", &path)(cause)),
+    }
+}
+
+fn read_properties(directory: &Path) -> Result<MetaProperties, DirectoryError> {
+    let file = directory.join(META_PROPERTIES);
+    let text = fs::read_to_string(&file).map_err(io_error("read", &file))?;
+    MetaProperties::parse(&text).map_err(|cause| DirectoryError::Damaged {
+        path: file.display().to_string(),
+        cause,
+    })
+}
+
+fn replace_properties(directory: &Path, properties: &MetaProperties) -> Result<(), DirectoryError> {
+    let temp_path = directory.join("meta.properties.new");
+    let target = directory.join(META_PROPERTIES);
+    let mut file = File::create(&temp_path).map_err(io_error("create", &temp_path))?;
+    file.write_all(properties.to_string().as_bytes())
+        .map_err(io_error("write", &temp_path))?;
+    file.sync_all().map_err(io_error("sync", &temp_path))?;
+    fs::rename(&temp_path, &target).map_err(io_error("rename", &temp_path))?;
+    let directory_file = File::open(directory).map_err(io_error("open", directory))?;
+    directory_file
+        .sync_all()
+        .map_err(io_error("sync", directory))
+}
+
+fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DirectoryError {
+    let path = path.display().to_string();
+    move |cause| DirectoryError::Io {
+        operation,
+        path,
+        cause,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: ControllerId = ControllerId(1);
+
+    #[test]
+    fn empty_directory_gets_a_persistent_id() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let path = temp_dir.path().join("deep/er");
+        let first = MetadataDirectory::open(&path, NODE, None).unwrap();
+        let id = first.properties().directory_id;
+        let busy = MetadataDirectory::open(&path, NODE, None).unwrap_err();
+        assert!(matches!(busy, DirectoryError::InUse { .. }), "{busy}");
+        drop(first);
+        let reopened = MetadataDirectory::open(&path, NODE, None).unwrap();
+        assert_eq!(reopened.properties().directory_id, id);
+        drop(reopened);
+        let other = MetadataDirectory::open(&path, ControllerId(2), None).unwrap_err();
+        assert!(
+            other.to_string().contains("belongs to controller 1"),
+            "{other}"
+        );
+    }
+
+    #[test]
+    fn open_rejects_another_cluster_and_a_missing_log() {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let cluster = ClusterId::from_uuid(uuid::Uuid::from_u128(7));
+        let mut directory = MetadataDirectory::open(temp_dir.path(), NODE, None).unwrap();
+        let mut properties = directory.properties().clone();
+        properties.cluster_id = Some(cluster);
+        directory.store(properties.clone()).unwrap();
+        drop(directory);
+        let other = ClusterId::from_uuid(uuid::Uuid::from_u128(8));
+        let error = MetadataDirectory::open(temp_dir.path(), NODE, Some(other)).unwrap_err();
+        assert!(
+            matches!(error, DirectoryError::OtherCluster { .. }),
+            "{error}"
+        );
+        let mut directory = MetadataDirectory::open(temp_dir.path(), NODE, Some(cluster)).unwrap();
+        properties.is_raft_initialized = true;
+        directory.store(properties).unwrap();
+        drop(directory);
+        let error = MetadataDirectory::open(temp_dir.path(), NODE, None).unwrap_err();
+        assert!(
+            matches!(error, DirectoryError::LogMissing { .. }),
+            "{error}"
+        );
+    }
+}

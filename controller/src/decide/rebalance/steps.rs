@@ -1,0 +1,281 @@
+//! The steps of the planner: drain a broker, cover all racks, and balance replica counts, disk
+//! usage and preferred leaders.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+
+use trimaran_types::{BrokerId, TopicId};
+
+use super::layout::ReplicaLayout;
+
+/// The maximum number of unmovable partitions that a plan lists.
+const STUCK_MAX: usize = 10;
+
+impl ReplicaLayout {
+    /// Moves all replicas off `broker`, and returns descriptions of those that cannot move.
+    pub(super) fn drain(&mut self, broker: Option<BrokerId>) -> Vec<String> {
+        let Some(broker) = broker else {
+            return Vec::new();
+        };
+        let mut stuck = Vec::new();
+        let hosted: Vec<usize> = self.hosted_by(broker).collect();
+        for index in hosted {
+            if self.is_at_move_limit() {
+                break;
+            }
+            let planned = self.partition(index);
+            let name = format!("{}-{}", planned.topic, planned.partition);
+            let reason = if !self.may_change(index) {
+                "it is being moved, has no leader, or has another replica on a broker that is \
+                 out of service"
+            } else if let Some(to) = self.best_destination(index, broker) {
+                self.move_replica(index, broker, to);
+                continue;
+            } else {
+                "every other broker in service already has a replica"
+            };
+            if stuck.len() < STUCK_MAX {
+                stuck.push(format!("{name}: {reason}"));
+            }
+        }
+        stuck
+    }
+
+    /// Returns the best destination for a replica: preferably in an unused rack, then with the
+    /// fewest replicas.
+    fn best_destination(&self, index: usize, from: BrokerId) -> Option<BrokerId> {
+        let replicas = &self.partition(index).replicas;
+        let candidates = self.brokers().filter(|broker| !replicas.contains(broker));
+        candidates.min_by_key(|to| {
+            let shares_rack = self.has_other_replica_in_rack(index, from, *to);
+            (shares_rack, self.replicas_on(*to), *to)
+        })
+    }
+
+    /// Moves replicas from racks that host several replicas of a partition to racks that host none.
+    pub(super) fn use_all_racks(&mut self) {
+        for index in 0..self.partition_count() {
+            loop {
+                if !self.may_change(index) {
+                    break;
+                }
+                let replicas = self.partition(index).replicas.clone();
+                let usable = replicas
+                    .into_iter()
+                    .filter(|broker| self.is_usable(*broker));
+                let candidate_moves = usable.filter_map(|from| {
+                    let to = self.best_destination(index, from)?;
+                    let improves_rack_spread = self.has_other_replica_in_rack(index, from, from)
+                        && !self.has_other_replica_in_rack(index, from, to);
+                    improves_rack_spread.then(|| (Reverse(self.replicas_on(from)), from, to))
+                });
+                let Some((_, from, to)) = candidate_moves.min() else {
+                    break;
+                };
+                self.move_replica(index, from, to);
+            }
+        }
+    }
+
+    /// Moves replicas from more loaded to less loaded brokers while their replica counts differ by
+    /// at least two.
+    pub(super) fn balance_replicas(&mut self) {
+        let mut by_topic: BTreeMap<(BrokerId, TopicId), usize> = BTreeMap::new();
+        for broker in self.brokers().collect::<Vec<_>>() {
+            for index in self.hosted_by(broker) {
+                let topic = self.partition(index).topic_id;
+                *by_topic.entry((broker, topic)).or_default() += 1;
+            }
+        }
+        while let Some((index, from, to)) = self.next_move(&by_topic) {
+            self.move_replica(index, from, to);
+            let topic = self.partition(index).topic_id;
+            if let Some(count) = by_topic.get_mut(&(from, topic)) {
+                *count -= 1;
+            }
+            *by_topic.entry((to, topic)).or_default() += 1;
+        }
+    }
+
+    /// Returns a move across the widest gap that can be narrowed, choosing the most unevenly spread
+    /// topic.
+    fn next_move(
+        &self,
+        by_topic: &BTreeMap<(BrokerId, TopicId), usize>,
+    ) -> Option<(usize, BrokerId, BrokerId)> {
+        let mut brokers: Vec<BrokerId> = self.brokers().collect();
+        brokers.sort_by_key(|broker| (self.replicas_on(*broker), *broker));
+        for from in brokers.iter().rev() {
+            for to in &brokers {
+                if self.replicas_on(*from) < self.replicas_on(*to) + 2 {
+                    break;
+                }
+                let topic_replica_count = |broker: BrokerId, index: usize| {
+                    let topic = self.partition(index).topic_id;
+                    by_topic.get(&(broker, topic)).copied().unwrap_or(0)
+                };
+                let candidates = self
+                    .hosted_by(*from)
+                    .filter(|index| self.can_move_replica(*index, *from, *to));
+                let most_skewed = candidates.min_by_key(|index| {
+                    let gap = topic_replica_count(*from, *index)
+                        .saturating_sub(topic_replica_count(*to, *index));
+                    (Reverse(gap), *index)
+                });
+                if let Some(index) = most_skewed {
+                    return Some((index, *from, *to));
+                }
+            }
+        }
+        None
+    }
+}
+
+/// The smallest difference in bytes between brokers that is worth the cost of replication.
+const GAP_MIN: u64 = 64 << 20;
+
+/// A move of a large replica, optionally with a smaller one moving the other way so that replica
+/// counts stay the same.
+struct Swap {
+    from: BrokerId,
+    to: BrokerId,
+    large: usize,
+    small: Option<usize>,
+}
+
+impl ReplicaLayout {
+    /// Swaps replicas while two brokers differ by more than a tenth of the average usage, and by
+    /// more than `GAP_MIN`.
+    pub(super) fn balance_bytes(&mut self) {
+        while let Some(swap) = self.next_swap() {
+            self.move_replica(swap.large, swap.from, swap.to);
+            if let Some(small) = swap.small {
+                self.move_replica(small, swap.to, swap.from);
+            }
+        }
+    }
+
+    /// Finds a swap between the fullest broker and the emptiest broker with which the gap can be
+    /// narrowed.
+    fn next_swap(&self) -> Option<Swap> {
+        let mut brokers: Vec<(u64, BrokerId)> = self
+            .brokers()
+            .map(|broker| (self.bytes_on(broker), broker))
+            .collect();
+        brokers.sort_unstable();
+        let total_bytes: u64 = brokers.iter().map(|(bytes, _)| bytes).sum();
+        let (max_bytes, from) = *brokers.last()?;
+        let gap_min = GAP_MIN.max(total_bytes / brokers.len() as u64 / 10);
+        let others = brokers.iter().map(|(bytes, to)| (max_bytes - bytes, *to));
+        others
+            .take_while(|(gap, _)| *gap > gap_min)
+            .find_map(|(gap, to)| self.best_swap(from, to, gap, gap_min))
+    }
+
+    /// Returns the swap that leaves the smallest gap, if it narrows the gap by at least half of
+    /// `gap_min`. Ties go to the swap that transfers the fewest bytes.
+    fn best_swap(&self, from: BrokerId, to: BrokerId, gap: u64, gap_min: u64) -> Option<Swap> {
+        let bytes = |index: usize| self.partition(index).bytes;
+        let mut counterparts: Vec<(u64, Option<usize>)> = self
+            .hosted_by(to)
+            .filter(|index| self.can_move_replica(*index, to, from))
+            .map(|index| (bytes(index), Some(index)))
+            .collect();
+        if self.replicas_on(from) > self.replicas_on(to) {
+            counterparts.push((0, None));
+        }
+        counterparts.sort_unstable();
+        let mut best: Option<((u64, u64), Swap)> = None;
+        let candidates = self.hosted_by(from).filter(|index| bytes(*index) > 0);
+        for large in candidates.filter(|index| self.can_move_replica(*index, from, to)) {
+            // Ideally half the gap moves, so try the two counterparts closest to the size that
+            // achieves this.
+            let ideal_size = bytes(large).saturating_sub(gap / 2);
+            let insertion_point = counterparts.partition_point(|(size, _)| *size < ideal_size);
+            for (size, small) in counterparts
+                .iter()
+                .take(insertion_point + 1)
+                .skip(insertion_point.saturating_sub(1))
+            {
+                let Some(net_bytes) = bytes(large).checked_sub(*size) else {
+                    continue;
+                };
+                let cost = (gap.abs_diff(2 * net_bytes), bytes(large) + size);
+                if cost.0 + gap_min / 2 <= gap
+                    && best.as_ref().is_none_or(|(best_cost, _)| cost < *best_cost)
+                {
+                    let small = *small;
+                    best = Some((
+                        cost,
+                        Swap {
+                            from,
+                            to,
+                            large,
+                            small,
+                        },
+                    ));
+                }
+            }
+        }
+        best.map(|(_, swap)| swap)
+    }
+}
+
+impl ReplicaLayout {
+    /// Reorders replicas wherever that balances the preferred leaders.
+    pub(super) fn balance_leaders(&mut self) {
+        while let Some(chain) = self.next_chain() {
+            for (index, leader) in chain {
+                self.set_preferred_leader(index, leader);
+            }
+        }
+    }
+
+    /// Returns partitions and their new preferred leaders that together move one leadership to a
+    /// broker with at least two fewer. If the two brokers share no partition, the chain passes
+    /// through other brokers.
+    fn next_chain(&self) -> Option<Vec<(usize, BrokerId)>> {
+        let mut brokers: Vec<BrokerId> = self.brokers().collect();
+        brokers.sort_by_key(|broker| (self.preferred_on(*broker), *broker));
+        let fewest = self.preferred_on(*brokers.first()?);
+        brokers
+            .into_iter()
+            .rev()
+            .take_while(|from| self.preferred_on(*from) >= fewest + 2)
+            .find_map(|from| self.chain_from(from))
+    }
+
+    fn chain_from(&self, from: BrokerId) -> Option<Vec<(usize, BrokerId)>> {
+        let mut predecessors: BTreeMap<BrokerId, (usize, BrokerId)> = BTreeMap::new();
+        let mut queue = VecDeque::from([from]);
+        while let Some(broker) = queue.pop_front() {
+            for index in self.led_by(broker).filter(|index| self.may_change(*index)) {
+                for replica in &self.partition(index).replicas {
+                    let is_unvisited = *replica != from && !predecessors.contains_key(replica);
+                    if !is_unvisited || !self.is_usable(*replica) {
+                        continue;
+                    }
+                    predecessors.insert(*replica, (index, broker));
+                    if self.preferred_on(*replica) + 2 <= self.preferred_on(from) {
+                        return Some(trace_chain(*replica, &predecessors));
+                    }
+                    queue.push_back(*replica);
+                }
+            }
+        }
+        None
+    }
+}
+
+fn trace_chain(
+    end: BrokerId,
+    predecessors: &BTreeMap<BrokerId, (usize, BrokerId)>,
+) -> Vec<(usize, BrokerId)> {
+    let mut chain = Vec::new();
+    let mut leader = end;
+    while let Some((index, previous)) = predecessors.get(&leader) {
+        chain.push((*index, leader));
+        leader = *previous;
+    }
+    chain
+}

@@ -1,0 +1,160 @@
+//! Creates and deletes a topic, with its partitions and settings, in a single metadata log entry.
+
+use trimaran_api::controller::{CreateTopicRequest, CreateTopicResponse};
+use trimaran_metadata::record::{Config, ConfigResourceType, Partition, RemoveTopic, Topic};
+use trimaran_metadata::{MetadataImage, MetadataRecord};
+use trimaran_types::{BrokerId, DirectoryId, KafkaError, PartitionIndex, TopicId, TopicName};
+
+use super::assignment::{self, DirectoryLoad};
+use super::status::topic_status;
+use crate::decide::budget::RecordBudget;
+use crate::decide::settings::{check_lags, touches_lags, validate_topic_configs};
+use crate::decide::{Decision, DecisionError};
+
+/// Creates a topic with the caller's `topic_id`; `seed` determines the placement. With
+/// `validate_only`, returns the response without records.
+///
+/// # Errors
+/// Fails with Kafka's error code if the name is invalid, exists or collides, if the counts,
+/// assignments or settings are invalid, or if the topic does not fit into one entry.
+pub(crate) fn create_topic(
+    view: &MetadataImage,
+    request: &CreateTopicRequest,
+    topic_id: TopicId,
+    seed: u64,
+) -> Result<Decision<CreateTopicResponse>, DecisionError> {
+    let name = check_name(view, &request.name)?;
+    let settings = validate_topic_configs(&request.configs)?;
+    let changes_lag_settings = touches_lags(&settings);
+    let assignments = assignment::assign(view, request, seed)?;
+    let mut records = vec![MetadataRecord::from(Topic {
+        name: name.clone(),
+        topic_id,
+    })];
+    let mut load = DirectoryLoad::new(view);
+    for (partition, replicas) in (0..).map(PartitionIndex).zip(assignments) {
+        records.push(new_partition(&mut load, topic_id, partition, replicas)?.into());
+    }
+    let overrides = settings.into_iter().filter(|change| change.value.is_some());
+    records.extend(overrides.map(|setting| {
+        MetadataRecord::from(Config {
+            resource_type: ConfigResourceType::Topic,
+            resource_name: name.to_string(),
+            name: setting.name,
+            value: setting.value,
+        })
+    }));
+    check_size(&name, &records)?;
+    let internal_error = |cause: String| DecisionError::new(KafkaError::UnknownServerError, cause);
+    let after = view
+        .replay_pending(&records)
+        .map_err(|cause| internal_error(cause.to_string()))?;
+    if changes_lag_settings {
+        check_lags(&after, &name)?;
+    }
+    let topic = after.topics.get(topic_id).ok_or_else(|| {
+        internal_error(format!(
+            "internal error: topic {name} is missing after its creation"
+        ))
+    })?;
+    let response = CreateTopicResponse {
+        topic: topic_status(&after, topic),
+    };
+    if request.validate_only {
+        records.clear();
+    }
+    Ok(Decision { records, response })
+}
+
+fn check_name(view: &MetadataImage, name: &str) -> Result<TopicName, DecisionError> {
+    let name = TopicName::new(name).map_err(|invalid| {
+        DecisionError::new(KafkaError::InvalidTopicException, invalid.to_string())
+    })?;
+    match view.topics.colliding_name(&name) {
+        None => Ok(name),
+        Some(existing) if *existing == name => Err(DecisionError::new(
+            KafkaError::TopicAlreadyExists,
+            format!("Topic '{name}' already exists."),
+        )),
+        Some(existing) => Err(DecisionError::new(
+            KafkaError::InvalidTopicException,
+            format!(
+                "topic '{name}' collides with the existing topic '{existing}': metric names do \
+                 not distinguish '.' from '_'"
+            ),
+        )),
+    }
+}
+
+/// Builds a partition record whose ISR is the active replicas, led by the first of them.
+pub(super) fn new_partition(
+    load: &mut DirectoryLoad<'_>,
+    topic_id: TopicId,
+    partition: PartitionIndex,
+    replicas: Vec<BrokerId>,
+) -> Result<Partition, DecisionError> {
+    let directories: Vec<DirectoryId> = replicas
+        .iter()
+        .filter_map(|replica| load.assign_least_loaded(*replica))
+        .collect();
+    let isr: Vec<BrokerId> = replicas
+        .iter()
+        .copied()
+        .filter(|replica| load.view().brokers.is_active(*replica))
+        .collect();
+    let Some(leader) = isr.first().copied() else {
+        return Err(DecisionError::new(
+            KafkaError::InvalidReplicationFactor,
+            format!("no broker in service for partition {partition}"),
+        ));
+    };
+    Ok(Partition {
+        isr,
+        leader: Some(leader),
+        ..Partition::created(topic_id, partition, replicas, directories)
+    })
+}
+
+/// Checks that the records fit into one entry, because a topic is created or changed atomically.
+/// Like Kafka, fails with POLICY_VIOLATION otherwise.
+pub(super) fn check_size(
+    name: &TopicName,
+    records: &[MetadataRecord],
+) -> Result<(), DecisionError> {
+    let mut budget = RecordBudget::full_entry();
+    if records.iter().all(|record| budget.try_reserve(record)) {
+        return Ok(());
+    }
+    Err(DecisionError::new(
+        KafkaError::PolicyViolation,
+        format!("topic '{name}' has too many replicas to fit into one metadata log entry"),
+    ))
+}
+
+/// Deletes the named topic and returns its id. `expected_id` prevents the deletion of a newer topic
+/// with the same name.
+///
+/// # Errors
+/// Fails if the topic does not exist, or its id is not `expected_id`.
+pub(crate) fn delete_topic(
+    view: &MetadataImage,
+    name: &TopicName,
+    expected_id: Option<TopicId>,
+) -> Result<Decision<TopicId>, DecisionError> {
+    let topic_id = view.topics.by_name(name).map(|topic| topic.topic_id);
+    if let Some(expected) = expected_id.filter(|expected| topic_id != Some(*expected)) {
+        let message = format!("no topic has the id {expected}");
+        return Err(DecisionError::new(KafkaError::UnknownTopicId, message));
+    }
+    let topic_id = topic_id.ok_or_else(|| {
+        let message = format!("topic '{name}' does not exist");
+        DecisionError::new(KafkaError::UnknownTopicOrPartition, message)
+    })?;
+    Ok(Decision {
+        records: vec![RemoveTopic { topic_id }.into()],
+        response: topic_id,
+    })
+}
+
+#[cfg(test)]
+mod lifecycle_test;

@@ -1,0 +1,187 @@
+//! `/v1/cluster`, `/healthz`, `/readyz` and `/metrics`: this controller's identity, health and
+//! metrics, computed when they are requested.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use openraft::async_runtime::WatchReceiver as _;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use serde_json::json;
+use trimaran_api::controller::ClusterStatus;
+use trimaran_api::exposition;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
+
+use super::app::{App, Node};
+use super::codec::{HandlerResult, encode_response};
+
+/// Returns the node's status, even before bootstrap completes.
+pub(super) async fn cluster(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
+    let status = ClusterStatus {
+        cluster_id: app.bootstrap().status().cluster_id,
+        node: app.name().to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        metadata_version_max: MetadataVersion::LATEST,
+    };
+    encode_response(&headers, &status)
+}
+
+/// Reports that the process is alive.
+pub(super) async fn healthz() -> Response {
+    Json(json!({"status": "ok"})).into_response()
+}
+
+/// Reports whether this controller is ready, with the reasons if not.
+pub(super) async fn readyz(State(app): State<Arc<App>>) -> Response {
+    let reasons = match app.node() {
+        Ok(node) => not_ready_reasons(&node),
+        Err(error) => vec![error.body.message.clone()],
+    };
+    let status = if reasons.is_empty() {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    (
+        status,
+        Json(json!({"ready": reasons.is_empty(), "reasons": reasons})),
+    )
+        .into_response()
+}
+
+/// Returns the reasons why this controller is not ready; empty if it is ready.
+fn not_ready_reasons(node: &Node) -> Vec<String> {
+    let mut reasons = Vec::new();
+    if node.raft.stopping().is_cancelled() {
+        reasons.push("it is stopping".to_owned());
+    }
+    let leadership = node.raft.leadership();
+    if node.raft.has_lost_quorum() {
+        reasons
+            .push("it is the leader, but no majority of the controllers is reachable".to_owned());
+    } else if node.raft.is_non_voter() {
+        reasons.push(format!(
+            "it is not a voter: trimaran quorum add {}@{}",
+            node.raft.identity().controller_id,
+            node.config.own_address()
+        ));
+    } else if node.raft.leader().is_none() {
+        reasons.push("no active controller is known".to_owned());
+    } else if leadership.is_leader && node.proposer.active_term().is_none() {
+        reasons.push("it is the leader, but is still applying earlier entries".to_owned());
+    }
+    reasons
+}
+
+/// Returns the metrics. They are computed from the node's state at scrape time.
+pub(super) async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
+    let text = render_metrics(app.node()?.as_ref());
+    let (content_type, text) = exposition(&headers, text);
+    Ok(([(header::CONTENT_TYPE, content_type)], text).into_response())
+}
+
+/// Renders the current metrics as OpenMetrics text.
+fn render_metrics(node: &Node) -> String {
+    let mut registry = Registry::with_prefix("trimaran_controller");
+    let mut gauge = |name: &str, help: &str, value: u64| {
+        let gauge: Gauge<u64, AtomicU64> = Gauge::default();
+        gauge.set(value);
+        registry.register(name, help, gauge);
+    };
+    let raft = node.raft.handle().metrics().borrow_watched().clone();
+    let image = node.raft.published().image();
+    gauge(
+        "active",
+        "1 on the active controller",
+        node.proposer.active_term().is_some().into(),
+    );
+    gauge("raft_term", "The raft term", raft.current_term);
+    gauge(
+        "raft_has_leader",
+        "1 while this controller knows a leader",
+        raft.current_leader.is_some().into(),
+    );
+    let log_end = raft.last_log_index.map_or(0, |last| last.saturating_add(1));
+    gauge("raft_log_end", "First unwritten index of the log", log_end);
+    gauge(
+        "raft_log_start",
+        "First index of the log",
+        node.raft.log_start(),
+    );
+    gauge(
+        "applied_end",
+        "First index that is not applied",
+        node.raft.published().applied_end(),
+    );
+    gauge(
+        "metadata_next_offset",
+        "Metadata records replayed",
+        image.position.next_offset.0,
+    );
+    gauge("brokers", "Registered brokers", image.brokers.len() as u64);
+    let fenced = image.brokers.iter().filter(|broker| broker.fenced).count();
+    gauge(
+        "brokers_fenced",
+        "Registered brokers that are fenced",
+        fenced as u64,
+    );
+    let (mut partitions, mut leaderless, mut under_replicated) = (0_u64, 0_u64, 0_u64);
+    for topic in image.topics.iter() {
+        for (_, partition) in topic.partitions() {
+            partitions += 1;
+            leaderless += u64::from(partition.leader.is_none());
+            under_replicated += u64::from(partition.is_under_replicated());
+        }
+    }
+    gauge("topics", "Topics in the cluster", image.topics.len() as u64);
+    gauge("partitions", "Partitions of all topics", partitions);
+    gauge(
+        "partitions_leaderless",
+        "Partitions without a leader",
+        leaderless,
+    );
+    gauge(
+        "partitions_under_replicated",
+        "Partitions with a replica outside the ISR, excluding replicas that a reassignment is \
+         adding",
+        under_replicated,
+    );
+    register_health_metrics(&mut registry, node, &image);
+    let mut text = String::new();
+    if let Err(error) = encode(&mut text, &registry) {
+        tracing::error!(%error, "cannot encode the metrics");
+    }
+    text
+}
+
+/// Registers the unclean election, sync duration and heartbeat age metrics.
+fn register_health_metrics(registry: &mut Registry, node: &Node, image: &MetadataImage) {
+    registry.register(
+        "unclean_elections",
+        "Leader elections by this controller that may have lost acknowledged records",
+        node.unclean_elections.counter(),
+    );
+    registry.register(
+        "sync_seconds",
+        "Duration of metadata log syncs",
+        node.sync_times.histogram(),
+    );
+    let heartbeat_age_ms = node.proposer.active_term().and_then(|_| {
+        node.sessions
+            .lock()
+            .longest_silence_ms(image, node.raft.clock().now())
+    });
+    let heartbeat_age: Gauge<f64, AtomicU64> = Gauge::default();
+    heartbeat_age.set(Duration::from_millis(heartbeat_age_ms.unwrap_or(0)).as_secs_f64());
+    registry.register(
+        "heartbeat_age_seconds_max",
+        "Longest time since the last heartbeat of any unfenced broker",
+        heartbeat_age,
+    );
+}

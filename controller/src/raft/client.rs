@@ -1,0 +1,317 @@
+//! [`Peers`] and [`RaftClient`]: send Raft requests to the other controllers.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, RaftNetworkFactory};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::{SnapshotOf, VoteOf};
+use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use trimaran_api::body::to_msgpack;
+use trimaran_api::client::{CallError, call};
+use trimaran_types::DirectoryId;
+
+use super::bounds::{BoundsError, MessageBounds};
+use super::envelope::{
+    APPEND_PATH, Identity, PRE_VOTE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH, VOTE_PATH,
+    mark_heartbeat,
+};
+use super::snapshot_frame::{SnapshotHeader, encode_snapshot};
+use super::state_machine::ImageSnapshot;
+use super::types::{ControllerNode, TypeConfig};
+
+/// An append waits for up to two syncs on the peer, and each can take seconds under heavy
+/// write-back. A shorter timeout would only cause resends; heartbeats check liveness.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The additional timeout per KiB of a message. An entry that creates many partitions can reach 8
+/// MiB. With a fixed timeout, the leader would resend it to a slow peer indefinitely.
+const TIMEOUT_PER_KIB: Duration = Duration::from_millis(4);
+
+/// The timeout for transferring a whole snapshot.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The minimum interval between log messages about a failing peer, so that not every heartbeat logs
+/// one.
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+type C = TypeConfig;
+
+/// The factory from which openraft gets one client per peer.
+#[derive(Clone)]
+pub(crate) struct Peers {
+    http: reqwest::Client,
+    identity: Identity,
+    /// The configured addresses. They override those in the Raft membership, so that a voter can
+    /// change its address.
+    addresses: Arc<BTreeMap<u64, String>>,
+}
+
+impl Peers {
+    /// Creates a factory whose clients identify as `identity`. Peers that are not in `addresses`
+    /// are reached at their address in the Raft membership.
+    pub(crate) fn new(
+        http: reqwest::Client,
+        identity: Identity,
+        addresses: BTreeMap<u64, String>,
+    ) -> Self {
+        Self {
+            http,
+            identity,
+            addresses: Arc::new(addresses),
+        }
+    }
+}
+
+impl RaftNetworkFactory<C> for Peers {
+    type Network = RaftClient;
+
+    async fn new_client(&mut self, target: u64, node: &ControllerNode) -> RaftClient {
+        self.client(target, node, Purpose::Replication)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &ControllerNode) -> RaftClient {
+        self.client(target, node, Purpose::Heartbeat)
+    }
+}
+
+impl Peers {
+    fn client(&self, target: u64, node: &ControllerNode, purpose: Purpose) -> RaftClient {
+        let address = self.addresses.get(&target).unwrap_or(&node.address).clone();
+        RaftClient {
+            http: self.http.clone(),
+            identity: self.identity,
+            target,
+            address,
+            directory_id: node.directory_id,
+            purpose,
+            last_failure_log: Mutex::new(None),
+        }
+    }
+}
+
+/// The kind of requests that a client sends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// Appends with a durable acknowledgement, votes and snapshots.
+    Replication,
+    /// Empty appends whose response only confirms the leader.
+    Heartbeat,
+}
+
+/// The Raft client for one peer controller.
+pub(crate) struct RaftClient {
+    http: reqwest::Client,
+    identity: Identity,
+    target: u64,
+    address: String,
+    directory_id: DirectoryId,
+    purpose: Purpose,
+    last_failure_log: Mutex<Option<Instant>>,
+}
+
+impl RaftClient {
+    async fn post<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        path: &str,
+        message: &Q,
+        timeout: Duration,
+    ) -> Result<A, RPCError<C>> {
+        let body = to_msgpack(message)
+            .map_err(|error| RPCError::Network(NetworkError::from_string(error)))?;
+        let timeout = timeout.saturating_add(extra_timeout(body.len()));
+        let request = self.request(path, timeout).body(body);
+        call(request, &self.address)
+            .await
+            .map_err(|error| self.rpc_error(&error))
+    }
+
+    /// Returns the response if it passed the bounds check.
+    fn accept_if_valid<A>(
+        &self,
+        response: A,
+        validation: Result<(), BoundsError>,
+    ) -> Result<A, RPCError<C>> {
+        match validation {
+            Ok(()) => Ok(response),
+            Err(error) => {
+                let controller = self.target;
+                tracing::error!(
+                    controller,
+                    %error,
+                    "ignored an implausible response from another controller: check its disk and \
+                     its configuration"
+                );
+                Err(RPCError::Unreachable(Unreachable::from_string(error)))
+            }
+        }
+    }
+
+    fn request(&self, path: &str, timeout: Duration) -> reqwest::RequestBuilder {
+        let mut headers = self.identity.headers_to(self.target, self.directory_id);
+        if self.purpose == Purpose::Heartbeat {
+            mark_heartbeat(&mut headers);
+        }
+        self.http
+            .post(format!("http://{}{path}", self.address))
+            .headers(headers)
+            .timeout(timeout)
+    }
+
+    /// Converts a call error. openraft backs off after a failed connection or a rejection, and
+    /// otherwise retries immediately.
+    fn rpc_error(&self, error: &CallError) -> RPCError<C> {
+        match error {
+            CallError::Unreachable { .. } => {
+                self.log_failure(error);
+                RPCError::Unreachable(Unreachable::from_string(error))
+            }
+            CallError::Refused(_) => {
+                self.log_failure(error);
+                RPCError::Unreachable(Unreachable::from_string(error))
+            }
+            CallError::TimedOut { .. }
+            | CallError::Broken { .. }
+            | CallError::Unreadable { .. } => {
+                self.log_failure(error);
+                RPCError::Network(NetworkError::from_string(error))
+            }
+        }
+    }
+
+    fn log_failure(&self, error: &CallError) {
+        let mut last = self.last_failure_log.lock();
+        if last.is_some_and(|last| last.elapsed() < FAILURE_LOG_INTERVAL) {
+            return;
+        }
+        *last = Some(Instant::now());
+        let controller = self.target;
+        match error {
+            CallError::Refused(rejection) if rejection.body.retriable => {
+                tracing::info!(controller, %error, "a controller is temporarily not accepting raft requests");
+            }
+            CallError::Refused(_) => {
+                tracing::error!(
+                    controller,
+                    %error,
+                    "another controller rejected this controller's request"
+                );
+            }
+            _ => tracing::warn!(controller, %error, "a controller is not responding"),
+        }
+    }
+}
+
+/// Returns the additional timeout for a message of this size.
+fn extra_timeout(bytes: usize) -> Duration {
+    TIMEOUT_PER_KIB.saturating_mul(u32::try_from(bytes / 1024).unwrap_or(u32::MAX))
+}
+
+impl RaftNetworkV2<C> for RaftClient {
+    type SnapshotData = ImageSnapshot;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<C>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+        let timeout = match self.purpose {
+            Purpose::Heartbeat => option.hard_ttl(),
+            Purpose::Replication => APPEND_TIMEOUT,
+        };
+        let response = self.post(APPEND_PATH, &rpc, timeout).await?;
+        let validation = MessageBounds::for_request(&rpc.vote, rpc.prev_log_id.as_ref())
+            .check_append_response(&response);
+        self.accept_if_valid(response, validation)
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<C>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<C>, RPCError<C>> {
+        let response = self.post(VOTE_PATH, &rpc, option.hard_ttl()).await?;
+        let validation = MessageBounds::for_request(&rpc.vote, rpc.last_log_id.as_ref())
+            .check_vote_response(&response);
+        self.accept_if_valid(response, validation)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<C>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<C>, RPCError<C>> {
+        let response = self.post(PRE_VOTE_PATH, &rpc, option.hard_ttl()).await?;
+        let validation = MessageBounds::for_request(&rpc.vote, rpc.last_log_id.as_ref())
+            .check_vote_response(&response);
+        self.accept_if_valid(response, validation)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: VoteOf<C>,
+        snapshot: SnapshotOf<C, ImageSnapshot>,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
+        let body = snapshot.snapshot.body;
+        let bounds = MessageBounds::for_request(&vote, snapshot.meta.last_log_id.as_ref());
+        let head = SnapshotHeader {
+            vote,
+            meta: snapshot.meta,
+            length: body.length(),
+            checksum: body.checksum(),
+        };
+        let stream = encode_snapshot(&head, body)
+            .map_err(|error| StreamingError::Network(NetworkError::from_string(error)))?;
+        let request = self
+            .request(SNAPSHOT_PATH, SNAPSHOT_TIMEOUT)
+            .body(reqwest::Body::wrap_stream(stream));
+        tracing::info!(
+            controller = self.target,
+            bytes = head.length,
+            last = ?head.meta.last_log_id,
+            "sending a snapshot"
+        );
+        let response = call(request, &self.address);
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            response = response => {
+                let response = response.map_err(|error| self.rpc_error(&error))?;
+                let validation = bounds.check_snapshot_response(&response);
+                Ok(self.accept_if_valid(response, validation)?)
+            }
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        rpc: TransferLeaderRequest<C>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
+        self.post(TRANSFER_LEADER_PATH, &rpc, option.hard_ttl())
+            .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeout_grows_with_message_size() {
+        assert_eq!(extra_timeout(1_000), Duration::ZERO);
+        let largest = extra_timeout(8 * 1024 * 1024);
+        assert!(largest > Duration::from_secs(30), "{largest:?}");
+        assert!(extra_timeout(usize::MAX) > largest);
+    }
+}

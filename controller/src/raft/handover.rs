@@ -1,0 +1,111 @@
+//! Transfers Raft leadership to another controller, at shutdown or on request.
+
+use std::time::Duration;
+
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver as _;
+
+use super::node::RaftNode;
+
+/// How long a leader waits for another to take over.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Interval between checks for reachable voters.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The reason why a leadership transfer failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum LeadershipTransferError {
+    /// This controller is not the leader.
+    #[error("this controller is not the leader")]
+    NotLeader,
+    /// No other voter is reachable.
+    #[error("no other controller is reachable")]
+    NoReachableVoter,
+    /// The requested controller cannot become leader.
+    #[error("controller {0} is not a voter, or is unreachable")]
+    TargetUnavailable(u64),
+    /// The target did not become leader in time.
+    #[error("controller {0} did not take over in time")]
+    TimedOut(u64),
+    /// Raft has stopped.
+    #[error("raft has stopped: {0}")]
+    Stopped(String),
+}
+
+/// Transfers leadership to `requested`, or by default to the recently reachable voter with the
+/// longest log. Returns the target's id.
+///
+/// # Errors
+/// Fails if there is no eligible target, or if it does not take over in time.
+pub(crate) async fn transfer_leadership(
+    node: &RaftNode,
+    requested: Option<u64>,
+) -> Result<u64, LeadershipTransferError> {
+    let target = choose_successor(node, requested)?;
+    tracing::info!(target, "transferring leadership");
+    if let Err(error) = node.handle().trigger().transfer_leader(target).await {
+        return Err(LeadershipTransferError::Stopped(error.to_string()));
+    }
+    let mut leadership = node.watch_leadership();
+    let transferred =
+        leadership.wait_for(|leadership| !leadership.is_leader && leadership.leader.is_some());
+    tokio::select! {
+        result = tokio::time::timeout(TRANSFER_TIMEOUT, transferred) => match result {
+            Ok(_) => Ok(target),
+            Err(_) => Err(LeadershipTransferError::TimedOut(target)),
+        },
+        () = wait_until_peers_unreachable(node) => Err(LeadershipTransferError::NoReachableVoter),
+    }
+}
+
+fn choose_successor(
+    node: &RaftNode,
+    requested: Option<u64>,
+) -> Result<u64, LeadershipTransferError> {
+    if !node.is_leader() {
+        return Err(LeadershipTransferError::NotLeader);
+    }
+    let metrics = node.handle().metrics().borrow_watched().clone();
+    let own_id = metrics.id;
+    if requested == Some(own_id) {
+        return Err(LeadershipTransferError::TargetUnavailable(own_id));
+    }
+    let voters: Vec<u64> = metrics
+        .membership_config
+        .voter_ids()
+        .filter(|id| *id != own_id)
+        .collect();
+    let timeout = node.election_timeout();
+    let heartbeat_times = metrics.heartbeat.unwrap_or_default();
+    let is_reachable = |id: &u64| {
+        heartbeat_times
+            .get(id)
+            .and_then(Option::as_ref)
+            .is_some_and(|last_heartbeat| last_heartbeat.elapsed() <= timeout)
+    };
+    let eligible = metrics.replication.unwrap_or_default().into_iter();
+    let mut eligible = eligible.filter(|(id, _)| voters.contains(id) && is_reachable(id));
+    match requested {
+        Some(requested) => eligible
+            .any(|(id, _)| id == requested)
+            .then_some(requested)
+            .ok_or(LeadershipTransferError::TargetUnavailable(requested)),
+        None => eligible
+            .max_by_key(|(_, matching)| *matching)
+            .map(|(id, _)| id)
+            .ok_or(LeadershipTransferError::NoReachableVoter),
+    }
+}
+
+/// Returns once no other voter accepts connections, as when the whole quorum is shutting down.
+async fn wait_until_peers_unreachable(node: &RaftNode) {
+    let own_id = node.identity().controller_id.0;
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let (reachable, _) = node.reachable_voters().await;
+        if reachable.iter().all(|id| *id == own_id) {
+            return;
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The replicated metadata log: this controller's part in the Raft group, built on openraft.
+//!
+//! - `node` starts Raft and reports the leader. [`RaftNode`] is the handle for the higher layers.
+//! - `types` and `store` define the entries and their encoding on disk.
+//! - `state_machine` applies committed entries, `published` exposes the result, and `feed` reads
+//!   the committed log.
+//! - `membership`, `handover` and `failover` change the voters and the leader.
+//! - `downgrade` purges entries that an earlier release cannot read.
+//! - `client`, `envelope`, `bounds` and `snapshot_frame` send and validate Raft messages. Their
+//!   HTTP handlers are in the `http` layer.
+//! - `clock` and `probe` provide the time and detect dead processes, for the higher layers too.
+
+mod bounds;
+mod client;
+mod clock;
+mod downgrade;
+mod envelope;
+mod failover;
+mod feed;
+mod handover;
+mod membership;
+mod node;
+mod probe;
+mod published;
+mod snapshot_frame;
+mod state_machine;
+mod store;
+mod types;
+
+pub(crate) use bounds::BoundsError;
+pub(crate) use clock::Clock;
+pub(crate) use downgrade::follow_downgrades;
+pub(crate) use envelope::{
+    APPEND_PATH, Identity, PRE_VOTE_PATH, PRESENCE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH,
+    VOTE_PATH, is_heartbeat,
+};
+pub(crate) use failover::watch_leader;
+pub(crate) use feed::{image_at, read_page, replay_to};
+pub(crate) use handover::{LeadershipTransferError, transfer_leadership};
+pub(crate) use membership::{
+    add_voter, current_quorum, initialize_membership, quorum_status, remove_voter,
+};
+pub(crate) use node::{Leadership, RaftNode, RaftStartError, VOTER_PROBE_TIMEOUT};
+pub(crate) use probe::is_refused;
+pub(crate) use published::Published;
+pub(crate) use snapshot_frame::{TransferError, receive_snapshot};
+pub(crate) use state_machine::{ImageSnapshot, Raft, read_image};
+pub(crate) use store::{Store, SyncTimes};
+pub(crate) use types::{ControllerNode, EntryOutcome, LogData, TypeConfig};

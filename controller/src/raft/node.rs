@@ -1,0 +1,433 @@
+//! [`RaftNode`]: starts Raft, and reports this controller's view of the leader and the voters.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::{Config, Instant as _, ServerState, SnapshotPolicy};
+use parking_lot::Mutex;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use trimaran_raft_store::{LogReader, SnapshotStore};
+use trimaran_types::{DirectoryId, MonotonicTime};
+
+use super::bounds::MessageBounds;
+use super::client::Peers;
+use super::clock::Clock;
+use super::envelope::Identity;
+use super::published::Published;
+use super::state_machine::{Raft, StateMachine};
+use super::store::{Store, StoredCodec};
+use super::types::TypeConfig;
+use crate::config::ControllerConfig;
+
+/// The connect timeout for probing whether a voter is reachable.
+pub(crate) const VOTER_PROBE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The reason why Raft did not start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RaftStartError {
+    /// The timers are inconsistent.
+    #[error(transparent)]
+    Config(#[from] openraft::ConfigError),
+    /// openraft could not load its state from the store.
+    #[error(transparent)]
+    Load(#[from] openraft::errors::Fatal<TypeConfig>),
+}
+
+/// This controller as a member of the Raft group.
+pub(crate) struct RaftNode {
+    identity: Identity,
+    election_timeout: Duration,
+    /// The addresses in `controller.quorum.voters`, by voter id.
+    addresses: BTreeMap<u64, String>,
+    /// Whether this controller is an initial voter, as opposed to one added later.
+    is_initial_voter: bool,
+    clock: Clock,
+    raft: Raft,
+    published: Arc<Published>,
+    log_reader: LogReader<TypeConfig, StoredCodec>,
+    snapshots: SnapshotStore<TypeConfig, StoredCodec>,
+    http: reqwest::Client,
+    stopping: CancellationToken,
+    leadership: watch::Receiver<Leadership>,
+    leader_contact: LeaderContact,
+    /// The term, and the time when this leader was first seen without any quorum acknowledgement in
+    /// it.
+    unacknowledged_since: Mutex<Option<(u64, MonotonicTime)>>,
+}
+
+impl RaftNode {
+    /// Starts Raft on an open store. Also returns the task that updates [`Self::leadership`], which
+    /// the caller must run.
+    ///
+    /// # Errors
+    /// Fails if the timers are inconsistent or the store cannot be read.
+    pub(crate) async fn start(
+        config: &ControllerConfig,
+        identity: Identity,
+        is_initial_voter: bool,
+        store: &Store,
+        http: reqwest::Client,
+        stopping: CancellationToken,
+    ) -> Result<(Arc<Self>, impl Future<Output = ()> + Send + use<>), RaftStartError> {
+        let addresses: BTreeMap<u64, String> = config
+            .voters
+            .iter()
+            .map(|voter| (voter.controller_id.0, voter.address.clone()))
+            .collect();
+        let published = Arc::new(Published::new(config.feed_cache_bytes_max));
+        let raft = Raft::build(
+            config.node_id.0,
+            openraft_config(config)?,
+            Peers::new(http.clone(), identity, addresses.clone()),
+            store.log(),
+            StateMachine::new(Arc::clone(&published), store.snapshots()),
+        )
+        .await?;
+        let leadership = watch::Sender::new(Leadership::default());
+        let node = Self {
+            identity,
+            election_timeout: config.election_timeout,
+            addresses,
+            is_initial_voter,
+            clock: Clock::start(),
+            raft: raft.clone(),
+            published,
+            log_reader: store.log().reader(),
+            snapshots: store.snapshots(),
+            http,
+            stopping,
+            leadership: leadership.subscribe(),
+            // A follower starts an election after this long without contact.
+            leader_contact: LeaderContact::new(config.election_timeout.saturating_mul(3)),
+            unacknowledged_since: Mutex::new(None),
+        };
+        raft.run();
+        Ok((Arc::new(node), publish_leadership(raft, leadership)))
+    }
+
+    /// Returns the cluster, controller and directory ids.
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    pub(super) fn election_timeout(&self) -> Duration {
+        self.election_timeout
+    }
+
+    pub(crate) fn clock(&self) -> Clock {
+        self.clock
+    }
+
+    /// Returns openraft's handle.
+    pub(crate) fn handle(&self) -> &Raft {
+        &self.raft
+    }
+
+    /// Returns the published state, which holds the applied image.
+    pub(crate) fn published(&self) -> &Arc<Published> {
+        &self.published
+    }
+
+    pub(crate) fn log_reader(&self) -> &LogReader<TypeConfig, StoredCodec> {
+        &self.log_reader
+    }
+
+    pub(crate) fn snapshots(&self) -> &SnapshotStore<TypeConfig, StoredCodec> {
+        &self.snapshots
+    }
+
+    pub(super) fn http(&self) -> &reqwest::Client {
+        &self.http
+    }
+
+    /// Returns a token that is cancelled when shutdown begins.
+    pub(crate) fn stopping(&self) -> CancellationToken {
+        self.stopping.clone()
+    }
+
+    /// Returns this controller's current role in the Raft group.
+    pub(crate) fn leadership(&self) -> Leadership {
+        *self.leadership.borrow()
+    }
+
+    /// Subscribes to changes of [`Self::leadership`].
+    pub(crate) fn watch_leadership(&self) -> watch::Receiver<Leadership> {
+        self.leadership.clone()
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.leadership().is_leader
+    }
+
+    /// Returns the id and address of the leader, which may be this controller, if it was in contact
+    /// recently. Raft itself remembers a leader until another is elected. A leader that has lost
+    /// its quorum does not count, because the others may have replaced it.
+    pub(crate) fn leader(&self) -> Option<(u64, String)> {
+        let leadership = self.leadership();
+        let id = leadership.leader?;
+        let is_live = if leadership.is_leader {
+            !self.has_lost_quorum()
+        } else {
+            self.leader_contact.is_fresh(self.clock().now())
+        };
+        if !is_live {
+            return None;
+        }
+        Some((id, self.address_of(id)?))
+    }
+
+    /// Records that the leader sent entries or a heartbeat.
+    pub(crate) fn record_leader_contact(&self) {
+        self.leader_contact.record_contact(self.clock().now());
+    }
+
+    /// Returns whether this controller is the leader but has had no quorum acknowledgement for
+    /// longer than an election takes.
+    pub(crate) fn has_lost_quorum(&self) -> bool {
+        let leadership = self.leadership();
+        if !leadership.is_leader {
+            return false;
+        }
+        let timeout = self.election_timeout.saturating_mul(4);
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        // Raft records a quorum acknowledgement only when another node responds.
+        let is_single_voter = metrics.membership_config.voter_ids().nth(1).is_none();
+        if is_single_voter {
+            return false;
+        }
+        match &metrics.last_quorum_acked {
+            Some(acked) => acked.elapsed() > timeout,
+            None => self.time_without_quorum_ack(leadership.term) > timeout,
+        }
+    }
+
+    /// Returns the time since a majority last acknowledged this controller as leader, or `None` if
+    /// it is not the leader or has no acknowledgement yet.
+    pub(crate) fn quorum_age(&self) -> Option<Duration> {
+        if !self.leadership().is_leader {
+            return None;
+        }
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        // A single voter is its own majority.
+        if metrics.membership_config.voter_ids().nth(1).is_none() {
+            return Some(Duration::ZERO);
+        }
+        // Raft measures from the time that the acknowledged request was sent.
+        metrics
+            .last_quorum_acked
+            .as_ref()
+            .map(|acked| acked.elapsed())
+    }
+
+    /// Returns the time since this leader was first seen without a quorum acknowledgement in
+    /// `term`.
+    fn time_without_quorum_ack(&self, term: u64) -> Duration {
+        let now = self.clock().now();
+        let mut since = self.unacknowledged_since.lock();
+        let start = match *since {
+            Some((recorded_term, start)) if recorded_term == term => start,
+            _ => now,
+        };
+        *since = Some((term, start));
+        Duration::from_millis(now.ms_since(start))
+    }
+
+    /// Returns a voter's configured address, falling back to its address in the Raft membership.
+    pub(crate) fn address_of(&self, id: u64) -> Option<String> {
+        if let Some(address) = self.addresses.get(&id) {
+            return Some(address.clone());
+        }
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics
+            .membership_config
+            .get_node(&id)
+            .map(|node| node.address.clone())
+    }
+
+    /// Returns a voter's directory id from the Raft membership.
+    pub(crate) fn directory_of(&self, id: u64) -> Option<DirectoryId> {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics
+            .membership_config
+            .get_node(&id)
+            .map(|node| node.directory_id)
+    }
+
+    /// Returns the highest term and index to accept from other controllers.
+    pub(crate) fn message_bounds(&self) -> MessageBounds {
+        let term = {
+            let metrics = self.raft.server_metrics();
+            let metrics = metrics.borrow_watched();
+            metrics.vote.leader_id.term
+        };
+        let metrics = self.raft.data_metrics();
+        let last = metrics.borrow_watched().last_log;
+        MessageBounds::new(term, last.map(|log_id| log_id.index))
+    }
+
+    /// Returns the first index that the Raft log still holds.
+    pub(crate) fn log_start(&self) -> u64 {
+        let metrics = self.raft.data_metrics();
+        let purged = metrics.borrow_watched().purged;
+        purged.map_or(0, |log_id| log_id.index.saturating_add(1))
+    }
+
+    /// Returns whether this controller has not been added to the quorum yet, or was removed.
+    pub(crate) fn is_non_voter(&self) -> bool {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let own = self.identity.controller_id.0;
+        let mut voters = metrics.membership_config.voter_ids().peekable();
+        match voters.peek() {
+            Some(_) => voters.all(|id| id != own),
+            // An initial voter has no membership until its log is initialised.
+            None => !self.is_initial_voter,
+        }
+    }
+
+    /// Probes the voters and returns the ids of the reachable and the unreachable ones.
+    pub(crate) async fn reachable_voters(&self) -> (Vec<u64>, Vec<u64>) {
+        let own = self.identity.controller_id.0;
+        let probes = self.addresses.iter().map(|(id, address)| async move {
+            let probe = tokio::time::timeout(VOTER_PROBE_TIMEOUT, TcpStream::connect(address));
+            (*id, *id == own || matches!(probe.await, Ok(Ok(_))))
+        });
+        let (reachable, unreachable): (Vec<_>, Vec<_>) = join_all(probes)
+            .await
+            .into_iter()
+            .partition(|(_, is_reachable)| *is_reachable);
+        let ids = |pairs: Vec<(u64, bool)>| pairs.into_iter().map(|(id, _)| id).collect();
+        (ids(reachable), ids(unreachable))
+    }
+}
+
+/// Builds the openraft configuration.
+///
+/// # Errors
+/// Fails if the timers are inconsistent.
+fn openraft_config(config: &ControllerConfig) -> Result<Arc<Config>, openraft::ConfigError> {
+    let milliseconds =
+        |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX / 4);
+    let election_timeout = milliseconds(config.election_timeout);
+    let raft = Config {
+        cluster_name: "trimaran".to_owned(),
+        heartbeat_interval: milliseconds(config.raft_heartbeat),
+        election_timeout_min: election_timeout,
+        election_timeout_max: election_timeout.saturating_mul(2),
+        // A partitioned voter must not depose a healthy leader when it reconnects (KIP-996).
+        enable_pre_vote: Some(true),
+        // A restarted leader must win an election like any other voter.
+        enable_leader_restore: Some(false),
+        // A voter whose log reverted has lost entries that it acknowledged.
+        allow_log_reversion: Some(false),
+        // A leader that has lost its quorum pauses its heartbeats, so that the followers that still
+        // receive them can elect another leader. This is the shortest interval that openraft
+        // permits: twice the maximum election timeout.
+        quorum_loss_probe_interval: Some(election_timeout.saturating_mul(4)),
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every_entries),
+        max_in_snapshot_log_to_keep: config.log_entries_retained,
+        // Many small range deletions slow every read of the log.
+        purge_batch_size: (config.snapshot_every_entries / 4).clamp(1, 1_000),
+        // Snapshots are streamed, so this timeout covers the whole transfer.
+        install_snapshot_timeout: 120_000,
+        backoff: "50ms 100ms 200ms ...500ms".to_owned(),
+        ..Config::default()
+    };
+    Ok(Arc::new(raft.validate()?))
+}
+
+/// The current leader and term, as known to this controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Leadership {
+    /// The raft term of the vote.
+    pub term: u64,
+    /// The id of the current leader, which may be this controller.
+    pub leader: Option<u64>,
+    /// Whether this controller is the leader.
+    pub is_leader: bool,
+    /// Whether this controller is a candidate.
+    pub is_candidate: bool,
+}
+
+/// Publishes leadership changes until Raft stops or all receivers are dropped.
+async fn publish_leadership(raft: Raft, leadership: watch::Sender<Leadership>) {
+    let mut metrics = raft.server_metrics();
+    loop {
+        let latest = {
+            let metrics = metrics.borrow_watched();
+            Leadership {
+                term: metrics.vote.leader_id.term,
+                leader: metrics.current_leader,
+                is_leader: metrics.state == ServerState::Leader
+                    && metrics.current_leader == Some(metrics.id),
+                is_candidate: metrics.state == ServerState::Candidate,
+            }
+        };
+        leadership.send_if_modified(|current| {
+            let is_new = *current != latest;
+            *current = latest;
+            is_new
+        });
+        tokio::select! {
+            changed = metrics.changed() => if changed.is_err() { break },
+            () = leadership.closed() => break,
+        }
+    }
+    leadership.send_replace(Leadership::default());
+}
+
+/// The time of the last request from the leader.
+#[derive(Debug)]
+struct LeaderContact {
+    timeout_ms: u64,
+    /// Milliseconds of the monotonic clock, plus one; 0 before the first contact.
+    last: AtomicU64,
+}
+
+impl LeaderContact {
+    /// Creates a tracker with no contact yet. A contact stays fresh for `timeout`.
+    fn new(timeout: Duration) -> Self {
+        let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+        Self {
+            timeout_ms,
+            last: AtomicU64::new(0),
+        }
+    }
+
+    fn record_contact(&self, now: MonotonicTime) {
+        self.last
+            .fetch_max(now.0.saturating_add(1), Ordering::Relaxed);
+    }
+
+    /// Returns whether the last contact is within the timeout.
+    fn is_fresh(&self, now: MonotonicTime) -> bool {
+        match self.last.load(Ordering::Relaxed).checked_sub(1) {
+            Some(last) => now.ms_since(MonotonicTime(last)) <= self.timeout_ms,
+            None => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contact_expires_after_timeout() {
+        let contact = LeaderContact::new(Duration::from_millis(100));
+        assert!(!contact.is_fresh(MonotonicTime(0)));
+        contact.record_contact(MonotonicTime(0));
+        assert!(contact.is_fresh(MonotonicTime(100)));
+        assert!(!contact.is_fresh(MonotonicTime(101)));
+    }
+}

@@ -1,0 +1,117 @@
+//! The errors that prevent a controller from starting or terminate it, and their exit statuses.
+
+use trimaran_raft_store::{OpenError, StoreFault, WriteError};
+use trimaran_transport::BindError;
+
+use crate::bootstrap::{AdoptError, BootstrapError, DirectoryError};
+use crate::raft::RaftStartError;
+
+/// Why a controller did not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// Its directory cannot be used.
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    /// Its listener cannot be opened.
+    #[error(transparent)]
+    Bind(#[from] BindError),
+    /// The HTTP client could not be created.
+    #[error("cannot create an HTTP client: {0}")]
+    Client(#[from] reqwest::Error),
+    /// The runtime is shutting down.
+    #[error("startup was interrupted")]
+    Interrupted,
+}
+
+impl StartError {
+    /// Returns whether the error recurs at every start until an operator intervenes.
+    pub fn needs_operator(&self) -> bool {
+        match self {
+            Self::Directory(error) => error.needs_operator(),
+            Self::Bind(error) => error.needs_operator(),
+            Self::Client(_) | Self::Interrupted => false,
+        }
+    }
+}
+
+/// An error that terminates the controller.
+#[derive(Debug, thiserror::Error)]
+pub enum Fatal {
+    /// Bootstrapping the cluster cannot succeed.
+    #[error(transparent)]
+    Bootstrap(#[from] BootstrapError),
+    /// The directory cannot be used.
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    /// The raft store cannot be opened.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The Raft store failed. The entries that it acknowledged are still stored on the other
+    /// controllers.
+    #[error("{0}")]
+    Store(String),
+    /// The other controllers' log has diverged from the log applied here.
+    #[error(
+        "{0}. This controller is stopping and must not be started again before an operator has \
+         investigated: keep its directory, which may hold the only copy of acknowledged changes. \
+         Check for a controller whose directory was corrupted or restored from a backup, and see \
+         \"What to do when\" in docs/operations.md"
+    )]
+    Diverged(String),
+    /// The raft core stopped.
+    #[error("raft stopped: {0}")]
+    Raft(String),
+    /// The Raft timer settings are inconsistent.
+    #[error("raft cannot be configured: {0}")]
+    Config(String),
+    /// A controller task panicked or was cancelled.
+    #[error("a controller task failed: {0}")]
+    TaskFailed(String),
+}
+
+impl Fatal {
+    /// Returns the exit status: 2 if an operator must intervene, 70 if a restart may help.
+    pub fn exit_status(&self) -> u8 {
+        match self {
+            Self::Directory(error) if !error.needs_operator() => 70,
+            Self::Bootstrap(_)
+            | Self::Directory(_)
+            | Self::Open(_)
+            | Self::Config(_)
+            | Self::Diverged(_) => 2,
+            Self::Store(_) | Self::Raft(_) | Self::TaskFailed(_) => 70,
+        }
+    }
+}
+
+impl From<&StoreFault> for Fatal {
+    fn from(fault: &StoreFault) -> Self {
+        match fault {
+            StoreFault::Disk { .. } => Self::Store(fault.to_string()),
+            StoreFault::Contradicted { .. }
+            | StoreFault::TwoLeaders { .. }
+            | StoreFault::Diverged(_) => Self::Diverged(fault.to_string()),
+        }
+    }
+}
+
+impl From<WriteError> for Fatal {
+    fn from(error: WriteError) -> Self {
+        Self::Store(error.to_string())
+    }
+}
+
+impl From<AdoptError> for Fatal {
+    fn from(error: AdoptError) -> Self {
+        Self::Bootstrap(BootstrapError::Adopt(error))
+    }
+}
+
+impl From<RaftStartError> for Fatal {
+    fn from(error: RaftStartError) -> Self {
+        match error {
+            RaftStartError::Config(error) => Self::Config(error.to_string()),
+            RaftStartError::Load(error) => Self::Raft(error.to_string()),
+        }
+    }
+}

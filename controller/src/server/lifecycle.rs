@@ -1,0 +1,207 @@
+//! [`Controller`]: start-up and shutdown of a controller.
+//!
+//! The listener opens first, because bootstrapping a quorum needs it. The node starts once the
+//! directory is bootstrapped. The controller stops on request, or on a fatal error such as a failed
+//! disk or a stopped Raft core.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use trimaran_transport::{AllowedHost, BindError, BrowserPolicy, Limits, Listener};
+
+use super::error::{Fatal, StartError};
+use super::running::{RunningNode, open_store};
+use crate::bootstrap::{BootstrapState, MetadataDirectory, bootstrap_cluster};
+use crate::config::ControllerConfig;
+use crate::http::{App, router};
+use crate::raft::SyncTimes;
+
+/// The kind of shutdown that was requested.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum StopMode {
+    /// Transfer leadership first.
+    Graceful,
+    /// Stop immediately, as in a crash, but release the directory lock.
+    Immediate,
+}
+
+/// A handle to a running controller.
+pub struct Controller {
+    address: SocketAddr,
+    stop: tokio::sync::watch::Sender<Option<StopMode>>,
+    task: JoinHandle<Result<(), Fatal>>,
+}
+
+impl Controller {
+    /// Opens the listener and the directory, then runs the controller in a background task.
+    ///
+    /// # Errors
+    /// Fails if the directory or the listener cannot be opened.
+    pub async fn start(config: ControllerConfig) -> Result<Self, StartError> {
+        let listener =
+            trimaran_transport::bind(&config.listen_address.to_string(), config.allow_insecure)
+                .await?;
+        Self::start_on(config, listener).await
+    }
+
+    /// Starts a controller on a listener that is already bound.
+    ///
+    /// # Errors
+    /// Fails if the directory cannot be opened.
+    pub async fn start_on(
+        config: ControllerConfig,
+        listener: impl Into<Listener>,
+    ) -> Result<Self, StartError> {
+        let listener = listener.into();
+        let (path, node_id, cluster_id) = (
+            config.metadata_directory.clone(),
+            config.node_id,
+            config.cluster_id,
+        );
+        let directory = tokio::task::spawn_blocking(move || {
+            MetadataDirectory::open(&path, node_id, cluster_id)
+        })
+        .await
+        .map_err(|_| StartError::Interrupted)??;
+        let address = listener.local_addr().map_err(|cause| BindError::Address {
+            address: config.listen_address.to_string(),
+            cause: cause.to_string(),
+        })?;
+        let http = trimaran_api::client::http_client(config.election_timeout)?;
+        let bootstrap = Arc::new(BootstrapState::new(&config, directory));
+        let app = Arc::new(App::new(Arc::clone(&bootstrap)));
+        let stop = tokio::sync::watch::Sender::new(None);
+        tracing::info!(controller = %node_id, %address, "controller starts");
+        let task = tokio::spawn(run_controller(
+            config,
+            bootstrap,
+            app,
+            http,
+            listener,
+            stop.subscribe(),
+        ));
+        Ok(Self {
+            address,
+            stop,
+            task,
+        })
+    }
+
+    /// Returns the listen address.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Waits for the controller to exit. Without a stop request, it exits only on failure.
+    ///
+    /// # Errors
+    /// Returns the fatal error that terminated the controller.
+    pub async fn wait_for_exit(&mut self) -> Result<(), Fatal> {
+        (&mut self.task)
+            .await
+            .unwrap_or_else(|error| Err(Fatal::TaskFailed(error.to_string())))
+    }
+
+    /// Transfers leadership, then syncs and closes the log.
+    pub async fn stop(self) -> Result<(), Fatal> {
+        self.stop_with_mode(StopMode::Graceful).await
+    }
+
+    /// Stops without notifying the other controllers, as a crash would. The directory can be
+    /// reopened afterwards.
+    pub async fn stop_immediately(self) -> Result<(), Fatal> {
+        self.stop_with_mode(StopMode::Immediate).await
+    }
+
+    async fn stop_with_mode(mut self, mode: StopMode) -> Result<(), Fatal> {
+        self.stop.send_replace(Some(mode));
+        self.wait_for_exit().await
+    }
+}
+
+/// Browsers may use the controller's own names and those in `http.allowed.hosts`, but no foreign origin.
+fn listener_limits(config: &ControllerConfig) -> Limits {
+    let own = [config.listen_address.host(), config.own_address()];
+    let own = own.into_iter().filter_map(AllowedHost::from_address);
+    let policy = BrowserPolicy {
+        origins: Vec::new(),
+        hosts: own.chain(config.allowed_hosts.iter().cloned()).collect(),
+        // Opening and closing a broker's session connection affects its fencing.
+        get_changes_state: |path| path.ends_with("/session"),
+    };
+    Limits {
+        browser_policy: Arc::new(policy),
+        ..Limits::default()
+    }
+}
+
+/// Runs the controller from bootstrap to shutdown on an open listener.
+async fn run_controller(
+    config: ControllerConfig,
+    bootstrap: Arc<BootstrapState>,
+    app: Arc<App>,
+    http: reqwest::Client,
+    listener: Listener,
+    mut stop: tokio::sync::watch::Receiver<Option<StopMode>>,
+) -> Result<(), Fatal> {
+    let listener_stop = CancellationToken::new();
+    let serving = tokio::spawn(trimaran_transport::serve(
+        listener,
+        router(Arc::clone(&app)),
+        listener_limits(&config),
+        listener_stop.clone(),
+    ));
+    let result = async {
+        let sync_times = SyncTimes::default();
+        // Open the store while querying the other voters, because creating one is slow on a slow
+        // disk.
+        let store = open_store(Arc::clone(&bootstrap), sync_times.clone());
+        let founding = tokio::select! {
+            founding = bootstrap_cluster(&config, &bootstrap, &http) => founding?,
+            _ = wait_for_stop_request(&mut stop) => {
+                store.await?.close().await?;
+                return Ok(());
+            }
+        };
+        bootstrap.set_waiting_for("it is reading its metadata log".to_owned());
+        let store = store.await?;
+        let mut running =
+            RunningNode::start(config, &bootstrap, store, founding, http, sync_times).await?;
+        app.set_node(running.node());
+        let mode = tokio::select! {
+            fatal = running.wait_for_fatal_error() => Err(fatal),
+            mode = wait_for_stop_request(&mut stop) => Ok(mode),
+        };
+        match mode {
+            Ok(mode) => {
+                if mode == StopMode::Immediate {
+                    listener_stop.cancel();
+                }
+                running.stop(mode == StopMode::Graceful).await
+            }
+            Err(fatal) => {
+                running.abandon();
+                Err(fatal)
+            }
+        }
+    }
+    .await;
+    listener_stop.cancel();
+    if serving.await.is_err() {
+        tracing::warn!("the listener task panicked; please report this as a bug");
+    }
+    result
+}
+
+/// Waits for a stop request.
+async fn wait_for_stop_request(
+    stop: &mut tokio::sync::watch::Receiver<Option<StopMode>>,
+) -> StopMode {
+    let mode = stop.wait_for(Option::is_some).await;
+    // Dropping the handle counts as an immediate stop.
+    mode.ok()
+        .and_then(|mode| *mode)
+        .unwrap_or(StopMode::Immediate)
+}

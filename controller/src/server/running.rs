@@ -1,0 +1,266 @@
+//! [`RunningNode`]: the node and its background tasks, from the end of bootstrap to shutdown.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use futures_util::future::select_all;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::storage::RaftLogReader as _;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use trimaran_api::controller::BootstrapStatus;
+
+use super::error::Fatal;
+use crate::bootstrap::{BootstrapState, DirectoryError};
+use crate::config::ControllerConfig;
+use crate::http::Node;
+use crate::proposer::{ProposerTask, UncleanElections};
+use crate::raft::{
+    Identity, RaftNode, Store, SyncTimes, follow_downgrades, initialize_membership,
+    transfer_leadership, watch_leader,
+};
+use crate::sessions::{BrokerSessions, restore_leaders, watch_sessions};
+
+/// A node with its tasks.
+pub(super) struct RunningNode {
+    node: Arc<Node>,
+    store: Store,
+    tasks: TaskTracker,
+    /// The tasks whose exit is fatal, because the controller would look healthy but do no work.
+    critical_tasks: Vec<(&'static str, JoinHandle<()>)>,
+    stop: CancellationToken,
+}
+
+impl RunningNode {
+    /// Starts Raft and the background tasks on an open store.
+    pub(super) async fn start(
+        config: ControllerConfig,
+        bootstrap: &Arc<BootstrapState>,
+        store: Store,
+        bootstrap_status: BootstrapStatus,
+        http: reqwest::Client,
+        sync_times: SyncTimes,
+    ) -> Result<Self, Fatal> {
+        let cluster_id = bootstrap_status.cluster_id.ok_or_else(|| {
+            Fatal::TaskFailed("bootstrap finished without a cluster id".to_owned())
+        })?;
+        let identity = Identity {
+            cluster_id,
+            controller_id: bootstrap_status.controller_id,
+            directory_id: bootstrap_status.directory_id,
+        };
+        let stop = CancellationToken::new();
+        let is_initial_voter = bootstrap_status.is_initial_voter();
+        let (raft, publish_leadership) = RaftNode::start(
+            &config,
+            identity,
+            is_initial_voter,
+            &store,
+            http.clone(),
+            stop.clone(),
+        )
+        .await?;
+        let (proposer_task, proposer) = ProposerTask::new(
+            raft.handle().clone(),
+            Arc::clone(raft.published()),
+            raft.clock(),
+            raft.watch_leadership(),
+            config.request_timeout,
+        );
+        let unclean_elections = UncleanElections::default();
+        let proposer_task = proposer_task
+            .with_initial_version(bootstrap_status.metadata_version)
+            .with_unclean_elections(unclean_elections.clone());
+        let sessions = BrokerSessions::new(&raft, proposer.clone(), config.broker_session_timeout);
+        let node = Arc::new(Node {
+            config,
+            raft,
+            proposer,
+            sessions: Arc::new(sessions),
+            http,
+            sync_times,
+            unclean_elections,
+        });
+        let tasks = TaskTracker::new();
+        let critical_tasks = vec![
+            ("proposer", tasks.spawn(proposer_task.run(stop.clone()))),
+            (
+                "sessions",
+                tasks.spawn(watch_sessions(Arc::clone(&node.sessions))),
+            ),
+            ("leadership", tasks.spawn(publish_leadership)),
+        ];
+        let running = Self {
+            node,
+            store,
+            tasks,
+            critical_tasks,
+            stop,
+        };
+        running.spawn_background_tasks(bootstrap_status, Arc::clone(bootstrap));
+        Ok(running)
+    }
+
+    /// Spawns the tasks whose exit is not fatal.
+    fn spawn_background_tasks(
+        &self,
+        bootstrap_status: BootstrapStatus,
+        bootstrap: Arc<BootstrapState>,
+    ) {
+        let (tasks, raft) = (&self.tasks, &self.node.raft);
+        tasks.spawn(follow_downgrades(Arc::clone(raft), self.stop.clone()));
+        if let Some(interval) = self.node.config.leader_check_interval {
+            tasks.spawn(restore_leaders(Arc::clone(&self.node.sessions), interval));
+        }
+        tasks.spawn(watch_leader(Arc::clone(raft), self.stop.clone()));
+        let (raft, stop) = (Arc::clone(raft), self.stop.clone());
+        tasks.spawn(async move {
+            tokio::select! {
+                () = initialize_log(&raft, bootstrap_status, bootstrap) => {}
+                () = stop.cancelled() => {}
+            }
+        });
+    }
+
+    pub(super) fn node(&self) -> Arc<Node> {
+        Arc::clone(&self.node)
+    }
+
+    /// Waits for a fatal error in the store, in Raft or in a critical task.
+    pub(super) async fn wait_for_fatal_error(&mut self) -> Fatal {
+        let mut fault = self.store.fault();
+        let mut metrics = self.node.raft.handle().metrics();
+        let stopped = async {
+            loop {
+                if let Err(fatal) = &metrics.borrow_watched().running_state {
+                    return Fatal::Raft(fatal.to_string());
+                }
+                if metrics.changed().await.is_err() {
+                    return Fatal::Raft("its metrics channel closed".to_owned());
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            fault = fault.wait_for(Option::is_some) => {
+                let fault = fault.ok().and_then(|fault| fault.clone());
+                fault.map_or_else(
+                    || Fatal::Store("the metadata log was lost".to_owned()),
+                    |fault| Fatal::from(fault.as_ref()),
+                )
+            }
+            fatal = stopped => fatal,
+            fatal = wait_for_task_exit(&mut self.critical_tasks) => fatal,
+        }
+    }
+
+    /// Shuts down in order: leadership transfer, Raft, tasks, store.
+    pub(super) async fn stop(self, transfers_leadership: bool) -> Result<(), Fatal> {
+        // If all controllers stop together there is no successor, and the transfer fails without
+        // waiting.
+        if transfers_leadership
+            && self.node.raft.is_leader()
+            && let Err(cause) = transfer_leadership(&self.node.raft, None).await
+        {
+            tracing::info!(%cause, "leadership was not transferred");
+        }
+        self.stop.cancel();
+        if let Err(error) = self.node.raft.handle().shutdown().await {
+            tracing::warn!(
+                %error,
+                "the metadata log was not closed cleanly; the next start recovers it"
+            );
+        }
+        self.tasks.close();
+        self.tasks.wait().await;
+        self.store.close().await?;
+        tracing::info!(controller = %self.node.raft.identity().controller_id, "controller stopped");
+        Ok(())
+    }
+
+    /// Stops the tasks after a fatal error, without writing anything more.
+    pub(super) fn abandon(self) {
+        self.stop.cancel();
+    }
+}
+
+/// Waits until one of `tasks` exits, which is a failure unless shutdown was requested.
+async fn wait_for_task_exit(tasks: &mut [(&'static str, JoinHandle<()>)]) -> Fatal {
+    let watched = tasks.iter_mut().map(|(name, task)| {
+        Box::pin(async move {
+            match task.await {
+                Ok(()) => Fatal::TaskFailed(format!("{name} exited unexpectedly")),
+                Err(error) => Fatal::TaskFailed(format!("{name}: {error}")),
+            }
+        })
+    });
+    select_all(watched).await.0
+}
+
+/// Starts opening the store in the background and returns a future for the result.
+pub(super) fn open_store(
+    bootstrap: Arc<BootstrapState>,
+    sync_times: SyncTimes,
+) -> impl Future<Output = Result<Store, Fatal>> + Send + use<> {
+    let opening = tokio::spawn(async move {
+        let path = bootstrap.raft_path();
+        let display_path = path.display().to_string();
+        let store =
+            tokio::task::spawn_blocking(move || Store::open(&path, sync_times.store_options()))
+                .await
+                .map_err(|error| Fatal::TaskFailed(error.to_string()))??;
+        let mut reader = store.log().reader();
+        let vote = reader
+            .read_vote()
+            .await
+            .map_err(|error| Fatal::Store(error.to_string()))?;
+        if bootstrap.is_raft_initialized()
+            && vote.is_none()
+            && store.snapshots().current().is_none()
+        {
+            let error = DirectoryError::LogMissing {
+                path: display_path,
+                node: bootstrap.controller_id(),
+            };
+            return Err(Fatal::from(error));
+        }
+        Ok(store)
+    });
+    async move {
+        opening
+            .await
+            .unwrap_or_else(|error| Err(Fatal::TaskFailed(error.to_string())))
+    }
+}
+
+/// Initialises the log at the first start, and records that in `meta.properties`.
+async fn initialize_log(
+    node: &RaftNode,
+    bootstrap_status: BootstrapStatus,
+    bootstrap: Arc<BootstrapState>,
+) {
+    let mut leadership = node.watch_leadership();
+    // A controller that joins later receives the log through replication.
+    if bootstrap_status.is_initial_voter()
+        && let Err(error) = initialize_membership(node, &bootstrap_status.voters).await
+    {
+        tracing::error!(%error, "cannot initialise the metadata log: restart this controller");
+        return;
+    }
+    // Once a leader is known, this node has persisted a vote or a log entry.
+    if leadership
+        .wait_for(|leadership| leadership.leader.is_some())
+        .await
+        .is_err()
+    {
+        return;
+    }
+    if let Err(error) = bootstrap.set_raft_initialized().await {
+        tracing::error!(
+            %error,
+            "cannot record in meta.properties that the metadata log is initialised: check the \
+             disk"
+        );
+    }
+}
