@@ -295,13 +295,34 @@ impl RaftNode {
         }
     }
 
-    /// Probes the voters and returns the ids of the reachable and the unreachable ones.
+    /// Returns the ids of the current voters, or of the configured ones while the log holds no
+    /// membership.
+    fn voter_ids(&self) -> Vec<u64> {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
+        if voters.is_empty() {
+            return self.addresses.keys().copied().collect();
+        }
+        voters
+    }
+
+    /// Returns whether voter `id` accepts a connection in time.
+    async fn accepts_connection(&self, id: u64) -> bool {
+        let Some(address) = self.address_of(id) else {
+            return false;
+        };
+        let probe = tokio::time::timeout(VOTER_PROBE_TIMEOUT, TcpStream::connect(&address));
+        matches!(probe.await, Ok(Ok(_)))
+    }
+
+    /// Probes the current voters and returns the ids of the reachable and the unreachable ones.
     pub(crate) async fn reachable_voters(&self) -> (Vec<u64>, Vec<u64>) {
         let own = self.identity.controller_id.0;
-        let probes = self.addresses.iter().map(|(id, address)| async move {
-            let probe = tokio::time::timeout(VOTER_PROBE_TIMEOUT, TcpStream::connect(address));
-            (*id, *id == own || matches!(probe.await, Ok(Ok(_))))
-        });
+        let probes = self
+            .voter_ids()
+            .into_iter()
+            .map(|id| async move { (id, id == own || self.accepts_connection(id).await) });
         let (reachable, unreachable): (Vec<_>, Vec<_>) = join_all(probes)
             .await
             .into_iter()

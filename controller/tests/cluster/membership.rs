@@ -126,6 +126,39 @@ async fn a_fourth_controller_joins_and_the_leader_can_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_quorum_error_lists_the_current_voters_instead_of_the_configured_ones() {
+    let mut cluster = Cluster::start(2, "").await;
+    let leader = cluster.leader().await;
+    let removed = cluster.follower().await;
+    let listener = listeners(1).await.remove(0);
+    let mut all = cluster.addresses.clone();
+    all.push(listener.local_addr().unwrap());
+    let joining = config(2, &all, &cluster.directory(2), "");
+    let joined = Controller::start_on(joining, listener).await.unwrap();
+    let add = json!({ "controller_id": 3, "address": all[2].to_string() });
+    eventually("the new controller is added", || async {
+        (cluster.post(leader, "/v1/quorum/add", &add).await.0 == 200).then_some(())
+    })
+    .await;
+    let remove = json!({ "controller_id": removed + 1 });
+    let (status, changed) = cluster.post(leader, "/v1/quorum/remove", &remove).await;
+    assert_eq!(status, 200, "{changed}");
+    cluster.kill(removed).await;
+    joined.stop_immediately().await.unwrap();
+
+    eventually("the leader has lost its quorum", || async {
+        (cluster.get(leader, "/readyz").await.0 == 503).then_some(())
+    })
+    .await;
+    let (status, body) = cluster.create_topic(leader, "never").await;
+    assert_eq!(status, 503, "{body}");
+    assert_eq!(
+        body["details"],
+        json!({ "reachable": [leader + 1], "unreachable": [3] })
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn concurrent_membership_changes_are_each_atomic() {
     let cluster = Cluster::start(5, "").await;
     let leader = cluster.leader().await;
