@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use trimaran_api::client::{CallError, call};
 use trimaran_api::controller::{BootstrapRequest, BootstrapStatus, BootstrapVoter, QuorumStatus};
 use trimaran_api::paths;
+use trimaran_api::rpc::{CallError, Connector, Request};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::ClusterId;
 use uuid::Uuid;
@@ -49,7 +49,7 @@ pub enum BootstrapError {
 pub(crate) async fn bootstrap_cluster(
     config: &ControllerConfig,
     bootstrap: &Arc<BootstrapState>,
-    http: &reqwest::Client,
+    connector: &Connector,
 ) -> Result<BootstrapStatus, BootstrapError> {
     let mut status_changes = bootstrap.watch();
     loop {
@@ -57,9 +57,13 @@ pub(crate) async fn bootstrap_cluster(
         if own.cluster_id.is_some() {
             return Ok(own);
         }
-        let responses = fetch_bootstrap_statuses(config, http).await;
+        let responses = fetch_bootstrap_statuses(config, connector).await;
         if let Some(record) = existing_bootstrap_record(&responses)? {
-            if is_new_member(&record, &own, &fetch_quorum_statuses(config, http).await) {
+            if is_new_member(
+                &record,
+                &own,
+                &fetch_quorum_statuses(config, connector).await,
+            ) {
                 let id = own.controller_id;
                 tracing::warn!(
                     cluster_id = %record.cluster_id,
@@ -77,7 +81,7 @@ pub(crate) async fn bootstrap_cluster(
             let record = new_bootstrap_record(config, &own, &responses);
             tracing::info!(cluster_id = %record.cluster_id, "bootstrapping a new cluster");
             bootstrap.adopt(record.clone()).await?;
-            broadcast_bootstrap_record(config, http, &record).await;
+            broadcast_bootstrap_record(config, connector, &record).await;
             continue;
         }
         let waiting_for = if missing.is_empty() {
@@ -108,12 +112,13 @@ fn has_lowest_id(config: &ControllerConfig) -> bool {
 
 async fn fetch_bootstrap_statuses<'a>(
     config: &'a ControllerConfig,
-    http: &reqwest::Client,
+    connector: &Connector,
 ) -> Vec<VoterResponse<'a>> {
     join_all(other_voters(config).map(|voter| async move {
-        let url = format!("http://{}{}", voter.address, paths::BOOTSTRAP);
-        let response: Result<BootstrapStatus, _> =
-            call(http.get(url).timeout(REQUEST_TIMEOUT), &voter.address).await;
+        let request = Request::get(paths::BOOTSTRAP).timeout(REQUEST_TIMEOUT);
+        let response = request
+            .call::<BootstrapStatus>(connector, &voter.address)
+            .await;
         if let Ok(status) = &response
             && status.controller_id != voter.controller_id
         {
@@ -133,11 +138,11 @@ async fn fetch_bootstrap_statuses<'a>(
 /// Fetches the quorum status from each other voter that is running.
 async fn fetch_quorum_statuses(
     config: &ControllerConfig,
-    http: &reqwest::Client,
+    connector: &Connector,
 ) -> Vec<QuorumStatus> {
     let responses = join_all(other_voters(config).map(|voter| async move {
-        let url = format!("http://{}{}", voter.address, paths::QUORUM);
-        call(http.get(url).timeout(REQUEST_TIMEOUT), &voter.address).await
+        let request = Request::get(paths::QUORUM).timeout(REQUEST_TIMEOUT);
+        request.call(connector, &voter.address).await
     }));
     responses.await.into_iter().filter_map(Result::ok).collect()
 }
@@ -252,13 +257,17 @@ fn new_bootstrap_record(
 /// round.
 async fn broadcast_bootstrap_record(
     config: &ControllerConfig,
-    http: &reqwest::Client,
+    connector: &Connector,
     record: &BootstrapRequest,
 ) {
     join_all(other_voters(config).map(|voter| async move {
-        let url = format!("http://{}{}", voter.address, paths::BOOTSTRAP);
-        let request = http.post(url).json(record).timeout(REQUEST_TIMEOUT);
-        if let Err(error) = call::<BootstrapStatus>(request, &voter.address).await {
+        let request = Request::post(paths::BOOTSTRAP)
+            .json(record)
+            .timeout(REQUEST_TIMEOUT);
+        if let Err(error) = request
+            .call::<BootstrapStatus>(connector, &voter.address)
+            .await
+        {
             tracing::warn!(
                 controller = %voter.controller_id,
                 %error,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use trimaran_api::ApiError;
+use trimaran_api::rpc::Connector;
 
 use crate::bootstrap::BootstrapState;
 use crate::config::ControllerConfig;
@@ -88,7 +89,7 @@ pub(crate) struct Node {
     pub(crate) raft: Arc<RaftNode>,
     pub(crate) proposer: Proposer,
     pub(crate) sessions: Arc<BrokerSessions>,
-    pub(crate) http: reqwest::Client,
+    pub(crate) connector: Connector,
     pub(crate) sync_times: SyncTimes,
     pub(crate) unclean_elections: UncleanElections,
 }

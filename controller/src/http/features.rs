@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use axum::extract::{Request, State};
 use futures_util::future::join_all;
-use trimaran_api::client::call;
 use trimaran_api::controller::{
     ClusterStatus, FeaturesStatus, NodeFeatures, UpdateFeaturesRequest,
 };
-use trimaran_api::paths;
+use trimaran_api::{paths, rpc};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId};
 
@@ -99,8 +98,8 @@ async fn query_all_nodes(node: &Node) -> Vec<NodeReport> {
         (target, broker.inter_node_address.clone())
     });
     let queries = voters.chain(brokers).map(|(target, address)| async move {
-        let url = format!("http://{address}{}", paths::CLUSTER);
-        let response = call::<ClusterStatus>(node.http.get(url).timeout(QUERY_TIMEOUT), &address);
+        let request = rpc::Request::get(paths::CLUSTER).timeout(QUERY_TIMEOUT);
+        let response = request.call::<ClusterStatus>(&node.connector, &address);
         let own = node.raft.identity().cluster_id;
         // Ignore a response from another cluster.
         let status = response.await.ok();

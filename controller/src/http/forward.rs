@@ -15,6 +15,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
+use trimaran_api::rpc::{self, CallError, Connector};
 use trimaran_api::{ApiError, ErrorBody, headers};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, KafkaError};
@@ -72,13 +73,11 @@ where
             handle(call).await
         } else if let Some((_, address)) = node.raft.leader().filter(|_| !is_forwarded) {
             let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
-            let request = node
-                .http
-                .request(parts.method.clone(), format!("http://{address}{path}"))
+            let request = rpc::Request::new(parts.method.clone(), path)
                 .headers(forwarded_headers(&parts.headers, remaining))
                 .timeout(remaining)
                 .body(body.clone());
-            forward(request, &address).await
+            forward(request, &node.connector, &address).await
         } else {
             Err(ApiError::kafka(KafkaError::NotController, "no active controller").into())
         };
@@ -158,12 +157,18 @@ fn is_not_controller(body: &ErrorBody) -> bool {
     body.kafka_error == Some(KafkaError::NotController)
 }
 
-/// Returns the headers to forward to the active controller, including the remaining timeout and the
-/// marker that prevents a second hop.
+/// Returns the headers to forward to the active controller, including the client's context, the
+/// remaining timeout and the marker that prevents a second hop.
 fn forwarded_headers(received: &HeaderMap, remaining: Duration) -> HeaderMap {
-    let mut forwarded = HeaderMap::with_capacity(4);
+    let mut forwarded = HeaderMap::with_capacity(6);
     let cluster = HeaderName::from_static(headers::CLUSTER_ID);
-    for name in [header::CONTENT_TYPE, header::ACCEPT, cluster] {
+    let client_context = HeaderName::from_static(headers::CLIENT_CONTEXT);
+    for name in [
+        header::CONTENT_TYPE,
+        header::ACCEPT,
+        cluster,
+        client_context,
+    ] {
         if let Some(value) = received.get(&name) {
             forwarded.insert(name, value.clone());
         }
@@ -175,24 +180,16 @@ fn forwarded_headers(received: &HeaderMap, remaining: Duration) -> HeaderMap {
     forwarded
 }
 
-async fn forward(request: reqwest::RequestBuilder, address: &str) -> HandlerResult {
-    let response = request.send().await.map_err(|error| {
-        if error.is_connect() {
-            // The request was never sent, so it is safe to retry once another controller is active.
-            let message = format!("cannot reach the active controller at {address}: {error}");
-            ApiError::kafka(KafkaError::NotController, message)
-        } else {
-            let message = format!(
-                "the active controller at {address} did not respond; the change may still take \
-                 effect"
-            );
-            ApiError::kafka(KafkaError::RequestTimedOut, message)
-        }
-    })?;
+async fn forward(request: rpc::Request, connector: &Connector, address: &str) -> HandlerResult {
+    let response = request
+        .exchange(connector, address)
+        .await
+        .map_err(|error| forwarding_error(&error, address))?;
     let status = response.status();
     let content_type = response.headers().get(header::CONTENT_TYPE).cloned();
     let leader = response.headers().get(headers::CONTROLLER_LEADER).cloned();
-    let bytes = trimaran_api::client::read_body(response, address)
+    let bytes = response
+        .bytes()
         .await
         .map_err(|error| ApiError::kafka(KafkaError::NetworkException, error.to_string()))?;
     if status == StatusCode::SERVICE_UNAVAILABLE
@@ -218,6 +215,19 @@ async fn forward(request: reqwest::RequestBuilder, address: &str) -> HandlerResu
             .insert(headers::CONTROLLER_LEADER, leader);
     }
     Ok(relayed)
+}
+
+/// Converts the failure of a forwarded request that got no response.
+fn forwarding_error(error: &CallError, address: &str) -> ApiError {
+    if let CallError::Unreachable { cause, .. } = error {
+        // The request was never sent, so it is safe to retry once another controller is active.
+        let message = format!("cannot reach the active controller at {address}: {cause}");
+        return ApiError::kafka(KafkaError::NotController, message);
+    }
+    let message = format!(
+        "the active controller at {address} did not respond; the change may still take effect"
+    );
+    ApiError::kafka(KafkaError::RequestTimedOut, message)
 }
 
 /// Builds the error for a missing leader, listing the reachable and unreachable voters.
@@ -313,5 +323,25 @@ impl LeaderCall {
     /// Fails if `value` cannot be serialised.
     pub(super) fn respond<T: Serialize>(&self, value: &T) -> HandlerResult {
         encode_response(&self.headers, value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forwarded_request_keeps_the_client_context_but_not_the_target_node() {
+        let mut received = HeaderMap::new();
+        received.insert(headers::CLIENT_CONTEXT, HeaderValue::from_static("context"));
+        received.insert(
+            headers::TARGET_NODE,
+            HeaderValue::from_static("controller-2"),
+        );
+        let forwarded = forwarded_headers(&received, Duration::from_millis(500));
+        assert_eq!(forwarded[headers::CLIENT_CONTEXT], "context");
+        assert_eq!(forwarded[headers::TIMEOUT_MS], "480");
+        assert!(forwarded.contains_key(headers::FORWARDED));
+        assert!(!forwarded.contains_key(headers::TARGET_NODE));
     }
 }

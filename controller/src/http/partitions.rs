@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use axum::extract::{Request, State};
 use futures_util::future::join_all;
-use trimaran_api::client::call;
 use trimaran_api::controller::{
     AlterPartitionsRequest, ElectLeadersRequest, ElectLeadersResponse, ElectionType,
     ReassignRequest, RebalanceRequest, UncleanElection,
 };
 use trimaran_api::replica::ReplicaEnd;
-use trimaran_api::{ApiError, headers, paths};
+use trimaran_api::{ApiError, headers, paths, rpc};
 use trimaran_types::{BrokerId, TopicIdPartition};
 
 use super::app::{App, Node};
@@ -121,16 +120,15 @@ async fn fetch_replica_ends(node: &Node, only: &PartitionFilter) -> ReplicaEnds 
     let requests = by_broker.into_iter().filter_map(|(broker, partitions)| {
         let known = image.brokers.get(broker).filter(|it| it.is_active())?;
         let address = known.inter_node_address.clone();
-        let url = format!("http://{address}{}", paths::REPLICA_ENDS);
-        let request = node
-            .http
-            .post(url)
+        let request = rpc::Request::post(paths::REPLICA_ENDS)
             .header(headers::CLUSTER_ID, &cluster)
             .header(headers::TARGET_NODE, format!("broker-{broker}"))
             .timeout(QUERY_TIMEOUT)
             .json(&partitions);
         Some(async move {
-            let ends = call::<Vec<ReplicaEnd>>(request, &address).await;
+            let ends = request
+                .call::<Vec<ReplicaEnd>>(&node.connector, &address)
+                .await;
             if let Err(error) = &ends {
                 tracing::warn!(%broker, %error, "cannot fetch the log ends of a broker's replicas");
             }

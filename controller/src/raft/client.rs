@@ -17,7 +17,8 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trimaran_api::body::to_msgpack;
-use trimaran_api::client::{CallError, call};
+use trimaran_api::rpc::{CallError, Connector, Request};
+use trimaran_transport::Body;
 use trimaran_types::DirectoryId;
 
 use super::bounds::{BoundsError, MessageBounds};
@@ -49,7 +50,7 @@ type C = TypeConfig;
 /// The factory from which openraft gets one client per peer.
 #[derive(Clone)]
 pub(crate) struct Peers {
-    http: reqwest::Client,
+    connector: Connector,
     identity: Identity,
     /// The configured addresses. They override those in the Raft membership, so that a voter can
     /// change its address.
@@ -60,12 +61,12 @@ impl Peers {
     /// Creates a factory whose clients identify as `identity`. Peers that are not in `addresses`
     /// are reached at their address in the Raft membership.
     pub(crate) fn new(
-        http: reqwest::Client,
+        connector: Connector,
         identity: Identity,
         addresses: BTreeMap<u64, String>,
     ) -> Self {
         Self {
-            http,
+            connector,
             identity,
             addresses: Arc::new(addresses),
         }
@@ -88,7 +89,7 @@ impl Peers {
     fn client(&self, target: u64, node: &ControllerNode, purpose: Purpose) -> RaftClient {
         let address = self.addresses.get(&target).unwrap_or(&node.address).clone();
         RaftClient {
-            http: self.http.clone(),
+            connector: self.connector.clone(),
             identity: self.identity,
             target,
             address,
@@ -110,7 +111,7 @@ enum Purpose {
 
 /// The Raft client for one peer controller.
 pub(crate) struct RaftClient {
-    http: reqwest::Client,
+    connector: Connector,
     identity: Identity,
     target: u64,
     address: String,
@@ -130,7 +131,8 @@ impl RaftClient {
             .map_err(|error| RPCError::Network(NetworkError::from_string(error)))?;
         let timeout = timeout.saturating_add(extra_timeout(body.len()));
         let request = self.request(path, timeout).body(body);
-        call(request, &self.address)
+        request
+            .call(&self.connector, &self.address)
             .await
             .map_err(|error| self.rpc_error(&error))
     }
@@ -156,15 +158,12 @@ impl RaftClient {
         }
     }
 
-    fn request(&self, path: &str, timeout: Duration) -> reqwest::RequestBuilder {
+    fn request(&self, path: &str, timeout: Duration) -> Request {
         let mut headers = self.identity.headers_to(self.target, self.directory_id);
         if self.purpose == Purpose::Heartbeat {
             mark_heartbeat(&mut headers);
         }
-        self.http
-            .post(format!("http://{}{path}", self.address))
-            .headers(headers)
-            .timeout(timeout)
+        Request::post(path).headers(headers).timeout(timeout)
     }
 
     /// Converts a call error. openraft backs off after a failed connection or a rejection, and
@@ -273,16 +272,15 @@ impl RaftNetworkV2<C> for RaftClient {
         };
         let stream = encode_snapshot(&head, body)
             .map_err(|error| StreamingError::Network(NetworkError::from_string(error)))?;
-        let request = self
-            .request(SNAPSHOT_PATH, SNAPSHOT_TIMEOUT)
-            .body(reqwest::Body::wrap_stream(stream));
+        let request = self.request(SNAPSHOT_PATH, SNAPSHOT_TIMEOUT);
         tracing::info!(
             controller = self.target,
             bytes = head.length,
             last = ?head.meta.last_log_id,
             "sending a snapshot"
         );
-        let response = call(request, &self.address);
+        let response =
+            request.call_streaming(&self.connector, &self.address, Body::from_stream(stream));
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             response = response => {

@@ -18,9 +18,9 @@ use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 use tokio_util::sync::CancellationToken;
-use trimaran_api::client::call;
 use trimaran_api::controller::QuorumStatus;
 use trimaran_api::paths;
+use trimaran_api::rpc::Request;
 
 use super::envelope::PRESENCE_PATH;
 use super::node::RaftNode;
@@ -64,7 +64,7 @@ async fn watch(node: &RaftNode) {
         };
         // A leader that this node never reached may be a stale id in Raft's state. In that case,
         // leave the election to the other followers.
-        if was_open && is_refused(&address).await {
+        if was_open && is_refused(node.connector(), &address).await {
             stand_for_election(node, leader).await;
         }
         tokio::time::sleep(RETRY_DELAY).await;
@@ -76,18 +76,16 @@ async fn hold_presence_stream(node: &RaftNode, leader: u64, address: &str) -> bo
     let Some(directory) = node.directory_of(leader) else {
         return false;
     };
-    let request = node
-        .http()
-        .get(format!("http://{address}{PRESENCE_PATH}"))
+    let request = Request::get(PRESENCE_PATH)
         .headers(node.identity().headers_to(leader, directory))
-        .send();
+        .exchange(node.connector(), address);
     let Ok(Ok(response)) = tokio::time::timeout(RESPONSE_TIMEOUT, request).await else {
         return false;
     };
     if !response.status().is_success() {
         return false;
     }
-    let mut lines = response.bytes_stream();
+    let mut lines = response.into_body();
     while let Some(Ok(_)) = lines.next().await {}
     true
 }
@@ -171,9 +169,8 @@ fn candidate_rank(own: Candidate, others: &[Candidate]) -> u32 {
 /// Queries voter `id` for its log end. Returns `None` if it does not respond in time.
 async fn query_candidate(node: &RaftNode, id: u64) -> Option<Candidate> {
     let address = node.address_of(id)?;
-    let url = format!("http://{address}{}", paths::QUORUM);
-    let request = node.http().get(url).timeout(LOG_END_QUERY_TIMEOUT);
-    let status: QuorumStatus = call(request, &address).await.ok()?;
+    let request = Request::get(paths::QUORUM).timeout(LOG_END_QUERY_TIMEOUT);
+    let status: QuorumStatus = request.call(node.connector(), &address).await.ok()?;
     let voter_status = status
         .voters
         .iter()

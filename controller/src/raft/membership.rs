@@ -13,11 +13,11 @@ use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, InitializeError, RaftError};
 use openraft::{ChangeMembers, Instant as _};
-use trimaran_api::client::call;
 use trimaran_api::controller::{
     AddControllerRequest, BootstrapStatus, BootstrapVoter, ClusterStatus, QuorumChange,
     QuorumStatus, RemoveControllerRequest, VoterRole, VoterStatus,
 };
+use trimaran_api::rpc::Request;
 use trimaran_api::{ApiError, paths};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ControllerId, KafkaError};
@@ -163,10 +163,7 @@ async fn validate_new_controller(
     request: &AddControllerRequest,
 ) -> Result<ControllerNode, ApiError> {
     let (id, address) = (request.controller_id, &request.address);
-    let get = |path: &str| {
-        let url = format!("http://{address}{path}");
-        node.http().get(url).timeout(IDENTITY_QUERY_TIMEOUT)
-    };
+    let get = |path: &str| Request::get(path).timeout(IDENTITY_QUERY_TIMEOUT);
     // Do not pass the error on: it may contain the response of an unrelated service at that
     // address.
     let unreachable_error = |error| {
@@ -175,7 +172,8 @@ async fn validate_new_controller(
             "no controller responds at {address}; start controller {id} first, and check its log"
         ))
     };
-    let status: BootstrapStatus = call(get(paths::BOOTSTRAP), address)
+    let status: BootstrapStatus = get(paths::BOOTSTRAP)
+        .call(node.connector(), address)
         .await
         .map_err(unreachable_error)?;
     if status.controller_id != id {
@@ -199,7 +197,8 @@ async fn validate_new_controller(
             )));
         }
     }
-    let cluster_status: ClusterStatus = call(get(paths::CLUSTER), address)
+    let cluster_status: ClusterStatus = get(paths::CLUSTER)
+        .call(node.connector(), address)
         .await
         .map_err(unreachable_error)?;
     let (supported_max, level) = (
@@ -241,7 +240,8 @@ async fn count_reachable_voters(node: &RaftNode, leaving: ControllerId) -> usize
     };
     let probes = recent_voters.into_iter().map(|id| async move {
         let address = node.address_of(id);
-        id == own_id || matches!(address, Some(address) if !is_refused(&address).await)
+        id == own_id
+            || matches!(address, Some(address) if !is_refused(node.connector(), &address).await)
     });
     let results = join_all(probes).await;
     results
@@ -423,13 +423,10 @@ async fn await_voters(node: &RaftNode, voters: &[BootstrapVoter]) {
         let Some(address) = node.address_of(voter.controller_id.0) else {
             continue;
         };
-        let url = format!("http://{address}{}", paths::QUORUM);
-        while !node
-            .http()
-            .get(&url)
-            .send()
+        while Request::get(paths::QUORUM)
+            .send(node.connector(), &address)
             .await
-            .is_ok_and(|response| response.status().is_success())
+            .is_err()
         {
             tokio::time::sleep(VOTER_POLL_INTERVAL).await;
         }

@@ -9,9 +9,9 @@ use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Config, Instant as _, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use trimaran_api::rpc::Connector;
 use trimaran_raft_store::{LogReader, SnapshotStore};
 use trimaran_types::{DirectoryId, MonotonicTime};
 
@@ -52,7 +52,7 @@ pub(crate) struct RaftNode {
     published: Arc<Published>,
     log_reader: LogReader<TypeConfig, StoredCodec>,
     snapshots: SnapshotStore<TypeConfig, StoredCodec>,
-    http: reqwest::Client,
+    connector: Connector,
     stopping: CancellationToken,
     leadership: watch::Receiver<Leadership>,
     leader_contact: LeaderContact,
@@ -72,7 +72,7 @@ impl RaftNode {
         identity: Identity,
         is_initial_voter: bool,
         store: &Store,
-        http: reqwest::Client,
+        connector: Connector,
         stopping: CancellationToken,
     ) -> Result<(Arc<Self>, impl Future<Output = ()> + Send + use<>), RaftStartError> {
         let addresses: BTreeMap<u64, String> = config
@@ -84,7 +84,7 @@ impl RaftNode {
         let raft = Raft::build(
             config.node_id.0,
             openraft_config(config)?,
-            Peers::new(http.clone(), identity, addresses.clone()),
+            Peers::new(connector.clone(), identity, addresses.clone()),
             store.log(),
             StateMachine::new(Arc::clone(&published), store.snapshots()),
         )
@@ -100,7 +100,7 @@ impl RaftNode {
             published,
             log_reader: store.log().reader(),
             snapshots: store.snapshots(),
-            http,
+            connector,
             stopping,
             leadership: leadership.subscribe(),
             // A follower starts an election after this long without contact.
@@ -142,8 +142,9 @@ impl RaftNode {
         &self.snapshots
     }
 
-    pub(super) fn http(&self) -> &reqwest::Client {
-        &self.http
+    /// Returns the connector for all traffic to other nodes.
+    pub(crate) fn connector(&self) -> &Connector {
+        &self.connector
     }
 
     /// Returns a token that is cancelled when shutdown begins.
@@ -312,7 +313,7 @@ impl RaftNode {
         let Some(address) = self.address_of(id) else {
             return false;
         };
-        let probe = tokio::time::timeout(VOTER_PROBE_TIMEOUT, TcpStream::connect(&address));
+        let probe = tokio::time::timeout(VOTER_PROBE_TIMEOUT, self.connector.probe(&address));
         matches!(probe.await, Ok(Ok(_)))
     }
 

@@ -8,8 +8,8 @@ use std::io;
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt as _;
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
+use trimaran_api::rpc::Connector;
 
 /// The maximum number of probes of a peer that accepts connections and then closes them.
 const PROBES_MAX: u32 = 30;
@@ -34,10 +34,10 @@ enum ProbeResult {
 
 /// Returns whether `host:port` refuses connections. Only a refusal proves that no process is
 /// listening; a connection that stays open or a timeout returns false.
-pub(crate) async fn is_refused(address: &str) -> bool {
+pub(crate) async fn is_refused(connector: &Connector, address: &str) -> bool {
     let mut no_responses = 0;
     for probes in 1..=PROBES_MAX {
-        match probe(address).await {
+        match probe(connector, address).await {
             ProbeResult::Refused => return true,
             ProbeResult::Alive => return false,
             ProbeResult::Closed => {}
@@ -53,8 +53,8 @@ pub(crate) async fn is_refused(address: &str) -> bool {
     false
 }
 
-async fn probe(address: &str) -> ProbeResult {
-    let mut stream = match timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
+async fn probe(connector: &Connector, address: &str) -> ProbeResult {
+    let mut stream = match timeout(PROBE_TIMEOUT, connector.probe(address)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => {
             return match error.kind() {
@@ -81,14 +81,18 @@ mod tests {
 
     use super::*;
 
+    fn connector() -> Connector {
+        Connector::new(Duration::from_secs(1))
+    }
+
     #[tokio::test]
     async fn only_a_closed_port_counts_as_refused() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        assert!(!is_refused(&address).await);
+        assert!(!is_refused(&connector(), &address).await);
         drop(listener);
-        assert!(is_refused(&address).await);
-        assert!(!is_refused("no such host:1").await);
+        assert!(is_refused(&connector(), &address).await);
+        assert!(!is_refused(&connector(), "no such host:1").await);
     }
 
     #[tokio::test]
@@ -101,7 +105,7 @@ mod tests {
                 drop(listener.accept().await.unwrap());
             }
         });
-        assert!(is_refused(&address).await);
+        assert!(is_refused(&connector(), &address).await);
         dying.await.unwrap();
     }
 
@@ -114,7 +118,7 @@ mod tests {
                 drop(stream);
             }
         });
-        assert!(!is_refused(&address).await);
+        assert!(!is_refused(&connector(), &address).await);
         full.abort();
     }
 }

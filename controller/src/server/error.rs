@@ -15,9 +15,6 @@ pub enum StartError {
     /// Its listener cannot be opened.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The HTTP client could not be created.
-    #[error("cannot create an HTTP client: {0}")]
-    Client(#[from] reqwest::Error),
     /// The runtime is shutting down.
     #[error("startup was interrupted")]
     Interrupted,
@@ -29,7 +26,7 @@ impl StartError {
         match self {
             Self::Directory(error) => error.needs_operator(),
             Self::Bind(error) => error.needs_operator(),
-            Self::Client(_) | Self::Interrupted => false,
+            Self::Interrupted => false,
         }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use trimaran_api::rpc::Connector;
 use trimaran_transport::{AllowedHost, BindError, BrowserPolicy, Limits, Listener};
 
 use super::error::{Fatal, StartError};
@@ -69,7 +70,7 @@ impl Controller {
             address: config.listen_address.to_string(),
             cause: cause.to_string(),
         })?;
-        let http = trimaran_api::client::http_client(config.election_timeout)?;
+        let connector = Connector::new(config.election_timeout);
         let bootstrap = Arc::new(BootstrapState::new(&config, directory));
         let app = Arc::new(App::new(Arc::clone(&bootstrap)));
         let stop = tokio::sync::watch::Sender::new(None);
@@ -78,7 +79,7 @@ impl Controller {
             config,
             bootstrap,
             app,
-            http,
+            connector,
             listener,
             stop.subscribe(),
         ));
@@ -142,7 +143,7 @@ async fn run_controller(
     config: ControllerConfig,
     bootstrap: Arc<BootstrapState>,
     app: Arc<App>,
-    http: reqwest::Client,
+    connector: Connector,
     listener: Listener,
     mut stop: tokio::sync::watch::Receiver<Option<StopMode>>,
 ) -> Result<(), Fatal> {
@@ -159,7 +160,7 @@ async fn run_controller(
         // disk.
         let store = open_store(Arc::clone(&bootstrap), sync_times.clone());
         let founding = tokio::select! {
-            founding = bootstrap_cluster(&config, &bootstrap, &http) => founding?,
+            founding = bootstrap_cluster(&config, &bootstrap, &connector) => founding?,
             _ = wait_for_stop_request(&mut stop) => {
                 store.await?.close().await?;
                 return Ok(());
@@ -168,7 +169,7 @@ async fn run_controller(
         bootstrap.set_waiting_for("it is reading its metadata log".to_owned());
         let store = store.await?;
         let mut running =
-            RunningNode::start(config, &bootstrap, store, founding, http, sync_times).await?;
+            RunningNode::start(config, &bootstrap, store, founding, connector, sync_times).await?;
         app.set_node(running.node());
         let mode = tokio::select! {
             fatal = running.wait_for_fatal_error() => Err(fatal),

@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use trimaran_api::controller::BootstrapStatus;
+use trimaran_api::rpc::Connector;
 
 use super::error::Fatal;
 use crate::bootstrap::{BootstrapState, DirectoryError};
@@ -39,7 +40,7 @@ impl RunningNode {
         bootstrap: &Arc<BootstrapState>,
         store: Store,
         bootstrap_status: BootstrapStatus,
-        http: reqwest::Client,
+        connector: Connector,
         sync_times: SyncTimes,
     ) -> Result<Self, Fatal> {
         let cluster_id = bootstrap_status.cluster_id.ok_or_else(|| {
@@ -57,7 +58,7 @@ impl RunningNode {
             identity,
             is_initial_voter,
             &store,
-            http.clone(),
+            connector.clone(),
             stop.clone(),
         )
         .await?;
@@ -78,7 +79,7 @@ impl RunningNode {
             raft,
             proposer,
             sessions: Arc::new(sessions),
-            http,
+            connector,
             sync_times,
             unclean_elections,
         });

@@ -99,7 +99,7 @@ pub(super) async fn probe_and_fence(
         if registration.broker_epoch != epoch || registration.fenced {
             return;
         }
-        if !is_refused(&registration.inter_node_address).await {
+        if !is_refused(&sessions.connector, &registration.inter_node_address).await {
             // A live broker soon sends a heartbeat or reconnects.
             let has_lost_connection = sessions.lock().has_lost_connection(broker);
             if has_lost_connection

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
+use trimaran_api::rpc::Connector;
 use trimaran_types::{BrokerEpoch, BrokerId};
 
 use super::table::Sessions;
@@ -24,6 +25,7 @@ pub(crate) struct BrokerSessions {
     pub(super) proposer: Proposer,
     pub(super) published: Arc<Published>,
     pub(super) clock: Clock,
+    pub(super) connector: Connector,
     /// Cancelled when the controller begins to shut down.
     pub(super) stopping: CancellationToken,
 }
@@ -41,6 +43,7 @@ impl BrokerSessions {
             proposer,
             published: Arc::clone(raft.published()),
             clock: raft.clock(),
+            connector: raft.connector().clone(),
             stopping: raft.stopping(),
         }
     }

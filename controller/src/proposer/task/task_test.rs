@@ -5,6 +5,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 use tokio_util::task::TaskTracker;
 use trimaran_api::controller::BootstrapVoter;
+use trimaran_api::rpc::Connector;
 use trimaran_config::Settings;
 use trimaran_metadata::record::NoOp;
 use trimaran_raft_store::StoreOptions;
@@ -38,9 +39,9 @@ impl TestNode {
             directory_id: DirectoryId::from_uuid(Uuid::from_u128(2)),
         };
         let store = Store::open(&data_dir.join("raft"), StoreOptions::default()).unwrap();
-        let http = trimaran_api::client::http_client(Duration::from_secs(1)).unwrap();
+        let connector = Connector::new(config.election_timeout);
         let stop = CancellationToken::new();
-        let starting = RaftNode::start(&config, identity, true, &store, http, stop.clone());
+        let starting = RaftNode::start(&config, identity, true, &store, connector, stop.clone());
         let (raft, publish_leadership) = starting.await.unwrap();
         let (task, proposer) = ProposerTask::new(
             raft.handle().clone(),
