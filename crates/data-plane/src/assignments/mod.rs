@@ -5,7 +5,6 @@
 //! other replicas. Failed opens are retried. This module only passes state on: each partition's
 //! owner decides whether a state is newer than its own.
 
-mod changes;
 mod lifecycle;
 
 use std::collections::{BTreeSet, HashMap};
@@ -15,14 +14,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 use trimaran_metadata::{ImageDelta, MetadataImage};
-use trimaran_types::{TopicId, TopicIdPartition, TopicPartition};
+use trimaran_types::{BrokerId, TopicId, TopicIdPartition, TopicPartition};
 
 use crate::context::BrokerContext;
 use crate::fetcher::Fetchers;
 use crate::partition::{AssignedRole, Assignment, PartitionHandle, PartitionRole, TopicSettings};
 use crate::replicas::Replicas;
-
-use changes::changes;
 use lifecycle::ReplicaLifecycle;
 
 /// The interval between attempts to open replicas that failed to open.
@@ -288,4 +285,70 @@ async fn assign(
         }
         _ => fetchers.unfollow(id),
     }
+}
+
+/// The local replicas that a new image affects.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct ReplicaChanges {
+    /// Replicas whose topic was deleted or that were reassigned to another broker.
+    removed: Vec<TopicIdPartition>,
+    /// Replicas whose state or settings changed.
+    updated: BTreeSet<TopicIdPartition>,
+    /// Local leaders with a replica on a broker whose registration changed. If the ISR changed too,
+    /// the partition is also in `updated`.
+    peers_changed: BTreeSet<TopicIdPartition>,
+    /// Whether topic settings or this broker's settings changed.
+    have_settings_changed: bool,
+}
+
+/// Computes the changes for the broker `local_id`.
+fn changes(
+    delta: &ImageDelta,
+    old: &MetadataImage,
+    new: &MetadataImage,
+    local_id: BrokerId,
+) -> ReplicaChanges {
+    let mut hosted_partition = ReplicaChanges::default();
+    for change in &delta.partitions {
+        let hosted = |state: &Option<std::sync::Arc<trimaran_metadata::PartitionState>>| {
+            state
+                .as_ref()
+                .is_some_and(|state| state.replicas.contains(&local_id))
+        };
+        if hosted(&change.new) {
+            hosted_partition.updated.insert(change.partition);
+        } else if hosted(&change.old) {
+            hosted_partition.removed.push(change.partition);
+        }
+    }
+    let for_all_topics = delta.cluster_config || delta.broker_configs.contains(&local_id);
+    hosted_partition.have_settings_changed = for_all_topics || !delta.topic_configs.is_empty();
+    if hosted_partition.have_settings_changed {
+        let affected = new
+            .partitions_hosted_on(local_id)
+            .filter(|hosted_partition| {
+                for_all_topics || delta.topic_configs.contains(&hosted_partition.topic.name)
+            });
+        hosted_partition
+            .updated
+            .extend(affected.map(|hosted_partition| hosted_partition.id()));
+    }
+    if !delta.brokers.is_empty() {
+        let has_changed = |replica: &BrokerId| {
+            let mut changed = delta.brokers.iter();
+            changed.any(|change| change.broker_id == *replica)
+        };
+        let led = new.partitions_led_by(local_id);
+        let affected =
+            led.filter(|hosted_partition| hosted_partition.state.replicas.iter().any(has_changed));
+        let affected = affected.map(|hosted_partition| hosted_partition.id());
+        hosted_partition.peers_changed = affected.collect();
+    }
+    debug_assert!(
+        hosted_partition
+            .removed
+            .iter()
+            .all(|id| old.partition(*id).is_some())
+    );
+    hosted_partition
 }

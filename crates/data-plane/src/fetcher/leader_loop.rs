@@ -10,9 +10,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{BrokerEpoch, BrokerId};
 
-use super::backoff::Backoff;
-use super::followed::FollowedPartitions;
-use super::positions::Positions;
+use super::positions::{Backoff, FollowedPartitions, Positions};
 use super::throttle::Throttle;
 use crate::context::BrokerContext;
 use crate::failures::FailureKind;

@@ -9,8 +9,6 @@
 //! changes. Only replicas that a reassignment adds are throttled, and only until they reach the
 //! high watermark.
 
-mod backoff;
-mod followed;
 mod leader_loop;
 mod positions;
 mod probes;
@@ -27,8 +25,8 @@ use trimaran_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 use crate::context::BrokerContext;
 use crate::partition::PartitionHandle;
 
-use followed::FollowedPartitions;
 use leader_loop::LeaderLoop;
+use positions::FollowedPartitions;
 use throttle::Throttle;
 
 /// This broker's fetch loops, one per leader.

@@ -5,17 +5,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use futures_util::FutureExt as _;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 use trimaran_replication::follower::FetchPosition;
 use trimaran_types::limits::REPLICA_FETCH_BYTES_MAX;
 use trimaran_types::replica::{FetchPartition, IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
-use super::backoff::Backoff;
-use super::followed::{Changes, FollowedPartitions};
 use super::throttle::Throttle;
 use crate::partition::{Event, Fetched, NextFetch, PartitionHandle};
 
@@ -298,5 +299,104 @@ fn to_fetch_partition(partition: TopicIdPartition, position: FetchPosition) -> F
         flushed_end: position.flushed_end,
         last_fetched_epoch: position.last_fetched_epoch,
         log_start: position.log_start,
+    }
+}
+
+/// Changes that the loop has not seen yet: `Some` to follow a partition in that epoch, `None` to
+/// stop.
+pub(super) type Changes = BTreeMap<TopicIdPartition, Option<(PartitionHandle, LeaderEpoch)>>;
+
+/// Pending changes to the partitions followed on one leader. `Assignments` produces them and the
+/// fetch loop consumes them.
+#[derive(Debug, Default)]
+pub(super) struct FollowedPartitions {
+    changes: Mutex<Changes>,
+    additions: Notify,
+    has_responded: AtomicBool,
+}
+
+impl FollowedPartitions {
+    pub(super) fn insert(&self, handle: PartitionHandle, epoch: LeaderEpoch) {
+        self.changes
+            .lock()
+            .insert(handle.id(), Some((handle, epoch)));
+        self.additions.notify_one();
+    }
+
+    /// Removes the partition from the next request. The current long poll is not interrupted.
+    pub(super) fn remove(&self, partition: TopicIdPartition) {
+        self.changes.lock().insert(partition, None);
+    }
+
+    /// Returns and clears the pending changes.
+    pub(super) fn take_changes(&self) -> Changes {
+        let _ = self.additions.notified().now_or_never();
+        std::mem::take(&mut self.changes.lock())
+    }
+
+    /// Records that the leader has responded to a fetch.
+    pub(super) fn leader_responded(&self) {
+        self.has_responded.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the leader has responded to a fetch since the last call.
+    pub(super) fn take_has_responded(&self) -> bool {
+        self.has_responded.swap(false, Ordering::Relaxed)
+    }
+
+    /// Returns whether no changes are pending.
+    pub(super) fn has_no_changes(&self) -> bool {
+        self.changes.lock().is_empty()
+    }
+
+    /// Waits until a partition is added. An addition made before the call wakes it once.
+    pub(super) async fn wait_for_addition(&self) {
+        self.additions.notified().await;
+    }
+}
+
+/// The first delay is short because a follower may learn of a new leader before the leader does,
+/// and clients wait in the meantime.
+const INITIAL_DELAY: Duration = Duration::from_millis(2);
+const DELAY_MAX: Duration = Duration::from_secs(1);
+
+/// A delay that starts at 2 ms and doubles with each failure, up to 1 s.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Backoff {
+    failures: u32,
+}
+
+impl Backoff {
+    /// Records a failure and returns the delay before the next attempt.
+    pub(super) fn next_delay(&mut self) -> Duration {
+        let doublings = self.failures.min(10);
+        self.failures = self.failures.saturating_add(1);
+        (INITIAL_DELAY * (1 << doublings)).min(DELAY_MAX)
+    }
+
+    /// Resets the delay after a success.
+    pub(super) const fn reset(&mut self) {
+        self.failures = 0;
+    }
+
+    /// Returns whether there has been exactly one consecutive failure, which is the one to log.
+    pub(super) const fn is_first_failure(&self) -> bool {
+        self.failures == 1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn pauses_double_up_to_a_second() {
+        let mut backoff = Backoff::default();
+        let pauses: Vec<u128> = (0..11).map(|_| backoff.next_delay().as_millis()).collect();
+        assert_eq!(pauses, [2, 4, 8, 16, 32, 64, 128, 256, 512, 1_000, 1_000]);
+        backoff.reset();
+        assert_eq!(backoff.next_delay(), INITIAL_DELAY);
+        assert!(backoff.is_first_failure());
     }
 }

@@ -7,9 +7,7 @@ use std::time::{Duration, Instant};
 use trimaran_commit_log::{ReadError, ScrubProgress};
 
 use super::Shared;
-use super::order::ScrubOrder;
-use super::read_rate::ReadRate;
-use super::round::ScrubRound;
+use super::schedule::{ReadRate, ScrubOrder, ScrubRound};
 use crate::partition::PartitionHandle;
 use crate::replicas::CorruptionOutcome;
 

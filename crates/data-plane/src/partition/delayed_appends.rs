@@ -9,27 +9,181 @@
 //! memory reservations, which bounds the queues.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use tokio::time::Instant;
 use trimaran_replication::leader::{Leader, Outcome};
-use trimaran_types::KafkaError;
 use trimaran_types::replica::RequiredAcks;
+use trimaran_types::{KafkaError, MonotonicTime};
 
-use super::error::PartitionError;
-use super::event::AppendRequest;
-use super::owner::Owner;
+use super::broker_shared::Clock;
+use super::error::{PartitionError, append_rejected};
+use super::mailbox::AppendRequest;
 use super::role::Role;
+
+/// The appends that wait before being written, in one queue per cause.
+#[derive(Debug, Default)]
+pub(super) struct DelayedAppends {
+    /// Appends that are throttled by a lagging ISR member.
+    throttled: AppendQueue,
+    /// `acks=all` appends that wait for a new partition's replicas.
+    for_replicas: AppendQueue,
+    /// Appends that wait for a flush.
+    for_disk: AppendQueue,
+    /// Whether the partition is new and some of its replicas may not have been created yet.
+    awaits_replicas: bool,
+}
+
+impl DelayedAppends {
+    /// Queues the requests that must wait, and returns those to write now.
+    pub(super) fn delay(
+        &mut self,
+        requests: Vec<AppendRequest>,
+        leader: &Leader,
+        now: MonotonicTime,
+        is_disk_behind: bool,
+    ) -> Vec<AppendRequest> {
+        let mut bytes_ahead = 0;
+        let mut ready = Vec::with_capacity(requests.len());
+        let waits_for_disk = is_disk_behind || self.waits_for_disk();
+        for request in requests {
+            if waits_for_disk {
+                self.for_disk.push(request);
+                continue;
+            }
+            // `acks=all` provides its own back-pressure, so it bypasses the throttle.
+            if request.acks == RequiredAcks::All {
+                let is_behind_others = !self.for_replicas.queue.is_empty();
+                if is_behind_others || !self.are_replicas_ready(leader) {
+                    self.for_replicas.push_with_short_deadline(request);
+                    continue;
+                }
+                bytes_ahead += request.bytes();
+                ready.push(request);
+            } else if self.is_throttling() || leader.should_throttle(now, bytes_ahead) {
+                self.throttled.push(request);
+            } else {
+                bytes_ahead += request.bytes();
+                ready.push(request);
+            }
+        }
+        ready
+    }
+
+    pub(super) const fn awaits_replicas(&self) -> bool {
+        self.awaits_replicas
+    }
+
+    pub(super) const fn set_awaits_replicas(&mut self, awaits_replicas: bool) {
+        self.awaits_replicas = awaits_replicas;
+    }
+
+    /// Returns whether the replicas are still being created, or appends are still queued for them.
+    pub(super) fn waits_for_replicas(&self) -> bool {
+        self.awaits_replicas || !self.for_replicas.queue.is_empty()
+    }
+
+    /// Returns whether `acks=all` appends need not wait for the creation of replicas.
+    pub(super) fn are_replicas_ready(&self, leader: &Leader) -> bool {
+        !self.awaits_replicas || is_isr_ready(leader)
+    }
+
+    pub(super) fn take_waiting_for_replicas(&mut self) -> Vec<AppendRequest> {
+        self.for_replicas.take_all()
+    }
+
+    pub(super) fn expire_waiting_for_replicas(&mut self, name: &Arc<str>) {
+        self.for_replicas
+            .reject_expired(|| PartitionError::ReplicasBeingCreated {
+                partition: Arc::clone(name),
+            });
+    }
+
+    pub(super) fn waits_for_disk(&self) -> bool {
+        !self.for_disk.queue.is_empty()
+    }
+
+    pub(super) fn take_waiting_for_disk(&mut self) -> Vec<AppendRequest> {
+        self.for_disk.take_all()
+    }
+
+    pub(super) fn expire_waiting_for_disk(&mut self, name: &Arc<str>) {
+        self.for_disk
+            .reject_expired(|| PartitionError::DiskIsBehind {
+                partition: Arc::clone(name),
+            });
+    }
+
+    pub(super) fn is_throttling(&self) -> bool {
+        !self.throttled.queue.is_empty()
+    }
+
+    /// Returns the throttled appends that the followers' lag now allows.
+    pub(super) fn take_unthrottled(
+        &mut self,
+        leader: &Leader,
+        now: MonotonicTime,
+    ) -> Vec<AppendRequest> {
+        self.throttled
+            .take_while(|bytes_ahead| !leader.should_throttle(now, bytes_ahead))
+    }
+
+    pub(super) fn expire_throttled(&mut self, name: &Arc<str>) {
+        self.throttled.reject_expired(|| PartitionError::Throttled {
+            partition: Arc::clone(name),
+        });
+    }
+
+    /// Rejects all appends as unwritten, so that clients can retry on the new leader.
+    pub(super) fn reject_all(&mut self, name: &str, role: &Role) {
+        let error = match role {
+            Role::Failed => KafkaError::KafkaStorageError,
+            _ => KafkaError::NotLeaderOrFollower,
+        };
+        for queue in [
+            &mut self.throttled,
+            &mut self.for_replicas,
+            &mut self.for_disk,
+        ] {
+            for request in queue.take_all() {
+                let rejection = append_rejected(name, error, Outcome::NothingWritten);
+                let _ = request.reply.send(Err(rejection));
+            }
+        }
+    }
+
+    /// Returns when the appends must next be checked.
+    pub(super) fn next_deadline(&self, role: &Role, clock: &Clock) -> Option<Instant> {
+        let others = [&self.for_replicas, &self.for_disk];
+        let others = others
+            .into_iter()
+            .filter_map(|queue| queue.earliest_deadline);
+        let others = others.min();
+        let Some(earliest) = self.throttled.earliest_deadline else {
+            return others;
+        };
+        let throttle_end = match role {
+            Role::Leader(leader) => leader.throttled_until(clock.now()),
+            _ => None,
+        };
+        let throttle_end = throttle_end.map(|at| clock.instant(at));
+        [Some(earliest), throttle_end, others]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+}
 
 /// A queue of delayed appends, in arrival order.
 #[derive(Debug, Default)]
-pub(super) struct DelayedAppends {
+struct AppendQueue {
     /// Each append with its deadline.
     queue: VecDeque<(Instant, AppendRequest)>,
     /// A lower bound on all deadlines.
     earliest_deadline: Option<Instant>,
 }
 
-impl DelayedAppends {
+impl AppendQueue {
     fn push(&mut self, request: AppendRequest) {
         self.push_until(request.deadline, request);
     }
@@ -71,6 +225,12 @@ impl DelayedAppends {
         queue.map(|(_, request)| request).collect()
     }
 
+    fn reject_expired(&mut self, rejection: impl Fn() -> PartitionError) {
+        for request in self.take_expired(Instant::now()) {
+            let _ = request.reply.send(Err(rejection()));
+        }
+    }
+
     fn take_expired(&mut self, now: Instant) -> Vec<AppendRequest> {
         if self.earliest_deadline.is_none_or(|earliest| now < earliest) {
             return Vec::new();
@@ -88,150 +248,4 @@ impl DelayedAppends {
 /// ISR meets the minimum.
 fn is_isr_ready(leader: &Leader) -> bool {
     leader.all_isr_members_have_fetched() && leader.admit(true).is_ok()
-}
-
-impl Owner {
-    /// Queues the requests that must wait, and returns those to write now.
-    pub(super) fn delay_appends(&mut self, requests: Vec<AppendRequest>) -> Vec<AppendRequest> {
-        let Role::Leader(leader) = &self.role else {
-            return requests;
-        };
-        let (now, mut bytes_ahead) = (self.broker.clock.now(), 0);
-        let mut ready = Vec::with_capacity(requests.len());
-        let waits_for_disk = self.waits_for_disk() || !self.delayed_for_disk.queue.is_empty();
-        for request in requests {
-            if waits_for_disk {
-                self.delayed_for_disk.push(request);
-                continue;
-            }
-            // `acks=all` provides its own back-pressure, so it bypasses the throttle.
-            if request.acks == RequiredAcks::All {
-                let is_behind_others = !self.delayed_for_replicas.queue.is_empty();
-                if is_behind_others || (self.awaits_replicas && !is_isr_ready(leader)) {
-                    self.delayed_for_replicas.push_with_short_deadline(request);
-                    continue;
-                }
-                bytes_ahead += request.bytes();
-                ready.push(request);
-            } else if !self.throttled.queue.is_empty() || leader.should_throttle(now, bytes_ahead) {
-                self.throttled.push(request);
-            } else {
-                bytes_ahead += request.bytes();
-                ready.push(request);
-            }
-        }
-        ready
-    }
-
-    /// Writes the appends that are ready and rejects those that timed out. Cheap if none is
-    /// delayed.
-    pub(super) fn release_delayed(&mut self) {
-        self.release_for_replicas();
-        self.release_for_disk();
-        while !self.throttled.queue.is_empty() {
-            let Role::Leader(leader) = &self.role else {
-                self.reject_delayed();
-                return;
-            };
-            let now = self.broker.clock.now();
-            let held = &mut self.throttled;
-            let ready = held.take_while(|bytes_ahead| !leader.should_throttle(now, bytes_ahead));
-            if ready.is_empty() {
-                break;
-            }
-            // If these are rejected, the next iteration can release more.
-            self.append_now(ready);
-        }
-        for request in self.throttled.take_expired(Instant::now()) {
-            let partition = self.name.clone();
-            let rejection = PartitionError::Throttled { partition };
-            let _ = request.reply.send(Err(rejection));
-        }
-    }
-
-    /// Writes the appends that waited for a new partition's replicas, once the ISR is ready.
-    fn release_for_replicas(&mut self) {
-        if !self.awaits_replicas && self.delayed_for_replicas.queue.is_empty() {
-            return;
-        }
-        let Role::Leader(leader) = &self.role else {
-            self.awaits_replicas = false;
-            self.reject_delayed();
-            return;
-        };
-        if !self.awaits_replicas || is_isr_ready(leader) {
-            self.end_creation_grace();
-            let ready = self.delayed_for_replicas.take_all();
-            self.append_now(ready);
-        }
-        for request in self.delayed_for_replicas.take_expired(Instant::now()) {
-            let partition = self.name.clone();
-            let rejection = PartitionError::ReplicasBeingCreated { partition };
-            let _ = request.reply.send(Err(rejection));
-        }
-    }
-
-    /// Resubmits the appends that waited for a flush, in order.
-    fn release_for_disk(&mut self) {
-        if self.delayed_for_disk.queue.is_empty() {
-            return;
-        }
-        if !matches!(self.role, Role::Leader(_)) {
-            self.reject_delayed();
-        } else if !self.waits_for_disk() {
-            let ready = self.delayed_for_disk.take_all();
-            self.append(ready);
-        }
-        for request in self.delayed_for_disk.take_expired(Instant::now()) {
-            let partition = self.name.clone();
-            let rejection = PartitionError::DiskIsBehind { partition };
-            let _ = request.reply.send(Err(rejection));
-        }
-    }
-
-    /// Restores the normal lag time once the replicas exist.
-    fn end_creation_grace(&mut self) {
-        if !std::mem::take(&mut self.awaits_replicas) {
-            return;
-        }
-        let (now, settings) = (self.now(), self.leader_settings());
-        let mut actions = Vec::new();
-        if let Role::Leader(leader) = &mut self.role {
-            leader.on_settings_changed(now, settings, &mut actions);
-        }
-        self.execute_actions(actions);
-    }
-
-    /// Rejects all delayed appends as unwritten, so that clients can retry on the new leader.
-    fn reject_delayed(&mut self) {
-        let error = match self.role {
-            Role::Failed => KafkaError::KafkaStorageError,
-            _ => KafkaError::NotLeaderOrFollower,
-        };
-        let for_replicas = self.delayed_for_replicas.take_all();
-        let for_disk = self.delayed_for_disk.take_all();
-        let others = for_replicas.into_iter().chain(for_disk);
-        for request in self.throttled.take_all().into_iter().chain(others) {
-            self.reject(request, error, Outcome::NothingWritten);
-        }
-    }
-
-    /// Returns when the delayed appends must next be checked.
-    pub(super) fn delayed_deadline(&self) -> Option<Instant> {
-        let others = [&self.delayed_for_replicas, &self.delayed_for_disk];
-        let others = others.into_iter().filter_map(|held| held.earliest_deadline);
-        let others = others.min();
-        let Some(earliest) = self.throttled.earliest_deadline else {
-            return others;
-        };
-        let throttle_end = match &self.role {
-            Role::Leader(leader) => leader.throttled_until(self.broker.clock.now()),
-            _ => None,
-        };
-        let throttle_end = throttle_end.map(|at| self.broker.clock.instant(at));
-        [Some(earliest), throttle_end, others]
-            .into_iter()
-            .flatten()
-            .min()
-    }
 }

@@ -1,11 +1,15 @@
 //! [`PartitionHandle`]: the interface to a replica for all code outside its owner.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
-use trimaran_commit_log::{Log, LogReader};
+use trimaran_commit_log::{
+    CleanedSegment, DeletedSegments, Log, LogReader, ProducerPosition, ReplaceError, ReplacedFiles,
+    RetentionOutcome, SnapshotProducer,
+};
 use trimaran_records::RecordBatch;
 use trimaran_replication::Durability;
 use trimaran_replication::leader::Outcome;
@@ -14,24 +18,22 @@ use trimaran_types::replica::{
     AppendResponse, Isolation, PartitionOffsets, ReplicaSize, RequiredAcks,
 };
 use trimaran_types::{
-    DirectoryId, KafkaError, LeaderEpoch, Offset, TopicIdPartition, TopicPartition,
+    BrokerId, DirectoryId, KafkaError, LeaderEpoch, Offset, TopicIdPartition, TopicPartition,
 };
 
-use super::alarms::AlarmOnDrop;
-use super::delayed_appends::DelayedAppends;
-use super::durable_start::DurableStart;
+use super::append_request::{AppendOrder, AppendOrigin, check_keys};
+use super::broker_shared::BrokerShared;
+use super::dir_shared::DirShared;
 use super::error::{PartitionError, append_rejected, not_serving};
-use super::event::{AppendRequest, Event};
-use super::keys::check_keys;
-use super::mailbox::{Inbox, Mailbox};
+use super::mailbox::{
+    AppendRequest, CloseMode, DeleteRecordsRequest, EpochEnd, Event, Inbox, Mailbox,
+};
 use super::owner::Owner;
 use super::parked_fetches::ParkedFetches;
-use super::role::Role;
-use super::status::{PartitionRole, PartitionStatus};
-use super::{
-    AppendOrder, AppendOrigin, Assignment, BrokerShared, CloseMode, DirShared, DiskReads,
-    TopicSettings,
-};
+use super::read::DiskReads;
+use super::role::Assignment;
+use super::status::{PartitionRole, PartitionStatus, StatusPublisher};
+use super::topic_settings::TopicSettings;
 use crate::byte_budget::{ByteBudget, ByteShare};
 use crate::codec_work::CodecWork;
 
@@ -119,59 +121,25 @@ impl PartitionHandle {
         let (mailbox, parked_fetches) = (Mailbox::new(), Arc::new(ParkedFetches::new(start.id)));
         let name: Arc<str> = Arc::from(start.topic.to_string());
         start.settings.warn_about_clamped_settings(&name);
-        let initial = start.initial_status();
-        let (log_start, high_watermark) = (initial.log_start, initial.high_watermark);
-        let (status, status_receiver) = watch::channel(initial);
+        let (status, status_receiver) =
+            StatusPublisher::new(start.initial_status(), Arc::clone(&parked_fetches));
         let handle = Self(Arc::new(Inner {
             id: start.id,
             directory_id: start.dir.directory_id,
-            topic: start.topic,
+            topic: start.topic.clone(),
             name: Arc::clone(&name),
             mailbox: Arc::clone(&mailbox),
             status: status_receiver,
             reader: (start.log.reader(), start.dir.disk_reads.clone()),
             opened: (Instant::now(), start.log.bytes()),
-            parked_fetches: Arc::clone(&parked_fetches),
+            parked_fetches,
             budgets: [
                 Arc::clone(&start.broker.append_budget),
                 ByteBudget::new(start.broker.partition_append_bytes_max),
             ],
             codecs: start.broker.codecs.clone(),
         }));
-        let owner = Box::new(Owner {
-            inbox: Inbox(mailbox),
-            id: start.id,
-            name,
-            log: start.log,
-            role: Role::IDLE,
-            partition_epoch: None,
-            settings: Arc::new(start.settings),
-            high_watermark,
-            status,
-            parked_fetches,
-            waiting: std::collections::HashMap::new(),
-            throttled: DelayedAppends::default(),
-            delayed_for_replicas: DelayedAppends::default(),
-            delayed_for_disk: DelayedAppends::default(),
-            awaits_replicas: false,
-            next_waiter: 0,
-            flushing: None,
-            has_queued_flush: false,
-            durable_start: DurableStart::new(start.dir.log_starts.clone(), log_start),
-            checkpoint_due: None,
-            unflushed_since: None,
-            synced_replies: Vec::new(),
-            catch_up_window: super::catch_up_window::CatchUpWindow::default(),
-            lacks_space: false,
-            deletions: Vec::new(),
-            reported_stall: super::reported_stall::ReportedStall::default(),
-            write_recorded_at: None,
-            first_sequences: super::first_sequences::FirstSequences::default(),
-            dir: start.dir,
-            _end: AlarmOnDrop(Arc::clone(&start.broker.alarms)),
-            broker: start.broker,
-        });
-        tokio::spawn(owner.run());
+        tokio::spawn(Owner::new(start, name, Inbox(mailbox), status).run());
         handle
     }
 
@@ -340,6 +308,80 @@ impl PartitionHandle {
         })
     }
 
+    /// Returns the largest epoch in the leader's log that is not above `epoch`, with its end
+    /// offset.
+    ///
+    /// # Errors
+    /// Fails if this replica is not the leader.
+    pub async fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<EpochEnd, PartitionError> {
+        let _ = self.ensure_leader()?;
+        let (reply, receiver) = oneshot::channel();
+        let owner_stopped = || not_serving(self.name(), KafkaError::NotLeaderOrFollower);
+        if !self.send(Event::EndOfEpoch(epoch, reply)).await {
+            return Err(owner_stopped());
+        }
+        receiver.await.unwrap_or_else(|_| Err(owner_stopped()))
+    }
+
+    /// Returns the state of every producer that the log tracks.
+    ///
+    /// # Errors
+    /// Fails if the replica has failed or was closed.
+    pub async fn producers(&self) -> Result<Vec<SnapshotProducer>, PartitionError> {
+        if self.status().role == PartitionRole::Failed {
+            return Err(not_serving(self.name(), KafkaError::KafkaStorageError));
+        }
+        let (reply, receiver) = oneshot::channel();
+        self.send(Event::AllProducers(reply)).await;
+        let owner_stopped = |_| not_serving(self.name(), KafkaError::NotLeaderOrFollower);
+        receiver.await.map_err(owner_stopped)
+    }
+
+    /// Deletes the records below `before` and returns the new log start offset, which is not yet
+    /// persisted on this broker.
+    ///
+    /// # Errors
+    /// Fails if this replica is not the leader, with `OFFSET_OUT_OF_RANGE` above the high
+    /// watermark, and with `POLICY_VIOLATION` if the cleanup policy forbids deletion.
+    /// `REQUEST_TIMED_OUT` means that an in-sync replica did not follow in time; the records are
+    /// still deleted locally.
+    pub async fn delete_records(
+        &self,
+        before: Offset,
+        timeout: Duration,
+    ) -> Result<Offset, PartitionError> {
+        let _ = self.ensure_leader()?;
+        let deadline = Instant::now() + timeout;
+        let (reply, receiver) = oneshot::channel();
+        let request = DeleteRecordsRequest {
+            before,
+            deadline,
+            reply,
+        };
+        let owner_stopped = || not_serving(self.name(), KafkaError::NotLeaderOrFollower);
+        if !self.send(Event::DeleteRecords(Box::new(request))).await {
+            return Err(owner_stopped());
+        }
+        match tokio::time::timeout_at(deadline + GRACE, receiver).await {
+            Ok(result) => result.unwrap_or_else(|_| {
+                Err(PartitionError::DeletionUnsettled {
+                    partition: Arc::clone(self.name()),
+                    error: KafkaError::NotLeaderOrFollower,
+                })
+            }),
+            Err(_) => Err(PartitionError::DeletionTimedOut {
+                partition: Arc::clone(self.name()),
+            }),
+        }
+    }
+
+    /// The followers that the controllers may have in the ISR; `None` if this replica does not lead.
+    pub(crate) async fn followers_in_maximal_isr(&self) -> Option<Vec<BrokerId>> {
+        let (reply, response) = oneshot::channel();
+        self.send(Event::MaximalIsr(reply)).await;
+        response.await.ok()
+    }
+
     /// Sends the latest assignment to the owner. Returns `false` if the owner has stopped.
     pub async fn assign(&self, assignment: Assignment) -> bool {
         self.send(Event::Assign(Box::new(assignment))).await
@@ -367,7 +409,7 @@ impl PartitionHandle {
         self.0.mailbox.send(event)
     }
 
-    pub(super) fn send_blocking(&self, event: Event) -> bool {
+    fn send_blocking(&self, event: Event) -> bool {
         self.0.mailbox.send(event)
     }
 
@@ -398,7 +440,7 @@ impl PartitionHandle {
     }
 
     /// Returns the leader epoch, or an error if this replica is not the leader.
-    pub(super) fn ensure_leader(&self) -> Result<LeaderEpoch, PartitionError> {
+    fn ensure_leader(&self) -> Result<LeaderEpoch, PartitionError> {
         let status = self.status();
         match (status.role, status.leader_epoch) {
             (PartitionRole::Leader, Some(epoch)) => Ok(epoch),
@@ -407,5 +449,97 @@ impl PartitionHandle {
             }
             _ => Err(not_serving(&self.0.name, KafkaError::NotLeaderOrFollower)),
         }
+    }
+}
+
+/// The requests of retention and of the log cleaner.
+impl PartitionHandle {
+    /// Applies the retention settings, and returns what may be deleted once the log start offset is durable.
+    ///
+    /// The log may need a segment's record timestamps first. They are read here, outside the partition's task.
+    pub(crate) async fn retain(&self) -> Option<RetentionOutcome> {
+        let mut retained = self.apply_retention().await;
+        // Each existing segment is scanned once at most, so the loop ends even while records keep arriving.
+        let mut unscanned = Offset::ZERO..self.status().log_end;
+        while let Some(base) = self.reader().pending_retention_scan()
+            && unscanned.contains(&base)
+        {
+            unscanned.start = base.next();
+            let reader = self.reader().clone();
+            let scanned = tokio::task::spawn_blocking(move || reader.scan_for_retention()).await;
+            if let Err(error) = scanned.unwrap_or_else(|error| Err(io::Error::other(error))) {
+                tracing::warn!(
+                    partition = %self.name(), %base, %error,
+                    "cannot read the record timestamps of a segment; retention keeps it for now"
+                );
+                break;
+            }
+            retained = self.apply_retention().await.or(retained);
+        }
+        retained
+    }
+
+    async fn apply_retention(&self) -> Option<RetentionOutcome> {
+        let (reply, receiver) = oneshot::channel();
+        if !self.send(Event::Retain(reply)).await {
+            return None;
+        }
+        receiver.await.ok().flatten()
+    }
+
+    /// Removes the segments that end at or below `durable_start` from the log.
+    pub(crate) async fn delete_segments(&self, durable_start: Offset) -> Option<DeletedSegments> {
+        let (reply, receiver) = oneshot::channel();
+        let event = Event::DeleteSegments(Box::new((durable_start, reply)));
+        if !self.send(event).await {
+            return None;
+        }
+        receiver.await.ok().flatten()
+    }
+
+    /// Makes the owner swap in a cleaned segment. Blocks, so do not call it on a runtime thread.
+    ///
+    /// # Errors
+    /// Fails like [`trimaran_commit_log::Log::replace_segments`], and with `ReplaceError::Changed`
+    /// if the owner has stopped.
+    pub(crate) fn replace_segments_blocking(
+        &self,
+        cleaned: CleanedSegment,
+    ) -> Result<ReplacedFiles, ReplaceError> {
+        let (reply, receiver) = oneshot::channel();
+        let event = Event::ReplaceSegments(Box::new((cleaned, reply)));
+        if !self.send_blocking(event) {
+            return Err(ReplaceError::Changed);
+        }
+        receiver
+            .blocking_recv()
+            .unwrap_or(Err(ReplaceError::Changed))
+    }
+
+    /// Returns each producer's last position, or `None` if the owner has stopped. Blocks, so do not
+    /// call it on a runtime thread.
+    pub(crate) fn producer_ends_blocking(&self) -> Option<Vec<ProducerPosition>> {
+        let (reply, receiver) = oneshot::channel();
+        self.send_blocking(Event::ProducerEnds(reply))
+            .then(|| receiver.blocking_recv().ok())
+            .flatten()
+    }
+
+    /// Returns the offset from which the cleaner must retain tombstones and markers for a follower
+    /// that is still catching up. Blocks, so do not call it on a runtime thread.
+    pub(crate) fn purge_limit_blocking(&self) -> Option<Offset> {
+        let (reply, limit) = oneshot::channel();
+        self.send_blocking(Event::PurgeLimit(reply));
+        // If the owner has stopped, the limit is irrelevant because the segment swap will fail.
+        limit.blocking_recv().ok().flatten()
+    }
+
+    /// Returns whether the log can be cleaned, which requires that the replica has neither failed
+    /// nor stopped.
+    pub(crate) fn is_in_service(&self) -> bool {
+        !matches!(
+            self.status().role,
+            PartitionRole::Failed | PartitionRole::Stopped
+        )
     }
 }

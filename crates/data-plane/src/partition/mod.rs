@@ -7,67 +7,41 @@
 //!
 //! Pending append bytes are limited per partition and per broker. At most one flush and one write
 //! of the log start offset are in flight, and each follower has at most one parked fetch.
+//!
+//! `owner` has the event loop and the handlers. The state that they act on is in `role`, `status`,
+//! `pending`, `delayed_appends`, `flushes` and `following`.
 
-mod alarms;
-mod append;
-mod append_order;
-mod append_origin;
-mod assign;
-mod assignment;
-mod catch_up_window;
-mod clock;
+mod append_request;
+mod broker_shared;
 mod delayed_appends;
-mod delete_records;
-mod disk_work;
-mod durable_start;
-mod epoch_end;
+mod dir_shared;
 mod error;
-mod event;
-mod fetch;
-mod first_sequences;
-mod flush;
-mod follow;
-mod free_space;
+mod flushes;
+mod following;
 mod handle;
-mod keys;
-mod log_reads;
 mod mailbox;
-mod maximal_isr;
 mod owner;
 mod parked_fetches;
-mod producers;
+mod pending;
 mod read;
-mod recent_writes;
-mod replace_segments;
-mod reported_stall;
-mod retain;
 mod role;
-mod shared;
 mod status;
 mod topic_settings;
 
-pub use alarms::Alarms;
-pub use append_order::{AppendOrder, AppendsQueued};
-pub use append_origin::{AppendOrigin, VerificationGuard};
-pub use assignment::{AssignedRole, Assignment};
-pub use clock::Clock;
-pub use durable_start::LogStartWriter;
-pub use epoch_end::EpochEnd;
+pub use append_request::{AppendOrder, AppendOrigin, AppendsQueued, VerificationGuard};
+pub use broker_shared::{Alarms, BrokerShared, Clock, RecentWrites};
+pub use dir_shared::{DirShared, FullDiskGate, LogStartWriter, RetentionTrigger};
 pub use error::{PartitionError, not_serving};
-pub use event::{CloseMode, NextFetch};
-pub use free_space::FullDiskGate;
 pub use handle::{PartitionHandle, PartitionStart};
-pub use log_reads::DiskReads;
-pub use read::{Records, last_batch};
-pub use recent_writes::RecentWrites;
-pub use retain::RetentionTrigger;
-pub use shared::{BrokerShared, DirShared};
+pub use mailbox::{CloseMode, EpochEnd, NextFetch};
+pub use read::{DiskReads, Records, last_batch};
+pub use role::{AssignedRole, Assignment};
 pub use status::{PartitionRole, PartitionStatus};
 pub use topic_settings::{LogDefaults, TopicSettings, batch_bytes_max, honoured_value};
 
-pub(crate) use event::{Event, FetchReply, Fetched, FollowerRequest, IsrResponded};
+pub(crate) use dir_shared::RetentionRequests;
+pub(crate) use mailbox::{Event, FetchReply, Fetched, FollowerRequest, IsrResponded};
 pub(crate) use parked_fetches::{FetchWaiter, RESEND_BOUNDS_AFTER};
-pub(crate) use retain::RetentionRequests;
 
 #[cfg(test)]
 mod partition_test;

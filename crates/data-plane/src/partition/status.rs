@@ -1,7 +1,14 @@
-//! [`PartitionStatus`]: the state that a replica's owner publishes.
+//! [`PartitionStatus`]: the state that a replica's owner publishes, and the [`StatusPublisher`] that
+//! notifies the reads and fetches that wait for it.
 
+use std::sync::Arc;
+
+use tokio::sync::watch;
 use trimaran_types::replica::Isolation;
 use trimaran_types::{LeaderEpoch, Offset};
+
+use super::broker_shared::Alarms;
+use super::parked_fetches::ParkedFetches;
 
 /// The role of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +65,72 @@ impl PartitionStatus {
         match (isolation, self.first_unstable) {
             (Isolation::ReadCommitted, Some(unstable)) => self.high_watermark.min(unstable),
             _ => self.high_watermark,
+        }
+    }
+}
+
+/// The owner's end of the status channel, and the followers' parked fetches.
+#[derive(Debug)]
+pub(super) struct StatusPublisher {
+    sender: watch::Sender<PartitionStatus>,
+    parked_fetches: Arc<ParkedFetches>,
+    /// Whether the last append, as leader or follower, failed because the disk was full. It survives
+    /// role changes, so that a leader that resigned because of a full disk does not appear healthy
+    /// merely because it receives no appends.
+    lacks_space: bool,
+}
+
+impl StatusPublisher {
+    pub(super) fn new(
+        initial: PartitionStatus,
+        parked_fetches: Arc<ParkedFetches>,
+    ) -> (Self, watch::Receiver<PartitionStatus>) {
+        let (sender, receiver) = watch::channel(initial);
+        let publisher = Self {
+            sender,
+            parked_fetches,
+            lacks_space: initial.lacks_space,
+        };
+        (publisher, receiver)
+    }
+
+    /// Returns the status that was published last.
+    pub(super) fn current(&self) -> PartitionStatus {
+        *self.sender.borrow()
+    }
+
+    pub(super) fn parked_fetches(&self) -> &ParkedFetches {
+        &self.parked_fetches
+    }
+
+    pub(super) const fn lacks_space(&self) -> bool {
+        self.lacks_space
+    }
+
+    /// Sets the flag for the next status, and returns whether it changed.
+    pub(super) const fn set_lacks_space(&mut self, lacks_space: bool) -> bool {
+        std::mem::replace(&mut self.lacks_space, lacks_space) != lacks_space
+    }
+
+    /// Publishes `latest`, and then raises the alarms that apply. Watchers are woken only if the
+    /// status changed.
+    pub(super) fn publish(&self, latest: PartitionStatus, alarms: &Alarms) {
+        let bounds = |status: &PartitionStatus| (status.high_watermark, status.log_start);
+        let mut bounds_changed = false;
+        self.sender.send_if_modified(|published| {
+            let differs = *published != latest;
+            bounds_changed = bounds(published) != bounds(&latest);
+            *published = latest;
+            differs
+        });
+        if bounds_changed {
+            self.parked_fetches.mark_bounds_changed();
+        }
+        if latest.role == PartitionRole::Failed {
+            alarms.failed.raise();
+        }
+        if latest.lacks_space {
+            alarms.out_of_space.raise();
         }
     }
 }

@@ -13,7 +13,7 @@ use trimaran_types::heartbeat::DamageCause;
 use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use super::damage::Damage;
-use super::open_one::damage_of;
+use super::open_all::damage_of;
 use super::startup_scan::is_spare;
 use super::table::{OpenFailure, Replica};
 use super::{DataDir, Replicas};

@@ -1,10 +1,22 @@
-//! [`Damage`]: the state of a corrupt replica, and the rules for reporting and recreating it.
+//! Takes corrupt replicas, and those of failed directories, out of service. [`Damage`] has the rules
+//! for reporting and recreating a corrupt replica, whose log is quarantined by renaming it.
+//!
+//! This module stops a corrupt replica, and the next heartbeat reports it. `assignments`
+//! quarantines and recreates it once the partition no longer depends on it (P-CORRUPT).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use trimaran_metadata::PartitionState;
 use trimaran_types::heartbeat::DamageCause;
-use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicPartition};
+use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicPartition};
 
 use super::startup_scan::{is_relied_on, is_spare};
+use super::{CreateError, DataDir, Replicas};
+use crate::failures::{FailureKind, Subject};
+use crate::partition::{CloseMode, Event, PartitionHandle, PartitionRole};
 
 /// When the corruption was detected, and whether the replica has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,4 +115,210 @@ impl Damage {
 /// Returns whether the metadata marks this broker's replica as lost.
 pub(super) fn is_marked_lost(state: &PartitionState, local_id: BrokerId) -> bool {
     state.directory_of(local_id) == Some(DirectoryId::LOST)
+}
+
+/// The interval between checks for failed owners.
+const REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval between checks for failed directories.
+const DIR_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The result of reporting corruption in a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CorruptionOutcome {
+    /// The replica is being taken out of service.
+    TakenOffline,
+    /// The replica stays in service, because no other is in sync.
+    LastInSync,
+    /// The replica is already out of service, so the report is ignored.
+    AlreadyOffline,
+}
+
+impl Replicas {
+    /// Stops a replica permanently. It leaves the ISR, and is quarantined and replicated again once
+    /// the partition no longer depends on it. If no other replica has its records, it is left for
+    /// an operator.
+    ///
+    /// Returns whether this instance of the replica was in service. Not cancel safe.
+    pub(super) async fn take_out_of_service(
+        &self,
+        handle: &PartitionHandle,
+        cause: DamageCause,
+    ) -> bool {
+        let partition = handle.id();
+        let damage = Damage {
+            name: handle.topic().clone(),
+            cause,
+            stage: DamageStage::Stopping,
+        };
+        if !self.table.set_damaged(handle, damage) {
+            return false;
+        }
+        tracing::error!(
+            partition = %handle.topic(), cause = cause.description(),
+            "a replica is damaged and out of service; the controllers will elect another leader if needed: check the disk"
+        );
+        if let Err(cause) = handle.close(CloseMode::Discard).await {
+            tracing::warn!(partition = %handle.topic(), cause, "a damaged replica did not close its log");
+        }
+        // Clear this replica's failures, so that its replacement does not inherit them.
+        let replica = Subject::Replica(partition);
+        self.context
+            .failures
+            .retain(|_, subject| subject != replica);
+        // The replica's assignments came from images no newer than the current one, so the current
+        // leader epoch is an upper bound on the epochs in which the replica served.
+        let image = self.context.current_image();
+        let state = image.partition(partition);
+        let served_up_to = state.map_or(LeaderEpoch::FIRST, |state| state.leader_epoch);
+        self.table.mark_damaged_stopped(partition, served_up_to);
+        true
+    }
+
+    /// Reports corruption found by a read. The replica is taken out of service unless it is the
+    /// last one in sync.
+    ///
+    /// Call this after the read. A replica leaves the table before its directory is touched, so one
+    /// that is still listed has read its own files and not its successor's.
+    pub(crate) fn report_suspect(&self, handle: &PartitionHandle) -> CorruptionOutcome {
+        if !self.table.has(handle) {
+            return CorruptionOutcome::AlreadyOffline;
+        }
+        let local_id = self.context.broker_id;
+        let image = self.context.current_image();
+        let has_other_in_sync = image
+            .partition(handle.id())
+            .is_some_and(|state| state.isr.iter().any(|member| *member != local_id));
+        match has_other_in_sync {
+            false => {
+                let cause = "a read found damaged bytes, and no other replica can replace them";
+                let failures = &self.context.failures;
+                failures.record(FailureKind::LastReplicaDamaged, handle.id(), &cause);
+                CorruptionOutcome::LastInSync
+            }
+            true if self.table.mark_suspect(handle) => CorruptionOutcome::TakenOffline,
+            true => CorruptionOutcome::AlreadyOffline,
+        }
+    }
+
+    /// Takes corrupt and failed replicas out of service, until dropped.
+    pub async fn watch_replicas(self: Arc<Self>) {
+        loop {
+            tokio::select! {
+                () = self.table.suspicion.notified() => {}
+                () = tokio::time::sleep(REPLICA_CHECK_INTERVAL) => {}
+            }
+            for handle in self.table.suspects() {
+                self.spawn_take_offline(handle, DamageCause::Corrupt);
+            }
+            if !self.shared.alarms.failed.take() {
+                continue;
+            }
+            let has_failed =
+                |handle: &PartitionHandle| handle.status().role == PartitionRole::Failed;
+            for handle in self.table.open_where(has_failed) {
+                // Keep the alarm raised until the replica has left the table.
+                self.shared.alarms.failed.raise();
+                // A failed directory is reported as a whole, not each replica in it.
+                if !self.is_in_failed_directory(&handle) {
+                    if handle.is_abandoned() {
+                        tracing::error!(
+                            partition = %handle.topic(),
+                            "the task that owned a replica has panicked, please report it; the \
+                             replica will be replicated again"
+                        );
+                    }
+                    self.spawn_take_offline(handle, DamageCause::Failed);
+                }
+            }
+        }
+    }
+
+    /// Uses one task per replica, so that a hung disk does not delay the others.
+    fn spawn_take_offline(self: &Arc<Self>, handle: PartitionHandle, cause: DamageCause) {
+        let replicas = Arc::clone(self);
+        tokio::spawn(async move { replicas.take_out_of_service(&handle, cause).await });
+    }
+
+    /// Returns whether the report of a failed directory covers this replica. It does not if the
+    /// controllers have recorded a different directory for it.
+    fn is_in_failed_directory(&self, handle: &PartitionHandle) -> bool {
+        let image = self.context.current_image();
+        let recorded = image
+            .partition(handle.id())
+            .and_then(|state| self.assigned_directory(&image, handle.id(), state));
+        let log_dir = handle.directory_id();
+        recorded.is_none_or(|recorded| recorded == log_dir)
+            && self.dirs.get(log_dir).is_some_and(DataDir::has_failed)
+    }
+
+    /// Waits until a replica is taken out of service. Only `Assignments` may call this.
+    pub(crate) async fn wait_for_damage(&self) {
+        self.table.damaged_replica_stopped.notified().await;
+    }
+
+    /// Takes the replicas of failed directories out of service, including idle ones that would not
+    /// notice. Runs until dropped.
+    pub async fn watch_directories(self: Arc<Self>) {
+        let mut reported = BTreeSet::new();
+        loop {
+            let failed = self.dirs.iter().filter(|dir| dir.has_failed());
+            let failed: BTreeSet<_> = failed.map(DataDir::id).collect();
+            if failed != reported {
+                // Report to the controllers first, so that elections overlap with stopping the
+                // replicas.
+                let failed_ids = failed.iter().copied().collect();
+                self.dirs.failed.send_replace(failed_ids);
+                for handle in self.table.all() {
+                    let id = handle.directory_id();
+                    if failed.contains(&id) && !reported.contains(&id) {
+                        handle.send(Event::DirFailed).await;
+                    }
+                }
+                reported = failed;
+            }
+            tokio::time::sleep(DIR_CHECK_INTERVAL).await;
+        }
+    }
+}
+
+/// The maximum number of quarantined logs. Beyond it an operator must intervene, because the disk
+/// is unreliable and the copies use its space.
+pub(super) const DAMAGED_LOGS_MAX: usize = 100;
+
+impl Replicas {
+    /// Durably renames a corrupt log so that an empty one can replace it. For a missing log, only
+    /// the directory's records of it are removed. Blocks.
+    ///
+    /// # Errors
+    /// Fails if the quarantine limit is reached or the directory operation fails.
+    pub(super) fn quarantine(
+        &self,
+        log_dir: &DataDir,
+        (topic_id, topic): (TopicId, &TopicPartition),
+    ) -> Result<(), CreateError> {
+        let failed = |cause| CreateError::SetAside {
+            partition: topic.clone(),
+            cause,
+        };
+        let kept = self.dirs.count_damaged();
+        let dir = log_dir.dir.partition_dir(topic);
+        let exists = log_dir.dir.context().disk.list(&dir).is_ok();
+        if exists && kept >= DAMAGED_LOGS_MAX {
+            let partition = topic.clone();
+            return Err(CreateError::TooManyDamaged { partition, kept });
+        }
+        let moved = log_dir
+            .dir
+            .retire_damaged(topic_id, topic)
+            .map_err(failed)?;
+        let kept = self.dirs.count_damaged();
+        self.recreated_count.fetch_add(1, Ordering::Relaxed);
+        tracing::warn!(
+            partition = %topic, kept_as = ?moved, kept, kept_max = DAMAGED_LOGS_MAX,
+            "a damaged replica will be replicated again from its leader: check the disk, and \
+             delete the old directory when the partition is in sync"
+        );
+        Ok(())
+    }
 }

@@ -16,21 +16,15 @@ mod data_dirs;
 mod delete;
 mod failure_watch;
 mod fetch;
-mod follower_reads;
 mod follower_session;
 mod leader_proof;
-mod marker_writer;
 mod open_all;
-mod open_one;
 mod overview;
-mod quarantine;
 mod report;
 mod shutdown;
-mod single_flight;
 mod space_watch;
 mod startup_scan;
 mod table;
-mod take_offline;
 mod timestamp_search;
 
 use std::sync::atomic::AtomicU64;
@@ -38,22 +32,21 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
-use trimaran_types::DirectoryId;
+use trimaran_types::{DirectoryId, TopicIdPartition};
 
 use crate::context::BrokerContext;
 use crate::isr_changes::IsrChanges;
 use crate::partition::BrokerShared;
 
+pub use client::{MarkerWriter, ReplicaState, marker_in};
 pub use create::CreateError;
-pub use data_dirs::{DataDir, DataDirs};
-pub use follower_reads::ReplicaState;
+pub(crate) use damage::CorruptionOutcome;
+pub use data_dirs::{DataDir, DataDirs, LogDirLookupError};
 pub use follower_session::{FetchInterrupt, FollowerSession};
-pub use marker_writer::{MarkerWriter, marker_in};
 pub use open_all::{OpenAllError, OpenProgress, OpenReport};
 pub use overview::{DataDirStatus, LogDirContent, ReplicaInDir};
 pub use report::DamageReport;
 pub use table::ReplicaTable;
-pub(crate) use take_offline::CorruptionOutcome;
 
 /// The replicas of this broker and their shared state.
 #[derive(Debug)]
@@ -104,6 +97,13 @@ impl Replicas {
     #[must_use]
     pub const fn dirs(&self) -> &DataDirs {
         &self.dirs
+    }
+
+    /// Returns the directory that holds the replica's log, or `None` if the log does not exist yet
+    /// or is damaged.
+    #[must_use]
+    pub fn log_dir_of(&self, partition: TopicIdPartition) -> Option<&DataDir> {
+        self.dirs.get(self.table.directory_of(partition)?)
     }
 
     /// Returns the queue of ISR proposals.

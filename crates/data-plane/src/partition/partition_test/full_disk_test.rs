@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 use trimaran_types::replica::RequiredAcks;
 use trimaran_types::{LeaderEpoch, Offset};
 
-use super::super::free_space::REJECTION_PERIOD_MS;
+use super::super::dir_shared::REJECTION_PERIOD_MS;
 use super::super::*;
 use super::fixture::{LOCAL, PEER, assignment, batch, gated_fixture};
 

@@ -12,7 +12,7 @@ use trimaran_types::{BrokerId, DirectoryId, KafkaError, LeaderEpoch, Offset, Top
 use super::pair::{ONE, Pair, TWO, read_all};
 use super::quorum::directory;
 use crate::partition::PartitionRole;
-use crate::replicas::quarantine::DAMAGED_LOGS_MAX;
+use crate::replicas::damage::DAMAGED_LOGS_MAX;
 
 const NAME: &str = "flights-0";
 

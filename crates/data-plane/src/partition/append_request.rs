@@ -1,13 +1,88 @@
-//! A compacted topic rejects records without a key, because compaction could never replace them.
+//! What accompanies an append to the owner: its origin, its place in the caller's order, and the
+//! check of its keys.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
+use tokio::sync::oneshot;
+use trimaran_commit_log::SnapshotProducer;
 use trimaran_records::{DecompressLimits, RecordBatch, decompression_effort, scan_records};
+use trimaran_types::{LeaderEpoch, ProducerEpoch, Timestamp};
 
 use super::error::PartitionError;
 use crate::codec_work::CodecWork;
 
+/// The source of an append.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AppendOrigin {
+    /// A client.
+    Client,
+    /// A client that opens a transaction in this partition. Its coordinator verified that the
+    /// partition belongs to the transaction after this guard was taken.
+    VerifiedClient(VerificationGuard),
+    /// A group or transaction coordinator. Its records have no sequence numbers, and it may write
+    /// markers. A coordinator that stores its state in this partition passes its leader epoch,
+    /// because that state is valid only in that epoch.
+    Coordinator(Option<LeaderEpoch>),
+}
+
+impl AppendOrigin {
+    /// Returns whether the append comes from a coordinator.
+    #[must_use]
+    pub const fn is_coordinator(self) -> bool {
+        matches!(self, Self::Coordinator(_))
+    }
+}
+
+/// A producer's epoch and last timestamp in the log. If they change during verification, the
+/// transaction may have ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct VerificationGuard(Option<(ProducerEpoch, Timestamp)>);
+
+impl VerificationGuard {
+    pub(super) fn from_producer(producer: Option<&SnapshotProducer>) -> Self {
+        Self(producer.map(|producer| (producer.epoch, producer.last_timestamp)))
+    }
+
+    /// Whether the log had a batch or a marker of the producer.
+    #[must_use]
+    pub const fn is_known_producer(self) -> bool {
+        self.0.is_some()
+    }
+}
+
+/// A guard that an append holds until it is queued in the owner's mailbox. The default guard has no
+/// waiter.
+#[derive(Debug, Clone, Default)]
+pub struct AppendOrder {
+    _sender: Option<Arc<oneshot::Sender<Infallible>>>,
+}
+
+/// Completes when all clones of an [`AppendOrder`] are dropped.
+#[derive(Debug)]
+pub struct AppendsQueued(oneshot::Receiver<Infallible>);
+
+impl AppendOrder {
+    /// Creates a guard to clone into each append, and its waiter.
+    pub fn new() -> (Self, AppendsQueued) {
+        let (sender, receiver) = oneshot::channel();
+        let order = Self {
+            _sender: Some(Arc::new(sender)),
+        };
+        (order, AppendsQueued(receiver))
+    }
+}
+
+impl AppendsQueued {
+    /// Waits until all the appends are queued or have failed.
+    pub async fn wait(self) {
+        // No value is ever sent: dropping the sender is the signal.
+        let _ = self.0.await;
+    }
+}
+
 /// Checks that every record is readable and has a key, unless validation has already established that.
+/// A compacted topic needs keys, because compaction could never replace a record without one.
 ///
 /// # Errors
 /// `INVALID_RECORD` with the position of the first invalid record; nothing was written.
@@ -22,11 +97,11 @@ pub(super) async fn check_keys(
     let effort = |batch: &RecordBatch| decompression_effort(batch.header(), batch.bytes());
     let effort = batches.iter().map(effort).fold(0, usize::saturating_add);
     let (partition, batches) = (Arc::clone(partition), batches.to_vec());
-    let checked = codecs.run(effort, move || check(&partition, &batches));
+    let checked = codecs.run(effort, move || scan_keys(&partition, &batches));
     checked.await?
 }
 
-fn check(partition: &Arc<str>, batches: &[RecordBatch]) -> Result<(), PartitionError> {
+fn scan_keys(partition: &Arc<str>, batches: &[RecordBatch]) -> Result<(), PartitionError> {
     let invalid = |record, cause| PartitionError::InvalidRecord {
         partition: Arc::clone(partition),
         record,
@@ -60,7 +135,7 @@ mod tests {
 
     /// Returns the index of the rejected record and the cause.
     fn first_invalid(batches: &[RecordBatch]) -> (usize, String) {
-        match check(&Arc::from("t-0"), batches) {
+        match scan_keys(&Arc::from("t-0"), batches) {
             Err(PartitionError::InvalidRecord { record, cause, .. }) => (record, cause),
             other => panic!("{other:?}"),
         }
@@ -94,7 +169,7 @@ mod tests {
         let good = batch(&[Some(b"a"), Some(b"")]);
         let bad = batch(&[Some(b"a"), None]);
         let packed = compress(&bad, Codec::Lz4, &DecompressLimits::default()).unwrap();
-        assert!(check(&Arc::from("t-0"), &[good.clone(), good.clone()]).is_ok());
+        assert!(scan_keys(&Arc::from("t-0"), &[good.clone(), good.clone()]).is_ok());
         for bad in [bad, packed] {
             let (index, cause) = first_invalid(&[good.clone(), bad]);
             assert_eq!(index, 3);

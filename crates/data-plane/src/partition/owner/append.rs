@@ -4,15 +4,16 @@
 use tokio::time::Instant;
 use trimaran_commit_log::{AppendError, AppendInfo as Written};
 use trimaran_records::{BatchProducer, RecordBatch, TimestampType};
-use trimaran_replication::leader::{Action, Appended, Outcome, WaiterId};
+use trimaran_replication::leader::{Appended, Outcome};
 use trimaran_types::replica::{AppendResponse, RequiredAcks};
-use trimaran_types::{KafkaError, LeaderEpoch, MonotonicTime, Timestamp};
+use trimaran_types::{KafkaError, LeaderEpoch, Timestamp};
 
-use super::error::{PartitionError, append_rejected};
-use super::event::{AppendRequest, IsrResponded};
-use super::owner::{Owner, PendingAck};
-use super::role::Role;
-use super::{AppendOrigin, Clock, VerificationGuard};
+use super::Owner;
+use crate::partition::append_request::{AppendOrigin, VerificationGuard};
+use crate::partition::broker_shared::Clock;
+use crate::partition::error::{PartitionError, append_rejected};
+use crate::partition::mailbox::AppendRequest;
+use crate::partition::role::Role;
 
 /// The number of batches and bytes in a request.
 #[derive(Debug, Clone, Copy)]
@@ -39,26 +40,31 @@ impl Owner {
     /// Writes the requests that are not throttled; see [`Owner::append_now`].
     pub(super) fn append(&mut self, requests: Vec<AppendRequest>) {
         self.record_first_sequences(&requests);
-        let requests = self.delay_appends(requests);
+        let requests = match self.replication.role() {
+            Role::Leader(leader) => {
+                let is_disk_behind = self.flushes.throttles_appends(&self.log);
+                self.delayed
+                    .delay(requests, leader, self.context.now(), is_disk_behind)
+            }
+            _ => requests,
+        };
         self.append_now(requests);
     }
 
     /// Records the first sequences of transactional producers. This runs before any check, because any
     /// rejection of a first batch would let the second one overtake it.
     fn record_first_sequences(&mut self, requests: &[AppendRequest]) {
-        if !matches!(self.role, Role::Leader(_)) {
+        if !matches!(self.replication.role(), Role::Leader(_)) {
             return;
         }
         for producer in requests.iter().filter_map(transactional_producer) {
-            match self.log.producer(producer.id) {
-                Some(_) => self.first_sequences.remove(producer.id),
-                None => self.first_sequences.record(producer, self.now()),
-            }
+            self.appends
+                .record_first_sequence(producer, &self.log, &self.context.broker.clock);
         }
     }
 
     /// Writes the requests' batches in order, and registers each request for acknowledgement.
-    pub(super) fn append_now(&mut self, requests: Vec<AppendRequest>) {
+    fn append_now(&mut self, requests: Vec<AppendRequest>) {
         if requests.is_empty() {
             return;
         }
@@ -88,7 +94,7 @@ impl Owner {
     }
 
     fn admit(&self, request: &AppendRequest) -> Result<LeaderEpoch, KafkaError> {
-        let leader = match &self.role {
+        let leader = match self.replication.role() {
             Role::Leader(leader) => leader,
             Role::Failed => return Err(KafkaError::KafkaStorageError),
             Role::Idle(_) | Role::Follower(_) => return Err(KafkaError::NotLeaderOrFollower),
@@ -162,10 +168,14 @@ impl Owner {
             }
         };
         self.clear_out_of_space();
-        self.record_write();
+        self.appends.record_write(
+            &self.context.broker.written,
+            self.context.id,
+            self.context.now(),
+        );
         self.await_acknowledgements(requests.into_iter().zip(sizes), &appended, epoch);
         self.publish();
-        self.parked_fetches.wake_all();
+        self.status.parked_fetches().wake_all();
         self.flush_if_due();
     }
 
@@ -177,7 +187,7 @@ impl Owner {
         epoch: LeaderEpoch,
     ) {
         let timestamp_type = self.log.config().timestamp_type;
-        let now = self.now();
+        let now = self.context.now();
         let mut actions = Vec::new();
         let mut batches = written.batches.iter();
         for (request, size) in requests {
@@ -200,8 +210,8 @@ impl Owner {
                 leader_epoch: epoch,
                 is_duplicate: request_batches.iter().all(|batch| batch.is_duplicate),
             };
-            let (waiter, deadline) = self.register_waiter(request, response, now);
-            if let Role::Leader(leader) = &mut self.role {
+            let (waiter, deadline) = self.appends.register(request, response, now);
+            if let Role::Leader(leader) = self.replication.role_mut() {
                 let appended = Appended {
                     waiter,
                     deadline,
@@ -215,29 +225,6 @@ impl Owner {
         self.execute_actions(actions);
     }
 
-    /// Stores the request's reply until it is acknowledged. Returns its waiter id and, for
-    /// `acks=all`, its deadline.
-    fn register_waiter(
-        &mut self,
-        request: AppendRequest,
-        response: AppendResponse,
-        now: MonotonicTime,
-    ) -> (WaiterId, Option<MonotonicTime>) {
-        let waiter = WaiterId(self.next_waiter);
-        self.next_waiter += 1;
-        let remaining = request.deadline.saturating_duration_since(Instant::now());
-        let remaining_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX);
-        let deadline = (request.acks == RequiredAcks::All).then(|| now.plus_ms(remaining_ms));
-        let AppendRequest { reply, permits, .. } = request;
-        let pending = PendingAck {
-            reply,
-            response,
-            permits,
-        };
-        self.waiting.insert(waiter, pending);
-        (waiter, deadline)
-    }
-
     /// Starts `epoch` in the log if necessary, and returns whether the log is now in that epoch.
     fn ensure_epoch(&mut self, epoch: LeaderEpoch) -> bool {
         if self.log.latest_epoch() == Some(epoch) {
@@ -247,7 +234,7 @@ impl Owner {
         let result = self.log.assign_epoch(epoch, log_end);
         if let Err(error) = &result {
             tracing::error!(
-                partition = %self.name,
+                partition = %self.context.name,
                 %error,
                 "cannot start leading: the log rejects the leader epoch"
             );
@@ -270,7 +257,7 @@ impl Owner {
             match rejection {
                 None => accepted.push(request),
                 Some(cause) => {
-                    tracing::debug!(partition = %self.name, %cause, "append rejected by the producer state check");
+                    tracing::debug!(partition = %self.context.name, %cause, "append rejected by the producer state check");
                     self.reject(request, cause.kafka_error(), Outcome::NothingWritten);
                 }
             }
@@ -307,15 +294,19 @@ impl Owner {
         }
         let mark = VerificationGuard::from_producer(producer_state.as_ref());
         if request.origin != AppendOrigin::VerifiedClient(mark) {
-            let partition = self.name.clone();
+            let partition = self.context.name.clone();
             return Err(PartitionError::UnverifiedTransaction {
                 partition,
                 guard: mark,
             });
         }
-        if producer_state.is_none() && self.first_sequences.overtakes(producer) {
+        if producer_state.is_none() && self.appends.overtakes_first_sequence(producer) {
             let error = KafkaError::OutOfOrderSequenceNumber;
-            return Err(append_rejected(&self.name, error, Outcome::NothingWritten));
+            return Err(append_rejected(
+                &self.context.name,
+                error,
+                Outcome::NothingWritten,
+            ));
         }
         Ok(())
     }
@@ -336,7 +327,7 @@ impl Owner {
             }
             AppendError::WrongEpoch { .. } => {
                 tracing::error!(
-                    partition = %self.name,
+                    partition = %self.context.name,
                     %error,
                     "the log rejects an append in this leader epoch"
                 );
@@ -351,7 +342,7 @@ impl Owner {
 
     fn reject_out_of_space(&self, requests: Vec<AppendRequest>) {
         for request in requests {
-            let partition = self.name.clone();
+            let partition = self.context.name.clone();
             let _ = request
                 .reply
                 .send(Err(PartitionError::NoSpace { partition }));
@@ -364,66 +355,64 @@ impl Owner {
         }
     }
 
-    pub(super) fn reject(&self, request: AppendRequest, error: KafkaError, outcome: Outcome) {
+    fn reject(&self, request: AppendRequest, error: KafkaError, outcome: Outcome) {
         let _ = request
             .reply
-            .send(Err(append_rejected(&self.name, error, outcome)));
+            .send(Err(append_rejected(&self.context.name, error, outcome)));
     }
 
-    /// Executes the actions of the leader state machine.
-    pub(super) fn execute_actions(&mut self, actions: Vec<Action>) {
-        for action in actions {
-            match action {
-                Action::AdvanceHighWatermark { .. } => self.publish(),
-                Action::Acknowledge { waiter, .. } => {
-                    if let Some(pending) = self.waiting.remove(&waiter) {
-                        // The send fails only if the caller has stopped waiting.
-                        let _ = pending.reply.send(Ok(pending.response));
-                        drop(pending.permits);
-                    }
-                }
-                Action::Reject {
-                    waiter,
-                    error,
-                    outcome,
-                } => {
-                    if let Some(pending) = self.waiting.remove(&waiter) {
-                        let rejection = append_rejected(&self.name, error, outcome);
-                        let _ = pending.reply.send(Err(rejection));
-                        drop(pending.permits);
-                    }
-                }
-                Action::ProposeIsr(proposal) => {
-                    tracing::info!(
-                        partition = %self.name,
-                        change = ?proposal.change,
-                        partition_epoch = %proposal.partition_epoch,
-                        "proposing an ISR change"
-                    );
-                    self.broker.isr_changes.propose(self.id, proposal);
-                }
+    /// Writes the appends that are ready and rejects those that timed out. Cheap if none is
+    /// delayed.
+    pub(super) fn release_delayed(&mut self) {
+        self.release_for_replicas();
+        self.release_for_disk();
+        while self.delayed.is_throttling() {
+            let Role::Leader(leader) = self.replication.role() else {
+                self.delayed
+                    .reject_all(&self.context.name, self.replication.role());
+                return;
+            };
+            let ready = self.delayed.take_unthrottled(leader, self.context.now());
+            if ready.is_empty() {
+                break;
             }
+            // If these are rejected, the next iteration can release more.
+            self.append_now(ready);
         }
+        self.delayed.expire_throttled(&self.context.name);
     }
 
-    /// Handles the controllers' response to an ISR proposal. A response for an earlier leader epoch
-    /// is ignored.
-    pub(super) fn on_isr_response(&mut self, event: IsrResponded) {
-        let IsrResponded {
-            leader_epoch,
-            base_epoch,
-            response,
-        } = event;
-        let now = self.now();
-        let mut actions = Vec::new();
-        if let Role::Leader(leader) = &mut self.role
-            && leader.leader_epoch() == leader_epoch
-        {
-            tracing::info!(partition = %self.name, ?response, "ISR change response received");
-            leader.on_isr_response(now, base_epoch, response, &mut actions);
+    /// Writes the appends that waited for a new partition's replicas, once the ISR is ready.
+    fn release_for_replicas(&mut self) {
+        if !self.delayed.waits_for_replicas() {
+            return;
         }
-        self.execute_actions(actions);
-        self.complete_deletions();
-        self.parked_fetches.unsettle();
+        let Role::Leader(leader) = self.replication.role() else {
+            self.delayed.set_awaits_replicas(false);
+            self.delayed
+                .reject_all(&self.context.name, self.replication.role());
+            return;
+        };
+        if self.delayed.are_replicas_ready(leader) {
+            self.end_creation_grace();
+            let ready = self.delayed.take_waiting_for_replicas();
+            self.append_now(ready);
+        }
+        self.delayed.expire_waiting_for_replicas(&self.context.name);
+    }
+
+    /// Resubmits the appends that waited for a flush, in order.
+    fn release_for_disk(&mut self) {
+        if !self.delayed.waits_for_disk() {
+            return;
+        }
+        if !matches!(self.replication.role(), Role::Leader(_)) {
+            self.delayed
+                .reject_all(&self.context.name, self.replication.role());
+        } else if !self.flushes.throttles_appends(&self.log) {
+            let ready = self.delayed.take_waiting_for_disk();
+            self.append(ready);
+        }
+        self.delayed.expire_waiting_for_disk(&self.context.name);
     }
 }

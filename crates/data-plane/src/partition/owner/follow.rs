@@ -1,19 +1,21 @@
 //! The follower's handling of fetch responses: appending and truncating.
 
 use bytes::Bytes;
+use tokio::sync::oneshot;
 use trimaran_commit_log::{AppendError, ReadError, TruncateError, is_exhausted};
 use trimaran_records::BatchHeader;
 use trimaran_replication::follower::{
-    Action, FetchPosition, FetchedRecords, Follower, LeaderBounds, LeaderResponse,
+    Action, FetchedRecords, Follower, LeaderBounds, LeaderResponse,
 };
 use trimaran_types::replica::FetchPartitionResult;
 use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
-use super::Clock;
-use super::event::{Fetched, NextFetch};
-use super::owner::Owner;
-use super::role::Role;
+use super::Owner;
 use crate::failures::FailureKind;
+use crate::partition::broker_shared::Clock;
+use crate::partition::following::StartWritten;
+use crate::partition::mailbox::{Fetched, NextFetch};
+use crate::partition::role::Role;
 
 impl Owner {
     /// Applies a fetch response, and replies with the next position once the records are synced.
@@ -23,7 +25,7 @@ impl Owner {
             result,
             reply,
         } = fetched;
-        let actions = match (&mut self.role, parse_response(&result)) {
+        let actions = match (self.replication.role_mut(), parse_response(&result)) {
             (Role::Follower(follower), Some(response)) => {
                 let log = &self.log;
                 follower.on_fetch_response(&position, &response, |epoch| {
@@ -32,7 +34,7 @@ impl Owner {
             }
             (Role::Follower(_), None) => {
                 self.warn_about_stall("the leader sent bytes that are not record batches");
-                let _ = reply.send(self.follower_next(true));
+                let _ = reply.send(self.following.next_fetch(self.replication.role(), true));
                 return;
             }
             _ => {
@@ -59,7 +61,9 @@ impl Owner {
         self.flush_if_due();
         self.persist_log_start();
         if !result.records.is_empty() && self.log.log_end() < result.high_watermark {
-            self.reply_while_catching_up(reply, pause);
+            self.following
+                .reply_while_catching_up(reply, self.log.log_end(), pause);
+            self.send_ready_replies();
             return;
         }
         // Wait for the log start offset only after an empty response, because the leader may park
@@ -67,18 +71,41 @@ impl Owner {
         self.reply_when_synced(reply, pause, result.records.is_empty());
     }
 
-    /// Returns the instructions for the next fetch.
-    pub(super) fn follower_next(&self, pause: bool) -> NextFetch {
-        match &self.role {
-            Role::Follower(follower) => NextFetch {
-                position: follower.next_fetch().map(|next| FetchPosition {
-                    log_start: self.durable_start.reportable_start(next.log_start),
-                    ..next
-                }),
-                pause,
-            },
-            _ => NextFetch::STOP,
+    /// Replies to the fetcher once the current log end is synced and, if `waits_for_start`, the log
+    /// start offset is persisted.
+    pub(super) fn reply_when_synced(
+        &mut self,
+        reply: oneshot::Sender<NextFetch>,
+        pause: bool,
+        waits_for_start: bool,
+    ) {
+        self.following
+            .reply_when_synced(reply, self.log.log_end(), pause, waits_for_start);
+        self.send_ready_replies();
+    }
+
+    pub(super) fn send_ready_replies(&mut self) {
+        self.following.send_ready_replies(
+            self.replication.role(),
+            self.settings.durability(),
+            self.log.flushed_end(),
+            self.flushes.throttles_appends(&self.log),
+        );
+    }
+
+    /// Starts writing a follower's log start offset if it exceeds the persisted one.
+    pub(super) fn persist_log_start(&mut self) {
+        if matches!(self.replication.role(), Role::Follower(_)) {
+            let (log_start, now) = (self.log.log_start(), self.context.now());
+            self.following.durable_start_mut().persist(log_start, now);
         }
+    }
+
+    pub(super) fn on_log_start_written(&mut self, written: StartWritten) {
+        let now = self.context.now();
+        self.following.durable_start_mut().on_written(written, now);
+        self.persist_log_start();
+        self.send_ready_replies();
     }
 
     fn append_fetched(&mut self, fetched: &FetchPartitionResult) -> Result<(), Halt> {
@@ -94,7 +121,7 @@ impl Owner {
         if self.log.log_start() == self.log.log_end() {
             // The first batch may straddle the log start offset, in which case the log restarts at
             // that batch.
-            self.durable_start.reset();
+            self.following.durable_start_mut().reset();
         }
         let appended = self.log.append_as_follower(records.clone(), Clock::wall());
         if let Err(error @ AppendError::NoSpace { .. }) = &appended {
@@ -129,13 +156,13 @@ impl Owner {
                 let log_end = self.log.log_end();
                 if below_high_watermark {
                     tracing::warn!(
-                        partition = %self.name, %to, %log_end,
+                        partition = %self.context.name, %to, %log_end,
                         "truncating below the high watermark after an unclean election: \
                          acknowledged records are lost"
                     );
                 } else {
                     tracing::info!(
-                        partition = %self.name, %to, %log_end,
+                        partition = %self.context.name, %to, %log_end,
                         "truncating records that the leader does not have"
                     );
                 }
@@ -145,7 +172,7 @@ impl Owner {
             Action::TruncateFullyAndStartAt { at } => {
                 let log_end = self.log.log_end();
                 tracing::warn!(
-                    partition = %self.name, %at, %log_end,
+                    partition = %self.context.name, %at, %log_end,
                     "the leader has deleted records that this replica is missing: replicating \
                      from the leader's log start offset"
                 );
@@ -163,13 +190,13 @@ impl Owner {
                         self.warn_about_stall(error.name());
                     }
                     _ => {
-                        tracing::debug!(partition = %self.name, %error, "the leader rejected the fetch; retrying");
+                        tracing::debug!(partition = %self.context.name, %error, "the leader rejected the fetch; retrying");
                     }
                 }
                 return Ok(true);
             }
             Action::Park { error } => {
-                tracing::info!(partition = %self.name, %error, "waiting for a newer leader epoch");
+                tracing::info!(partition = %self.context.name, %error, "waiting for a newer leader epoch");
             }
         }
         Ok(false)
@@ -177,31 +204,33 @@ impl Owner {
 
     /// Logs why replication is stalled, once per position and cause.
     fn warn_about_stall(&mut self, cause: &str) {
-        let (leader_epoch, log_end) = (self.role.leader_epoch(), self.log.log_end());
-        let (failures, kind) = (&self.broker.failures, FailureKind::FollowerStalled);
-        let is_new = self.reported_stall.should_log(leader_epoch, log_end, cause);
+        let (leader_epoch, log_end) = (self.replication.role().leader_epoch(), self.log.log_end());
+        let (failures, kind) = (&self.context.broker.failures, FailureKind::FollowerStalled);
+        let is_new = self.following.record_stall(leader_epoch, log_end, cause);
         if is_new {
             // The replica has made progress since the previous stall, or the cause has changed.
-            failures.resolve(kind, self.id);
+            failures.resolve(kind, self.context.id);
         }
-        failures.record(kind, self.id, &cause);
+        failures.record(kind, self.context.id, &cause);
         if is_new {
             tracing::warn!(
-                partition = %self.name, ?leader_epoch, %log_end, cause,
+                partition = %self.context.name, ?leader_epoch, %log_end, cause,
                 "cannot append the records fetched from the leader; fetching them again"
             );
         }
     }
 
     fn follower(&mut self) -> Option<&mut Follower> {
-        match &mut self.role {
+        match self.replication.role_mut() {
             Role::Follower(follower) => Some(follower),
             _ => None,
         }
     }
 
     fn on_truncated(&mut self) {
-        self.durable_start.on_truncate(self.log.log_start());
+        self.following
+            .durable_start_mut()
+            .on_truncate(self.log.log_start());
         let (positions, last) = (self.positions(), self.last_epoch());
         if let Some(follower) = self.follower() {
             follower.on_truncate(positions, last);
@@ -220,6 +249,41 @@ impl Owner {
             .iter()
             .rfind(|entry| entry.start < log_end)
             .map(|entry| entry.epoch)
+    }
+
+    /// Returns the purged end offset that this follower must record before it appends the fetched
+    /// batches, or `None` if the recorded offset already covers them.
+    ///
+    /// Any record that is missing from the batches may have been a tombstone or a marker. The
+    /// leader's high watermark bounds all later gaps, so a long catch-up records the offset once
+    /// instead of on every fetch.
+    pub(super) fn inherited_purged_end(&self, fetched: &FetchPartitionResult) -> Option<Offset> {
+        let mut compacted_end = None;
+        let (mut rest, mut expected) = (&fetched.records[..], self.log.log_end());
+        while let Ok(header) = BatchHeader::parse(rest) {
+            if !header.is_dense() {
+                compacted_end = Some(header.next_offset());
+            } else if header.base_offset > expected {
+                compacted_end = Some(header.base_offset);
+            }
+            expected = header.next_offset();
+            rest = rest.get(header.total_bytes()..).unwrap_or_default();
+        }
+        let unrecorded = compacted_end.filter(|end| *end > self.log.purged_end())?;
+        Some(unrecorded.max(fetched.high_watermark))
+    }
+
+    /// Empties the log of a follower that has missed a purge.
+    fn discard_log(&mut self) -> Result<(), TruncateError> {
+        tracing::warn!(
+            partition = %self.context.name, log_end = %self.log.log_end(),
+            "the leader may have removed tombstones or transaction markers that this replica never received; \
+             copying the whole log again"
+        );
+        // Truncation removes the newest segments first, so a crash leaves a valid prefix of the log.
+        self.log.truncate_to(self.log.log_start())?;
+        // This also discards the state of transactions that began below the log start offset.
+        self.log.truncate_fully_and_start_at(Offset::ZERO)
     }
 }
 

@@ -1,4 +1,5 @@
-//! Applies a new assignment: the replica becomes leader, follower or idle.
+//! Role changes: the replica becomes leader, follower or idle when it is assigned, and leaves service
+//! when its log fails.
 
 use std::sync::Arc;
 
@@ -8,9 +9,9 @@ use trimaran_replication::leader::{Action, Leader, LeaderSettings, LeaderStart, 
 use trimaran_replication::{CommittedState, Peers};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset};
 
-use super::owner::Owner;
-use super::role::Role;
-use super::{AssignedRole, Assignment, TopicSettings};
+use super::Owner;
+use crate::partition::role::{AssignedRole, Assignment, Role};
+use crate::partition::topic_settings::TopicSettings;
 
 /// How long the followers of a new partition may take to create their logs before they leave the
 /// ISR. A topic may have thousands of partitions. The controllers still remove a dead broker
@@ -35,25 +36,26 @@ impl Owner {
             is_new,
             may_lack_records,
         } = assignment;
-        if matches!(self.role, Role::Failed) {
+        if matches!(self.replication.role(), Role::Failed) {
             return;
         }
         let settings_before = Arc::clone(&self.settings);
         self.apply_settings(settings);
         let settings_unchanged = settings_before == self.settings;
-        let same_epoch = self.role.leader_epoch() == Some(state.leader_epoch);
-        let is_stale = Some(state.partition_epoch) < self.partition_epoch;
+        let same_epoch = self.replication.role().leader_epoch() == Some(state.leader_epoch);
+        let is_stale = self.replication.is_stale(state.partition_epoch);
         if !same_epoch && !is_stale {
             let is_empty = self.log.log_end() == Offset::ZERO;
-            self.awaits_replicas = is_new && is_empty && role == AssignedRole::Leader;
+            self.delayed
+                .set_awaits_replicas(is_new && is_empty && role == AssignedRole::Leader);
         }
         if !is_stale && has_too_few_brokers(&state, &peers, self.settings.min_isr) {
-            self.awaits_replicas = false;
+            self.delayed.set_awaits_replicas(false);
         }
         let leader_settings = self.leader_settings();
-        let now = self.now();
+        let now = self.context.now();
         let mut actions = Vec::new();
-        match (role, &mut self.role) {
+        match (role, self.replication.role_mut()) {
             (AssignedRole::Leader, Role::Leader(leader)) if same_epoch || is_stale => {
                 leader.on_settings_changed(now, leader_settings, &mut actions);
                 leader.on_peers_changed(now, peers, &mut actions);
@@ -66,12 +68,12 @@ impl Owner {
                     self.warn_of_data_loss();
                 }
                 let start = LeaderStart {
-                    local_id: self.broker.broker_id,
+                    local_id: self.context.broker.broker_id,
                     committed: state.clone(),
                     settings: leader_settings,
                     peers,
                     positions: self.positions(),
-                    high_watermark: self.known_high_watermark(),
+                    high_watermark: self.replication.high_watermark(),
                 };
                 actions = self.become_leader(start);
             }
@@ -82,25 +84,31 @@ impl Owner {
             (AssignedRole::Idle, Role::Idle(_)) => {}
             (AssignedRole::Idle, _) => self.become_idle(state.leader_epoch),
         }
-        self.partition_epoch = self.partition_epoch.max(Some(state.partition_epoch));
+        self.replication.on_state_applied(state.partition_epoch);
         self.execute_actions(actions);
         self.complete_deletions();
         self.publish();
-        // Wake the parked fetches whose result may change or whose follower may now join the ISR.
-        // The others stay parked, because a broker failure changes the ISRs of thousands of
-        // partitions.
-        self.parked_fetches.wake_unless(|fetch| match &self.role {
-            Role::Leader(leader) => settings_unchanged && leader.is_follower_in_sync(fetch),
-            _ => false,
-        });
+        self.wake_affected_fetches(settings_unchanged);
         self.flush_if_due();
+    }
+
+    /// Wakes the parked fetches whose result may change or whose follower may now join the ISR.
+    /// The others stay parked, because a broker failure changes the ISRs of thousands of
+    /// partitions.
+    fn wake_affected_fetches(&self, settings_unchanged: bool) {
+        self.status
+            .parked_fetches()
+            .wake_unless(|fetch| match self.replication.role() {
+                Role::Leader(leader) => settings_unchanged && leader.is_follower_in_sync(fetch),
+                _ => false,
+            });
     }
 
     /// Logs an unclean election here, because only this replica knows the offset from which records
     /// may be lost.
     fn warn_of_data_loss(&self) {
         tracing::warn!(
-            partition = %self.name, from_offset = %self.log.log_end(),
+            partition = %self.context.name, from_offset = %self.log.log_end(),
             "this replica was elected leader but may lack acknowledged records: any records from \
              this offset on are lost"
         );
@@ -108,8 +116,8 @@ impl Owner {
 
     /// Returns the settings for the leader state machine. The lag time is extended while followers
     /// are still being created.
-    pub(super) fn leader_settings(&self) -> LeaderSettings {
-        let creation_grace_ms = if self.awaits_replicas {
+    fn leader_settings(&self) -> LeaderSettings {
+        let creation_grace_ms = if self.delayed.awaits_replicas() {
             REPLICA_CREATION_GRACE_MS
         } else {
             0
@@ -117,14 +125,14 @@ impl Owner {
         LeaderSettings {
             min_isr: self.settings.min_isr,
             durability: self.settings.durability(),
-            lag_time_max_ms: self.broker.lag_time_max_ms.max(creation_grace_ms),
-            lag_bytes_max: self.broker.lag_bytes_max,
+            lag_time_max_ms: self.context.broker.lag_time_max_ms.max(creation_grace_ms),
+            lag_bytes_max: self.context.broker.lag_bytes_max,
         }
     }
 
     /// Becomes the leader. Pending appends from this replica's previous leader epoch carry over.
     fn become_leader(&mut self, start: LeaderStart) -> Vec<Action> {
-        let now = self.now();
+        let now = self.context.now();
         let (mut leader, actions) = match self.suspend_role() {
             Some(suspended) => suspended.resume(now, start),
             None => Leader::start(now, start),
@@ -132,12 +140,12 @@ impl Owner {
         leader.purged(self.log.purged_end());
         let isr: Vec<u32> = leader.isr().iter().map(|broker| broker.0).collect();
         tracing::info!(
-            partition = %self.name, leader_epoch = %leader.leader_epoch(), ?isr,
+            partition = %self.context.name, leader_epoch = %leader.leader_epoch(), ?isr,
             log_end = %self.log.log_end(), high_watermark = %leader.high_watermark(),
             waiting = leader.waiter_count(),
             "leading"
         );
-        self.role = Role::Leader(Box::new(leader));
+        self.replication.set_role(Role::Leader(Box::new(leader)));
         actions
     }
 
@@ -146,8 +154,8 @@ impl Owner {
     fn become_idle(&mut self, leader_epoch: LeaderEpoch) {
         let suspended = self.suspend_role();
         let waiting = suspended.as_ref().map_or(0, Suspended::waiter_count);
-        tracing::info!(partition = %self.name, %leader_epoch, waiting, "no leader");
-        self.role = Role::Idle(suspended);
+        tracing::info!(partition = %self.context.name, %leader_epoch, waiting, "no leader");
+        self.replication.set_role(Role::Idle(suspended));
     }
 
     fn become_follower(&mut self, leader_epoch: LeaderEpoch, leader: BrokerId) {
@@ -155,14 +163,15 @@ impl Owner {
             leader_epoch,
             self.positions(),
             self.last_epoch(),
-            self.high_watermark,
+            self.replication.high_watermark(),
         );
         tracing::info!(
-            partition = %self.name, %leader_epoch, %leader,
+            partition = %self.context.name, %leader_epoch, %leader,
             log_end = %self.log.log_end(), high_watermark = %follower.high_watermark(),
             "following"
         );
-        self.role = Role::Follower(Box::new(follower));
+        self.replication
+            .set_role(Role::Follower(Box::new(follower)));
         self.persist_log_start();
     }
 
@@ -178,7 +187,7 @@ impl Owner {
             && let Err(error) = self.log.allow_gaps()
         {
             tracing::error!(
-                partition = %self.name,
+                partition = %self.context.name,
                 %error,
                 "cannot prepare a log for compaction; its other settings still apply"
             );
@@ -186,7 +195,7 @@ impl Owner {
         }
         if let Err(error) = self.log.set_config(settings.log.clone()) {
             tracing::error!(
-                partition = %self.name,
+                partition = %self.context.name,
                 %error,
                 "cannot use the topic's new settings; the log keeps the old ones"
             );
@@ -196,8 +205,62 @@ impl Owner {
             };
         }
         if settings.clamped != self.settings.clamped {
-            settings.warn_about_clamped_settings(&self.name);
+            settings.warn_about_clamped_settings(&self.context.name);
         }
         self.settings = settings;
+    }
+
+    /// Restores the normal lag time once the replicas exist.
+    pub(super) fn end_creation_grace(&mut self) {
+        if !self.delayed.awaits_replicas() {
+            return;
+        }
+        self.delayed.set_awaits_replicas(false);
+        let (now, settings) = (self.context.now(), self.leader_settings());
+        let mut actions = Vec::new();
+        if let Role::Leader(leader) = self.replication.role_mut() {
+            leader.on_settings_changed(now, settings, &mut actions);
+        }
+        self.execute_actions(actions);
+    }
+
+    /// Ends the current role and rejects every pending append with `error`.
+    pub(super) fn end_role(&mut self, error: KafkaError) {
+        if let Some(suspended) = self.suspend_role() {
+            self.execute_actions(suspended.reject_all(error));
+        }
+        // A safeguard: the state machine should already have rejected all of these.
+        self.appends.reject_all(&self.context.name, error);
+    }
+
+    /// Ends the current role but returns its pending appends, which survive if this replica is
+    /// re-elected before it follows another leader.
+    fn suspend_role(&mut self) -> Option<Suspended> {
+        self.following.stop_fetching();
+        // Clients must retry to learn whether the next leader has applied the deletion.
+        self.deletions
+            .reject_all(&self.context.name, KafkaError::NotLeaderOrFollower);
+        self.status.parked_fetches().clear();
+        match self.replication.take_role() {
+            Role::Leader(leader) => {
+                self.context.broker.isr_changes.withdraw(self.context.id);
+                Some(leader.suspend())
+            }
+            Role::Idle(suspended) => suspended,
+            Role::Follower(_) | Role::Failed => None,
+        }
+    }
+
+    /// Takes the replica out of service for the rest of this process.
+    pub(super) fn fail(&mut self, cause: &str) {
+        if matches!(self.replication.role(), Role::Failed) {
+            return;
+        }
+        tracing::error!(partition = %self.context.name, cause, "a replica is out of service");
+        self.end_role(KafkaError::KafkaStorageError);
+        self.replication.set_role(Role::Failed);
+        self.status.set_lacks_space(false);
+        self.flushes.cancel_checkpoint();
+        self.publish();
     }
 }
