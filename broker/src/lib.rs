@@ -4,19 +4,23 @@
 //! Each module is a layer, and depends only on the layers below it:
 //!
 //! - `server` reads the configuration, and starts and stops everything else.
-//! - `kafka` and `rest` are the front ends. They decode a request, call `ops` and encode the result.
+//! - `kafka`, `rest` and `inter_node` are the front ends. They decode a request, call `ops` and
+//!   encode the result.
 //! - `ops` has one function for each operation.
 //! - `coordinators` runs the group and transaction coordinators.
 //! - `peer` routes partition requests, and holds the client and the server between brokers.
 //! - `cluster` maintains the metadata image and the session with the controllers.
 //!
-//! The replicas themselves are in the `trimaran-data-plane` crate.
+//! `response_body` and `wall_clock` belong to no layer, and any layer may use them. The replicas
+//! themselves are in the `trimaran-data-plane` crate.
 
 pub mod cluster;
 pub mod coordinators;
+mod inter_node;
 pub mod kafka;
 pub mod ops;
 pub mod peer;
+mod response_body;
 pub mod rest;
 pub mod server;
 pub mod wall_clock;

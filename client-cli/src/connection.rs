@@ -7,11 +7,12 @@ use reqwest::{Client, RequestBuilder, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
-use trimaran_api::client::{CallError, Controllers, http_client};
+use trimaran_api::client::{CallError, http_client};
 use trimaran_api::rest::{ClusterData, ResourceList};
 use trimaran_types::{ClusterId, KafkaError};
 
 use crate::failure::{Failure, Result};
+use crate::servers::Servers;
 
 /// How long to wait for a TCP connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,7 +29,7 @@ const ROUND_PAUSE: Duration = Duration::from_millis(100);
 /// Sends requests to the brokers' client listeners, preferring the broker that responded last.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    servers: Controllers,
+    servers: Servers,
 }
 
 impl Connection {
@@ -37,7 +38,7 @@ impl Connection {
         let http = http_client(CONNECT_TIMEOUT)
             .map_err(|error| Failure::failed(format!("cannot create an HTTP client: {error}")))?;
         Ok(Self {
-            servers: Controllers::new(http, addresses),
+            servers: Servers::new(http, addresses),
         })
     }
 

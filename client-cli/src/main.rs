@@ -30,6 +30,7 @@ mod reassign;
 mod rebalance;
 mod record_json;
 mod server_address;
+mod servers;
 mod topic;
 
 use std::process::ExitCode;

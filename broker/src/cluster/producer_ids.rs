@@ -3,10 +3,12 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use trimaran_api::client::{CallError, Controllers};
 use trimaran_api::controller::{ProducerIdBlock, ProducerIdsRequest};
+use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
 use trimaran_types::{ClusterId, ProducerId};
+
+use super::ControllerClient;
 
 /// Timeout of a request for a block.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,7 +44,7 @@ impl ProducerIds {
     /// Fails if a new block is needed and the controllers cannot assign one.
     pub async fn next(
         &self,
-        controllers: &Controllers,
+        controllers: &ControllerClient,
         cluster_id: ClusterId,
         request: &ProducerIdsRequest,
     ) -> Result<ProducerId, CallError> {
@@ -53,14 +55,10 @@ impl ProducerIds {
             }
             // If the response is lost, its block is never used. The id space is large enough for
             // that.
-            let block: ProducerIdBlock = controllers
-                .call(TIMEOUT, |http, base| {
-                    http.post(format!("{base}{}", paths::PRODUCER_IDS))
-                        .header(headers::CLUSTER_ID, cluster_id.to_string())
-                        .timeout(TIMEOUT)
-                        .json(request)
-                })
-                .await?;
+            let request = Request::post(paths::PRODUCER_IDS)
+                .header(headers::CLUSTER_ID, cluster_id.to_string())
+                .json(request);
+            let block: ProducerIdBlock = controllers.query(request, TIMEOUT).await?;
             *remaining = block.first..block.end;
         }
     }

@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::Semaphore;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_data_plane::byte_budget::ByteBudget;
 use trimaran_types::KafkaError;
@@ -11,10 +10,6 @@ use super::{OpError, OpResult, Ops, RequestsConfig};
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::problems::Problems;
 use crate::ops::status::readiness::Readiness;
-
-/// Maximum number of concurrent streams from other brokers. Each broker opens one for appends and
-/// one for fetches.
-const NODE_STREAMS_MAX: usize = 1_024;
 
 /// Memory limit for all fetch sessions, enough for about 500,000 partitions. Above it, clients
 /// fetch without a session.
@@ -35,8 +30,6 @@ pub struct App {
     pub response_budget: Arc<ByteBudget>,
     /// Memory budget for the fetch sessions of Kafka clients.
     pub fetch_session_budget: Arc<ByteBudget>,
-    /// One permit for each open stream from another broker.
-    pub(crate) node_streams: Arc<Semaphore>,
     ops: OnceLock<Arc<Ops>>,
 }
 
@@ -51,7 +44,6 @@ impl App {
             body_budget: ByteBudget::new(config.body_bytes_max),
             response_budget: ByteBudget::new(config.response_bytes_max),
             fetch_session_budget: ByteBudget::new(FETCH_SESSION_BYTES_MAX),
-            node_streams: Arc::new(Semaphore::new(NODE_STREAMS_MAX)),
             ops: OnceLock::new(),
         }
     }
@@ -86,7 +78,8 @@ impl App {
         self.ops().ok_or_else(|| self.not_ready_error())
     }
 
-    fn not_ready_error(&self) -> OpError {
+    /// Returns the error for a request that arrives too early, with the reasons.
+    pub fn not_ready_error(&self) -> OpError {
         let reasons = self.readiness.reasons().join("; ");
         let message = format!("the broker is not ready to serve yet: {reasons}");
         OpError::new(KafkaError::BrokerNotAvailable, message)

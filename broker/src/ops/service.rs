@@ -6,20 +6,22 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
-use trimaran_api::client::{CallError, Controllers};
 use trimaran_api::controller::ProducerIdsRequest;
+use trimaran_api::rpc::CallError;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::{BrokerRegistration, MetadataImage, TopicImage};
 use trimaran_types::{
-    BrokerEpoch, BrokerId, ClusterId, PartitionIndex, ProducerId, TopicIdPartition,
+    BrokerEpoch, BrokerId, ClusterId, Offset, PartitionIndex, ProducerId, Timestamp,
+    TopicIdPartition, TopicPartition,
 };
 
+use crate::cluster::ControllerClient;
 use crate::cluster::producer_ids::ProducerIds;
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::transactions::TransactionCoordinators;
 use crate::ops::records::produce::{LocalBroker, Sticky};
+use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;
-use crate::rest::group_metrics::NextRecordTimestamps;
 
 /// Maximum number of concurrent produce streams. Each may buffer a few MiB.
 const STREAMS_MAX: usize = 512;
@@ -69,12 +71,14 @@ pub struct OpsParts {
     pub image: watch::Receiver<Arc<MetadataImage>>,
     /// Routes appends, reads and offset queries to the partition's leader, local or remote.
     pub router: PartitionRouter,
+    /// The client for requests to other brokers.
+    pub peers: PeerClient,
     /// The consumer group coordinators, local and remote.
     pub groups: Arc<Coordinators>,
     /// The transaction coordinators, local and remote.
     pub transactions: Arc<TransactionCoordinators>,
     /// The client of the controller quorum, for admin requests and views.
-    pub controllers: Arc<Controllers>,
+    pub controllers: Arc<ControllerClient>,
     /// Request limits and timeouts.
     pub requests: RequestsConfig,
     /// Defaults for new topics.
@@ -94,6 +98,9 @@ pub(crate) struct NewTopicCounts {
     pub(crate) partitions: Option<i64>,
     pub(crate) replication_factor: Option<i64>,
 }
+
+/// The timestamps of the records that groups will read next, by partition and offset.
+pub(crate) type NextRecordTimestamps = BTreeMap<(TopicPartition, Offset), Timestamp>;
 
 /// The entry point of all operations, and the components that they use. Clones share all of them.
 #[derive(Debug, Clone)]
@@ -185,7 +192,11 @@ impl Ops {
         &self.parts.transactions
     }
 
-    pub(crate) fn controllers(&self) -> &Controllers {
+    pub(crate) fn peers(&self) -> &PeerClient {
+        &self.parts.peers
+    }
+
+    pub(crate) fn controllers(&self) -> &ControllerClient {
         &self.parts.controllers
     }
 

@@ -10,7 +10,7 @@ pub(super) use crate::ops::App;
 use crate::ops::Ops;
 
 #[derive(Debug)]
-pub(super) struct ClientService(pub(super) Arc<Caller>);
+pub(crate) struct ClientService(pub(super) Arc<Caller>);
 
 impl FromRequestParts<Arc<App>> for ClientService {
     type Rejection = HttpError;
@@ -30,16 +30,5 @@ impl FromRequestParts<Arc<App>> for ProduceService {
 
     async fn from_request_parts(_: &mut Parts, app: &Arc<App>) -> Result<Self, HttpError> {
         Ok(Self(Arc::clone(app.ready_ops()?)))
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct InterNodeService(pub(super) Arc<Ops>);
-
-impl FromRequestParts<Arc<App>> for InterNodeService {
-    type Rejection = HttpError;
-
-    async fn from_request_parts(_: &mut Parts, app: &Arc<App>) -> Result<Self, HttpError> {
-        Ok(Self(Arc::clone(app.started_ops()?)))
     }
 }

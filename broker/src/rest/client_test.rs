@@ -315,12 +315,9 @@ async fn inter_node_listener_checks_cluster_id_and_target_node() {
         .await;
     assert_eq!(response.json()["kafka_error"], "INCONSISTENT_CLUSTER_ID");
     let request = build_request(own_cluster_id, "broker-1");
-    let response = tower::ServiceExt::oneshot(
-        super::inter_node_router(std::sync::Arc::clone(&broker.app)),
-        request,
-    )
-    .await
-    .unwrap();
+    let response = tower::ServiceExt::oneshot(broker.inter_node_routes(), request)
+        .await
+        .unwrap();
     assert_eq!(response.status(), 200);
     let clients = broker.get("/v1/cluster").await.json();
     assert_eq!(clients["node"], "broker-1");

@@ -12,8 +12,9 @@ use trimaran_api::controller::{
 };
 use trimaran_api::{ApiError, paths};
 
-use super::admin::{self, json_bytes};
+use super::admin;
 use super::app::ClientService;
+use super::error::json_bytes;
 use super::v3::strict_body::StrictBody;
 use super::{HttpResult, Ops};
 

@@ -21,7 +21,7 @@ pub(super) fn routes() -> Routes {
 
 /// Adds the common routes and request counting to a listener's own routes and fallback. Routes
 /// added afterwards are not counted.
-pub(super) fn with_common_routes(listener_routes: Router<Arc<App>>, app: Arc<App>) -> Router {
+pub(crate) fn with_common_routes(listener_routes: Router<Arc<App>>, app: Arc<App>) -> Router {
     let router = listener_routes
         .merge(routes().into_router())
         .method_not_allowed_fallback(route_errors::unknown_method);

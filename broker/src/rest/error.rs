@@ -1,8 +1,7 @@
 //! [`HttpError`]: converts an [`OpError`] or an [`ApiError`] into an HTTP response.
 
-use axum::body::Body;
-use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use serde::Serialize;
 use trimaran_api::{ApiError, with_outcome};
 
 use crate::ops::{OpError, Reason};
@@ -61,26 +60,14 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
 
 impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
-        let ApiError { status, body } = self.0;
-        let bytes = serde_json::to_vec(&body).unwrap_or_else(|error| {
-            tracing::error!(%error, "failed to encode an error response; please report this bug");
-            Vec::new()
-        });
-        let mut response = Response::new(Body::from(bytes));
-        *response.status_mut() = status;
-        let headers = response.headers_mut();
-        headers.insert(
-            header::CONTENT_TYPE,
-            HeaderValue::from_static("application/json"),
-        );
-        let is_transient = [
-            StatusCode::SERVICE_UNAVAILABLE,
-            StatusCode::TOO_MANY_REQUESTS,
-        ]
-        .contains(&status);
-        if is_transient {
-            headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-        }
-        response
+        self.0.to_response()
     }
+}
+
+/// Serialises a successful response as JSON.
+///
+/// # Errors
+/// Returns 500 if the value has no JSON form.
+pub(super) fn json_bytes<T: Serialize>(value: &T) -> Result<Vec<u8>, ApiError> {
+    serde_json::to_vec(value).map_err(|error| ApiError::new(500, error.to_string()))
 }

@@ -7,7 +7,6 @@ use trimaran_api::paths;
 use trimaran_metadata::BrokerRegistration;
 
 use super::Ops;
-use super::broker_query::query_broker;
 
 /// Returns the settings from the configuration file and command line of `broker`, by name. The map
 /// is empty if that broker does not respond.
@@ -18,6 +17,6 @@ pub(crate) async fn file_settings(
     if broker.broker_id == service.broker_id() {
         return service.file_settings().clone();
     }
-    let settings = query_broker(service, broker, paths::FILE_SETTINGS).await;
+    let settings = service.peers().query(broker, paths::FILE_SETTINGS).await;
     settings.unwrap_or_default()
 }

@@ -8,16 +8,17 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
-use axum::middleware::Next;
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use tokio::time::Instant;
-use trimaran_api::client::{CallError, call_bytes};
+use trimaran_api::rpc::{self, CallError};
 use trimaran_api::{ApiError, headers, paths};
 use trimaran_coordinator::GroupError;
 use trimaran_transport::Peer;
@@ -25,6 +26,7 @@ use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::{Backoff, BrokerId, KafkaError};
 
 use super::app::{App, ClientService};
+use super::client_router::coordinated_routes;
 use super::coordinator_retry::CoordinatorRetry;
 use super::record_stream::StreamFormat;
 use super::{Caller, HttpError, path_params, request_body};
@@ -96,9 +98,15 @@ pub(super) async fn route_to_coordinator(
     result.await.unwrap_or_else(IntoResponse::into_response)
 }
 
+/// Returns the routes for forwarded client requests about groups that this broker coordinates.
+pub(crate) fn routes_for_other_brokers(app: &Arc<App>) -> Router<Arc<App>> {
+    let local_only = middleware::from_fn_with_state(Arc::clone(app), require_local_coordinator);
+    coordinated_routes().into_router().route_layer(local_only)
+}
+
 /// Middleware for the group routes of the inter-node listener: runs the request locally and never
 /// forwards it.
-pub(super) async fn require_local_coordinator(
+async fn require_local_coordinator(
     State(app): State<Arc<App>>,
     params: RawPathParams,
     mut request: Request,
@@ -206,20 +214,11 @@ impl GroupRequest<'_> {
     async fn forward(&self, broker_id: BrokerId, address: &str) -> Result<Response, CallError> {
         let uri = &self.parts.uri;
         let path = uri.path_and_query().map_or(uri.path(), |it| it.as_str());
-        let url = format!(
-            "http://{address}{}{}{path}",
-            paths::COORDINATOR,
-            self.prefix
-        );
-        let http = self.service.controllers().http();
+        let path = format!("{}{}{path}", paths::COORDINATOR, self.prefix);
         let origin = self.service.url("");
         let (scheme, host) = origin.split_once("://").unwrap_or(("http", &origin));
         let is_stream = StreamFormat::from_accept(&self.parts.headers).is_some();
-        let mut request = http
-            .request(self.parts.method.clone(), url)
-            .header(headers::CLUSTER_ID, self.service.cluster_id().to_string())
-            .header(headers::TARGET_NODE, format!("broker-{broker_id}"))
-            .header(headers::FORWARDED, "1")
+        let mut request = rpc::Request::new(self.parts.method.clone(), path)
             .header("x-forwarded-proto", scheme)
             .header("x-forwarded-host", host)
             .timeout(if is_stream {
@@ -230,10 +229,14 @@ impl GroupRequest<'_> {
             .body(self.body.clone());
         for name in FORWARDED_HEADERS {
             for value in self.parts.headers.get_all(&name) {
-                request = request.header(&name, value);
+                request = request.header(&name, value.clone());
             }
         }
-        let response = call_bytes(request, address).await?;
+        let response = self
+            .service
+            .peers()
+            .send(broker_id, address, request)
+            .await?;
         let mut builder = Response::builder().status(response.status());
         for name in [
             header::CACHE_CONTROL,
@@ -249,7 +252,7 @@ impl GroupRequest<'_> {
             let peer = self.parts.extensions.get().cloned().unwrap_or_default();
             relay_stream(response, peer)
         } else {
-            Body::from_stream(response.bytes_stream())
+            Body::from_stream(response.into_body())
         };
         builder.body(body).map_err(|error| CallError::Unreadable {
             address: address.to_owned(),
@@ -282,8 +285,8 @@ impl GroupRequest<'_> {
 
 /// Relays a record stream while the client stays connected. If the coordinator sends nothing for
 /// too long, the response is aborted so that the client reconnects.
-fn relay_stream(response: reqwest::Response, peer: Peer) -> Body {
-    let chunks = Box::pin(response.bytes_stream());
+fn relay_stream(response: rpc::Response, peer: Peer) -> Body {
+    let chunks = response.into_body();
     let relayed = stream::unfold((chunks, peer), |(mut chunks, peer)| async move {
         let next = tokio::time::timeout(STREAM_IDLE_TIMEOUT, chunks.next());
         let chunk = match peer.while_open(next).await? {

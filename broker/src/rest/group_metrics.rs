@@ -25,9 +25,6 @@ const PARTITIONS_MAX: usize = 10_000;
 /// `PARTITIONS_MAX`, because every metric line repeats the name.
 const NAME_BYTES_PER_WEIGHT: usize = 256;
 
-/// The timestamps of the records that groups will read next, by partition and offset.
-pub(crate) type NextRecordTimestamps = BTreeMap<(TopicPartition, Offset), Timestamp>;
-
 /// Collects the current metrics of the groups.
 pub(super) async fn collect(service: &Ops) -> GroupMetrics {
     let metrics = GroupMetrics::new(service.groups().counts().clone());
@@ -109,7 +106,7 @@ async fn next_record_timestamps(
     service: &Ops,
     groups: &[GroupSnapshot],
     bounds: &BTreeMap<TopicPartition, PartitionOffsets>,
-) -> NextRecordTimestamps {
+) -> BTreeMap<(TopicPartition, Offset), Timestamp> {
     let offsets = groups.iter().flat_map(|group| &group.offsets);
     let required = offsets.filter_map(|(partition, committed)| {
         let first = first_unconsumed_offset(bounds.get(partition)?, committed.next_offset)?;

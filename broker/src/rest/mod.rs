@@ -1,57 +1,53 @@
-//! The broker's HTTP front end: the client listener and the inter-node listener.
+//! The broker's HTTP front end for clients.
 //!
-//! The two listeners share only their state, `App`; no inter-node route is reachable through the
-//! client listener. Each resource has its own file, and `v2` and `v3` are named after the REST API
-//! versions that they implement. Start reading at `client_router`.
+//! Each resource has its own file, and `v2` and `v3` are named after the REST API versions that they
+//! implement. Start reading at `client_router`.
 
-mod admin;
-mod app;
-mod bounded_list;
-mod broker_query;
-mod caller;
-mod charset;
-mod client_router;
-mod client_routes;
-mod cluster_changes;
-mod common_routes;
-mod compat;
-mod content_type;
-mod coordinator_metrics;
-mod coordinator_retry;
-mod elections;
-mod error;
-mod file_settings;
-mod group_forwarding;
+pub(crate) mod admin;
+pub(crate) mod app;
+pub(crate) mod bounded_list;
+pub(crate) mod caller;
+pub(crate) mod charset;
+pub(crate) mod client_router;
+pub(crate) mod client_routes;
+pub(crate) mod cluster_changes;
+pub(crate) mod common_routes;
+pub(crate) mod compat;
+pub(crate) mod content_type;
+pub(crate) mod coordinator_metrics;
+pub(crate) mod coordinator_retry;
+pub(crate) mod elections;
+pub(crate) mod error;
+pub(crate) mod file_settings;
+pub(crate) mod group_forwarding;
 pub(crate) mod group_metrics;
-mod health;
-mod idempotency_key;
-mod inter_node;
-mod json_error;
-mod json_scalar;
-mod measure;
-mod metrics_page;
-mod openapi;
-mod origin;
-mod partition_errors;
-mod path_params;
-mod problems;
-mod query;
-mod reassignment_changes;
-mod rebalance;
-mod record_errors;
-mod record_stream;
-mod request_body;
-mod response_body;
-mod route_errors;
-mod setting_changes;
+pub(crate) mod health;
+pub(crate) mod idempotency_key;
+pub(crate) mod json_error;
+pub(crate) mod json_scalar;
+pub(crate) mod measure;
+pub(crate) mod metrics_page;
+pub(crate) mod openapi;
+pub(crate) mod origin;
+pub(crate) mod partition_errors;
+pub(crate) mod path_params;
+pub(crate) mod problems;
+pub(crate) mod query;
+pub(crate) mod reassignment_changes;
+pub(crate) mod rebalance;
+pub(crate) mod record_errors;
+pub(crate) mod record_stream;
+pub(crate) mod request_body;
+pub(crate) mod route_errors;
+pub(crate) mod setting_changes;
 pub(crate) mod setting_values;
-mod text_body;
-mod topic_changes;
-mod topic_lookup;
-mod trailing_slash;
-mod v2;
-mod v3;
-mod views;
+pub(crate) mod text_body;
+pub(crate) mod topic_changes;
+pub(crate) mod topic_lookup;
+pub(crate) mod trailing_slash;
+pub(crate) mod v2;
+pub(crate) mod v3;
+pub(crate) mod views;
 
 pub(crate) use crate::ops::{App, Ops};
 use caller::Caller;
@@ -62,7 +58,6 @@ pub use compat::RestCompat;
 pub(crate) use elections::elect_leaders;
 pub use error::{HttpError, HttpResult};
 pub(crate) use file_settings::file_settings;
-pub use inter_node::inter_node_router;
 pub(crate) use reassignment_changes::reassign;
 pub(crate) use setting_changes::{alter_broker_configs, alter_topic_configs};
 pub(crate) use topic_changes::{add_partitions, create_topic, delete_topic};

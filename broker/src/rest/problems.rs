@@ -7,11 +7,11 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use futures_util::future::join_all;
-use trimaran_api::client::{CallError, call};
 use trimaran_api::paths;
 use trimaran_api::problems::{
     BrokerProblems, ClusterProblemsResponse, Problem, ProblemsResponse, Severity, kinds,
 };
+use trimaran_api::rpc::{CallError, Request};
 use trimaran_metadata::BrokerRegistration;
 
 use super::app::ClientService;
@@ -52,9 +52,11 @@ pub(super) async fn get_cluster_problems(
 
 async fn request_problems(service: &Ops, broker: &BrokerRegistration) -> Vec<Problem> {
     let address = &broker.inter_node_address;
-    let url = format!("http://{address}{}", paths::PROBLEMS);
-    let request = service.controllers().http().get(url).timeout(TIMEOUT);
-    match call::<ProblemsResponse>(request, address).await {
+    let request = Request::get(paths::PROBLEMS).timeout(TIMEOUT);
+    let response = service
+        .peers()
+        .call::<ProblemsResponse>(broker.broker_id, address, request);
+    match response.await {
         Ok(response) => response.problems,
         // A broker of an earlier release does not have the route.
         Err(CallError::Refused(error)) if error.status == StatusCode::NOT_FOUND => Vec::new(),

@@ -4,14 +4,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use axum::Json;
 use futures_util::future::join_all;
 use trimaran_api::controller::{PartitionSize, RebalancePlan, RebalanceRequest};
 use trimaran_api::paths;
 use trimaran_types::{BrokerId, TopicIdPartition};
 
-use super::app::{ClientService, InterNodeService};
-use super::broker_query::query_broker;
+use super::app::ClientService;
 use super::cluster_changes::forward_change;
 use super::query::{QueryArgs, bad_request};
 use super::{HttpResult, Ops};
@@ -35,13 +33,6 @@ pub(super) async fn plan(ClientService(service): ClientService, query: QueryArgs
     forward_change::<_, RebalancePlan>(&service, paths::REBALANCE, &request).await
 }
 
-/// Returns this broker's largest replicas to another broker.
-pub(super) async fn large_replicas(
-    InterNodeService(service): InterNodeService,
-) -> Json<Vec<PartitionSize>> {
-    Json(largest_local_replicas(&service))
-}
-
 /// Returns the largest partitions of the cluster, from the brokers that respond. Replicas differ in
 /// size while one is catching up, so the largest one is used.
 async fn large_partitions(service: &Ops) -> Vec<PartitionSize> {
@@ -50,8 +41,11 @@ async fn large_partitions(service: &Ops) -> Vec<PartitionSize> {
         .brokers
         .iter()
         .filter(|broker| broker.is_active() && broker.broker_id != service.broker_id());
-    let queries = others
-        .map(|broker| query_broker::<Vec<PartitionSize>>(service, broker, paths::LARGE_REPLICAS));
+    let queries = others.map(|broker| {
+        service
+            .peers()
+            .query::<Vec<PartitionSize>>(broker, paths::LARGE_REPLICAS)
+    });
     let remote_replicas = join_all(queries).await.into_iter().flatten().flatten();
     let mut sizes: BTreeMap<TopicIdPartition, u64> = BTreeMap::new();
     for replica in remote_replicas.chain(largest_local_replicas(service)) {
@@ -64,7 +58,7 @@ async fn large_partitions(service: &Ops) -> Vec<PartitionSize> {
         .collect()
 }
 
-fn largest_local_replicas(service: &Ops) -> Vec<PartitionSize> {
+pub(crate) fn largest_local_replicas(service: &Ops) -> Vec<PartitionSize> {
     let dirs = service.router().local().log_dirs();
     let replicas = dirs.iter().flat_map(|dir| &dir.replicas);
     let mut sizes: Vec<PartitionSize> = replicas

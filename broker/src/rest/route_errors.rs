@@ -12,7 +12,7 @@ pub(super) async fn unknown_path(request: Request) -> HttpError {
 }
 
 /// Responds with 404 on the inter-node listener, and points the caller to the client listener.
-pub(super) async fn unknown_inter_node_path(request: Request) -> HttpError {
+pub(crate) async fn unknown_inter_node_path(request: Request) -> HttpError {
     let path: String = request.uri().path().chars().take(256).collect();
     let message = format!(
         "no resource exists at {path}: this port is for other brokers; clients must use the port \

@@ -12,12 +12,13 @@ use axum::response::Response;
 use serde_json::Value;
 use tokio::sync::watch;
 use tower::ServiceExt as _;
-use trimaran_api::client::Controllers;
+use trimaran_api::rpc::Connector;
 use trimaran_coordinator::CoordinatorSettings;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, ClusterId};
 
-use super::{App, ClientRoutes, Ops, RestCompat, client_router, inter_node_router};
+use super::{App, ClientRoutes, Ops, RestCompat, client_router};
+use crate::cluster::ControllerClient;
 use crate::coordinators::groups::{Coordinators, GroupsConfig, OFFSETS_TOPIC};
 use crate::coordinators::runtime::InternalTopicConfig;
 use crate::coordinators::transactions::{
@@ -27,8 +28,10 @@ use crate::coordinators::transactions::{
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::readiness::{Phase, Readiness};
 use crate::ops::{OpsParts, RequestsConfig, TopicDefaults};
+use crate::peer::PeerClient;
+use crate::peer::routing::PartitionRouter;
 use crate::peer::routing::fake::{FakePartitions, image, uuid, with_topic};
-use crate::peer::routing::{PartitionRouter, Remote};
+use crate::server::inter_node_listener;
 
 const TOPIC_DEFAULTS: TopicDefaults = TopicDefaults {
     partitions: 1,
@@ -75,22 +78,22 @@ pub(crate) struct TestBroker {
 /// A fully buffered HTTP response.
 #[derive(Debug)]
 pub(crate) struct TestResponse {
-    pub(super) status: StatusCode,
-    pub(super) headers: HeaderMap,
+    pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
     pub(crate) text: String,
 }
 
 impl TestResponse {
-    pub(super) fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
 
-    pub(super) fn error_code(&self) -> u64 {
+    pub(crate) fn error_code(&self) -> u64 {
         self.json()["error_code"].as_u64().expect("an error_code")
     }
 }
 
-pub(super) fn cluster_id() -> ClusterId {
+pub(crate) fn cluster_id() -> ClusterId {
     ClusterId::from_uuid(uuid(77))
 }
 
@@ -101,7 +104,7 @@ impl TestBroker {
     }
 
     /// Creates a serving broker that uses the controller at this address.
-    pub(super) fn serving_with_controller(controller: String) -> Self {
+    pub(crate) fn serving_with_controller(controller: String) -> Self {
         let broker = Self::starting_with_controller(controller);
         broker.app.readiness.set_phase(Phase::Serving);
         broker.app.readiness.set_fenced(false);
@@ -136,15 +139,15 @@ impl TestBroker {
         let (images, image_receiver) =
             watch::channel(Arc::new(image("t", &[Some(1), Some(1), None])));
         let partitions = Arc::new(FakePartitions::default());
-        let http = reqwest::Client::builder().no_proxy().build().unwrap();
+        let connector = Connector::new(Duration::from_secs(10));
+        let peers = PeerClient::new(connector.clone(), cluster_id());
         let router = PartitionRouter::new(
             BrokerId(1),
             image_receiver.clone(),
             Arc::clone(&partitions) as _,
-            Remote::new(http.clone(), cluster_id()),
+            peers.clone(),
         );
-        let controllers = Controllers::new(http, vec![controller]);
-        let controllers = Arc::new(controllers);
+        let controllers = Arc::new(ControllerClient::new(connector, vec![controller]));
         let groups = Coordinators::new(
             BrokerId(1),
             image_receiver.clone(),
@@ -164,13 +167,14 @@ impl TestBroker {
         );
         let groups = Arc::new(groups);
         let _ = partitions.marker_keeper.set(Arc::clone(&groups) as _);
-        app.set_ops(Ops::new(OpsParts {
+        let ops = Ops::new(OpsParts {
             transactions: Arc::new(transactions),
             groups,
             broker_id: BrokerId(1),
             cluster_id: cluster_id(),
             image: image_receiver,
             router,
+            peers,
             controllers,
             requests,
             topic_defaults: TOPIC_DEFAULTS,
@@ -183,34 +187,45 @@ impl TestBroker {
                 "num.partitions".to_owned(),
                 "1".to_owned(),
             )]),
-        }));
+        });
+        Self::with_ops(app, ops, partitions, images)
+    }
+
+    fn with_ops(
+        app: Arc<App>,
+        ops: Ops,
+        partitions: Arc<FakePartitions>,
+        images: watch::Sender<Arc<MetadataImage>>,
+    ) -> Self {
+        let peer_server = inter_node_listener::peer_server(&app);
+        inter_node_listener::start_serving(&app, &peer_server, ops);
         Self {
             client_routes: client_router(Arc::clone(&app), RestCompat::default()),
-            inter_node_routes: inter_node_router(Arc::clone(&app)),
+            inter_node_routes: inter_node_listener::router(&app, &peer_server),
             app,
             partitions,
             images,
         }
     }
 
-    pub(super) fn client_routes(&self) -> ClientRoutes {
+    pub(crate) fn client_routes(&self) -> ClientRoutes {
         self.client_routes.clone()
     }
 
-    pub(super) fn inter_node_routes(&self) -> Router {
+    pub(crate) fn inter_node_routes(&self) -> Router {
         self.inter_node_routes.clone()
     }
 
-    pub(super) async fn request(&self, request: Request<Body>) -> TestResponse {
+    pub(crate) async fn request(&self, request: Request<Body>) -> TestResponse {
         call_routes(self.client_routes.clone(), request).await
     }
 
     /// Sends a request to a router derived from this broker's.
-    pub(super) async fn request_via(router: Router, request: Request<Body>) -> TestResponse {
+    pub(crate) async fn request_via(router: Router, request: Request<Body>) -> TestResponse {
         call_routes(router, request).await
     }
 
-    pub(super) async fn request_as_node(&self, request: Request<Body>) -> TestResponse {
+    pub(crate) async fn request_as_node(&self, request: Request<Body>) -> TestResponse {
         call_routes(self.inter_node_routes.clone(), request).await
     }
 
@@ -219,7 +234,7 @@ impl TestBroker {
             .await
     }
 
-    pub(super) async fn post(&self, path: &str, content_type: &str, body: &str) -> TestResponse {
+    pub(crate) async fn post(&self, path: &str, content_type: &str, body: &str) -> TestResponse {
         let request = Request::post(path)
             .header("content-type", content_type)
             .body(Body::from(body.to_owned()))

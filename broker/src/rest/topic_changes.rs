@@ -9,6 +9,7 @@ use serde::Deserialize;
 use trimaran_api::controller::{
     AddPartitionsRequest, CreateTopicRequest, CreateTopicResponse, TopicStatus,
 };
+use trimaran_api::rpc::Request;
 use trimaran_api::{ApiError, paths};
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::{KafkaError, TopicId, TopicName};
@@ -87,8 +88,7 @@ pub(crate) async fn delete_topic(
     check_deletion_enabled(service)?;
     let query = expected_id.map(|id| format!("?topic_id={id}"));
     let path = paths::fill(paths::TOPIC, &[name]) + &query.unwrap_or_default();
-    let deleted: DeleteTopicResponse =
-        admin::send_change(service, |http, base| http.delete(format!("{base}{path}"))).await?;
+    let deleted: DeleteTopicResponse = admin::send_change(service, Request::delete(path)).await?;
     let is_deleted = |image: &MetadataImage| image.topics.get(deleted.topic_id).is_none();
     service.wait_for_metadata(is_deleted).await;
     Ok(deleted.topic_id)

@@ -9,8 +9,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use trimaran_api::client::CallError;
 use trimaran_api::controller::TopicStatus;
+use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{ApiError, paths};
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
@@ -124,9 +124,8 @@ async fn query_controllers(service: &Ops, name: &TopicName) -> ControllerLookup 
         return ControllerLookup::Inconclusive;
     };
     let path = paths::fill(paths::TOPIC, &[name]);
-    let query = service.controllers().try_once::<TopicStatus>(|http, base| {
-        http.get(format!("{base}{path}")).timeout(LOOKUP_TIMEOUT)
-    });
+    let request = Request::get(path).timeout(LOOKUP_TIMEOUT);
+    let query = service.controllers().call::<TopicStatus>(request);
     match tokio::time::timeout(LOOKUP_TIMEOUT, query).await {
         Ok(Ok(status)) => ControllerLookup::Exists(status.topic_id),
         Ok(Err(CallError::Refused(error)))

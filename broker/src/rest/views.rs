@@ -9,23 +9,19 @@ use axum::body::Body;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::Response;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
-use reqwest::RequestBuilder;
-use serde::de::DeserializeOwned;
-use tokio::time::Instant;
-use trimaran_api::client::{CallError, Controllers, call_bytes};
 use trimaran_api::controller::{BrokersResponse, ClusterStatus, QuorumStatus};
+use trimaran_api::rpc::{self, Request};
 use trimaran_api::{ApiError, paths};
 use trimaran_metadata::MetadataVersion;
 use trimaran_transport::Peer;
-use trimaran_types::{Backoff, KafkaError};
+use trimaran_types::KafkaError;
 
-use super::admin::{json_bytes, to_client_error};
+use super::admin::anonymous_context;
 use super::app::ClientService;
+use super::error::json_bytes;
 use super::path_params::{PathParams, topic_name};
-use super::{HttpResult, Ops};
-use crate::cluster::controller_link::active_controller;
+use super::{Caller, HttpResult, Ops};
+use crate::ops::cluster::controllers::decode_view;
 
 /// Timeout for a page of the metadata log, slightly longer than its longest long poll.
 const LOG_TIMEOUT: Duration = Duration::from_secs(70);
@@ -33,16 +29,9 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for the quorum status, which is small and needs no waiting. A controller that has not
 /// responded by then is hung, which is exactly when operators check the status.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Timeout for the quorum leader's view, after which another controller's view is used.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for probing whether a controller is in contact with a quorum.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long unreachable controllers are retried in turn.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
-const ROUND_BACKOFF: Backoff = Backoff::from_millis(50, 200);
 
 /// Returns the identity of this broker and its cluster.
-pub(super) async fn cluster(ClientService(service): ClientService) -> HttpResult {
+pub(crate) async fn cluster(ClientService(service): ClientService) -> HttpResult {
     let status = ClusterStatus {
         cluster_id: Some(service.cluster_id()),
         node: format!("broker-{}", service.broker_id()),
@@ -66,21 +55,8 @@ pub(super) async fn quorum(
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
-    Ok(relay(quorum_view(&service, &uri, &headers).await?))
-}
-
-async fn quorum_view(
-    service: &Ops,
-    uri: &Uri,
-    headers: &HeaderMap,
-) -> Result<reqwest::Response, ApiError> {
-    let (address, response) = query_any_controller(service, uri, headers).await?;
-    let Some(leader) = other_leader_address(response.headers(), &address) else {
-        return Ok(response);
-    };
-    let call = view_request(service.controllers(), &leader, uri, headers).timeout(LEADER_TIMEOUT);
-    let leader_response = call_bytes(call, &leader).await;
-    Ok(leader_response.unwrap_or(response))
+    let view = service.active_controller_view(&service.context, view_request(&uri, &headers));
+    Ok(relay(view.await?))
 }
 
 /// Returns the quorum status as seen by its leader, for Kafka clients.
@@ -89,8 +65,11 @@ async fn quorum_view(
 /// Returns `NOT_CONTROLLER` while there is no leader, because in Kafka only the leader describes
 /// the quorum.
 pub(crate) async fn quorum_status(service: &Ops) -> Result<QuorumStatus, ApiError> {
-    let (uri, headers) = (Uri::from_static(paths::QUORUM), HeaderMap::new());
-    let status: QuorumStatus = parse_response(quorum_view(service, &uri, &headers).await?).await?;
+    let request = Request::get(paths::QUORUM).timeout(STATUS_TIMEOUT);
+    let view = service
+        .active_controller_view(&anonymous_context(service), request)
+        .await?;
+    let status: QuorumStatus = decode_view(view).await?;
     if status.leader_id.is_none() {
         let message = "there is no active controller; `trimaran explain quorum` shows why";
         return Err(ApiError::kafka(KafkaError::NotController, message));
@@ -100,23 +79,11 @@ pub(crate) async fn quorum_status(service: &Ops) -> Result<QuorumStatus, ApiErro
 
 /// Returns all registered brokers, as seen by the active controller.
 pub(crate) async fn broker_statuses(service: &Ops) -> Result<BrokersResponse, ApiError> {
-    let (uri, headers) = (Uri::from_static(paths::BROKERS), HeaderMap::new());
-    let (_, response) = query_any_controller(service, &uri, &headers).await?;
-    parse_response(response).await
-}
-
-async fn parse_response<T: DeserializeOwned>(response: reqwest::Response) -> Result<T, ApiError> {
-    response.json().await.map_err(|error| {
-        let message = format!("failed to read the controller's response: {error}");
-        ApiError::kafka(KafkaError::NetworkException, message)
-    })
-}
-
-/// Returns the address of the quorum leader named in a response from `address`, if that is a
-/// different controller.
-fn other_leader_address(response_headers: &HeaderMap, address: &str) -> Option<String> {
-    let leader = active_controller(response_headers)?;
-    (leader != address).then(|| leader.to_owned())
+    let request = Request::get(paths::BROKERS).timeout(VIEW_TIMEOUT);
+    let view = service
+        .controller_view(&anonymous_context(service), request)
+        .await?;
+    Ok(decode_view(view).await?)
 }
 
 /// Proxies a view whose path has no parameters that could escape its route.
@@ -178,105 +145,35 @@ pub(super) async fn subtree(
     Ok(proxy(&service, &uri, &headers).await?)
 }
 
-async fn proxy(service: &Ops, uri: &Uri, headers: &HeaderMap) -> Result<Response, ApiError> {
-    let (_, response) = query_any_controller(service, uri, headers).await?;
-    Ok(relay(response))
+async fn proxy(caller: &Caller, uri: &Uri, headers: &HeaderMap) -> Result<Response, ApiError> {
+    let view = caller
+        .ops
+        .controller_view(&caller.context, view_request(uri, headers));
+    Ok(relay(view.await?))
 }
 
-fn view_request(
-    controllers: &Controllers,
-    address: &str,
-    uri: &Uri,
-    headers: &HeaderMap,
-) -> RequestBuilder {
-    let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let call = controllers.http().get(format!("http://{address}{path}"));
-    match headers.get(ACCEPT) {
-        Some(accept) => call.header(ACCEPT, accept),
-        None => call,
-    }
-}
-
-/// Returns a controller's response and its address. A controller without a quorum may be cut off from the
-/// others, so its view is used only if no other controller has a quorum.
-async fn query_any_controller(
-    service: &Ops,
-    uri: &Uri,
-    headers: &HeaderMap,
-) -> Result<(String, reqwest::Response), ApiError> {
-    let first_result = query_first_reachable(service, uri, headers).await;
-    let lacks_quorum = match &first_result {
-        Ok((_, response)) => active_controller(response.headers()).is_none(),
-        Err(error) => error.body.kafka_error == Some(KafkaError::NotController),
-    };
-    if lacks_quorum && let Some(address) = find_controller_with_quorum(service.controllers()).await
-    {
-        service.controllers().prefer(address);
-        return query_first_reachable(service, uri, headers).await;
-    }
-    first_result
-}
-
-/// Probes all controllers at once, and returns the first that is in contact with a quorum.
-async fn find_controller_with_quorum(controllers: &Controllers) -> Option<&str> {
-    let mut probes = FuturesUnordered::new();
-    for address in controllers.addresses() {
-        let url = format!("http://{address}{}", paths::CLUSTER);
-        let request = controllers.http().get(url).timeout(PROBE_TIMEOUT);
-        probes.push(async move { (address, call_bytes(request, address).await) });
-    }
-    while let Some((address, response)) = probes.next().await {
-        if response.is_ok_and(|response| active_controller(response.headers()).is_some()) {
-            return Some(address);
-        }
-    }
-    None
-}
-
-/// Returns the response of the first controller that responds, and its address.
-async fn query_first_reachable(
-    service: &Ops,
-    uri: &Uri,
-    headers: &HeaderMap,
-) -> Result<(String, reqwest::Response), ApiError> {
-    let controllers = service.controllers();
+fn view_request(uri: &Uri, headers: &HeaderMap) -> Request {
     let timeout = match uri.path() {
         paths::METADATA_LOG => LOG_TIMEOUT,
         paths::QUORUM => STATUS_TIMEOUT,
         _ => VIEW_TIMEOUT,
     };
-    let deadline = Instant::now() + RETRY_TIMEOUT;
-    let mut attempts = 0_usize;
-    let mut backoff = ROUND_BACKOFF;
-    loop {
-        let address = controllers.preferred().to_owned();
-        let call = view_request(controllers, &address, uri, headers).timeout(timeout);
-        let error = match call_bytes(call, &address).await {
-            Ok(response) => return Ok((address, response)),
-            Err(CallError::Refused(api_error)) => return Err(to_client_error(api_error)),
-            Err(error) => error,
-        };
-        controllers.avoid(&address);
-        attempts += 1;
-        let is_round_over = attempts.is_multiple_of(controllers.addresses().len().max(1));
-        if is_round_over && Instant::now() >= deadline {
-            let message = format!("no controller can be reached: {error}");
-            return Err(ApiError::kafka(KafkaError::BrokerNotAvailable, message));
-        }
-        if is_round_over {
-            tokio::time::sleep(backoff.next_delay()).await;
-        }
+    let path = uri.path_and_query().map_or("/", |path| path.as_str());
+    let request = Request::get(path).timeout(timeout);
+    match headers.get(ACCEPT) {
+        Some(accept) => request.header(ACCEPT, accept.clone()),
+        None => request,
     }
 }
 
 /// Converts a controller's successful response into a streamed response for the client.
-fn relay(response: reqwest::Response) -> Response {
+fn relay(response: rpc::Response) -> Response {
     let mut headers = HeaderMap::new();
     if let Some(content_type) = response.headers().get(CONTENT_TYPE) {
         headers.insert(CONTENT_TYPE, content_type.clone());
     }
     let status = response.status();
-    let mut relayed = Response::new(Body::from_stream(response.bytes_stream()));
+    let mut relayed = Response::new(Body::from_stream(response.into_body()));
     *relayed.status_mut() = status;
     *relayed.headers_mut() = headers;
     relayed

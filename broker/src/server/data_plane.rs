@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use trimaran_api::client::Controllers;
 use trimaran_data_plane::assignments::Assignments;
 use trimaran_data_plane::context::BrokerContext;
 use trimaran_data_plane::fetcher::Fetchers;
@@ -23,8 +22,10 @@ use super::Fatal;
 use super::directory::LogDirs;
 use super::membership::RegisteredBroker;
 use super::tasks::Tasks;
+use crate::cluster::ControllerClient;
 use crate::cluster::session::{DamageReport, SessionState};
 use crate::ops::status::readiness::{OutOfService, Phase, Readiness};
+use crate::peer::PeerClient;
 use crate::peer::network::NodeNetwork;
 use crate::server::config::BrokerConfig;
 
@@ -35,8 +36,8 @@ pub(super) struct DataPlane {
     pub(super) fetchers: Arc<Fetchers>,
     pub(super) log_cleaner: Arc<LogCleaner>,
     pub(super) log_scrub: Arc<LogScrub>,
-    pub(super) controllers: Arc<Controllers>,
-    pub(super) http: reqwest::Client,
+    pub(super) controllers: Arc<ControllerClient>,
+    pub(super) peers: PeerClient,
     /// Stops the tasks that change replicas.
     pub(super) stop: CancellationToken,
 }
@@ -57,7 +58,7 @@ pub(super) async fn open(
         network: Arc::new(NodeNetwork {
             broker_id: config.broker_id,
             cluster_id: member.cluster_id,
-            http: member.http.clone(),
+            peers: member.peers.clone(),
             controllers: Arc::clone(&controllers),
         }),
         image: member.image.clone(),
@@ -110,7 +111,7 @@ pub(super) async fn open(
         log_cleaner,
         log_scrub,
         controllers,
-        http: member.http,
+        peers: member.peers,
         stop,
     })
 }

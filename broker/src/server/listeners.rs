@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
@@ -15,7 +16,7 @@ use super::advertised::advertised_address;
 use super::tasks::Tasks;
 use crate::kafka;
 use crate::ops::App;
-use crate::rest::{RestCompat, client_router, inter_node_router};
+use crate::rest::{RestCompat, client_router};
 use crate::server::config::ListenersConfig;
 
 /// How long a closing listener still responds, to make its clients disconnect.
@@ -34,6 +35,7 @@ pub(super) async fn open(
     config: &ListenersConfig,
     controllers: &[String],
     app: &Arc<App>,
+    inter_node_routes: Router,
     rest_compat: RestCompat,
     tasks: &Tasks,
     stop: &CancellationToken,
@@ -84,14 +86,13 @@ pub(super) async fn open(
         });
     };
     let clients = client_router(Arc::clone(app), rest_compat);
-    let nodes = inter_node_router(Arc::clone(app));
     run(
         "client listener",
         serve(client, clients, client_limits, stop.clone()).boxed(),
     );
     run(
         "inter-node listener",
-        serve(inter_node, nodes, limits.clone(), stop.clone()).boxed(),
+        serve(inter_node, inter_node_routes, limits.clone(), stop.clone()).boxed(),
     );
     run(
         "Kafka listener",

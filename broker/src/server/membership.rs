@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use trimaran_api::client::{Controllers, http_client};
+use trimaran_api::rpc::Connector;
 use trimaran_commit_log::LogDir;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, IncarnationId};
@@ -15,7 +15,7 @@ use super::Fatal;
 use super::directory::{self, LogDirs};
 use super::listeners::Addresses;
 use super::tasks::Tasks;
-use crate::cluster::controller_link::ControllerLink;
+use crate::cluster::ControllerClient;
 use crate::cluster::metadata_follower::{
     Checkpoint, FeedStatus, FollowerStart, MetadataFollower, RemovedTopics,
 };
@@ -24,6 +24,7 @@ use crate::cluster::session::{
     register,
 };
 use crate::ops::status::readiness::{Phase, Readiness};
+use crate::peer::PeerClient;
 use crate::server::config::BrokerConfig;
 
 /// Timeout for connecting to another node. On a healthy network, connections open immediately.
@@ -33,9 +34,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub(super) struct RegisteredBroker {
     pub(super) cluster_id: ClusterId,
-    pub(super) http: reqwest::Client,
+    pub(super) peers: PeerClient,
     /// The client for all requests to the controllers except the metadata feed and the session.
-    pub(super) controllers: Arc<Controllers>,
+    pub(super) controllers: Arc<ControllerClient>,
     pub(super) locked_dirs: LogDirs,
     pub(super) image: watch::Receiver<Arc<MetadataImage>>,
     /// The topics that the metadata log removes while the broker catches up.
@@ -57,11 +58,9 @@ pub(super) async fn join(
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<RegisteredBroker, Fatal> {
-    let http = client()?;
-    let link = Arc::new(ControllerLink::new(
-        http.clone(),
-        config.controllers.clone(),
-    ));
+    let connector = Connector::new(CONNECT_TIMEOUT);
+    let controller_client = || ControllerClient::new(connector.clone(), config.controllers.clone());
+    let feed_client = Arc::new(controller_client().following_active());
     let log_dirs = &config.logs.dirs;
     let stored_cluster = directory::stored_cluster_id(log_dirs)?;
     // Lock initialised directories before reading or writing anything else in them.
@@ -73,7 +72,7 @@ pub(super) async fn join(
         None => None,
     };
     let follower = MetadataFollower::open(FollowerStart {
-        link: Arc::clone(&link),
+        controllers: Arc::clone(&feed_client),
         cluster_id: stored_cluster,
         checkpoint: Checkpoint::in_log_dir(&log_dirs[0]),
         stop: stop.clone(),
@@ -91,13 +90,13 @@ pub(super) async fn join(
     readiness.set_phase(Phase::Registering);
     let identity = identity(config, addresses, &locked_dirs);
     let timeout = config.session.registration_timeout;
-    let registered = register(&link, &identity, Some(cluster_id), timeout).await?;
+    let registered = register(&feed_client, &identity, Some(cluster_id), timeout).await?;
     tracing::info!(epoch = %registered.broker_epoch, "registered");
     let (offline_directories, reported) = watch::channel(Vec::new());
     let (damage, damage_reported) = watch::channel(Arc::default());
-    let controllers = Arc::new(Controllers::new(http.clone(), config.controllers.clone()));
+    let controllers = Arc::new(controller_client());
     let session = Session::new(SessionStart {
-        link: session_link(&controllers)?,
+        controllers: session_client(&controllers),
         identity,
         cluster_id,
         state: SessionState::registered(registered.broker_epoch),
@@ -113,7 +112,7 @@ pub(super) async fn join(
     tasks.run("session", stop, session.run_on_own_thread());
     Ok(RegisteredBroker {
         cluster_id,
-        http,
+        peers: PeerClient::new(connector, cluster_id),
         controllers,
         locked_dirs,
         image,
@@ -127,21 +126,17 @@ pub(super) async fn join(
     })
 }
 
-/// Creates the session's controller link. It has its own connections, because a shared connection hangs if
-/// the thread that opened it is blocked. Heartbeats discover a new active controller first, so the link
+/// Creates the session's controller client. It has its own connector, because a shared connection hangs if
+/// the thread that opened it is blocked. Heartbeats discover a new active controller first, so the client
 /// shares that address with `controllers`.
-fn session_link(controllers: &Arc<Controllers>) -> Result<Arc<ControllerLink>, Fatal> {
-    let link = ControllerLink::new(client()?, controllers.addresses().to_vec());
-    Ok(Arc::new(
-        link.share_active_controller_with(Arc::clone(controllers)),
-    ))
-}
-
-fn client() -> Result<reqwest::Client, Fatal> {
-    http_client(CONNECT_TIMEOUT).map_err(|error| Fatal::System {
-        what: "an HTTP client",
-        cause: std::io::Error::other(error),
-    })
+fn session_client(controllers: &Arc<ControllerClient>) -> Arc<ControllerClient> {
+    let addresses = controllers.addresses().to_vec();
+    let client = ControllerClient::new(Connector::new(CONNECT_TIMEOUT), addresses);
+    Arc::new(
+        client
+            .following_active()
+            .share_active_controller_with(Arc::clone(controllers)),
+    )
 }
 
 /// Fails the readiness check once the quorum has adopted a different metadata history.

@@ -15,6 +15,7 @@ mod data_plane;
 mod descriptors;
 mod directory;
 mod fatal;
+pub(crate) mod inter_node_listener;
 mod listeners;
 pub mod logging;
 mod membership;

@@ -13,13 +13,15 @@ use super::observations::MetricSources;
 use super::signals::StopSignals;
 use super::tasks::Tasks;
 use super::{
-    Fatal, controlled_shutdown, coordinators, descriptors, listeners, membership, observations,
+    Fatal, controlled_shutdown, coordinators, descriptors, inter_node_listener, listeners,
+    membership, observations,
 };
 use crate::cluster::session::{SessionIntent, SessionState};
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::readiness::{Phase, Readiness};
 use crate::ops::{App, Ops, OpsParts};
-use crate::peer::routing::{PartitionRouter, Remote};
+use crate::peer::routing::PartitionRouter;
+use crate::peer::server::PeerServer;
 use crate::server::config::BrokerConfig;
 
 /// How long accepted appends may take to be acknowledged before the leaderships move.
@@ -55,16 +57,25 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
         &config.requests,
     ));
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
+    let peer_server = inter_node_listener::peer_server(&app);
     let addresses = listeners::open(
         &config.listeners,
         &config.controllers,
         &app,
+        inter_node_listener::router(&app, &peer_server),
         config.rest_compat,
         &tasks,
         &stop_listening,
     )
     .await?;
-    let starting = start(&config, addresses, &app, &tasks, &stop_membership);
+    let starting = start(
+        &config,
+        addresses,
+        &app,
+        &peer_server,
+        &tasks,
+        &stop_membership,
+    );
     let running = tokio::select! {
         started = starting => started?,
         failure = next_failure(&mut failures) => return Err(failure),
@@ -106,6 +117,7 @@ async fn start(
     config: &BrokerConfig,
     addresses: Addresses,
     app: &Arc<App>,
+    peer_server: &PeerServer,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<Running, Fatal> {
@@ -131,30 +143,28 @@ async fn start(
         body_budget: Arc::clone(&app.body_budget),
         response_budget: Arc::clone(&app.response_budget),
     };
-    observations::watch_syncs(&data_plane.replicas, app.metrics.sync_times());
-    let replicas = Arc::clone(&data_plane.replicas);
-    app.metrics
-        .observe_dirs(move || observations::dir_observations(&replicas));
-    app.metrics.observe(move || metric_sources.read());
+    observe_metrics(app, metric_sources);
     let local = Arc::clone(&data_plane.replicas);
-    let remote = Remote::new(data_plane.http.clone(), cluster_id);
-    let router = PartitionRouter::new(config.broker_id, images.clone(), local, remote);
+    let peers = data_plane.peers.clone();
+    let router = PartitionRouter::new(config.broker_id, images.clone(), local, peers.clone());
     let (groups, transactions) =
         coordinators::start(config, &images, &data_plane, &router, problems, tasks);
-    app.set_ops(Ops::new(OpsParts {
+    let ops = Ops::new(OpsParts {
         broker_id: config.broker_id,
         cluster_id,
         image: images,
         groups,
         transactions,
         router,
+        peers,
         controllers: Arc::clone(&data_plane.controllers),
         requests: config.requests.clone(),
         topic_defaults: config.topics.clone(),
         file_settings: config.explicit_settings.clone(),
         default_settings: config.defaults.clone(),
         client_address,
-    }));
+    });
+    inter_node_listener::start_serving(app, peer_server, ops);
     readiness.set_phase(Phase::WaitingToServe);
     intent.send_replace(SessionIntent::SERVING);
     let mut unfenced = state.clone();
@@ -169,6 +179,14 @@ async fn start(
         state,
         intent,
     })
+}
+
+fn observe_metrics(app: &App, sources: MetricSources) {
+    let replicas = Arc::clone(&sources.replicas);
+    observations::watch_syncs(&replicas, app.metrics.sync_times());
+    app.metrics
+        .observe_dirs(move || observations::dir_observations(&replicas));
+    app.metrics.observe(move || sources.read());
 }
 
 fn follow_fencing(

@@ -12,6 +12,7 @@ pub mod body;
 pub mod client;
 pub mod controller;
 mod error;
+mod error_response;
 mod exposition;
 pub mod headers;
 mod outcome;

@@ -1,14 +1,19 @@
-//! Fetching a page of the metadata log from a controller.
+//! Fetches pages of the metadata log, and snapshots, from a controller.
 
 use std::time::Duration;
 
-use http::header::ACCEPT;
-use trimaran_api::client::CallError;
-use trimaran_api::controller::{MetadataLogPage, MetadataLogQuery};
+use http::header::{ACCEPT, CONTENT_TYPE};
+use trimaran_api::controller::{
+    MetadataLogPage, MetadataLogQuery, SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_STREAM, SnapshotFrame,
+    SnapshotPointer, SnapshotReader,
+};
+use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
+use trimaran_metadata::{MetadataImage, SnapshotReplay};
 use trimaran_types::ClusterId;
 
-use crate::cluster::controller_link::{ControllerLink, active_controller};
+use crate::cluster::ControllerClient;
+use crate::cluster::controller_client::active_controller;
 
 /// How long a controller may hold an idle poll. It is short, so that a hung controller is detected
 /// within [`PAGE_TIMEOUT`].
@@ -41,7 +46,7 @@ pub(super) enum PollMode {
 
 /// Fetches a page of the log that starts at index `from`.
 pub(super) async fn fetch_page(
-    link: &ControllerLink,
+    controllers: &ControllerClient,
     cluster_id: Option<ClusterId>,
     from: u64,
     poll: PollMode,
@@ -55,20 +60,17 @@ pub(super) async fn fetch_page(
         max_bytes: Some(bytes),
         wait_ms: Some(wait.as_millis() as u64),
     };
-    let controller_address = link.address();
-    let opening = link.send_request(|http, base| {
-        let request = http
-            .get(format!("{base}{}", paths::METADATA_LOG))
-            .query(&query)
-            .header(ACCEPT, headers::MSGPACK);
-        with_cluster_id(request, cluster_id)
-    });
-    let (address, response) =
-        with_timeout(PAGE_TIMEOUT, opening, (link, &controller_address)).await?;
+    let controller_address = controllers.address();
+    let request = Request::get(paths::METADATA_LOG)
+        .query(&query)
+        .header(ACCEPT, headers::MSGPACK);
+    let opening = controllers.send(with_cluster_id(request, cluster_id));
+    let response = with_timeout(PAGE_TIMEOUT, opening, (controllers, &controller_address)).await?;
+    let address = response.address().to_owned();
     let has_quorum = active_controller(response.headers()).is_some();
     let timeout = page_timeout(response.content_length().unwrap_or_default());
-    let reading = link.decode_response(response, &address);
-    let page = with_timeout(timeout, reading, (link, &address)).await?;
+    let reading = controllers.decode(response);
+    let page = with_timeout(timeout, reading, (controllers, &address)).await?;
     Ok(FetchedPage {
         address,
         page,
@@ -86,24 +88,125 @@ fn page_timeout(bytes: u64) -> Duration {
 async fn with_timeout<T>(
     timeout: Duration,
     call: impl Future<Output = Result<T, CallError>>,
-    (link, address): (&ControllerLink, &str),
+    (controllers, address): (&ControllerClient, &str),
 ) -> Result<T, CallError> {
     let result = tokio::time::timeout(timeout, call).await;
     result.unwrap_or_else(|_| {
-        link.mark_failed(address);
+        controllers.mark_failed(address);
         let address = address.to_owned();
         Err(CallError::TimedOut { address })
     })
 }
 
 /// Adds the cluster id header, so that a controller of another cluster rejects the request.
-pub(super) fn with_cluster_id(
-    request: reqwest::RequestBuilder,
-    cluster_id: Option<ClusterId>,
-) -> reqwest::RequestBuilder {
+fn with_cluster_id(request: Request, cluster_id: Option<ClusterId>) -> Request {
     match cluster_id {
         Some(id) => request.header(headers::CLUSTER_ID, id.to_string()),
         None => request,
+    }
+}
+
+/// How long a controller may send nothing. There is no overall timeout, because a large image can
+/// take arbitrarily long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A snapshot that was loaded from a controller.
+pub(super) struct LoadedSnapshot {
+    pub(super) cluster_id: ClusterId,
+    pub(super) image: MetadataImage,
+}
+
+/// Loads the snapshot that `pointer` refers to from the controller at `address`.
+///
+/// Each frame is replayed as it arrives and only one is buffered, so the image may be as large as this
+/// broker's memory allows.
+pub(super) async fn load_snapshot(
+    controllers: &ControllerClient,
+    cluster_id: ClusterId,
+    address: &str,
+    pointer: &SnapshotPointer,
+) -> Result<LoadedSnapshot, CallError> {
+    let request = Request::get(&pointer.path).header(ACCEPT, SNAPSHOT_STREAM);
+    let call = controllers.send_to(address, with_cluster_id(request, Some(cluster_id)));
+    let mut response = with_idle_timeout(call, address).await??;
+    let kind = response.headers().get(CONTENT_TYPE);
+    if kind.is_none_or(|kind| kind.as_bytes() != SNAPSHOT_STREAM.as_bytes()) {
+        return Err(unreadable(address, "it is not a metadata snapshot"));
+    }
+    let mut partial = PartialSnapshot {
+        reader: SnapshotReader::new(SNAPSHOT_FRAME_BYTES_MAX),
+        loading: None,
+    };
+    while let Some(bytes) = with_idle_timeout(response.chunk(), address).await?? {
+        partial.reader.fill(&bytes);
+        partial = partial.replay_frames(address).await?;
+    }
+    partial.finish(address)
+}
+
+/// The part of a snapshot that has been received so far.
+struct PartialSnapshot {
+    reader: SnapshotReader,
+    loading: Option<(ClusterId, SnapshotReplay)>,
+}
+
+impl PartialSnapshot {
+    async fn replay_frames(mut self, address: &str) -> Result<Self, CallError> {
+        while let Some(piece) = self
+            .reader
+            .next_frame()
+            .map_err(|error| unreadable(address, error))?
+        {
+            match (piece, self.loading.take()) {
+                (SnapshotFrame::Header(head), _) => {
+                    let replay = SnapshotReplay::begin(head.position);
+                    self.loading = Some((head.cluster_id, replay));
+                }
+                (SnapshotFrame::Records(records), Some((cluster_id, mut replay))) => {
+                    // Replaying a frame takes milliseconds, so keep it off the async worker
+                    // threads.
+                    let replaying = tokio::task::spawn_blocking(move || {
+                        replay.replay(&records).map(|()| replay)
+                    });
+                    let replayed = replaying.await;
+                    let replayed = replayed.map_err(|error| unreadable(address, error))?;
+                    let replay =
+                        replayed.map_err(|error| unreadable(address, format!("{error:?}")))?;
+                    self.loading = Some((cluster_id, replay));
+                }
+                (SnapshotFrame::Records(_), None) => {
+                    return Err(unreadable(address, "records precede the header"));
+                }
+            }
+        }
+        Ok(self)
+    }
+
+    fn finish(self, address: &str) -> Result<LoadedSnapshot, CallError> {
+        let result = self.reader.finish();
+        result.map_err(|error| unreadable(address, error))?;
+        let (cluster_id, replay) = self
+            .loading
+            .ok_or_else(|| unreadable(address, "the stream ended without a snapshot"))?;
+        let image = replay.finish();
+        Ok(LoadedSnapshot { cluster_id, image })
+    }
+}
+
+async fn with_idle_timeout<T>(
+    future: impl Future<Output = T>,
+    address: &str,
+) -> Result<T, CallError> {
+    let result = tokio::time::timeout(IDLE_TIMEOUT, future).await;
+    result.map_err(|_| CallError::TimedOut {
+        address: address.to_owned(),
+    })
+}
+
+fn unreadable(address: &str, cause: impl ToString) -> CallError {
+    CallError::Unreadable {
+        address: address.to_owned(),
+        cause: cause.to_string(),
     }
 }
 

@@ -7,15 +7,14 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use trimaran_api::client::CallError;
 use trimaran_api::controller::SnapshotPointer;
+use trimaran_api::rpc::CallError;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
-use super::replay::{Fork, ReplayOutcome, next_index, replay_page};
-use super::verified_controller::VerifiedController;
-use super::{Checkpoint, FeedStatus, FollowerError, RemovedTopics, feed, snapshot};
-use crate::cluster::controller_link::ControllerLink;
+use super::replay::{Fork, ReplayOutcome, VerifiedController, next_index, replay_page};
+use super::{Checkpoint, RemovedTopics, feed};
+use crate::cluster::ControllerClient;
 
 /// Delays between attempts once every controller has failed.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 250);
@@ -32,8 +31,8 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 /// The inputs of a metadata follower.
 #[derive(Debug)]
 pub struct FollowerStart {
-    /// The link to the controllers.
-    pub link: Arc<ControllerLink>,
+    /// A client that follows the active controller.
+    pub controllers: Arc<ControllerClient>,
     /// The cluster of the log directory. `None` for an empty directory, which joins the cluster of
     /// the first controller that responds.
     pub cluster_id: Option<ClusterId>,
@@ -147,8 +146,8 @@ impl MetadataFollower {
         };
         let from = self
             .verified
-            .first_index(&image, &self.start.link.address());
-        let result = feed::fetch_page(&self.start.link, self.cluster_id(), from, poll).await;
+            .first_index(&image, &self.start.controllers.address());
+        let result = feed::fetch_page(&self.start.controllers, self.cluster_id(), from, poll).await;
         let feed::FetchedPage {
             address,
             page,
@@ -173,7 +172,7 @@ impl MetadataFollower {
                 // empty page, which means that the long poll expired, so that this loop does not
                 // spin while no controller has a quorum.
                 if !has_quorum && page.entries.is_empty() && page.snapshot.is_none() {
-                    self.start.link.mark_failed(&address);
+                    self.start.controllers.mark_failed(&address);
                 }
             }
             Ok(ReplayOutcome::Advanced(image)) => {
@@ -192,7 +191,7 @@ impl MetadataFollower {
             Ok(ReplayOutcome::Forked(fork)) => self.on_fork(&address, fork).await,
             Err(error) => {
                 let cause = error.to_string();
-                self.start.link.mark_failed(&address);
+                self.start.controllers.mark_failed(&address);
                 return self
                     .on_failure(&CallError::Unreadable { address, cause })
                     .await;
@@ -232,7 +231,7 @@ impl MetadataFollower {
                 self.next_checkpoint_at = Instant::now() + CHECKPOINT_INTERVAL;
             }
         }
-        if self.failures >= self.start.link.bootstrap().len() {
+        if self.failures >= self.start.controllers.addresses().len() {
             tracing::info!("the controllers are reachable again");
         }
         self.failures = 0;
@@ -242,7 +241,7 @@ impl MetadataFollower {
         let position = next_index(&self.image.borrow());
         let is_caught_up = self.catch_up_to.is_some_and(|end| position >= end);
         if is_caught_up {
-            self.start.link.mark_joined();
+            self.start.controllers.mark_joined();
         }
         self.status.send_if_modified(|status| {
             let old = status.clone();
@@ -264,10 +263,10 @@ impl MetadataFollower {
         tracing::debug!(%error, "failed to fetch the metadata log");
         self.verified.clear();
         self.failures = self.failures.saturating_add(1);
-        let controllers = self.start.link.bootstrap().len();
+        let controllers = self.start.controllers.addresses().len();
         if self.failures == controllers {
             let problem = format!("no controller is reachable: {error}");
-            let addresses = self.start.link.bootstrap().join(", ");
+            let addresses = self.start.controllers.addresses().join(", ");
             tracing::warn!(controllers = addresses, %error, "waiting for a controller to respond");
             self.status
                 .send_modify(|status| status.problem = Some(problem));
@@ -296,7 +295,7 @@ impl MetadataFollower {
             self.status
                 .send_modify(|status| status.problem = Some(problem));
         }
-        self.start.link.mark_failed(address);
+        self.start.controllers.mark_failed(address);
         tokio::time::sleep(LAGGING_RETRY_DELAY).await;
     }
 
@@ -306,7 +305,7 @@ impl MetadataFollower {
     async fn detect_shorter_fork(&self, address: &str, applied_end: u64) -> Option<Fork> {
         let (last_index, local_term) = (applied_end.checked_sub(1)?, self.current().position.term);
         let fetch = feed::fetch_page(
-            &self.start.link,
+            &self.start.controllers,
             self.cluster_id(),
             last_index,
             feed::PollMode::Immediate,
@@ -362,7 +361,7 @@ impl MetadataFollower {
             status.problem = Some(problem);
             *status != old
         });
-        self.start.link.mark_failed(address);
+        self.start.controllers.mark_failed(address);
         tokio::time::sleep(FORK_PAUSE).await;
     }
 
@@ -380,11 +379,11 @@ impl MetadataFollower {
             index = pointer.index,
             "loading a metadata snapshot"
         );
-        let link = &self.start.link;
-        let loaded = match snapshot::load(link, cluster_id, address, pointer).await {
+        let controllers = &self.start.controllers;
+        let loaded = match feed::load_snapshot(controllers, cluster_id, address, pointer).await {
             Ok(loaded) => loaded,
             Err(error) => {
-                link.mark_failed(address);
+                controllers.mark_failed(address);
                 return self.on_failure(&error).await;
             }
         };
@@ -446,4 +445,54 @@ async fn load_checkpoint(checkpoint: &Checkpoint, cluster_id: ClusterId) -> Meta
             MetadataImage::default()
         }
     }
+}
+
+/// The status of the metadata follower.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FeedStatus {
+    /// The cluster whose log is followed, or `None` before the first response.
+    pub cluster_id: Option<ClusterId>,
+    /// The first index that the most recently responding controller had not applied.
+    pub applied_end: u64,
+    /// Whether the follower has replayed everything that was committed at its first response since
+    /// start-up.
+    pub is_caught_up: bool,
+    /// Set if the quorum has adopted a different history than the one that this process has served
+    /// from. It is never cleared: the local replicas derive from the old history, and only a
+    /// restart can set aside the logs that the new one does not list.
+    pub diverged_history: Option<String>,
+    /// Why the feed is currently failing, if it is.
+    pub problem: Option<String>,
+}
+
+impl FeedStatus {
+    /// Returns why the broker is not following the metadata log, or `None` if it is.
+    pub fn current_problem(&self) -> Option<&str> {
+        self.diverged_history.as_deref().or(self.problem.as_deref())
+    }
+}
+
+/// A fatal error of the metadata follower. All other failures are retried.
+#[derive(Debug, thiserror::Error)]
+pub enum FollowerError {
+    /// The controllers belong to another cluster than this broker's data.
+    #[error(
+        "the controllers at {address} belong to cluster {controller_cluster_id}, but this \
+         broker's log directory belongs to cluster {local_cluster_id}; correct \
+         controller.quorum.bootstrap.servers or log.dirs"
+    )]
+    ForeignCluster {
+        /// The controller's address.
+        address: String,
+        /// The cluster id stored in the log directory.
+        local_cluster_id: ClusterId,
+        /// The cluster id reported by the controller.
+        controller_cluster_id: ClusterId,
+    },
+    /// A controller rejected the request because of its cluster id.
+    #[error("{message}")]
+    Rejected {
+        /// The controller's error message.
+        message: String,
+    },
 }

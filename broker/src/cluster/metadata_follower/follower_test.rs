@@ -17,13 +17,14 @@ use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::{
     FeedEntry, MetadataLogPage, MetadataLogQuery, SNAPSHOT_STREAM, SnapshotFrames, SnapshotPointer,
 };
+use trimaran_api::rpc::Connector;
 use trimaran_api::{ApiError, paths};
 use trimaran_metadata::record::Topic;
 use trimaran_metadata::{MetadataImage, MetadataRecord, Snapshot};
 use trimaran_types::{ClusterId, KafkaError, TopicId, TopicName};
 
 use super::{Checkpoint, FollowerError, FollowerStart, MetadataFollower};
-use crate::cluster::controller_link::ControllerLink;
+use crate::cluster::ControllerClient;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -142,9 +143,9 @@ async fn follower(
     stop: &CancellationToken,
 ) -> MetadataFollower {
     let address = controller(Arc::clone(script)).await;
-    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let connector = Connector::new(Duration::from_secs(10));
     MetadataFollower::open(FollowerStart {
-        link: Arc::new(ControllerLink::new(http, vec![address])),
+        controllers: Arc::new(ControllerClient::new(connector, vec![address]).following_active()),
         cluster_id,
         checkpoint: Checkpoint::in_log_dir(directory),
         stop: stop.clone(),

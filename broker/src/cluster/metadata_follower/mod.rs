@@ -16,20 +16,14 @@
 //! metadata from the start, and a serving broker reports that it must be restarted.
 
 mod checkpoint;
-mod error;
 mod feed;
 mod follower;
 mod removed_topics;
 mod replay;
-mod snapshot;
-mod status;
-mod verified_controller;
 
 pub use checkpoint::{Checkpoint, CheckpointError};
-pub use error::FollowerError;
-pub use follower::{FollowerStart, MetadataFollower};
+pub use follower::{FeedStatus, FollowerError, FollowerStart, MetadataFollower};
 pub use removed_topics::RemovedTopics;
-pub use status::FeedStatus;
 
 #[cfg(test)]
 mod follower_test;

@@ -1,4 +1,5 @@
-//! Replays one page of the metadata feed, without any I/O.
+//! Checks that a page of the metadata feed continues this broker's history, and replays it, without
+//! any I/O.
 
 use std::cmp::Ordering;
 
@@ -167,11 +168,56 @@ fn replay_entry(image: &MetadataImage, entry: &FeedEntry) -> Result<MetadataImag
     }
 }
 
+/// The controller that is known to share this broker's metadata history.
+///
+/// A controller's new entries are trusted only after its entry at this broker's last index has been
+/// compared with the replayed one. That costs one refetched entry after each switch of controller,
+/// and after each failure, because a new process may have taken over the address.
+#[derive(Debug, Default)]
+pub(super) struct VerifiedController {
+    address: Option<String>,
+}
+
+impl VerifiedController {
+    /// Returns the first index to request from the controller at `address`, given the current
+    /// `image`.
+    pub(super) fn first_index(&self, image: &MetadataImage, address: &str) -> u64 {
+        if self.is_verified(address) || image.position.index == 0 {
+            next_index(image)
+        } else {
+            image.position.index
+        }
+    }
+
+    /// Returns whether a page from `address` that starts at `from` may be replayed. It must include
+    /// the last entry of `image`, unless the controller is already verified.
+    pub(super) fn may_replay(&self, image: &MetadataImage, address: &str, from: u64) -> bool {
+        self.is_verified(address) || from <= image.position.index || image.position.index == 0
+    }
+
+    /// Records that the log of the controller at `address` continues the replayed history.
+    pub(super) fn mark_verified(&mut self, address: &str) {
+        if !self.is_verified(address) {
+            self.address = Some(address.to_owned());
+        }
+    }
+
+    /// Clears the verification, so that the next controller is checked again.
+    pub(super) fn clear(&mut self) {
+        self.address = None;
+    }
+
+    fn is_verified(&self, address: &str) -> bool {
+        self.address.as_deref() == Some(address)
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::*;
     use trimaran_metadata::record::Topic;
     use trimaran_types::{ClusterId, MetadataOffset, Timestamp, TopicId, TopicName};
+
+    use super::*;
 
     fn topic_entry(index: u64, base_offset: u64, decided_in_term: u64, name: &str) -> FeedEntry {
         let topic = Topic {
@@ -303,5 +349,25 @@ mod tests {
             replay_page(&image, &page(Vec::new(), 3)).unwrap(),
             ReplayOutcome::Idle
         );
+    }
+
+    #[test]
+    fn each_controller_is_verified_against_the_last_replayed_entry() {
+        let image = MetadataImage::default().advance(7, 2);
+        let mut verified = VerifiedController::default();
+        assert_eq!(verified.first_index(&MetadataImage::default(), "a:1"), 1);
+        assert_eq!(verified.first_index(&image, "a:1"), 7);
+        assert!(verified.may_replay(&image, "a:1", 7));
+        assert!(!verified.may_replay(&image, "a:1", 8));
+        verified.mark_verified("a:1");
+        assert_eq!(verified.first_index(&image, "a:1"), 8);
+        assert!(verified.may_replay(&image, "a:1", 8));
+        assert_eq!(verified.first_index(&image, "b:2"), 7);
+        assert!(
+            !verified.may_replay(&image, "b:2", 8),
+            "a different controller responded"
+        );
+        verified.clear();
+        assert_eq!(verified.first_index(&image, "a:1"), 7);
     }
 }

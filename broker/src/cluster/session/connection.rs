@@ -8,13 +8,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
 use tokio::sync::watch;
+use trimaran_api::rpc::Request;
 use trimaran_api::{headers, paths};
 use trimaran_types::{Backoff, BrokerEpoch, BrokerId, ClusterId};
 
 use super::SessionState;
-use crate::cluster::controller_link::ControllerLink;
+use crate::cluster::ControllerClient;
 
 /// Delays after a connection broke or was rejected. Meanwhile a heartbeat finds the active controller.
 const REOPEN_BACKOFF: Backoff = Backoff::from_millis(50, 200);
@@ -26,7 +26,7 @@ const CONTROLLER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Keeps the connection open under the current broker epoch. Never returns.
 pub(super) async fn maintain(
-    link: Arc<ControllerLink>,
+    controllers: Arc<ControllerClient>,
     broker_id: BrokerId,
     cluster_id: ClusterId,
     mut state: watch::Receiver<SessionState>,
@@ -35,7 +35,7 @@ pub(super) async fn maintain(
     loop {
         let epoch = state.borrow_and_update().broker_epoch;
         let connection = async {
-            run_connection(&link, broker_id, cluster_id, epoch, &mut backoff).await;
+            run_connection(&controllers, broker_id, cluster_id, epoch, &mut backoff).await;
             tokio::time::sleep(backoff.next_delay()).await;
         };
         let epoch_changed = async {
@@ -51,19 +51,17 @@ pub(super) async fn maintain(
 
 /// Opens one connection and returns when it ends.
 async fn run_connection(
-    link: &ControllerLink,
+    controllers: &ControllerClient,
     broker_id: BrokerId,
     cluster_id: ClusterId,
     epoch: BrokerEpoch,
     backoff: &mut Backoff,
 ) {
     let path = paths::fill(paths::BROKER_SESSION, &[&broker_id]);
-    let opening = link.send_request(|http, base| {
-        http.get(format!("{base}{path}"))
-            .query(&[("broker_epoch", epoch.0)])
-            .header(headers::CLUSTER_ID, cluster_id.to_string())
-    });
-    let (address, response) = match tokio::time::timeout(OPEN_TIMEOUT, opening).await {
+    let request = Request::get(path)
+        .query(&[("broker_epoch", epoch.0)])
+        .header(headers::CLUSTER_ID, cluster_id.to_string());
+    let mut response = match tokio::time::timeout(OPEN_TIMEOUT, controllers.send(request)).await {
         Ok(Ok(opened)) => opened,
         Ok(Err(error)) => {
             tracing::debug!(%error, "no session connection");
@@ -71,19 +69,19 @@ async fn run_connection(
         }
         Err(_) => return,
     };
+    let address = response.address().to_owned();
     tracing::debug!(address, "session connection open");
     backoff.reset();
-    let mut body = response.bytes_stream();
     let mut controller_check = tokio::time::interval(CONTROLLER_CHECK_INTERVAL);
     loop {
         tokio::select! {
             // The content is irrelevant, and only shows that the controller is alive.
-            chunk = body.next() => if !matches!(chunk, Some(Ok(_))) {
+            chunk = response.chunk() => if !matches!(chunk, Ok(Some(_))) {
                 tracing::debug!(address, "session connection ended");
-                link.mark_failed(&address);
+                controllers.mark_failed(&address);
                 return;
             },
-            _ = controller_check.tick() => if link.address() != address {
+            _ = controller_check.tick() => if controllers.address() != address {
                 tracing::debug!(address, "another controller is active");
                 return;
             },

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use trimaran_api::client::CallError;
-use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse};
+use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse, RegisterBrokerResponse};
+use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
-use trimaran_metadata::MetadataImage;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_types::{Backoff, ClusterId, DirectoryId, KafkaError};
 
-use super::own_thread::{LastProgress, PROGRESS_SIGNALS_PER_SESSION};
+use super::registration::register_once;
 use super::{
     BrokerIdentity, DamageReport, Lease, SessionError, SessionIntent, SessionState, connection,
     register,
 };
-use crate::cluster::controller_link::ControllerLink;
+use crate::cluster::ControllerClient;
 use crate::cluster::metadata_follower::FeedStatus;
 
 /// The intervals and timeouts of registration, heartbeats and shutdown.
@@ -41,11 +41,19 @@ const WAITING_INTERVAL: Duration = Duration::from_millis(25);
 /// Delays after failed heartbeats, before the next controller is tried. The maximum is far below a session timeout.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 100);
 
+/// Timeout of registering the Kafka address. It is short because the request delays heartbeats.
+const KAFKA_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often per session timeout the main runtime signals progress.
+const PROGRESS_SIGNALS_PER_SESSION: u32 = 10;
+
+/// When the main runtime last signalled progress.
+type LastProgress = watch::Receiver<Instant>;
+
 /// The inputs of a session, after the broker has registered.
 #[derive(Debug)]
 pub struct SessionStart {
-    /// The link to the controllers.
-    pub link: Arc<ControllerLink>,
+    /// A client that follows the active controller.
+    pub controllers: Arc<ControllerClient>,
     /// The identity that was registered.
     pub identity: BrokerIdentity,
     /// The cluster in which the broker is registered.
@@ -71,13 +79,13 @@ pub struct SessionStart {
 /// A registered broker's session with the controllers.
 #[derive(Debug)]
 pub struct Session {
-    pub(super) start: SessionStart,
+    start: SessionStart,
     intent: watch::Sender<SessionIntent>,
-    pub(super) state: watch::Sender<SessionState>,
+    state: watch::Sender<SessionState>,
     lease: watch::Sender<Option<Lease>>,
     /// When the broker's main runtime last made progress. `None` if the session runs on that
     /// runtime.
-    pub(super) progress: Option<LastProgress>,
+    progress: Option<LastProgress>,
     backoff: Backoff,
 }
 
@@ -85,7 +93,7 @@ impl Session {
     /// Creates the session of a registered broker. [`Session::run`] keeps it alive.
     pub fn new(start: SessionStart) -> Self {
         let state = watch::Sender::new(start.state);
-        start.link.mark_joined();
+        start.controllers.mark_joined();
         Self {
             start,
             intent: watch::Sender::new(SessionIntent::STARTING),
@@ -119,7 +127,7 @@ impl Session {
     pub async fn run(mut self) -> Result<(), SessionError> {
         let stop = self.start.stop.clone();
         let connection = connection::maintain(
-            Arc::clone(&self.start.link),
+            Arc::clone(&self.start.controllers),
             self.start.identity.broker_id,
             self.start.cluster_id,
             self.state.subscribe(),
@@ -128,6 +136,50 @@ impl Session {
             () = stop.cancelled() => Ok(()),
             () = connection => Ok(()),
             result = self.heartbeat_loop() => result,
+        }
+    }
+
+    /// Runs [`Session::run`] on a dedicated thread. The returned future must be polled on the
+    /// broker's main runtime. The session's connector must not be shared, because its connections
+    /// run on the dedicated thread.
+    ///
+    /// When the kernel has gigabytes to write back, a plain file write can take seconds. It blocks
+    /// its thread and every task on it, which on a small machine is the whole broker. Heartbeats must
+    /// continue, or the controllers would fence a broker merely for a slow disk.
+    ///
+    /// A broker that is stalled permanently must lose its leaderships, however. The main runtime
+    /// therefore signals its progress, and heartbeats stop when there has been none for a session
+    /// timeout.
+    ///
+    /// # Errors
+    /// Fails like [`Session::run`], and also if the thread cannot be started.
+    pub async fn run_on_own_thread(mut self) -> Result<(), SessionError> {
+        let last_progress = watch::Sender::new(Instant::now());
+        self.progress = Some(last_progress.subscribe());
+        let interval = self.start.config.session_timeout / PROGRESS_SIGNALS_PER_SESSION;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(SessionError::Thread)?;
+        let (result_sender, result) = oneshot::channel();
+        std::thread::Builder::new()
+            .name("session".to_owned())
+            .spawn(move || {
+                // Sending fails only if the process is exiting.
+                drop(result_sender.send(runtime.block_on(self.run())));
+            })
+            .map_err(SessionError::Thread)?;
+        let progress = async {
+            loop {
+                tokio::time::sleep(interval).await;
+                last_progress.send_replace(Instant::now());
+            }
+        };
+        tokio::select! {
+            // A panic has already been reported. Returning before a stop request shuts the broker
+            // down.
+            result = result => result.unwrap_or(Ok(())),
+            () = progress => Ok(()),
         }
     }
 
@@ -221,13 +273,11 @@ impl Session {
         // KAFKA-14392: waiting for a response longer than the session timeout gets the broker
         // fenced.
         let timeout = self.start.config.session_timeout / 2;
-        let call = self.start.link.call(|http, base| {
-            http.post(format!("{base}{}", paths::BROKER_HEARTBEAT))
-                .header(headers::CLUSTER_ID, cluster_id)
-                .json(&request)
-                .timeout(timeout)
-        });
-        call.await
+        let call = Request::post(paths::BROKER_HEARTBEAT)
+            .header(headers::CLUSTER_ID, cluster_id)
+            .json(&request)
+            .timeout(timeout);
+        self.start.controllers.call(call).await
     }
 
     /// Returns the lease that `response` grants, if the broker may use it after reporting
@@ -321,11 +371,43 @@ impl Session {
         }
     }
 
+    /// Registers again under the current epoch if the metadata version supports a Kafka address and
+    /// the registration lacks the current one. A failure is retried after the next heartbeat.
+    async fn register_kafka_address(&self) {
+        if !self.needs_kafka_address() {
+            return;
+        }
+        let start = &self.start;
+        let request = start.identity.request(Some(start.cluster_id));
+        let result = register_once(&start.controllers, &request, KAFKA_ADDRESS_TIMEOUT).await;
+        match result {
+            Ok(RegisterBrokerResponse { .. }) => {
+                tracing::info!("registered the Kafka listener address");
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot register the Kafka listener address; retrying after the next \
+                     heartbeat");
+            }
+        }
+    }
+
+    fn needs_kafka_address(&self) -> bool {
+        let epoch = self.state.borrow().broker_epoch;
+        let identity = &self.start.identity;
+        let image = self.start.image.borrow();
+        let registration = image.brokers.get(identity.broker_id);
+        image.metadata_version() >= MetadataVersion::V2
+            && registration.is_some_and(|registration| {
+                registration.broker_epoch == epoch
+                    && registration.kafka_address.as_ref() != Some(&identity.kafka_address)
+            })
+    }
+
     async fn register_again(&mut self) -> Result<(), SessionError> {
         // The clean shutdown of the previous process does not apply to this registration.
         self.start.identity.previous_broker_epoch = None;
         let registered = register(
-            &self.start.link,
+            &self.start.controllers,
             &self.start.identity,
             Some(self.start.cluster_id),
             self.start.config.registration_timeout,

@@ -8,21 +8,13 @@
 //! The session runs on its own thread, so that slow disk I/O cannot delay it.
 
 mod connection;
-mod error;
 mod heartbeats;
-mod identity;
-mod intent;
-mod kafka_address;
-mod own_thread;
 mod registration;
 mod state;
 
-pub use error::SessionError;
 pub use heartbeats::{Session, SessionConfig, SessionStart};
-pub use identity::BrokerIdentity;
-pub use intent::SessionIntent;
-pub use registration::register;
-pub use state::SessionState;
+pub use registration::{BrokerIdentity, register};
+pub use state::{SessionError, SessionIntent, SessionState};
 pub use trimaran_data_plane::lease::Lease;
 pub use trimaran_data_plane::replicas::DamageReport;
 

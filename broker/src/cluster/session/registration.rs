@@ -3,13 +3,53 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use trimaran_api::client::CallError;
 use trimaran_api::controller::{RegisterBrokerRequest, RegisterBrokerResponse};
+use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{ErrorBody, headers, paths};
-use trimaran_types::{ClusterId, KafkaError};
+use trimaran_metadata::MetadataVersion;
+use trimaran_types::{BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, KafkaError};
 
-use super::{BrokerIdentity, SessionError};
-use crate::cluster::controller_link::ControllerLink;
+use super::SessionError;
+use crate::cluster::ControllerClient;
+
+/// The identity of this broker process.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BrokerIdentity {
+    /// `node.id`.
+    pub broker_id: BrokerId,
+    /// Generated at process start.
+    pub incarnation_id: IncarnationId,
+    /// The advertised client address, as `host:port`.
+    pub client_address: String,
+    /// The advertised inter-node address, as `host:port`.
+    pub inter_node_address: String,
+    /// The advertised Kafka protocol address, as `host:port`.
+    pub kafka_address: String,
+    /// The broker's rack.
+    pub rack: Option<String>,
+    /// The log directories that are online.
+    pub directories: Vec<DirectoryId>,
+    /// The broker epoch of the previous process, if it shut down cleanly.
+    pub previous_broker_epoch: Option<BrokerEpoch>,
+}
+
+impl BrokerIdentity {
+    /// Builds the registration request.
+    pub fn request(&self, cluster_id: Option<ClusterId>) -> RegisterBrokerRequest {
+        RegisterBrokerRequest {
+            cluster_id,
+            broker_id: self.broker_id,
+            incarnation_id: self.incarnation_id,
+            client_address: self.client_address.clone(),
+            inter_node_address: self.inter_node_address.clone(),
+            kafka_address: Some(self.kafka_address.clone()),
+            rack: self.rack.clone(),
+            directories: self.directories.clone(),
+            previous_broker_epoch: self.previous_broker_epoch,
+            metadata_version_max: MetadataVersion::LATEST,
+        }
+    }
+}
 
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(250);
@@ -24,7 +64,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// Fails if the controllers permanently reject the broker.
 pub async fn register(
-    link: &ControllerLink,
+    controllers: &ControllerClient,
     identity: &BrokerIdentity,
     cluster_id: Option<ClusterId>,
     timeout: Duration,
@@ -33,7 +73,7 @@ pub async fn register(
     let started = Instant::now();
     let mut attempt = RetryState::default();
     loop {
-        match register_once(link, &request, CALL_TIMEOUT).await {
+        match register_once(controllers, &request, CALL_TIMEOUT).await {
             Ok(response) => return check_cluster_id(response, cluster_id),
             Err(error) => {
                 check_retriable(&error, started.elapsed(), timeout)?;
@@ -46,21 +86,15 @@ pub async fn register(
 
 /// Sends one registration request.
 pub(super) async fn register_once(
-    link: &ControllerLink,
+    controllers: &ControllerClient,
     request: &RegisterBrokerRequest,
     timeout: Duration,
 ) -> Result<RegisterBrokerResponse, CallError> {
-    let call = link.call(|http, base| {
-        let call = http
-            .post(format!("{base}{}", paths::BROKERS))
-            .json(request)
-            .timeout(timeout);
-        match request.cluster_id {
-            Some(id) => call.header(headers::CLUSTER_ID, id.to_string()),
-            None => call,
-        }
-    });
-    call.await
+    let mut call = Request::post(paths::BROKERS).json(request).timeout(timeout);
+    if let Some(id) = request.cluster_id {
+        call = call.header(headers::CLUSTER_ID, id.to_string());
+    }
+    controllers.call(call).await
 }
 
 fn check_cluster_id(
@@ -133,8 +167,9 @@ impl RetryState {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use trimaran_api::ApiError;
+
+    use super::*;
 
     fn rejection_with(error: KafkaError) -> CallError {
         CallError::Refused(ApiError::kafka(error, "no"))

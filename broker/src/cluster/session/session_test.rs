@@ -18,6 +18,7 @@ use trimaran_api::controller::{
     DamageCause, DamagedReplica, HeartbeatRequest, HeartbeatResponse, RegisterBrokerRequest,
     RegisterBrokerResponse, SessionLease,
 };
+use trimaran_api::rpc::Connector;
 use trimaran_api::{ApiError, paths};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{
@@ -28,7 +29,7 @@ use trimaran_types::{
 use super::{
     BrokerIdentity, DamageReport, Lease, Session, SessionIntent, SessionStart, SessionState,
 };
-use crate::cluster::controller_link::ControllerLink;
+use crate::cluster::ControllerClient;
 use crate::cluster::metadata_follower::FeedStatus;
 use crate::cluster::session::SessionConfig;
 
@@ -150,13 +151,13 @@ fn start_session_with(
     session_timeout: Duration,
     run: impl FnOnce(Session) -> SessionTask,
 ) -> TestSession {
-    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let connector = Connector::new(Duration::from_secs(10));
     let (image_sender, image) = watch::channel(Arc::new(MetadataImage::default().advance(3, 1)));
     let (offline_sender, offline_directories) = watch::channel(Vec::new());
     let (damage_sender, damage) = watch::channel(Arc::default());
     let (feed_sender, feed) = watch::channel(FeedStatus::default());
     let session = Session::new(SessionStart {
-        link: Arc::new(ControllerLink::new(http, vec![address])),
+        controllers: Arc::new(ControllerClient::new(connector, vec![address]).following_active()),
         identity: BrokerIdentity {
             broker_id: BrokerId(1),
             incarnation_id: IncarnationId::from_uuid(uuid(2)),

@@ -9,7 +9,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use trimaran_api::ApiError;
-use trimaran_api::client::Controllers;
 use trimaran_data_plane::partition::Clock;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{
@@ -22,6 +21,7 @@ use super::loading::LoadingGauge;
 use super::owner::Owner;
 use super::partition_log::PartitionLog;
 use super::state::CoordinatedState;
+use crate::cluster::ControllerClient;
 use crate::peer::routing::{LocalPartitions, Location, locate};
 
 /// How long a lookup waits for the partition to get a leader before it fails.
@@ -50,7 +50,7 @@ pub struct Coordinators<S: CoordinatedState> {
     broker_id: BrokerId,
     images: watch::Receiver<Arc<MetadataImage>>,
     local: Arc<dyn LocalPartitions>,
-    controllers: Arc<Controllers>,
+    controllers: Arc<ControllerClient>,
     shared: S::Shared,
     clock: Clock,
     loading: LoadingGauge,
@@ -89,7 +89,7 @@ impl<S: CoordinatedState> Coordinators<S> {
         broker_id: BrokerId,
         images: watch::Receiver<Arc<MetadataImage>>,
         local: Arc<dyn LocalPartitions>,
-        controllers: Arc<Controllers>,
+        controllers: Arc<ControllerClient>,
         shared: impl Into<S::Shared>,
     ) -> Self {
         Self {
@@ -198,6 +198,11 @@ impl<S: CoordinatedState> Coordinators<S> {
             .collect()
     }
 
+    /// Returns a receiver for waiting on newer metadata images.
+    pub(in crate::coordinators) fn images(&self) -> watch::Receiver<Arc<MetadataImage>> {
+        self.images.clone()
+    }
+
     /// Finds the coordinator of `key`, and creates the internal topic on first use.
     ///
     /// # Errors
@@ -217,7 +222,7 @@ impl<S: CoordinatedState> Coordinators<S> {
             };
             let newer = tokio::time::timeout_at(deadline, images.changed()).await;
             if !matches!(newer, Ok(Ok(()))) {
-                let message = format!("no coordinator is available: {}", error.body.message);
+                let message = format!("no coordinator is available: {error}");
                 return Err(ApiError::kafka(
                     KafkaError::CoordinatorNotAvailable,
                     message,
@@ -226,12 +231,13 @@ impl<S: CoordinatedState> Coordinators<S> {
         }
     }
 
+    /// Returns the coordinator of `partition`, or the reason why it has none.
     fn locate_coordinator(
         &self,
         image: &MetadataImage,
         partition: TopicIdPartition,
-    ) -> Result<CoordinatorLocation<S>, ApiError> {
-        match locate(image, partition, self.broker_id)? {
+    ) -> Result<CoordinatorLocation<S>, String> {
+        match locate(image, partition, self.broker_id).map_err(|error| error.to_string())? {
             Location::Remote { broker_id, address } => {
                 Ok(CoordinatorLocation::Remote { broker_id, address })
             }
@@ -243,11 +249,10 @@ impl<S: CoordinatedState> Coordinators<S> {
                     .map(|coordinator| CoordinatorLocation::Local(coordinator.handle.clone()));
                 coordinator.ok_or_else(|| {
                     let topic = self.topic().name;
-                    let message = format!(
+                    format!(
                         "{topic}-{} has another leader now; try again",
                         partition.partition
-                    );
-                    ApiError::kafka(KafkaError::NotCoordinator, message)
+                    )
                 })
             }
         }

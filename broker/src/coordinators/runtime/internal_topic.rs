@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use trimaran_api::client::{CallError, Controllers};
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, CreateTopicResponse};
+use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{ApiError, paths};
 use trimaran_data_plane::partition;
 use trimaran_metadata::{MetadataImage, MetadataVersion, TopicImage};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
+
+use crate::cluster::ControllerClient;
 
 /// The settings with which an internal topic is created.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,7 +95,7 @@ pub(super) fn check_metadata_version(
 /// Returns a retriable error if the controllers reject the request or are unreachable.
 pub(super) async fn ensure_exists(
     config: &InternalTopicConfig,
-    controllers: &Controllers,
+    controllers: &ControllerClient,
     images: &watch::Receiver<Arc<MetadataImage>>,
 ) -> Result<(), ApiError> {
     let (topic, timeout) = (config.name, config.creation_timeout);
@@ -113,10 +115,8 @@ pub(super) async fn ensure_exists(
         ],
         validate_only: false,
     };
-    let created = controllers.call::<CreateTopicResponse>(timeout, |http, base| {
-        let url = format!("{base}{}", paths::TOPICS);
-        http.post(url).timeout(timeout).json(&request)
-    });
+    let request = Request::post(paths::TOPICS).json(&request);
+    let created = controllers.query::<CreateTopicResponse>(request, timeout);
     match created.await {
         Ok(_) => tracing::info!(topic, "created an internal topic"),
         Err(CallError::Refused(rejection))

@@ -9,14 +9,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use trimaran_api::client::Controllers;
 use trimaran_api::controller::{ReassignRequest, ReassignResponse, Reassignment};
 use trimaran_api::paths;
 use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_api::rpc::Request;
 use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataVersion, TopicImage};
 use trimaran_types::BrokerId;
 
 use super::internal_topic::{InternalTopicConfig, find_topic};
+use crate::cluster::ControllerClient;
 
 /// The replication factor if none is configured. The controllers use the same default for new topics.
 const REPLICATION_FACTOR_DEFAULT: usize = 3;
@@ -34,7 +35,7 @@ pub struct ReplicaGrowth {
     broker_id: BrokerId,
     config: InternalTopicConfig,
     images: watch::Receiver<Arc<MetadataImage>>,
-    controllers: Arc<Controllers>,
+    controllers: Arc<ControllerClient>,
     /// Why the last request failed; `None` after a success.
     last_error: Mutex<Option<String>>,
 }
@@ -45,7 +46,7 @@ impl ReplicaGrowth {
         broker_id: BrokerId,
         config: InternalTopicConfig,
         images: watch::Receiver<Arc<MetadataImage>>,
-        controllers: Arc<Controllers>,
+        controllers: Arc<ControllerClient>,
     ) -> Self {
         Self {
             broker_id,
@@ -99,10 +100,8 @@ impl ReplicaGrowth {
             validate_only: false,
         };
         // A repeated request is harmless: each reassignment names the replicas that it starts from.
-        let response = self.controllers.call(REQUEST_TIMEOUT, |http, base| {
-            let url = format!("{base}{}", paths::REASSIGNMENTS);
-            http.post(url).timeout(REQUEST_TIMEOUT).json(&request)
-        });
+        let request = Request::post(paths::REASSIGNMENTS).json(&request);
+        let response = self.controllers.query(request, REQUEST_TIMEOUT);
         let _: ReassignResponse = response.await.map_err(|error| error.to_string())?;
         let topic = self.config.name;
         tracing::info!(topic, partitions, "adding replicas to an internal topic");

@@ -22,9 +22,7 @@ pub use connection_order::ConnectionId;
 pub use markers::MarkerWriter;
 pub use metrics::{TransactionCounts, TransactionMetrics};
 pub use shard::{TransactionShard, TransactionsContext};
-pub(crate) use verification::{
-    handle_verification, retry_concurrent_transactions, verify_partition,
-};
+pub(crate) use verification::{retry_concurrent_transactions, verify_partition};
 
 /// The name of the internal topic that stores the transactional ids.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";

@@ -1,17 +1,19 @@
-//! [`verify_partition`]: before a leader appends the first records of a transaction, it verifies that the partition is part of that transaction (KIP-890).
+//! Before a leader appends the first records of a transaction, it verifies that the partition is part
+//! of that transaction (KIP-890).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use trimaran_api::client::{CallError, call};
 use trimaran_api::replica::TransactionPartition;
-use trimaran_api::{ApiError, headers, paths};
+use trimaran_api::rpc::{CallError, Request};
+use trimaran_api::{ApiError, paths};
 use trimaran_coordinator::{ProducerIdentity, TransactionVersion, TransactionalId};
-use trimaran_types::{Backoff, BrokerId, KafkaError};
+use trimaran_types::{Backoff, KafkaError};
 
+use super::TransactionCoordinators;
 use crate::coordinators::runtime::{CoordinationError, CoordinatorLocation};
-use crate::ops::Ops;
+use crate::peer::PeerClient;
 
 /// How long to keep retrying while the previous transaction's markers are written or the
 /// coordinator moves.
@@ -24,118 +26,114 @@ const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout of a request to a coordinator on another broker.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Verifies or adds the partition at the transaction's coordinator, on this broker or another.
-///
-/// # Errors
-/// Fails if the partition is not part of the transaction or the coordinator is unavailable.
-pub(crate) async fn verify_partition(
-    service: &Ops,
-    request: &TransactionPartition,
-) -> Result<(), ApiError> {
-    let deadline = Instant::now() + RETRY_TIMEOUT;
-    let mut backoff = RETRY_BACKOFF;
-    loop {
-        let rejection = match verify_once(service, request).await {
-            Ok(()) => return Ok(()),
-            Err(rejection) => rejection,
-        };
-        if rejection.body.kafka_error == Some(KafkaError::ProducerFenced) {
-            // A partition leader cannot distinguish a fenced producer from a timed-out transaction,
-            // so Kafka reports the recoverable error.
-            let error = KafkaError::InvalidProducerEpoch;
-            return Err(ApiError::kafka(error, rejection.body.message));
-        }
-        let is_retriable = matches!(
-            rejection.body.kafka_error,
-            Some(KafkaError::ConcurrentTransactions | KafkaError::NotCoordinator)
-        );
-        if !is_retriable || Instant::now() >= deadline {
-            return Err(rejection);
-        }
-        tokio::time::sleep(backoff.next_delay()).await;
-    }
-}
-
-async fn verify_once(service: &Ops, request: &TransactionPartition) -> Result<(), ApiError> {
-    match service
-        .transactions()
-        .find(&request.transactional_id)
-        .await?
-    {
-        CoordinatorLocation::Local(_) => handle_verification(service, request.clone()).await,
-        CoordinatorLocation::Remote { broker_id, address } => {
-            let result = forward(service, request, broker_id, &address).await;
-            result.map_err(|error| match error {
-                CallError::Refused(rejection) => rejection,
-                error => ApiError::kafka(KafkaError::NotCoordinator, error.to_string()),
-            })
+impl TransactionCoordinators {
+    /// Verifies or adds the partition at the transaction's coordinator, on this broker or another.
+    ///
+    /// # Errors
+    /// Fails if the partition is not part of the transaction or the coordinator is unavailable.
+    pub(crate) async fn verify_partition(
+        &self,
+        peers: &PeerClient,
+        request: &TransactionPartition,
+    ) -> Result<(), ApiError> {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        let mut backoff = RETRY_BACKOFF;
+        loop {
+            let rejection = match self.verify_once(peers, request).await {
+                Ok(()) => return Ok(()),
+                Err(rejection) => rejection,
+            };
+            if rejection.body.kafka_error == Some(KafkaError::ProducerFenced) {
+                // A partition leader cannot distinguish a fenced producer from a timed-out transaction,
+                // so Kafka reports the recoverable error.
+                let error = KafkaError::InvalidProducerEpoch;
+                return Err(ApiError::kafka(error, rejection.body.message));
+            }
+            let is_retriable = matches!(
+                rejection.body.kafka_error,
+                Some(KafkaError::ConcurrentTransactions | KafkaError::NotCoordinator)
+            );
+            if !is_retriable || Instant::now() >= deadline {
+                return Err(rejection);
+            }
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
-}
 
-async fn forward(
-    service: &Ops,
-    verification: &TransactionPartition,
-    broker_id: BrokerId,
-    address: &str,
-) -> Result<(), CallError> {
-    let request = service
-        .controllers()
-        .http()
-        .post(format!("http://{address}{}", paths::TRANSACTION_PARTITION))
-        .header(headers::CLUSTER_ID, service.cluster_id().to_string())
-        .header(headers::TARGET_NODE, format!("broker-{broker_id}"))
-        .header(headers::FORWARDED, "1")
-        .timeout(CALL_TIMEOUT)
-        .json(verification);
-    call(request, address).await
-}
-
-/// Handles a verification request as the transaction's coordinator. A partition must first be in
-/// this broker's metadata, because it would otherwise get no marker.
-///
-/// # Errors
-/// Fails if the partition is not part of the transaction, or another broker is the coordinator.
-pub(crate) async fn handle_verification(
-    service: &Ops,
-    request: TransactionPartition,
-) -> Result<(), ApiError> {
-    let mut images = service.images();
-    let partition_exists =
-        images.wait_for(|image| image.resolve_partition_id(&request.partition).is_some());
-    if !matches!(
-        tokio::time::timeout(METADATA_TIMEOUT, partition_exists).await,
-        Ok(Ok(_))
-    ) {
-        let message = format!(
-            "partition {} is not in the transaction coordinator's metadata; try again",
-            request.partition
-        );
-        let error = KafkaError::UnknownTopicOrPartition;
-        return Err(ApiError::kafka(error, message));
-    }
-    let to_api_error =
-        |error: CoordinationError| ApiError::kafka(error.kafka_error(), error.to_string());
-    let handle = service
-        .transactions()
-        .local_for_key(&request.transactional_id);
-    let handle = handle.ok_or_else(|| to_api_error(CoordinationError::NotCoordinator))?;
-    let id = TransactionalId::new(&request.transactional_id)
-        .map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.to_string()))?;
-    let result = handle.call(move |shard| {
-        let sender = ProducerIdentity {
-            producer: request.producer_id,
-            epoch: request.producer_epoch,
-        };
-        match request.adds {
-            false => shard.check_partition(&id, sender, &request.partition),
-            true => {
-                let partitions = BTreeSet::from([request.partition]);
-                shard.add_partitions(&id, sender, partitions, TransactionVersion::V2)
+    async fn verify_once(
+        &self,
+        peers: &PeerClient,
+        verification: &TransactionPartition,
+    ) -> Result<(), ApiError> {
+        match self.find(&verification.transactional_id).await? {
+            CoordinatorLocation::Local(_) => self.handle_verification(verification.clone()).await,
+            CoordinatorLocation::Remote { broker_id, address } => {
+                let request = Request::post(paths::TRANSACTION_PARTITION)
+                    .timeout(CALL_TIMEOUT)
+                    .json(verification);
+                let result = peers.call(broker_id, &address, request).await;
+                result.map_err(|error| match error {
+                    CallError::Refused(rejection) => rejection,
+                    error => ApiError::kafka(KafkaError::NotCoordinator, error.to_string()),
+                })
             }
         }
-    });
-    result.await.map_err(to_api_error)
+    }
+
+    /// Handles a verification request as the transaction's coordinator. A partition must first be in
+    /// this broker's metadata, because it would otherwise get no marker.
+    ///
+    /// # Errors
+    /// Fails if the partition is not part of the transaction, or another broker is the coordinator.
+    pub(crate) async fn handle_verification(
+        &self,
+        request: TransactionPartition,
+    ) -> Result<(), ApiError> {
+        let mut images = self.images();
+        let partition_exists =
+            images.wait_for(|image| image.resolve_partition_id(&request.partition).is_some());
+        if !matches!(
+            tokio::time::timeout(METADATA_TIMEOUT, partition_exists).await,
+            Ok(Ok(_))
+        ) {
+            let message = format!(
+                "partition {} is not in the transaction coordinator's metadata; try again",
+                request.partition
+            );
+            let error = KafkaError::UnknownTopicOrPartition;
+            return Err(ApiError::kafka(error, message));
+        }
+        let to_api_error =
+            |error: CoordinationError| ApiError::kafka(error.kafka_error(), error.to_string());
+        let handle = self.local_for_key(&request.transactional_id);
+        let handle = handle.ok_or_else(|| to_api_error(CoordinationError::NotCoordinator))?;
+        let id = TransactionalId::new(&request.transactional_id)
+            .map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.to_string()))?;
+        let result = handle.call(move |shard| {
+            let sender = ProducerIdentity {
+                producer: request.producer_id,
+                epoch: request.producer_epoch,
+            };
+            match request.adds {
+                false => shard.check_partition(&id, sender, &request.partition),
+                true => {
+                    let partitions = BTreeSet::from([request.partition]);
+                    shard.add_partitions(&id, sender, partitions, TransactionVersion::V2)
+                }
+            }
+        });
+        result.await.map_err(to_api_error)
+    }
+}
+
+// TRANSITION: remove when the Kafka handlers call `ops`.
+pub(crate) async fn verify_partition(
+    ops: &crate::ops::Ops,
+    request: &TransactionPartition,
+) -> Result<(), ApiError> {
+    ops.transactions()
+        .verify_partition(ops.peers(), request)
+        .await
 }
 
 /// Retries `attempt` while the previous transaction's markers are being written. That takes
@@ -194,13 +192,19 @@ mod tests {
             },
             adds: true,
         };
-        let error = handle_verification(service, request.clone())
+        let error = service
+            .transactions()
+            .handle_verification(request.clone())
             .await
             .unwrap_err();
         let unknown = Some(KafkaError::UnknownTopicOrPartition);
         assert_eq!(error.body.kafka_error, unknown);
         let image = with_topic(&broker.images.borrow(), "new", 9, 1);
         broker.images.send_replace(Arc::new(image));
-        handle_verification(service, request).await.unwrap();
+        service
+            .transactions()
+            .handle_verification(request)
+            .await
+            .unwrap();
     }
 }

@@ -1,7 +1,7 @@
 //! [`RoutingError`]: the ways in which a routed request can fail.
 
-use trimaran_api::client::CallError;
 use trimaran_api::rest::WriteOutcome;
+use trimaran_api::rpc::CallError;
 use trimaran_api::write_outcome;
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_metadata::ChangeReason;

@@ -1,7 +1,6 @@
 //! Test doubles for routing: in-memory partitions and metadata image builders.
 
 mod images;
-mod replica_reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,17 +14,18 @@ use trimaran_api::replica::{
     AppendResponse, IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets,
     ReadQuery, ReplicaEnd, ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
 };
-use trimaran_commit_log::{Sequence, SnapshotProducer};
+use trimaran_commit_log::{EpochCache, Sequence, SnapshotProducer};
 use trimaran_data_plane::partition::{
     AppendOrder, AppendOrigin, EpochEnd, PartitionError, not_serving,
 };
 use trimaran_data_plane::replicas::{
-    FollowerSession, LogDirContent, MarkerWriter, ReplicaInDir, marker_in,
+    FollowerSession, LogDirContent, MarkerWriter, ReplicaInDir, ReplicaState, marker_in,
 };
 use trimaran_records::{EndMarker, RecordBatch, validate_forwarded_batch};
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::{LocalPartitions, Records};
+
 pub(crate) use images::{
     image, image_with, partition, uuid, with_address, with_fenced, with_topic,
 };
@@ -333,6 +333,39 @@ impl LocalPartitions for FakePartitions {
         // The fake has only epoch 0.
         let epoch_end = (epoch == LeaderEpoch(0)).then_some((epoch, log_end));
         std::future::ready(Ok(epoch_end)).boxed()
+    }
+
+    fn replica_state(&self, partition: TopicIdPartition) -> Result<ReplicaState, PartitionError> {
+        if !self.leads(partition) {
+            return Err(PartitionError::NoReplica { partition });
+        }
+        Ok(ReplicaState {
+            is_leader: true,
+            offsets: self.offsets_now(partition, None),
+        })
+    }
+
+    fn leader_epochs(&self, _: TopicIdPartition) -> Result<EpochCache, PartitionError> {
+        let mut epochs = EpochCache::default();
+        let assigned = epochs.assign(LeaderEpoch(0), Offset::ZERO);
+        assigned.expect("an empty cache accepts any epoch");
+        Ok(epochs)
+    }
+
+    fn read_replica(
+        &self,
+        partition: TopicIdPartition,
+        query: ReadQuery,
+    ) -> BoxFuture<'_, Result<Records, PartitionError>> {
+        self.read(partition, query)
+    }
+
+    fn search_replica(
+        &self,
+        partition: TopicIdPartition,
+        query: TimestampQuery,
+    ) -> BoxFuture<'_, Result<Option<OffsetAndTimestamp>, PartitionError>> {
+        std::future::ready(Ok(self.offsets_now(partition, Some(query)).found)).boxed()
     }
 
     fn leads(&self, partition: TopicIdPartition) -> bool {

@@ -1,24 +1,26 @@
-//! [`LocalPartitions`]: the operations that a leader performs on this broker's replicas.
+//! [`LocalPartitions`]: the operations on this broker's replicas.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, FutureExt as _};
 use trimaran_api::replica::{
-    AppendResponse, IncrementalFetchRequest, PartitionOffsets, ReadQuery, ReplicaEnd,
-    ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
+    AppendResponse, IncrementalFetchRequest, OffsetAndTimestamp, PartitionOffsets, ReadQuery,
+    ReplicaEnd, ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
 };
-use trimaran_commit_log::SnapshotProducer;
-use trimaran_data_plane::partition::{AppendOrder, AppendOrigin, EpochEnd, PartitionError};
-use trimaran_data_plane::replicas::{FollowerSession, LogDirContent};
+use trimaran_commit_log::{EpochCache, SnapshotProducer};
+use trimaran_data_plane::partition::{
+    AppendOrder, AppendOrigin, EpochEnd, PartitionError, PartitionHandle, PartitionRole,
+};
+use trimaran_data_plane::replicas::{FollowerSession, LogDirContent, ReplicaState, Replicas};
 use trimaran_records::RecordBatch;
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
 
-use super::{Records, ReplicaReads};
+use super::Records;
 
 /// The partition replicas on this broker. Operations that require leadership fail if this broker is
-/// not the leader.
-pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'static {
+/// not the leader. The trait exists so that tests can replace [`Replicas`], which documents the errors.
+pub trait LocalPartitions: Send + Sync + std::fmt::Debug + 'static {
     /// Appends batches and waits, for at most `timeout`, until they are as durable as `acks`
     /// requires.
     ///
@@ -95,6 +97,26 @@ pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'stati
         epoch: LeaderEpoch,
     ) -> BoxFuture<'_, Result<EpochEnd, PartitionError>>;
 
+    /// Returns the replica's role and its own offsets.
+    fn replica_state(&self, partition: TopicIdPartition) -> Result<ReplicaState, PartitionError>;
+
+    /// Returns the offset at which each leader epoch starts in the replica's log.
+    fn leader_epochs(&self, partition: TopicIdPartition) -> Result<EpochCache, PartitionError>;
+
+    /// Reads below the replica's high watermark in either role, and waits for records as the query specifies.
+    fn read_replica(
+        &self,
+        partition: TopicIdPartition,
+        query: ReadQuery,
+    ) -> BoxFuture<'_, Result<Records, PartitionError>>;
+
+    /// Searches the replica's whole log by timestamp.
+    fn search_replica(
+        &self,
+        partition: TopicIdPartition,
+        query: TimestampQuery,
+    ) -> BoxFuture<'_, Result<Option<OffsetAndTimestamp>, PartitionError>>;
+
     /// Returns whether the local replica is the leader, or has failed and stays offline until the
     /// next start.
     fn leads(&self, partition: TopicIdPartition) -> bool;
@@ -126,4 +148,166 @@ pub trait LocalPartitions: ReplicaReads + Send + Sync + std::fmt::Debug + 'stati
         follower: &'a mut FollowerSession,
         request: IncrementalFetchRequest,
     ) -> BoxFuture<'a, ReplicaFetchResponse>;
+}
+
+impl LocalPartitions for Replicas {
+    fn append(
+        &self,
+        partition: TopicIdPartition,
+        batches: Vec<RecordBatch>,
+        acks: RequiredAcks,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
+        Self::append(self, partition, batches, acks, timeout).boxed()
+    }
+
+    fn append_from(
+        &self,
+        author: AppendOrigin,
+        partition: TopicIdPartition,
+        batches: Vec<RecordBatch>,
+        acks: RequiredAcks,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
+        Self::append_from(self, author, partition, batches, acks, timeout).boxed()
+    }
+
+    fn append_in_order(
+        &self,
+        turn: AppendOrder,
+        partition: TopicIdPartition,
+        batches: Vec<RecordBatch>,
+        acks: RequiredAcks,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
+        Self::append_ordered(self, turn, partition, batches, acks, timeout).boxed()
+    }
+
+    fn producers(
+        &self,
+        partition: TopicIdPartition,
+    ) -> BoxFuture<'_, Result<Vec<SnapshotProducer>, PartitionError>> {
+        Self::producers(self, partition).boxed()
+    }
+
+    fn read(
+        &self,
+        partition: TopicIdPartition,
+        query: ReadQuery,
+    ) -> BoxFuture<'_, Result<Records, PartitionError>> {
+        async move { Self::read(self, partition, &query).await }.boxed()
+    }
+
+    fn offsets(
+        &self,
+        partition: TopicIdPartition,
+        timestamp_query: Option<TimestampQuery>,
+    ) -> BoxFuture<'_, Result<PartitionOffsets, PartitionError>> {
+        async move {
+            match timestamp_query {
+                None => Self::offsets(self, partition).await,
+                Some(timestamp_query) => self.offsets_by_time(partition, timestamp_query).await,
+            }
+        }
+        .boxed()
+    }
+
+    fn unconfirmed_offsets(
+        &self,
+        partition: TopicIdPartition,
+    ) -> Result<PartitionOffsets, PartitionError> {
+        let replica = self.get(partition);
+        replica
+            .ok_or(PartitionError::NoReplica { partition })?
+            .offsets()
+    }
+
+    fn delete_records(
+        self: Arc<Self>,
+        partition: TopicIdPartition,
+        before: Offset,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Offset, PartitionError>> {
+        async move { Self::delete_records(&self, partition, before, timeout).await }.boxed()
+    }
+
+    fn end_of_epoch(
+        &self,
+        partition: TopicIdPartition,
+        epoch: LeaderEpoch,
+    ) -> BoxFuture<'_, Result<EpochEnd, PartitionError>> {
+        Self::end_of_epoch(self, partition, epoch).boxed()
+    }
+
+    fn replica_state(&self, partition: TopicIdPartition) -> Result<ReplicaState, PartitionError> {
+        Self::replica_state(self, partition)
+    }
+
+    fn leader_epochs(&self, partition: TopicIdPartition) -> Result<EpochCache, PartitionError> {
+        Self::leader_epochs(self, partition)
+    }
+
+    fn read_replica(
+        &self,
+        partition: TopicIdPartition,
+        query: ReadQuery,
+    ) -> BoxFuture<'_, Result<Records, PartitionError>> {
+        async move { Self::read_replica(self, partition, &query).await }.boxed()
+    }
+
+    fn search_replica(
+        &self,
+        partition: TopicIdPartition,
+        query: TimestampQuery,
+    ) -> BoxFuture<'_, Result<Option<OffsetAndTimestamp>, PartitionError>> {
+        Self::search_replica(self, partition, query).boxed()
+    }
+
+    fn leads(&self, partition: TopicIdPartition) -> bool {
+        let role = self.table().get(partition).map(|it| it.status().role);
+        matches!(role, Some(PartitionRole::Leader | PartitionRole::Failed))
+    }
+
+    fn log_end(&self, partition: TopicIdPartition) -> Option<Offset> {
+        Some(self.get(partition)?.status().log_end)
+    }
+
+    fn directory_stalled(&self, partition: TopicIdPartition) -> BoxFuture<'_, ()> {
+        match self.get(partition) {
+            Some(handle) => async move { handle.directory_stalled().await }.boxed(),
+            None => std::future::pending().boxed(),
+        }
+    }
+
+    fn log_dirs(&self) -> Vec<LogDirContent> {
+        Self::log_dirs(self)
+    }
+
+    fn reassigning_replicas(&self) -> Vec<ReplicaSize> {
+        let image = self.context().current_image();
+        let reassigning = image.partitions().filter(|it| it.state.is_reassigning());
+        let local = reassigning.filter_map(|it| self.table().get(it.id()));
+        local.map(|replica| replica.size()).collect()
+    }
+
+    fn replica_ends(&self, partitions: Vec<TopicIdPartition>) -> BoxFuture<'_, Vec<ReplicaEnd>> {
+        let replicas = partitions.into_iter().filter_map(|it| self.table().get(it));
+        let replicas: Vec<PartitionHandle> = replicas.collect();
+        async move {
+            // Each replica's last batch may have to be read from disk.
+            let reading = tokio::task::spawn_blocking(move || {
+                replicas.iter().map(PartitionHandle::end).collect()
+            });
+            reading.await.unwrap_or_default()
+        }
+        .boxed()
+    }
+
+    fn fetch<'a>(
+        &'a self,
+        follower: &'a mut FollowerSession,
+        request: IncrementalFetchRequest,
+    ) -> BoxFuture<'a, ReplicaFetchResponse> {
+        self.follower_fetch(follower, request).boxed()
+    }
 }

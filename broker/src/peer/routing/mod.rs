@@ -11,22 +11,17 @@
 mod append_stream;
 mod error;
 mod local;
-mod local_replicas;
 mod locate;
 mod remote;
-mod replica_reads;
-mod retry;
 mod router;
 
 pub use error::RoutingError;
 pub use local::LocalPartitions;
 pub use locate::{Location, locate};
-pub use remote::Remote;
-pub use replica_reads::ReplicaReads;
 pub use router::PartitionRouter;
 pub use trimaran_data_plane::partition::Records;
 
 #[cfg(test)]
 pub(crate) mod fake;
 #[cfg(test)]
-mod retry_test;
+mod locate_test;

@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use reqwest::header::CONTENT_TYPE;
-use reqwest::{Client, RequestBuilder, Response};
-use trimaran_api::client::{CallError, call, call_bytes, read_body};
+use http::header::CONTENT_TYPE;
 use trimaran_api::replica::append_stream::STREAMED_BYTES_MAX;
 use trimaran_api::replica::{
     ABORTED, AbortedRange, AppendQuery, AppendResponse, DeleteRecordsQuery, DeleteRecordsResponse,
     HIGH_WATERMARK, LAST_STABLE, LEADER_EPOCH, LOG_START, OffsetsQuery, PartitionOffsets,
     ReadQuery, RequiredAcks,
 };
+use trimaran_api::rpc::{CallError, Request, Response};
 use trimaran_api::{headers, paths};
 use trimaran_records::RecordBatch;
-use trimaran_types::{BrokerId, ClusterId, LeaderEpoch, Offset, TopicIdPartition};
+use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::Records;
 use super::append_stream::AppendStreams;
+use crate::peer::PeerClient;
 
 /// Extra time for the network on top of the leader's timeout, so that the leader's response arrives
 /// before the caller times out.
@@ -28,9 +28,8 @@ const READ_TIME_PER_KIB: Duration = Duration::from_millis(1);
 
 /// A client for forwarding requests to other brokers.
 #[derive(Debug, Clone)]
-pub struct Remote {
-    http: Client,
-    cluster_id: ClusterId,
+pub(super) struct Remote {
+    peers: PeerClient,
     streams: AppendStreams,
 }
 
@@ -43,32 +42,19 @@ pub(super) struct Callee {
 }
 
 impl Callee {
-    fn url(&self, path: &str) -> String {
+    fn path(&self, path: &str) -> String {
         let TopicIdPartition {
             topic_id,
             partition,
         } = self.partition;
-        let path = paths::fill(path, &[&topic_id, &partition]);
-        format!("http://{}{path}", self.address)
+        paths::fill(path, &[&topic_id, &partition])
     }
 }
 
 impl Remote {
-    /// Creates a client for the brokers of the cluster `cluster_id`.
-    pub fn new(http: Client, cluster_id: ClusterId) -> Self {
-        let streams = AppendStreams::new(http.clone(), cluster_id);
-        Self {
-            http,
-            cluster_id,
-            streams,
-        }
-    }
-
-    fn with_routing_headers(&self, request: RequestBuilder, callee: &Callee) -> RequestBuilder {
-        request
-            .header(headers::CLUSTER_ID, self.cluster_id.to_string())
-            .header(headers::TARGET_NODE, format!("broker-{}", callee.broker_id))
-            .header(headers::FORWARDED, "1")
+    pub(super) fn new(peers: PeerClient) -> Self {
+        let streams = AppendStreams::new(peers.clone());
+        Self { peers, streams }
     }
 
     pub(super) async fn append(
@@ -86,14 +72,14 @@ impl Remote {
             acks,
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
         };
-        let request = self
-            .http
-            .post(callee.url(paths::PARTITION_APPEND))
+        let request = Request::post(callee.path(paths::PARTITION_APPEND))
             .query(&query)
             .header(CONTENT_TYPE, headers::RECORD_BATCHES)
             .timeout(timeout.saturating_add(NETWORK_SLACK))
             .body(batches);
-        call(self.with_routing_headers(request, callee), &callee.address).await
+        self.peers
+            .call(callee.broker_id, &callee.address, request)
+            .await
     }
 
     pub(super) async fn read(
@@ -105,11 +91,10 @@ impl Remote {
             address: callee.address.clone(),
         };
         let limit = Duration::from_millis(query.wait_ms).saturating_add(NETWORK_SLACK * 4);
-        let request = self.http.get(callee.url(paths::PARTITION_READ));
-        let response = call_bytes(
-            self.with_routing_headers(request.query(query), callee),
-            &callee.address,
-        );
+        let request = Request::get(callee.path(paths::PARTITION_READ));
+        let response = self
+            .peers
+            .send(callee.broker_id, &callee.address, request.query(query));
         let response = tokio::time::timeout(limit, response).await;
         let response = response.map_err(timed_out)??;
         let bounds = parse_log_headers(&response).ok_or_else(|| CallError::Unreadable {
@@ -121,7 +106,7 @@ impl Remote {
         // The first batch is always whole, however large it is.
         let kib = u32::try_from(response.content_length().unwrap_or(0) / 1024).unwrap_or(u32::MAX);
         let limit = limit.saturating_add(READ_TIME_PER_KIB * kib);
-        let bytes = tokio::time::timeout(limit, read_body(response, &callee.address)).await;
+        let bytes = tokio::time::timeout(limit, response.bytes()).await;
         let mut bytes = bytes.map_err(timed_out)??;
         let (high_watermark, log_start, leader_epoch) = bounds;
         let aborted = take_aborted(&mut bytes, aborted_count);
@@ -148,12 +133,12 @@ impl Remote {
             before,
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
         };
-        let request = self
-            .http
-            .post(callee.url(paths::PARTITION_DELETE_RECORDS))
+        let request = Request::post(callee.path(paths::PARTITION_DELETE_RECORDS))
             .query(&query)
             .timeout(timeout.saturating_add(NETWORK_SLACK));
-        call(self.with_routing_headers(request, callee), &callee.address).await
+        self.peers
+            .call(callee.broker_id, &callee.address, request)
+            .await
     }
 
     pub(super) async fn offsets(
@@ -162,12 +147,12 @@ impl Remote {
         query: OffsetsQuery,
         timeout: Duration,
     ) -> Result<PartitionOffsets, CallError> {
-        let request = self
-            .http
-            .get(callee.url(paths::PARTITION_OFFSETS))
+        let request = Request::get(callee.path(paths::PARTITION_OFFSETS))
             .query(&query)
             .timeout(timeout.saturating_add(NETWORK_SLACK));
-        call(self.with_routing_headers(request, callee), &callee.address).await
+        self.peers
+            .call(callee.broker_id, &callee.address, request)
+            .await
     }
 }
 

@@ -6,18 +6,19 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use trimaran_api::client::CallError;
 use trimaran_api::replica::{
     AppendResponse, OffsetsQuery, PartitionOffsets, ReadQuery, RequiredAcks, TimestampQuery,
 };
 use trimaran_api::rest::WriteOutcome;
+use trimaran_api::rpc::CallError;
 use trimaran_metadata::MetadataImage;
 use trimaran_records::RecordBatch;
 use trimaran_types::{BrokerId, Offset, TopicIdPartition};
 
-use super::remote::Callee;
-use super::retry::{Failure, retry_until_deadline};
-use super::{LocalPartitions, Location, Records, Remote, RoutingError};
+use super::locate::{Failure, retry_until_deadline};
+use super::remote::{Callee, Remote};
+use super::{LocalPartitions, Location, Records, RoutingError};
+use crate::peer::PeerClient;
 
 /// How long a read waits for a leader before it fails.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,13 +53,13 @@ impl PartitionRouter {
         local_id: BrokerId,
         image: watch::Receiver<Arc<MetadataImage>>,
         local: Arc<dyn LocalPartitions>,
-        remote: Remote,
+        peers: PeerClient,
     ) -> Self {
         Self {
             local_id,
             image,
             local,
-            remote,
+            remote: Remote::new(peers),
         }
     }
 

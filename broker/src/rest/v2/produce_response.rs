@@ -91,8 +91,8 @@ fn failed_entry(result: Option<RecordResult>) -> ProduceOffset {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use trimaran_api::client::CallError;
     use trimaran_api::rest::ProduceResponseV2;
+    use trimaran_api::rpc::CallError;
     use trimaran_types::{KafkaError, Offset, PartitionIndex};
 
     use crate::peer::routing::RoutingError;

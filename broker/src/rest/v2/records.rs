@@ -19,12 +19,12 @@ use trimaran_types::{Backoff, KafkaError, Offset, TopicIdPartition, TopicName};
 
 use super::record_json::{EncodeParams, write_records};
 use super::time_query::parse_timestamp_query;
+use crate::response_body::{budgeted_body, reserve_response};
 use crate::rest::app::{App, ClientService};
 use crate::rest::content_type::EmbeddedFormat;
 use crate::rest::partition_errors::work_failed;
 use crate::rest::path_params::{PathParams, partition_index, topic_name};
 use crate::rest::query::{QueryArgs, bad_request};
-use crate::rest::response_body::{budgeted_body, reserve_response};
 use crate::rest::topic_lookup::{self, UNKNOWN_TOPIC};
 use crate::rest::{HttpResult, Ops};
 

@@ -9,7 +9,7 @@ mod brokers;
 mod cluster_request;
 mod clusters;
 mod config_changes;
-pub(in crate::rest) mod consumer_groups;
+pub(crate) mod consumer_groups;
 mod create_topic;
 mod election;
 mod links;

@@ -11,7 +11,6 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, TopicIdPartition};
 
 use crate::rest::Caller;
-use crate::rest::broker_query::query_broker;
 
 /// The sizes of replicas, by partition and broker.
 type ReplicaSizes = BTreeMap<(TopicIdPartition, BrokerId), ReplicaSize>;
@@ -95,7 +94,10 @@ async fn query_replica_sizes(
         .get(broker)
         .filter(|registration| registration.is_active())
     {
-        let response = query_broker(service, registered, paths::MOVING_REPLICAS).await;
+        let response = service
+            .peers()
+            .query(registered, paths::MOVING_REPLICAS)
+            .await;
         response.unwrap_or_default()
     } else {
         Vec::new()

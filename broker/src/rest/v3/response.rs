@@ -9,7 +9,7 @@ use trimaran_api::rest::ResourceList;
 
 use super::links::Links;
 use crate::rest::Caller;
-use crate::rest::admin::json_bytes;
+use crate::rest::error::json_bytes;
 
 /// Returns `value` as a JSON response with `status`.
 pub(super) fn json<T: Serialize>(status: StatusCode, value: &T) -> Result<Response, ApiError> {

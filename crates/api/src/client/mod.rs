@@ -2,11 +2,9 @@
 //! [`rpc`](crate::rpc) instead.
 
 mod call;
-mod controllers;
 mod http_client;
 
 pub use call::{call, call_bytes, call_with_headers, read_body};
-pub use controllers::Controllers;
 pub use http_client::http_client;
 
 pub use crate::rpc::CallError;

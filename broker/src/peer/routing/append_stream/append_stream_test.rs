@@ -6,12 +6,13 @@ use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use trimaran_api::ApiError;
-use trimaran_api::client::CallError;
 use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, PROTOCOL};
 use trimaran_api::replica::{AppendResponse, RequiredAcks};
+use trimaran_api::rpc::{CallError, Connector};
 use trimaran_types::{BrokerId, ClusterId, KafkaError, LeaderEpoch, Offset};
 
 use super::AppendStreams;
+use crate::peer::PeerClient;
 use crate::peer::routing::fake::{partition, uuid};
 use crate::peer::routing::remote::Callee;
 
@@ -28,7 +29,7 @@ impl Fixture {
     async fn new() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let http = reqwest::Client::builder().no_proxy().build().unwrap();
+        let peers = PeerClient::new(Connector::new(TIMEOUT), ClusterId::from_uuid(uuid(1)));
         let callee = Callee {
             broker_id: BrokerId(2),
             address,
@@ -36,7 +37,7 @@ impl Fixture {
         };
         Self {
             listener,
-            streams: AppendStreams::new(http, ClusterId::from_uuid(uuid(1))),
+            streams: AppendStreams::new(peers),
             callee,
         }
     }

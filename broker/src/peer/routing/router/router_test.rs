@@ -1,5 +1,6 @@
 //! Tests when the router abandons a call and when it retries.
 
+use trimaran_api::rpc::Connector;
 use trimaran_api::{ApiError, with_outcome};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_metadata::{MetadataRecord, Snapshot};
@@ -25,9 +26,9 @@ fn with_bumped_epoch(image: &MetadataImage) -> MetadataImage {
 async fn keeps_waiting_after_change(policy: AbandonPolicy, changed: MetadataImage) -> bool {
     let (sender, images) = watch::channel(Arc::new(image("t", &[Some(2)])));
     let cluster_id = trimaran_types::ClusterId::from_uuid(uuid(1));
-    let remote = Remote::new(reqwest::Client::new(), cluster_id);
+    let peers = PeerClient::new(Connector::new(Duration::from_secs(10)), cluster_id);
     let local = Arc::new(FakePartitions::default());
-    let router = PartitionRouter::new(BrokerId(1), images, local, remote);
+    let router = PartitionRouter::new(BrokerId(1), images, local, peers);
     let callee = Callee {
         broker_id: BrokerId(2),
         address: address(),

@@ -21,11 +21,11 @@ use crate::coordinators::groups::{
     ConsumerName, CoordinationError, CoordinatorHandle, PositionAdvance, ReadPlan, ReadPosition,
     ReaderId,
 };
+use crate::response_body::reserve_response;
 use crate::rest::Caller;
 use crate::rest::app::App;
 use crate::rest::content_type::EmbeddedFormat;
 use crate::rest::group_forwarding::GroupHttpError;
-use crate::rest::response_body::reserve_response;
 use crate::rest::v2::records::{PartitionReader, ReadLimits, RecordPage, append_json_array};
 
 /// Maximum number of concurrent partition reads while collecting the available records.

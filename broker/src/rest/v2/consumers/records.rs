@@ -17,13 +17,13 @@ use super::request::ConsumerPath;
 use super::streaming::ConsumerStream;
 use super::subscription::subscribe_to_one;
 use crate::coordinators::groups::{ReadPlan, RecordFormat};
+use crate::response_body::budgeted_body;
 use crate::rest::app::{App, ClientService};
 use crate::rest::content_type::EmbeddedFormat;
 use crate::rest::group_forwarding::GroupHttpError;
 use crate::rest::path_params::{PathParams, topic_name};
 use crate::rest::query::QueryArgs;
 use crate::rest::record_stream::StreamFormat;
-use crate::rest::response_body::budgeted_body;
 use crate::rest::{Caller, RestCompat};
 
 /// Returns the consumer's next records, waiting for the first one if necessary.

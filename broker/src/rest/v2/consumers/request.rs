@@ -17,9 +17,9 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
 
 use crate::coordinators::groups::{ConsumerName, CoordinatorHandle};
-use crate::rest::admin::json_bytes;
 use crate::rest::app::App;
 use crate::rest::content_type::V2;
+use crate::rest::error::json_bytes;
 use crate::rest::group_forwarding::{GroupHttpError, LocalCoordinator};
 use crate::rest::path_params::PathParams;
 use crate::rest::{HttpError, json_error, request_body};

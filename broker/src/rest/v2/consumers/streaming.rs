@@ -20,12 +20,12 @@ use trimaran_transport::Peer;
 
 use super::read::ConsumerPoll;
 use crate::coordinators::groups::{ConsumerName, CoordinatorHandle, ReadPlan, ReaderId};
+use crate::response_body::reserve_response;
 use crate::rest::Caller;
 use crate::rest::app::App;
 use crate::rest::content_type::EmbeddedFormat;
 use crate::rest::group_forwarding::GroupHttpError;
 use crate::rest::record_stream::StreamFormat;
-use crate::rest::response_body::reserve_response;
 
 /// Maximum time between two items or keep-alives of a stream.
 const PING_INTERVAL: Duration = Duration::from_secs(10);

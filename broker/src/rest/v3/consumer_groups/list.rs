@@ -3,18 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::http::header::CONTENT_TYPE;
-use axum::response::IntoResponse as _;
 use futures_util::future::join_all;
-use trimaran_api::client::{CallError, call};
 use trimaran_api::rest::{GroupData, GroupOverview};
-use trimaran_api::{ApiError, headers, paths};
+use trimaran_api::rpc::{CallError, Request};
+use trimaran_api::{ApiError, paths};
 use trimaran_types::{BrokerId, KafkaError};
 
 use super::describe::{overview, to_group_data};
 use crate::coordinators::groups::offsets_topic;
-use crate::rest::admin::msgpack_bytes;
-use crate::rest::app::InterNodeService;
 use crate::rest::group_forwarding::coordination_api_error;
 use crate::rest::v3::cluster_request::ClusterPath;
 use crate::rest::v3::response::list;
@@ -84,16 +80,12 @@ async fn query_remote_groups(
     broker_id: BrokerId,
     address: &str,
 ) -> Result<Vec<GroupOverview>, CallError> {
-    let http = service.controllers().http();
-    let request = http
-        .get(format!("http://{address}{}", paths::COORDINATED_GROUPS))
-        .header(headers::CLUSTER_ID, service.cluster_id().to_string())
-        .header(headers::TARGET_NODE, format!("broker-{broker_id}"))
-        .timeout(TIMEOUT);
-    call(request, address).await
+    let request = Request::get(paths::COORDINATED_GROUPS).timeout(TIMEOUT);
+    service.peers().call(broker_id, address, request).await
 }
 
-async fn local_groups(service: &Ops) -> Result<Vec<GroupOverview>, ApiError> {
+/// Returns the groups that this broker coordinates.
+pub(crate) async fn local_groups(service: &Ops) -> Result<Vec<GroupOverview>, ApiError> {
     let coordinators = service.groups().all_local();
     let queries = coordinators.iter().map(|coordinator| {
         coordinator.call(|shard| Ok(shard.all_groups().iter().map(overview).collect::<Vec<_>>()))
@@ -103,12 +95,4 @@ async fn local_groups(service: &Ops) -> Result<Vec<GroupOverview>, ApiError> {
         overviews.extend(groups.map_err(coordination_api_error)?);
     }
     Ok(overviews)
-}
-
-/// Handles another broker's request for the groups that this broker coordinates.
-pub(in crate::rest) async fn list_local_groups(
-    InterNodeService(service): InterNodeService,
-) -> HttpResult {
-    let content_type = [(CONTENT_TYPE, headers::MSGPACK)];
-    Ok((content_type, msgpack_bytes(&local_groups(&service).await?)?).into_response())
 }

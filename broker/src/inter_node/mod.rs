@@ -1,0 +1,74 @@
+//! The front end for other brokers' requests that need the operations, with one module for each
+//! subject.
+//!
+//! The requests for this broker's partitions are served by `peer::server` instead, on the same
+//! listener. Requests are never forwarded from here.
+
+mod cluster;
+mod forwarded;
+mod groups;
+mod settings;
+mod transactions;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::FromRequestParts;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+use trimaran_api::{ApiError, body, headers};
+
+use crate::ops::{App, Ops};
+
+/// Returns the routes that only the nodes of this cluster may call.
+pub(crate) fn routes() -> Router<Arc<App>> {
+    Router::new()
+        .merge(cluster::routes())
+        .merge(forwarded::routes())
+        .merge(groups::routes())
+        .merge(settings::routes())
+        .merge(transactions::routes())
+}
+
+/// Returns the routes whose caller need not know the cluster id.
+pub(crate) fn open_routes() -> Router<Arc<App>> {
+    cluster::open_routes()
+}
+
+/// Extracts the operations. It fails until the logs are open, but not while the broker is fenced.
+#[derive(Debug)]
+struct StartedOps(Arc<Ops>);
+
+impl FromRequestParts<Arc<App>> for StartedOps {
+    type Rejection = NodeError;
+
+    async fn from_request_parts(_: &mut Parts, app: &Arc<App>) -> NodeResult<Self> {
+        Ok(Self(Arc::clone(app.started_ops()?)))
+    }
+}
+
+/// The result of a request handler.
+type NodeResult<T = Response> = Result<T, NodeError>;
+
+/// An error that converts into a response with its status and JSON body.
+#[derive(Debug)]
+struct NodeError(ApiError);
+
+impl<E: Into<ApiError>> From<E> for NodeError {
+    fn from(error: E) -> Self {
+        Self(error.into())
+    }
+}
+
+impl IntoResponse for NodeError {
+    fn into_response(self) -> Response {
+        self.0.to_response()
+    }
+}
+
+fn msgpack_response(value: &impl Serialize) -> NodeResult {
+    let bytes = body::to_msgpack(value).map_err(|error| ApiError::new(500, error.to_string()))?;
+    Ok(([(CONTENT_TYPE, headers::MSGPACK)], bytes).into_response())
+}

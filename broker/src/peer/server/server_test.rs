@@ -1,0 +1,239 @@
+//! Tests of the partition routes and of append streams, over a real listener and over an in-memory pipe.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use bytes::{Bytes, BytesMut};
+use futures_util::future::join_all;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, STREAMED_BYTES_MAX};
+use trimaran_api::replica::{Isolation, ReadQuery, RequiredAcks};
+use trimaran_api::rest::WriteOutcome;
+use trimaran_api::rpc::{CallError, Connector, Request};
+use trimaran_api::{ApiError, paths, write_outcome};
+use trimaran_data_plane::byte_budget::ByteBudget;
+use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_data_plane::partition::not_serving;
+use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
+use trimaran_transport::{Limits, bind, serve};
+use trimaran_types::{BrokerId, ClusterId, KafkaError, Offset, Timestamp};
+
+use super::append::serve_stream;
+use super::{LocalBroker, PeerServer};
+use crate::peer::PeerClient;
+use crate::peer::routing::PartitionRouter;
+use crate::peer::routing::fake::{FakePartitions, image, partition, uuid, with_address};
+
+fn batch(value: &str) -> RecordBatch {
+    let mut builder = BatchBuilder::new(TimestampType::CreateTime);
+    let value = Some(value.as_bytes());
+    builder.push(Timestamp(1), None, value, &[]).unwrap();
+    builder.build().unwrap()
+}
+
+fn cluster_id() -> ClusterId {
+    ClusterId::from_uuid(uuid(77))
+}
+
+fn connector() -> Connector {
+    Connector::new(Duration::from_secs(10))
+}
+
+/// The server of broker 1, on a loopback port.
+struct Leader {
+    server: Arc<PeerServer>,
+    partitions: Arc<FakePartitions>,
+    address: String,
+}
+
+impl Leader {
+    async fn starting() -> Self {
+        let budget = || ByteBudget::new(64 * 1024 * 1024);
+        let server = PeerServer::new(budget(), budget(), || ApiError::new(503, "starting"));
+        let listener = bind("127.0.0.1:0", false).await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let routes = server.routes_with::<()>(Router::new());
+        tokio::spawn(serve(
+            listener,
+            routes,
+            Limits::default(),
+            CancellationToken::new(),
+        ));
+        Self {
+            server,
+            partitions: Arc::default(),
+            address,
+        }
+    }
+
+    async fn serving() -> Self {
+        let leader = Self::starting().await;
+        leader.server.start(LocalBroker {
+            broker_id: BrokerId(1),
+            cluster_id: cluster_id(),
+            images: watch::channel(Arc::default()).1,
+            partitions: Arc::clone(&leader.partitions) as _,
+            codecs: CodecWork::default(),
+        });
+        leader
+    }
+
+    /// Sends `GET path` as a broker of the cluster `cluster_id`, and returns the error.
+    async fn rejection(&self, cluster_id: ClusterId, path: &str) -> ApiError {
+        let peers = PeerClient::new(connector(), cluster_id);
+        match peers
+            .send(BrokerId(1), &self.address, Request::get(path))
+            .await
+        {
+            Err(CallError::Refused(error)) => error,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+/// Starts a leader, and returns it with the router of another broker that forwards to it.
+async fn leader_and_forwarder() -> (Leader, PartitionRouter) {
+    let leader = Leader::serving().await;
+    let image = with_address(
+        &image("t", &[Some(1), Some(1)]),
+        BrokerId(1),
+        &leader.address,
+    );
+    let (sender, images) = watch::channel(Arc::new(image));
+    // The sender must outlive the router, which otherwise assumes that the broker is shutting down.
+    tokio::spawn(async move { sender.closed().await });
+    let router = PartitionRouter::new(
+        BrokerId(3),
+        images,
+        Arc::new(FakePartitions::default()),
+        PeerClient::new(connector(), cluster_id()),
+    );
+    (leader, router)
+}
+
+#[tokio::test]
+async fn concurrent_appends_on_one_stream_get_distinct_offsets() {
+    let (_leader, router) = leader_and_forwarder().await;
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let appends = (0..200_u32).map(|number| {
+        let (router, batch) = (&router, batch(&number.to_string()));
+        async move {
+            let partition_id = partition(1, number % 2);
+            let appended = router.append(partition_id, vec![batch], RequiredAcks::All, deadline);
+            (partition_id, appended.await.unwrap().base_offset.unwrap().0)
+        }
+    });
+    let mut offsets = join_all(appends).await;
+    offsets.sort_unstable();
+    let expected: Vec<_> = (0..2)
+        .flat_map(|number| (0..100_i64).map(move |offset| (partition(1, number), offset)))
+        .collect();
+    assert_eq!(offsets, expected);
+}
+
+#[tokio::test]
+async fn forwarded_error_keeps_the_leaders_code_and_write_outcome() {
+    let (leader, router) = leader_and_forwarder().await;
+    let partition_id = partition(1, 0);
+    leader.partitions.fail_appends(
+        partition_id,
+        not_serving("t-0", KafkaError::NotEnoughReplicas),
+    );
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let appended = router.append(partition_id, vec![batch("a")], RequiredAcks::All, deadline);
+    let error = appended.await.unwrap_err();
+    assert_eq!(error.kafka_error(), KafkaError::NotEnoughReplicas);
+    assert_eq!(error.outcome(), WriteOutcome::NothingWritten);
+}
+
+#[tokio::test]
+async fn stream_requires_the_cluster_id_and_an_upgrade_header() {
+    let leader = Leader::serving().await;
+    let foreign = ClusterId::from_uuid(uuid(1));
+    let foreign = leader.rejection(foreign, paths::APPEND_STREAM).await;
+    assert_eq!(
+        foreign.body.kafka_error,
+        Some(KafkaError::InconsistentClusterId)
+    );
+    let plain = leader.rejection(cluster_id(), paths::APPEND_STREAM).await;
+    assert_eq!(plain.status, 426);
+    assert_eq!(plain.body.details.unwrap()["outcome"], "nothing-written");
+}
+
+#[tokio::test]
+async fn requests_are_rejected_until_the_server_is_started() {
+    let leader = Leader::starting().await;
+    let error = leader.rejection(cluster_id(), paths::REPLICA_FETCH).await;
+    assert_eq!(error, ApiError::new(503, "starting"));
+}
+
+#[tokio::test]
+async fn large_append_is_forwarded_and_read_back() {
+    let (leader, router) = leader_and_forwarder().await;
+    let (partition_id, deadline) = (partition(1, 0), Instant::now() + Duration::from_secs(60));
+    let batches = vec![batch(&"x".repeat(STREAMED_BYTES_MAX))];
+    let appended = router.append(partition_id, batches, RequiredAcks::All, deadline);
+    appended.await.unwrap();
+    let offsets = router.offsets(partition_id, None).await.unwrap();
+    assert_eq!(offsets.high_watermark, Offset(1));
+    let query = ReadQuery {
+        offset: Offset(0),
+        bytes_max: 1024 * 1024,
+        bytes_min: 1,
+        wait_ms: 0,
+        isolation: Isolation::default(),
+    };
+    let records = router.read(partition_id, query).await.unwrap();
+    assert_eq!(
+        records.bytes,
+        leader.partitions.stored(partition_id)[0].bytes()
+    );
+}
+
+#[tokio::test]
+async fn replica_ends_request_for_100_000_partitions_is_accepted() {
+    let leader = Leader::serving().await;
+    let request = Request::post(paths::REPLICA_ENDS).json(&vec![partition(7, 9_999); 100_000]);
+    let peers = PeerClient::new(connector(), cluster_id());
+    let response = peers.send(BrokerId(1), &leader.address, request).await;
+    assert_eq!(response.unwrap().status(), 200);
+}
+
+#[tokio::test]
+async fn corrupt_batch_is_rejected_and_an_invalid_frame_ends_the_stream() {
+    let partitions = FakePartitions::default();
+    let (mut caller, stream) = tokio::io::duplex(64 * 1024);
+    let mut corrupt = BytesMut::from(&batch("a").into_bytes()[..]);
+    *corrupt.last_mut().unwrap() ^= 1;
+    let mut wire = BytesMut::new();
+    let frame = AppendFrame {
+        id: 5,
+        partition: partition(1, 0),
+        acks: RequiredAcks::Leader,
+        timeout_ms: 1_000,
+        batches: Bytes::from(corrupt),
+    };
+    frame.encode(&mut wire).unwrap();
+    let client = async {
+        caller.write_all(&wire).await.unwrap();
+        let mut input = BytesMut::new();
+        let response = loop {
+            if let Some(response) = AppendResponseFrame::decode(&mut input).unwrap() {
+                break response;
+            }
+            assert!(caller.read_buf(&mut input).await.unwrap() > 0);
+        };
+        caller.write_all(&[0xff; 8]).await.unwrap();
+        response
+    };
+    let (cause, response) = tokio::join!(serve_stream(stream, &partitions), client);
+    assert_eq!(response.id, 5);
+    let error = response.result.unwrap_err();
+    assert_eq!(error.body.kafka_error, Some(KafkaError::CorruptMessage));
+    assert_eq!(write_outcome(&error), WriteOutcome::NothingWritten);
+    assert!(cause.contains("exceeds the limit"), "{cause}");
+}
