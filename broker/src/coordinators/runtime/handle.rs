@@ -18,6 +18,21 @@ pub(super) type Job<S> = Box<dyn FnOnce(&mut S) -> Reply + Send>;
 /// Completes a call with the outcome of the commit.
 pub(super) type Reply = Box<dyn FnOnce(Result<(), CoordinationError>) + Send>;
 
+/// A request to the coordinator that owns a state of type `S`.
+pub trait Request<S>: Send + 'static {
+    /// The result of a successful request.
+    type Response: Send + 'static;
+
+    /// Whether the coordinator skips the request if its caller has given up before it runs.
+    const IS_CANCELLABLE: bool = false;
+
+    /// Applies the request to the state. It runs on the coordinator's task, and must not block.
+    ///
+    /// # Errors
+    /// Fails if the state rejects the request.
+    fn apply(self, state: &mut S) -> Result<Self::Response, CoordinationError>;
+}
+
 /// A handle for sending work to the task that owns one partition's state. Cheap to clone.
 pub struct Handle<S> {
     jobs: mpsc::Sender<Job<S>>,
@@ -41,6 +56,16 @@ impl<S: 'static> Handle<S> {
         Self { jobs }
     }
 
+    /// Sends a request, and returns its response once all records written so far are committed.
+    ///
+    /// # Errors
+    /// Returns the request's error, or fails if the leadership is lost before the commit.
+    pub async fn send<R: Request<S>>(&self, request: R) -> Result<R::Response, CoordinationError> {
+        self.run(|state| request.apply(state), R::IS_CANCELLABLE)
+            .await
+    }
+
+    // TRANSITION: remove with `call_cancellable`.
     /// Runs `work` on the state, and returns its result once all records written so far are
     /// committed.
     ///
@@ -50,7 +75,7 @@ impl<S: 'static> Handle<S> {
         &self,
         work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
     ) -> Result<T, CoordinationError> {
-        self.send(work, false).await
+        self.run(work, false).await
     }
 
     /// Works like [`Self::call`], but skips `work` if the caller has given up before it runs.
@@ -61,10 +86,10 @@ impl<S: 'static> Handle<S> {
         &self,
         work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
     ) -> Result<T, CoordinationError> {
-        self.send(work, true).await
+        self.run(work, true).await
     }
 
-    async fn send<T: Send + 'static>(
+    async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
         cancellable: bool,

@@ -19,7 +19,7 @@ mod state;
 
 pub use coordinators::{CoordinatorLocation, Coordinators};
 pub use error::CoordinationError;
-pub use handle::Handle;
+pub use handle::{Handle, Request};
 pub use internal_topic::{InternalTopicConfig, partition_of_key};
 pub use loading::LoadingGauge;
 pub use partition_log::{LogRecord, PendingWrite};
