@@ -11,7 +11,8 @@ use trimaran_types::BrokerId;
 use super::brokers;
 use super::cluster_request::ClusterRequest;
 use super::config_changes::ConfigChanges;
-use crate::rest::{Caller, HttpResult, alter_broker_configs};
+use crate::rest::setting_changes::alter_broker_configs;
+use crate::rest::{Caller, HttpResult};
 
 /// Sets one setting of one broker.
 pub(in crate::rest) async fn set_broker_config(mut request: ClusterRequest) -> HttpResult {

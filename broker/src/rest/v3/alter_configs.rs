@@ -16,7 +16,8 @@ use super::cluster_request::ClusterRequest;
 use super::config_changes::{ConfigChanges, to_config_entries};
 use super::response::json;
 use crate::rest::path_params::topic_name;
-use crate::rest::{Caller, HttpResult, alter_topic_configs};
+use crate::rest::setting_changes::alter_topic_configs;
+use crate::rest::{Caller, HttpResult};
 
 /// Number of topics that are changed concurrently. The controllers combine concurrent changes into
 /// one log entry.

@@ -14,7 +14,8 @@ use super::brokers;
 use super::cluster_request::ClusterPath;
 use super::links::Links;
 use super::response::{json, list};
-use crate::rest::{Caller, HttpResult, file_settings, setting_values};
+use crate::rest::file_settings::file_settings;
+use crate::rest::{Caller, HttpResult, setting_values};
 
 /// The resource whose settings are read.
 #[derive(Debug, Clone)]

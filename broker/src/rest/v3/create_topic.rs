@@ -14,7 +14,8 @@ use super::links::Links;
 use super::response::json;
 use super::topics::{TopicCounts, to_topic_data};
 use crate::ops::NewTopicCounts;
-use crate::rest::{Caller, HttpResult, create_topic};
+use crate::rest::topic_changes::create_topic;
+use crate::rest::{Caller, HttpResult};
 
 /// Creates a topic, and responds once the change is committed and the topic is usable through this
 /// broker.

@@ -10,9 +10,10 @@ use trimaran_types::{BrokerId, KafkaError, TopicIdPartition};
 use super::cluster_request::ClusterRequest;
 use super::links::Links;
 use super::response::json;
+use crate::rest::elections::elect_leaders;
 use crate::rest::path_params::partition_index;
 use crate::rest::topic_lookup::{self, UNKNOWN_TOPIC};
-use crate::rest::{Caller, HttpResult, elect_leaders};
+use crate::rest::{Caller, HttpResult};
 
 /// Runs the requested election, and responds once the result is committed.
 pub(in crate::rest) async fn elect(mut request: ClusterRequest) -> HttpResult {

@@ -10,7 +10,8 @@ use super::cluster_request::ClusterRequest;
 use super::reassignments::to_reassignment_data;
 use super::response::{json, list};
 use crate::rest::path_params::partition_index;
-use crate::rest::{Caller, HttpResult, reassign};
+use crate::rest::reassignment_changes::reassign;
+use crate::rest::{Caller, HttpResult};
 
 /// Reassigns one partition, and responds once the reassignment has started.
 pub(in crate::rest) async fn start(mut request: ClusterRequest) -> HttpResult {

@@ -12,8 +12,9 @@ use super::cluster_request::ClusterPath;
 use super::links::Links;
 use super::response::{json, list};
 use crate::rest::path_params::topic_name;
+use crate::rest::topic_changes::delete_topic;
 use crate::rest::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC};
-use crate::rest::{Caller, HttpResult, delete_topic};
+use crate::rest::{Caller, HttpResult};
 
 /// Lists all topics.
 pub(in crate::rest) async fn topics(request: ClusterPath) -> HttpResult {
