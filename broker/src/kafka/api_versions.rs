@@ -1,81 +1,94 @@
 //! `ApiVersions` (18): lists the API keys and versions that this broker supports. Clients send it
 //! first.
 
-use std::ops::RangeInclusive;
-
+use trimaran_kafka_wire::connection::api_versions::{
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse,
+};
+use trimaran_kafka_wire::{ApiKey, ResponseHeader, encode_response};
 use trimaran_types::KafkaError;
 
-use super::apis::{API_VERSIONS, APIS, Api, PRODUCE, find_api};
-use super::features::write_feature_tags;
-use super::request::RequestHeader;
-use super::wire::Response;
-use super::{Context, DecodeError, HandlerResult, Reader, Request, Writer};
+use super::apis::{APIS, Api, find_api};
+use super::brokers::wire_broker_id;
+use super::cluster::advertised_features;
+use super::response::Response;
+use super::{Context, Request};
+
+/// The first version in which the client names its software (KIP-511).
+const SOFTWARE_NAME_FROM: i16 = 3;
+/// The node id of a client that does not know which broker it has connected to.
+const NO_NODE: i32 = -1;
 
 pub(super) async fn handle(
     context: &Context,
-    mut request: Request,
-    reply: &mut Writer,
-) -> HandlerResult {
-    if request.read(has_valid_software_names)? {
-        write_response(reply, None, request.version, APIS);
-        write_feature_tags(reply, &context.service.image());
-    } else {
-        write_response(
-            reply,
-            Some(KafkaError::InvalidRequest),
-            request.version,
-            &[],
-        );
-        reply.tags();
+    request: Request<ApiVersionsRequest>,
+) -> ApiVersionsResponse {
+    match validate(context, &request) {
+        Ok(()) => ApiVersionsResponse {
+            api_keys: APIS.iter().copied().map(advertised_versions).collect(),
+            ..advertised_features(&context.ops)
+        },
+        Err(error) => ApiVersionsResponse {
+            error_code: error.into(),
+            ..Default::default()
+        },
+    }
+}
+
+/// Checks the client's software names, and that it has reached the broker that it expects (KIP-1242).
+fn validate(context: &Context, request: &Request<ApiVersionsRequest>) -> Result<(), KafkaError> {
+    let body = &request.body;
+    let has_valid_software = request.version < SOFTWARE_NAME_FROM
+        || (is_valid_software_name(&body.client_software_name)
+            && is_valid_software_name(&body.client_software_version));
+    if !has_valid_software || body.cluster_id.is_some() != (body.node_id != NO_NODE) {
+        return Err(KafkaError::InvalidRequest);
+    }
+    if let Some(cluster_id) = &body.cluster_id
+        && (*cluster_id != context.ops.cluster_id().to_string()
+            || body.node_id != wire_broker_id(context.ops.broker_id()))
+    {
+        return Err(KafkaError::RebootstrapRequired);
     }
     Ok(())
 }
 
-/// Reads and validates the name and version of the client's software (KIP-511).
-fn has_valid_software_names(body: &mut Reader, version: i16) -> Result<bool, DecodeError> {
-    if version < 3 {
-        return Ok(true);
-    }
-    let is_valid = |text: &String| {
-        let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
-        text.starts_with(is_alphanumeric)
-            && text.ends_with(is_alphanumeric)
-            && (text.chars()).all(|c| is_alphanumeric(c) || c == '-' || c == '.')
-    };
-    Ok([body.string()?, body.string()?].iter().all(is_valid))
+fn is_valid_software_name(text: &str) -> bool {
+    let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
+    text.starts_with(is_alphanumeric)
+        && text.ends_with(is_alphanumeric)
+        && (text.chars()).all(|c| is_alphanumeric(c) || c == '-' || c == '.')
 }
 
 /// Responds to an unsupported version in the format of version 0, with the versions that the client may retry with
 /// (KIP-511).
-pub(super) fn unsupported_version_response(header: &RequestHeader) -> Response {
-    let mut reply = Writer::response(header.correlation_id, false, false);
-    let own = find_api(API_VERSIONS).map_or(&[][..], std::slice::from_ref);
-    write_response(&mut reply, Some(KafkaError::UnsupportedVersion), 0, own);
-    reply.finish()
-}
-
-fn write_response(reply: &mut Writer, error: Option<KafkaError>, version: i16, apis: &[Api]) {
-    reply.i16(error.map_or(0, KafkaError::code));
-    reply.structs(apis, |reply, api| {
-        let versions = advertised_versions(api);
-        reply.i16(api.key);
-        reply.i16(*versions.start());
-        reply.i16(*versions.end());
-    });
-    if version >= 1 {
-        // Throttle time.
-        reply.i32(0);
-    }
+pub(super) fn unsupported_version_response(correlation_id: i32) -> Response {
+    let header = ResponseHeader {
+        api_key: ApiKey::ApiVersions,
+        api_version: 0,
+        correlation_id,
+    };
+    let own_api = find_api(ApiKey::ApiVersions.code());
+    let response = ApiVersionsResponse {
+        error_code: KafkaError::UnsupportedVersion.into(),
+        api_keys: own_api.into_iter().map(advertised_versions).collect(),
+        ..Default::default()
+    };
+    Response::new(
+        encode_response::<ApiVersionsRequest>(header, &response),
+        None,
+    )
 }
 
 /// Returns the versions to advertise for an API. As in Kafka, Produce is advertised from version 0
 /// although versions below 3 are rejected, because librdkafka otherwise does not compress records
 /// (KAFKA-18659).
-fn advertised_versions(api: &Api) -> RangeInclusive<i16> {
-    let min_version = if api.key == PRODUCE {
-        0
-    } else {
-        *api.versions.start()
-    };
-    min_version..=*api.versions.end()
+fn advertised_versions(api: &Api) -> ApiVersion {
+    ApiVersion {
+        api_key: api.key.code(),
+        min_version: match api.key {
+            ApiKey::Produce => 0,
+            _ => *api.versions.start(),
+        },
+        max_version: *api.versions.end(),
+    }
 }

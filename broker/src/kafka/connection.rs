@@ -12,16 +12,16 @@ use futures_util::stream::FuturesOrdered;
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
-use trimaran_data_plane::partition::{AppendOrder, AppendsQueued};
+use trimaran_kafka_wire::{ApiKey, DecodeError};
 use trimaran_transport::ClientStream;
 
-use super::apis::{API_VERSIONS, Api, PRODUCE, find_api};
+use super::apis::find_api;
 use super::context::Context;
 use super::frame_reader::{FrameError, FrameReader};
-use super::request::{ParsedRequest, Request, RequestHeader, parse};
-use super::wire::{DecodeError, Response};
+use super::request::{ParsedRequest, parse};
+use super::response::Response;
 use super::{NoResponse, api_versions};
-use crate::ops::App;
+use crate::ops::{App, AppendOrder, AppendsQueued};
 
 /// The most produce requests that may await acknowledgement on one connection. Idempotent producers
 /// send up to five.
@@ -35,13 +35,13 @@ pub(super) async fn handle_connection(
 ) {
     let address = stream.address();
     // Close connections until the broker is ready, so that clients try another broker.
-    let Some(service) = app.ops().cloned() else {
+    let Some(ops) = app.ops().cloned() else {
         return;
     };
     let context = Context {
         peer: stream.peer(),
         address,
-        service,
+        ops,
         app,
         fetch_session: Mutex::default(),
     };
@@ -70,15 +70,15 @@ pub(super) async fn handle_connection(
         };
         let share = std::mem::replace(&mut share, context.app.body_budget.share());
         match incoming {
-            Ok(ParsedRequest::Supported(api, header, mut request)) if api.key == PRODUCE => {
-                let (turn, end) = AppendOrder::new();
-                request.turn = turn;
+            Ok(ParsedRequest::Supported(api, mut request)) if api.key == ApiKey::Produce => {
+                let (append_order, end) = AppendOrder::new();
+                request.append_order = append_order;
                 let (context, previous_produce) = (&context, previous_produce.replace(end));
                 in_flight.push_back(async move {
                     if let Some(previous_produce) = previous_produce {
                         previous_produce.wait().await;
                     }
-                    let result = dispatch(context, api, &header, request).await;
+                    let result = (api.handler)(context, request).await;
                     drop(share);
                     result
                 });
@@ -104,32 +104,23 @@ pub(super) async fn handle_connection(
     }
 }
 
-async fn dispatch(
-    context: &Context,
-    api: &Api,
-    header: &RequestHeader,
-    request: Request,
-) -> Result<Response, NoResponse> {
-    let mut reply = header.response_writer(api);
-    (api.handler)(context, request, &mut reply).await?;
-    Ok(reply.finish())
-}
-
 async fn dispatch_unpipelined(
     context: &Context,
     incoming: Result<ParsedRequest, DecodeError>,
 ) -> Result<Response, NoResponse> {
     match incoming? {
-        ParsedRequest::Supported(api, header, request) => {
-            dispatch(context, api, &header, request).await
+        ParsedRequest::Supported(api, request) => (api.handler)(context, request).await,
+        ParsedRequest::Unsupported {
+            key,
+            correlation_id,
+            ..
+        } if key == ApiKey::ApiVersions.code() => {
+            Ok(api_versions::unsupported_version_response(correlation_id))
         }
-        ParsedRequest::Unsupported(header) if header.key == API_VERSIONS => {
-            Ok(api_versions::unsupported_version_response(&header))
-        }
-        ParsedRequest::Unsupported(header) => Err(NoResponse::Unsupported {
-            key: header.key,
-            version: header.version,
-            supported: find_api(header.key).map(|api| api.versions.clone()),
+        ParsedRequest::Unsupported { key, version, .. } => Err(NoResponse::Unsupported {
+            key,
+            version,
+            supported: find_api(key).map(|api| api.versions.clone()),
         }),
     }
 }
@@ -142,7 +133,7 @@ async fn send_response(
 ) -> bool {
     match result {
         Ok(mut response) => {
-            let sent = stream.write_all_buf(&mut response).await;
+            let sent = stream.write_all_buf(&mut response.frame).await;
             if let Err(error) = &sent {
                 tracing::debug!(%address, %error, "the client did not read its response in time");
             }

@@ -2,10 +2,12 @@
 
 use trimaran_api::ApiError;
 use trimaran_data_plane::partition::PartitionError;
+use trimaran_kafka_wire::ErrorCode;
 use trimaran_types::KafkaError;
 
 use crate::ops::OpError;
 
+// TRANSITION: remove when no handler writes fields by position.
 /// Returns the error code of a result, which is 0 for success.
 pub(super) fn error_code<T>(result: &Result<T, KafkaError>) -> i16 {
     result.as_ref().err().map_or(0, |error| error.code())
@@ -87,6 +89,15 @@ impl From<ApiError> for ResponseError {
     }
 }
 
+/// Returns the `error_code` and `error_message` fields for a result.
+pub(super) fn error_fields<T>(result: &Result<T, ResponseError>) -> (ErrorCode, Option<String>) {
+    match result {
+        Ok(_) => (ErrorCode::NONE, None),
+        Err(failure) => (failure.error.into(), Some(failure.message.clone())),
+    }
+}
+
+// TRANSITION: remove when no handler writes fields by position.
 /// Returns the error code and message of a result, which are 0 and `None` for success.
 pub(super) fn error_code_and_message<T>(result: &Result<T, ResponseError>) -> (i16, Option<&str>) {
     match result {

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
-use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_types::limits::BATCH_BYTES_MAX;
+
+use crate::ops::ByteShare;
 
 /// Largest request (Kafka's `socket.request.max.bytes`): the largest batch, and room for the other fields.
 pub(super) const REQUEST_BYTES_MAX: usize = BATCH_BYTES_MAX + 1024 * 1024;
@@ -154,7 +155,7 @@ mod tests {
     use tokio::io::AsyncWriteExt as _;
 
     use super::*;
-    use trimaran_data_plane::byte_budget::ByteBudget;
+    use crate::ops::ByteBudget;
 
     #[tokio::test]
     async fn frames_are_reassembled_from_partial_reads() {

@@ -1,86 +1,101 @@
-//! `Request`: a request's body and the header that all APIs share.
+//! [`Request`]: what a handler receives, and the parsing that precedes it.
 
 use bytes::Bytes;
-use trimaran_data_plane::partition::AppendOrder;
+use trimaran_kafka_wire::{ApiRequest, DecodeError, Reader, RequestHeader};
 
-use super::apis::{API_VERSIONS, Api, find_api};
-use super::wire::{DecodeError, Reader, Writer};
+use super::Context;
+use super::apis::{Api, find_api};
+use crate::ops::{AppendOrder, ClientListener, RequestContext};
 
-/// The first eight bytes of a request, whose layout is the same in every API and version.
+// TRANSITION: remove the default of `B` when no handler reads fields by position.
+/// A decoded request.
 #[derive(Debug)]
-pub(super) struct RequestHeader {
-    pub(super) key: i16,
-    pub(super) version: i16,
-    pub(super) correlation_id: i32,
-}
-
-/// A request whose API key and version this broker supports.
-#[derive(Debug)]
-pub(super) struct Request {
+pub(super) struct Request<B = Reader> {
     /// The API version.
     pub(super) version: i16,
-    /// The `client.id` from the header.
-    pub(super) client_id: Option<String>,
-    /// The request body.
+    /// The request message.
+    pub(super) body: B,
+    /// The caller, to pass to operations.
+    pub(super) context: RequestContext,
+    /// Orders pipelined produce requests. The connection's next produce request starts when this
+    /// and its clones are dropped. It has no effect in other requests.
+    pub(super) append_order: AppendOrder,
+}
+
+/// A request of a supported API and version, whose body has not been decoded yet.
+#[derive(Debug)]
+pub(super) struct EncodedRequest {
+    pub(super) header: RequestHeader,
     pub(super) body: Reader,
-    /// Orders pipelined produce requests. The connection's next request starts when this is
-    /// dropped.
-    pub(super) turn: AppendOrder,
+    pub(super) append_order: AppendOrder,
 }
 
 /// The result of parsing a request header.
 #[derive(Debug)]
 pub(super) enum ParsedRequest {
     /// A request that has a handler.
-    Supported(&'static Api, RequestHeader, Request),
+    Supported(&'static Api, EncodedRequest),
     /// A request whose API key or version this broker does not support.
-    Unsupported(RequestHeader),
+    Unsupported {
+        key: i16,
+        version: i16,
+        correlation_id: i32,
+    },
 }
 
 /// Parses the request header.
 pub(super) fn parse(frame: Bytes) -> Result<ParsedRequest, DecodeError> {
-    let mut body = Reader::new(frame, false);
-    let header = RequestHeader {
-        key: body.i16()?,
-        version: body.i16()?,
-        correlation_id: body.i32()?,
+    let (header, body) = match RequestHeader::decode(frame) {
+        Err(DecodeError::Unsupported {
+            key,
+            version,
+            correlation_id,
+        }) => {
+            return Ok(ParsedRequest::Unsupported {
+                key,
+                version,
+                correlation_id,
+            });
+        }
+        decoded => decoded?,
     };
-    let Some(api) = find_api(header.key).filter(|api| api.supports(header.version)) else {
-        return Ok(ParsedRequest::Unsupported(header));
+    let (key, version) = (header.api_key.code(), header.api_version);
+    let Some(api) = find_api(key).filter(|api| api.versions.contains(&version)) else {
+        let correlation_id = header.correlation_id;
+        return Ok(ParsedRequest::Unsupported {
+            key,
+            version,
+            correlation_id,
+        });
     };
-    // The client id never uses the compact encoding, so that brokers can read it in versions that
-    // they do not know.
-    let client_id = body.nullable_string()?;
-    body.set_flexible(api.is_flexible(header.version));
-    body.tags()?;
-    let request = Request {
-        version: header.version,
-        client_id,
+    let request = EncodedRequest {
+        header,
         body,
-        turn: AppendOrder::default(),
+        append_order: AppendOrder::default(),
     };
-    Ok(ParsedRequest::Supported(api, header, request))
+    Ok(ParsedRequest::Supported(api, request))
 }
 
-impl Request {
-    /// Decodes the body with `read`, and skips its trailing tagged fields.
-    pub(super) fn read<T>(
-        &mut self,
-        read: impl FnOnce(&mut Reader, i16) -> Result<T, DecodeError>,
-    ) -> Result<T, DecodeError> {
-        let message = read(&mut self.body, self.version)?;
-        self.body.tags()?;
-        Ok(message)
+impl EncodedRequest {
+    /// Decodes the body, and starts the request's timeout.
+    pub(super) fn decode<R: ApiRequest>(
+        self,
+        context: &Context,
+    ) -> Result<Request<R>, DecodeError> {
+        Ok(Request {
+            version: self.header.api_version,
+            body: self.header.decode_body(self.body)?,
+            context: request_context(context, self.header),
+            append_order: self.append_order,
+        })
     }
 }
 
-impl RequestHeader {
-    /// Returns a writer that already holds the response header for this request.
-    pub(super) fn response_writer(&self, api: &Api) -> Writer {
-        let is_flexible = api.is_flexible(self.version);
-        // The ApiVersions header has no tagged fields, because the client does not know the
-        // broker's versions yet (KIP-511).
-        let has_tags = is_flexible && api.key != API_VERSIONS;
-        Writer::response(self.correlation_id, has_tags, is_flexible)
+/// Describes the caller of a request that has just started.
+pub(super) fn request_context(context: &Context, header: RequestHeader) -> RequestContext {
+    let timeout = context.ops.request_timeout();
+    RequestContext {
+        client_id: header.client_id,
+        ..RequestContext::new(ClientListener::Kafka, context.peer.clone(), timeout)
     }
 }

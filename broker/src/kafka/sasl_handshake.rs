@@ -1,21 +1,22 @@
 //! `SaslHandshake` (17): rejects the handshake as a Kafka listener without SASL does, so that both
 //! the client and the broker's log show the cause.
 
+use trimaran_kafka_wire::connection::sasl_handshake::{
+    SaslHandshakeRequest, SaslHandshakeResponse,
+};
 use trimaran_types::KafkaError;
 
-use super::{Context, HandlerResult, Request, Writer};
+use super::{Context, Request};
 
 /// Client ids and mechanism names are truncated to this length in the log.
 const NAME_BYTES_MAX: usize = 100;
 
 pub(super) async fn handle(
     context: &Context,
-    mut request: Request,
-    reply: &mut Writer,
-) -> HandlerResult {
-    let mechanism = request.body.string()?;
-    request.body.tags()?;
-    let client = request.client_id.as_deref().unwrap_or_default();
+    request: Request<SaslHandshakeRequest>,
+) -> SaslHandshakeResponse {
+    let mechanism = &request.body.mechanism;
+    let client = request.context.client_id.as_deref().unwrap_or_default();
     tracing::warn!(
         address = %context.address,
         client = &client[..client.floor_char_boundary(NAME_BYTES_MAX)],
@@ -23,8 +24,8 @@ pub(super) async fn handle(
         "rejected a SASL handshake because this listener does not support SASL: set the client's \
          `security.protocol` to PLAINTEXT"
     );
-    reply.i16(KafkaError::IllegalSaslState.code());
-    // The list of supported mechanisms is empty.
-    reply.array::<()>([], |_, ()| {});
-    Ok(())
+    SaslHandshakeResponse {
+        error_code: KafkaError::IllegalSaslState.into(),
+        mechanisms: Vec::new(),
+    }
 }

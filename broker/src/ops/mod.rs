@@ -25,3 +25,4 @@ pub(crate) use service::NewTopicCounts;
 pub use service::{Ops, OpsParts, RequestsConfig, TopicDefaults};
 // These types are part of the operations' signatures.
 pub use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
+pub use trimaran_data_plane::partition::{AppendOrder, AppendsQueued};

@@ -110,7 +110,9 @@ const fn rest_error_code(error: KafkaError) -> u32 {
     use KafkaError as E;
     match error {
         E::UnknownTopicOrPartition | E::UnknownTopicId | E::UnknownMemberId => 40403,
-        E::GroupIdNotFound | E::TransactionalIdNotFound => 404,
+        E::GroupIdNotFound | E::TransactionalIdNotFound | E::LogDirNotFound | E::VoterNotFound => {
+            404
+        }
         E::TransactionalIdAuthorizationFailed
         | E::TopicAuthorizationFailed
         | E::ClusterAuthorizationFailed => 40301,
@@ -142,6 +144,7 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::SecurityDisabled
         | E::InvalidTransactionTimeout
         | E::IllegalSaslState
+        | E::InvalidVoterKey
         | E::CorruptMessage => 40002,
         #[rustfmt::skip]
         E::InconsistentClusterId | E::DuplicateBrokerRegistration | E::StaleBrokerEpoch
@@ -156,7 +159,7 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::FencedMemberEpoch
         | E::UnreleasedInstanceId | E::StaleMemberEpoch | E::InvalidProducerIdMapping
         | E::ConcurrentTransactions | E::OperationNotAttempted | E::UnstableOffsetCommit
-        | E::ProducerFenced | E::TransactionAbortable => 409,
+        | E::ProducerFenced | E::TransactionAbortable | E::DuplicateVoter | E::RebootstrapRequired => 409,
         E::ThrottlingQuotaExceeded => 42901,
         E::LeaderNotAvailable
         | E::NotLeaderOrFollower

@@ -85,6 +85,11 @@ const fn kafka_error_outcome(error: KafkaError) -> WriteOutcome {
         | E::FetchSessionTopicIdError
         | E::ReplicaNotAvailable
         | E::SecurityDisabled
+        | E::LogDirNotFound
+        | E::InvalidVoterKey
+        | E::DuplicateVoter
+        | E::VoterNotFound
+        | E::RebootstrapRequired
         | E::FetchSessionIdNotFound
         | E::InvalidFetchSessionEpoch
         | E::ThrottlingQuotaExceeded => WriteOutcome::NothingWritten,

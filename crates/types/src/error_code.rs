@@ -139,6 +139,8 @@ kafka_errors! {
     OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED", false;
     /// The log directory has failed, and its partitions are offline on this broker.
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR", true;
+    /// The broker has no log directory with this path.
+    LogDirNotFound = 57, "LOG_DIR_NOT_FOUND", false;
     /// The partition is already being reassigned.
     ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS", false;
     /// The group still has members.
@@ -222,8 +224,16 @@ kafka_errors! {
     InvalidRegistration = 119, "INVALID_REGISTRATION", false;
     /// The transaction cannot continue, so its producer must abort it.
     TransactionAbortable = 120, "TRANSACTION_ABORTABLE", false;
+    /// The node id or directory id does not identify the voter.
+    InvalidVoterKey = 125, "INVALID_VOTER_KEY", false;
+    /// The controller is already a voter.
+    DuplicateVoter = 126, "DUPLICATE_VOTER", false;
+    /// The controller is not a voter.
+    VoterNotFound = 127, "VOTER_NOT_FOUND", false;
     /// The pattern is not a valid RE2 regular expression.
     InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", false;
+    /// The client has reached another cluster or broker than it expected, so it must bootstrap again.
+    RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED", false;
 }
 
 impl std::fmt::Display for KafkaError {

@@ -54,6 +54,11 @@ const RULES: &[Rule] = &[
         ]),
     },
     Rule {
+        name: "kafka-wire",
+        internal: &["types"],
+        external: ExternalCrates::Only(&["bytes", "thiserror", "uuid"]),
+    },
+    Rule {
         name: "metadata",
         internal: &["types"],
         external: ExternalCrates::Only(&["serde", "imbl", "rmp-serde", "crc32c", "thiserror"]),
@@ -94,7 +99,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "api",
-        internal: &["types", "metadata"],
+        internal: &["types", "metadata", "transport"],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
@@ -137,6 +142,7 @@ const RULES: &[Rule] = &[
         internal: &[
             "types",
             "records",
+            "kafka-wire",
             "metadata",
             "replication",
             "coordinator",

@@ -6,8 +6,7 @@ use trimaran_coordinator::MemberDescription;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
-use super::parse_partition;
-use crate::kafka::topics::wire_partition_index;
+use crate::kafka::partitions::{parse_partition, wire_partition_index};
 use crate::kafka::{DecodeError, Reader, Writer};
 
 /// Splits a sorted assignment into one slice per topic.

@@ -29,7 +29,7 @@ use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::KafkaError;
 
 use crate::kafka::apis::APIS;
-use crate::kafka::kafka_test::{Client, versions};
+use crate::kafka::test_client::{Client, versions};
 use crate::peer::routing::fake::partition;
 use crate::rest::test_client::TestBroker;
 
@@ -450,13 +450,13 @@ async fn groups_can_be_described_listed_and_deleted() {
 #[tokio::test]
 async fn invalid_length_closes_only_its_connection() {
     let first = Client::with_broker(TestBroker::coordinating()).await;
-    for api in APIS {
+    for api in APIS.iter() {
         let mut client = first.connect_again().await;
         let version = *api.versions.end();
         // A valid header, followed by bytes that decode as huge lengths.
-        let mut request = [api.key.to_be_bytes(), version.to_be_bytes()].concat();
+        let mut request = [api.key.code().to_be_bytes(), version.to_be_bytes()].concat();
         request.extend(b"\0\0\0\x01\xff\xff");
-        request.extend(api.is_flexible(version).then_some(0));
+        request.extend(api.key.is_flexible(version).then_some(0));
         request.extend([0x7f; 400]);
         let length = u32::try_from(request.len()).unwrap();
         client.stream.write_u32(length).await.unwrap();

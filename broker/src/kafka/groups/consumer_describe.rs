@@ -7,7 +7,8 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, TopicName};
 
 use super::assignment::write_with_names;
-use super::{authorized_operations, client_host, local_coordinator};
+use super::{authorized_operations, client_host};
+use crate::kafka::group_coordinator::local_coordinator;
 use crate::kafka::{
     Context, HandlerResult, Reader, Request, ResponseError, Writer, error_code_and_message,
 };
@@ -16,7 +17,7 @@ use crate::kafka::{
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -26,7 +27,7 @@ pub(crate) async fn handle(
     let include_operations = body.bool()?;
     body.tags()?;
     let groups = join_all(names.iter().map(|name| describe(context, name))).await;
-    let image = context.service.image();
+    let image = context.ops.image();
     reply.i32(0);
     reply.structs(names.iter().zip(&groups), |reply, (name, group)| {
         let (code, message) = error_code_and_message(group);

@@ -7,9 +7,10 @@ use trimaran_coordinator::{
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
 use super::assignment::write_ids;
-use super::sender::parse_instance_id;
-use super::{client_identity, local_coordinator};
+use super::client_identity;
 use crate::coordinators::groups::{CoordinationError, SubscriptionChange};
+use crate::kafka::group_coordinator::local_coordinator;
+use crate::kafka::group_sender::parse_instance_id;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
@@ -65,7 +66,7 @@ fn read_owned(body: &mut Reader) -> Result<Vec<TopicIdPartition>, DecodeError> {
     Ok(partitions.collect())
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

@@ -11,7 +11,7 @@ use trimaran_coordinator::{GroupId, Subscription};
 use trimaran_types::{KafkaError, TopicName};
 
 use crate::coordinators::groups::{ConsumerName, ConsumerSettings, OffsetReset, RecordFormat};
-use crate::kafka::kafka_test::{Client, versions};
+use crate::kafka::test_client::{Client, versions};
 use crate::peer::routing::fake::uuid;
 use crate::rest::test_client::TestBroker;
 

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use trimaran_types::KafkaError;
 
-use super::coordinator_allowing_empty_id;
+use crate::kafka::group_coordinator::coordinator_allowing_empty_id;
 use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

@@ -9,11 +9,12 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::KafkaError;
 
 use super::assignment::encode_classic_member;
-use super::{authorized_operations, client_host, coordinator_allowing_empty_id};
+use super::{authorized_operations, client_host};
 use crate::coordinators::groups::CoordinationError;
+use crate::kafka::group_coordinator::coordinator_allowing_empty_id;
 use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -23,7 +24,7 @@ pub(crate) async fn handle(
     let include_operations = version >= 3 && body.bool()?;
     body.tags()?;
     let groups = join_all(names.iter().map(|name| describe(context, name))).await;
-    let image = context.service.image();
+    let image = context.ops.image();
     if version >= 1 {
         reply.i32(0);
     }

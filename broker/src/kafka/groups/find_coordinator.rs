@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use trimaran_types::{BrokerId, KafkaError};
 
 use crate::coordinators::runtime::CoordinatorLocation;
-use crate::kafka::metadata::{kafka_address, wire_broker_id};
+use crate::kafka::brokers::{kafka_address, wire_broker_id};
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
     error_code_and_message,
@@ -22,7 +22,7 @@ const TRANSACTION: i8 = 1;
 /// A broker's id, host and port.
 type Endpoint = (i32, String, u16);
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -83,7 +83,7 @@ async fn find_coordinator(
     key_type: i8,
     key: &str,
 ) -> Result<Endpoint, ResponseError> {
-    let service = &context.service;
+    let service = &context.ops;
     let broker = match key_type {
         GROUP => coordinator_broker_id(service, service.groups().find(key).await?),
         TRANSACTION => coordinator_broker_id(service, service.transactions().find(key).await?),

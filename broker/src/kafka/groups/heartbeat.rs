@@ -3,11 +3,11 @@
 
 use trimaran_types::KafkaError;
 
-use super::local_coordinator;
-use super::sender::Sender;
+use crate::kafka::group_coordinator::local_coordinator;
+use crate::kafka::group_sender::Sender;
 use crate::kafka::{Context, HandlerResult, Request, Writer, error_code};
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

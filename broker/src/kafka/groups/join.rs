@@ -4,9 +4,10 @@
 use trimaran_coordinator::{ClassicJoin, GroupError, Join, MemberId, WaiterId};
 use trimaran_types::KafkaError;
 
-use super::sender::parse_instance_id;
-use super::{CLIENT_ID_BYTES_MAX, client_identity, local_coordinator};
+use super::{CLIENT_ID_BYTES_MAX, client_identity};
 use crate::coordinators::groups::CoordinationError;
+use crate::kafka::group_coordinator::local_coordinator;
+use crate::kafka::group_sender::parse_instance_id;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, NoResponse, Reader, Request, Writer, error_code,
 };
@@ -57,7 +58,7 @@ fn read_request(body: &mut Reader, version: i16) -> Result<JoinGroupRequest, Dec
     Ok(join)
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

@@ -4,7 +4,7 @@
 use trimaran_coordinator::{ClassicLeave, InstanceId, MemberId};
 use trimaran_types::KafkaError;
 
-use super::local_coordinator;
+use crate::kafka::group_coordinator::local_coordinator;
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 /// The first version that can remove several members in one request.
@@ -38,7 +38,7 @@ fn read_request(
     Ok((group, leavers))
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

@@ -45,7 +45,7 @@ const fn group_type(group: &GroupDescription) -> &'static str {
     }
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -76,7 +76,7 @@ pub(crate) async fn handle(
 }
 
 async fn local_groups(context: &Context) -> Result<Vec<GroupDescription>, KafkaError> {
-    let handles = context.service.groups().all_local();
+    let handles = context.ops.groups().all_local();
     let groups = handles
         .iter()
         .map(|coordinator_handle| coordinator_handle.call(|shard| Ok(shard.all_groups())));

@@ -4,36 +4,71 @@
 //! return `NOT_COORDINATOR`, which makes the client look up the coordinator again.
 
 mod assignment;
-pub(super) mod consumer_describe;
-pub(super) mod consumer_heartbeat;
-pub(super) mod delete;
-pub(super) mod describe;
-pub(super) mod find_coordinator;
-pub(super) mod heartbeat;
-pub(super) mod join;
-pub(super) mod leave;
-pub(super) mod list;
-pub(super) mod offset_commit;
-pub(super) mod offset_delete;
-pub(super) mod offset_fetch;
-pub(super) mod partition_offsets;
-mod sender;
-pub(super) mod sync;
+mod consumer_describe;
+mod consumer_heartbeat;
+mod delete;
+mod describe;
+mod find_coordinator;
+mod heartbeat;
+mod join;
+mod leave;
+mod list;
+mod offset_commit;
+mod offset_delete;
+mod offset_fetch;
+mod sync;
 
 pub(crate) use assignment::decode_classic_assignment;
-pub(super) use sender::Sender;
 
 #[cfg(test)]
 mod classic_test;
 #[cfg(test)]
 mod consumer_test;
 
-use trimaran_coordinator::{Client, GroupError, GroupId};
-use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
+use trimaran_coordinator::Client;
+use trimaran_kafka_wire::groups::consumer_group_describe::ConsumerGroupDescribeRequest;
+use trimaran_kafka_wire::groups::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use trimaran_kafka_wire::groups::delete_groups::DeleteGroupsRequest;
+use trimaran_kafka_wire::groups::describe_groups::DescribeGroupsRequest;
+use trimaran_kafka_wire::groups::find_coordinator::FindCoordinatorRequest;
+use trimaran_kafka_wire::groups::heartbeat::HeartbeatRequest;
+use trimaran_kafka_wire::groups::join_group::JoinGroupRequest;
+use trimaran_kafka_wire::groups::leave_group::LeaveGroupRequest;
+use trimaran_kafka_wire::groups::list_groups::ListGroupsRequest;
+use trimaran_kafka_wire::groups::offset_commit::OffsetCommitRequest;
+use trimaran_kafka_wire::groups::offset_delete::OffsetDeleteRequest;
+use trimaran_kafka_wire::groups::offset_fetch::OffsetFetchRequest;
+use trimaran_kafka_wire::groups::sync_group::SyncGroupRequest;
 
-use crate::coordinators::groups::{CoordinationError, CoordinatorHandle};
-use crate::kafka::metadata::NO_OPERATIONS;
+use crate::kafka::apis::Api;
+use crate::kafka::authorized_operations::NO_OPERATIONS;
+use crate::kafka::positional::positional_api;
 use crate::kafka::{Context, Request};
+
+/// The APIs that this module serves.
+pub(super) static APIS: &[Api] = &[
+    positional_api!(OffsetCommitRequest, offset_commit::handle, 2..=9),
+    positional_api!(OffsetFetchRequest, offset_fetch::handle, 1..=9),
+    positional_api!(FindCoordinatorRequest, find_coordinator::handle, 0..=6),
+    positional_api!(JoinGroupRequest, join::handle, 0..=9),
+    positional_api!(HeartbeatRequest, heartbeat::handle, 0..=4),
+    positional_api!(LeaveGroupRequest, leave::handle, 0..=5),
+    positional_api!(SyncGroupRequest, sync::handle, 0..=5),
+    positional_api!(DescribeGroupsRequest, describe::handle, 0..=5),
+    positional_api!(ListGroupsRequest, list::handle, 0..=5),
+    positional_api!(DeleteGroupsRequest, delete::handle, 0..=2),
+    positional_api!(OffsetDeleteRequest, offset_delete::handle, 0..=0),
+    positional_api!(
+        ConsumerGroupHeartbeatRequest,
+        consumer_heartbeat::handle,
+        0..=1
+    ),
+    positional_api!(
+        ConsumerGroupDescribeRequest,
+        consumer_describe::handle,
+        0..=1
+    ),
+];
 
 /// The maximum stored length of a client id. Longer ids are truncated.
 const CLIENT_ID_BYTES_MAX: usize = 255;
@@ -41,28 +76,6 @@ const CLIENT_ID_BYTES_MAX: usize = 255;
 /// The operations allowed on a group in the absence of ACLs, as a bit set: READ (3), DELETE (6),
 /// DESCRIBE (8), DESCRIBE_CONFIGS (10) and ALTER_CONFIGS (11).
 const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
-
-/// Validates a group id, and returns the group's coordinator if it runs on this broker.
-pub(super) fn local_coordinator(
-    context: &Context,
-    group: &str,
-) -> Result<(GroupId, CoordinatorHandle), KafkaError> {
-    if group.is_empty() {
-        return Err(KafkaError::InvalidGroupId);
-    }
-    coordinator_allowing_empty_id(context, group)
-}
-
-/// Returns the group's coordinator as [`local_coordinator`] does, but accepts an empty group id,
-/// which Kafka allows in some requests.
-fn coordinator_allowing_empty_id(
-    context: &Context,
-    group: &str,
-) -> Result<(GroupId, CoordinatorHandle), KafkaError> {
-    let id = GroupId::allowing_empty(group).map_err(|_| KafkaError::InvalidGroupId)?;
-    let handle = context.service.groups().local_for_key(group);
-    Ok((id, handle.ok_or(KafkaError::NotCoordinator)?))
-}
 
 /// Returns the `AuthorizedOperations` field of a described group.
 const fn authorized_operations(is_included: bool) -> i32 {
@@ -82,50 +95,10 @@ fn client_host(client_identity: &Client) -> String {
 }
 
 /// Returns the client id and host of the request's sender.
-fn client_identity(context: &Context, request: &Request) -> Client {
-    let id = request.client_id.as_deref().unwrap_or_default();
+fn client_identity<B>(context: &Context, request: &Request<B>) -> Client {
+    let id = request.context.client_id.as_deref().unwrap_or_default();
     Client {
         id: id[..id.floor_char_boundary(CLIENT_ID_BYTES_MAX)].to_owned(),
         host: context.address.ip().to_string(),
-    }
-}
-
-/// Converts a topic name and partition index from a request. Returns `None` if either is invalid.
-pub(super) fn parse_partition(topic: &str, index: i32) -> Option<TopicPartition> {
-    Some(TopicPartition {
-        topic: TopicName::new(topic).ok()?,
-        partition: PartitionIndex(u32::try_from(index).ok()?),
-    })
-}
-
-impl CoordinationError {
-    /// Converts the error to a Kafka error from which group members can recover.
-    pub(super) fn to_member_error(&self) -> KafkaError {
-        match self {
-            // Older clients treat timeouts and an unavailable coordinator as fatal.
-            // `NOT_COORDINATOR` makes all clients look up the coordinator and retry.
-            Self::NotCoordinator | Self::TimedOut { .. } | Self::Log(_) => {
-                KafkaError::NotCoordinator
-            }
-            // A deleted group has no members, so the client must rejoin.
-            Self::Group(GroupError::UnknownGroup { .. }) => KafkaError::UnknownMemberId,
-            error => error.kafka_error(),
-        }
-    }
-
-    /// Converts the error for commit requests whose version cannot report an unknown group.
-    pub(super) fn to_legacy_commit_error(&self) -> KafkaError {
-        match self {
-            Self::Group(GroupError::UnknownGroup { .. }) => KafkaError::IllegalGeneration,
-            error => error.to_member_error(),
-        }
-    }
-
-    /// Converts the error for admin requests, which report an unknown group as such.
-    fn to_admin_error(&self) -> KafkaError {
-        match self {
-            Self::Group(error) => error.kafka_error(),
-            error => error.to_member_error(),
-        }
     }
 }

@@ -3,9 +3,9 @@
 use trimaran_coordinator::{CommitOptions, OffsetCommit, OffsetToCommit};
 use trimaran_types::TopicPartition;
 
-use super::coordinator_allowing_empty_id;
-use super::partition_offsets::{self, ByTopic, PartitionErrors, RequestedPartitions};
-use super::sender::Sender;
+use crate::kafka::group_coordinator::coordinator_allowing_empty_id;
+use crate::kafka::group_sender::Sender;
+use crate::kafka::partition_offsets::{self, ByTopic, PartitionErrors, RequestedPartitions};
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer};
 
 /// The versions in which a client can set the retention of its offsets.
@@ -33,13 +33,13 @@ fn read_request(body: &mut Reader, version: i16) -> Result<CommitRequest, Decode
     })
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
 ) -> HandlerResult {
     let commit_request = request.read(read_request)?;
-    let image = context.service.image();
+    let image = context.ops.image();
     let partitions = RequestedPartitions::new(&commit_request.topics, &image);
     let errors = commit(context, &commit_request, partitions.existing()).await;
     if request.version >= 3 {

@@ -3,11 +3,11 @@
 
 use trimaran_types::TopicPartition;
 
-use super::local_coordinator;
-use super::partition_offsets::{PartitionErrors, RequestedPartitions};
+use crate::kafka::group_coordinator::local_coordinator;
+use crate::kafka::partition_offsets::{PartitionErrors, RequestedPartitions};
 use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -18,7 +18,7 @@ pub(crate) async fn handle(
         let read_index = |body: &mut Reader| Ok((body.i32()?, ()));
         Ok((body.string()?, body.array(read_index)?))
     })?;
-    let image = context.service.image();
+    let image = context.ops.image();
     let partitions = RequestedPartitions::new(&topics, &image);
     let errors = delete(context, &group, partitions.existing()).await;
     reply.i16(error_code(&errors));

@@ -6,8 +6,8 @@ use futures_util::future::join_all;
 use trimaran_coordinator::{CommittedOffset, MemberEpoch, MemberId};
 use trimaran_types::{KafkaError, TopicPartition};
 
-use super::{coordinator_allowing_empty_id, parse_partition};
-use crate::kafka::topics::wire_partition_index;
+use crate::kafka::group_coordinator::coordinator_allowing_empty_id;
+use crate::kafka::partitions::{parse_partition, wire_partition_index};
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 /// The first version that can query several groups in one request.
@@ -67,7 +67,7 @@ fn read_topics(body: &mut Reader) -> Result<Option<Topics>, DecodeError> {
     body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

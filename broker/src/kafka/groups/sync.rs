@@ -3,8 +3,8 @@
 use trimaran_coordinator::{ClassicSync, MemberId, Sync, WaiterId};
 use trimaran_types::KafkaError;
 
-use super::local_coordinator;
-use super::sender::Sender;
+use crate::kafka::group_coordinator::local_coordinator;
+use crate::kafka::group_sender::Sender;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, NoResponse, Reader, Request, Writer, error_code,
 };
@@ -39,7 +39,7 @@ fn read_request(body: &mut Reader, version: i16) -> Result<SyncGroupRequest, Dec
     })
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

@@ -11,7 +11,7 @@ use super::{downgrade_fenced_error, read_identity};
 use crate::coordinators::groups::OFFSETS_TOPIC;
 use crate::kafka::{Context, HandlerResult, Request, Writer, error_code};
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -33,7 +33,7 @@ async fn add_group(
     sender: ProducerIdentity,
     group: &str,
 ) -> Result<(), KafkaError> {
-    let groups = context.service.groups();
+    let groups = context.ops.groups();
     // The lookup creates the offsets topic if it does not exist yet.
     let lookup = groups.find(group).await;
     lookup.map_err(|_| KafkaError::CoordinatorNotAvailable)?;
@@ -44,8 +44,8 @@ async fn add_group(
 
 /// Returns the partition of the offsets topic that stores the group's offsets.
 pub(super) fn offsets_partition(context: &Context, group: &str) -> Option<TopicPartition> {
-    let image = context.service.image();
-    let group_partition = context.service.groups().partition_of(&image, group)?;
+    let image = context.ops.image();
+    let group_partition = context.ops.groups().partition_of(&image, group)?;
     Some(TopicPartition {
         topic: TopicName::new(OFFSETS_TOPIC).ok()?,
         partition: group_partition.partition,

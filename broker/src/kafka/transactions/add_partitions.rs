@@ -9,7 +9,7 @@ use trimaran_types::{KafkaError, TopicPartition};
 use super::{connection_id, downgrade_fenced_error, local_coordinator, read_identity};
 use crate::coordinators::runtime::internal_topic_kind;
 use crate::coordinators::transactions::retry_concurrent_transactions;
-use crate::kafka::groups::parse_partition;
+use crate::kafka::partitions::parse_partition;
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code};
 
 /// Topic names with their partition indexes.
@@ -24,13 +24,13 @@ fn read_request(
     Ok((id, sender, topics))
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
 ) -> HandlerResult {
     let (id, sender, topics) = request.read(read_request)?;
-    let image = context.service.image();
+    let image = context.ops.image();
     let resolve = |topic: &str, index: i32| match internal_topic_kind(topic) {
         // Only coordinators write to internal topics.
         Some(_) => Err(KafkaError::TopicAuthorizationFailed),

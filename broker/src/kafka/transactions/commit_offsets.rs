@@ -9,10 +9,9 @@ use super::add_offsets::offsets_partition;
 use super::{downgrade_fenced_error, read_identity};
 use crate::coordinators::groups::TransactionalCommit;
 use crate::coordinators::transactions::verify_partition;
-use crate::kafka::groups::partition_offsets::{
-    self, ByTopic, PartitionErrors, RequestedPartitions,
-};
-use crate::kafka::groups::{Sender, local_coordinator};
+use crate::kafka::group_coordinator::local_coordinator;
+use crate::kafka::group_sender::Sender;
+use crate::kafka::partition_offsets::{self, ByTopic, PartitionErrors, RequestedPartitions};
 use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, Writer};
 
 /// The first version that identifies the group member that consumed the records (KIP-447).
@@ -52,14 +51,14 @@ fn read_request(body: &mut Reader, version: i16) -> Result<TxnOffsetCommitReques
     })
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
 ) -> HandlerResult {
     let version = request.version;
     let parsed = request.read(read_request)?;
-    let image = context.service.image();
+    let image = context.ops.image();
     let partitions = RequestedPartitions::new(&parsed.topics, &image);
     let errors = commit(context, version, &parsed, partitions.existing()).await;
     let errors = errors.map_err(|error| match error {
@@ -127,7 +126,7 @@ async fn verify_transaction(
         partition: partition.ok_or(KafkaError::CoordinatorNotAvailable)?,
         adds: version >= ADDS_GROUP_FROM,
     };
-    let checked = verify_partition(&context.service, &verification).await;
+    let checked = verify_partition(&context.ops, &verification).await;
     checked.map_err(|api_error| match api_error.body.kafka_error {
         Some(KafkaError::TransactionAbortable) if version < ABORTABLE_ERROR_FROM => {
             KafkaError::InvalidTxnState

@@ -5,10 +5,10 @@ use trimaran_coordinator::Transaction;
 use trimaran_types::{KafkaError, TopicPartition};
 
 use super::local_coordinator;
-use crate::kafka::topics::wire_partition_index;
+use crate::kafka::partitions::wire_partition_index;
 use crate::kafka::{Context, HandlerResult, Reader, Request, Writer, error_code};
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

@@ -5,12 +5,12 @@ use futures_util::future::join_all;
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_types::{KafkaError, TopicName};
 
-use crate::kafka::groups::parse_partition;
+use crate::kafka::partitions::parse_partition;
 use crate::kafka::{
     Context, HandlerResult, Reader, Request, ResponseError, Writer, error_code_and_message,
 };
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -58,12 +58,12 @@ async fn partition_producers(
     TopicName::new(topic).map_err(|error| {
         ResponseError::new(KafkaError::InvalidTopicException, error.to_string())
     })?;
-    let image = context.service.image();
+    let image = context.ops.image();
     let id = parse_partition(topic, number)
         .and_then(|topic_partition| image.resolve_partition_id(&topic_partition));
     let id = id.ok_or_else(|| {
         let message = format!("there is no partition {topic}-{number}");
         ResponseError::new(KafkaError::UnknownTopicOrPartition, message)
     })?;
-    Ok(context.service.router().local().producers(id).await?)
+    Ok(context.ops.router().local().producers(id).await?)
 }

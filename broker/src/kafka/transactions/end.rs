@@ -13,7 +13,7 @@ use crate::kafka::{Context, HandlerResult, Request, Writer, error_code};
 /// The first version in which every transaction bumps the producer epoch (KIP-890).
 const EPOCH_BUMP_FROM: i16 = 5;
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,

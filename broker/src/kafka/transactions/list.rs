@@ -61,7 +61,7 @@ impl TransactionFilter {
 
 type TransactionListing = (TransactionalId, ProducerId, TransactionState);
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -91,7 +91,7 @@ async fn local_transactions(
     context: &Context,
     filter: &TransactionFilter,
 ) -> Result<Vec<TransactionListing>, KafkaError> {
-    let handles = context.service.transactions().all_local();
+    let handles = context.ops.transactions().all_local();
     let calls = handles.iter().map(|coordinator_handle| {
         let filter = filter.clone();
         coordinator_handle.call(move |shard| {

@@ -25,7 +25,7 @@ use kafka_protocol::protocol::StrBytes;
 use trimaran_records::{BatchBuilder, BatchProducer, EndMarker, TimestampType, TransactionEnd};
 use trimaran_types::{KafkaError, ProducerEpoch, Timestamp};
 
-use crate::kafka::kafka_test::{Client, produce, versions};
+use crate::kafka::test_client::{Client, produce, versions};
 use crate::peer::routing::fake::partition;
 use crate::rest::test_client::TestBroker;
 

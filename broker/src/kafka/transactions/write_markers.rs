@@ -12,7 +12,7 @@ use trimaran_records::{EndMarker, RecordBatch, TransactionEnd};
 use trimaran_types::KafkaError;
 
 use super::read_identity;
-use crate::kafka::groups::parse_partition;
+use crate::kafka::partitions::parse_partition;
 use crate::kafka::{
     Context, DecodeError, HandlerResult, Reader, Request, Writer, error_code, to_kafka_error,
 };
@@ -42,7 +42,7 @@ fn read_marker(body: &mut Reader) -> Result<Marker, DecodeError> {
     })
 }
 
-pub(crate) async fn handle(
+pub(super) async fn handle(
     context: &Context,
     mut request: Request,
     reply: &mut Writer,
@@ -88,14 +88,14 @@ async fn append_marker(
     number: i32,
     marker: &RecordBatch,
 ) -> Result<(), KafkaError> {
-    let image = context.service.image();
+    let image = context.ops.image();
     let id = parse_partition(topic, number)
         .and_then(|topic_partition| image.resolve_partition_id(&topic_partition));
     let id = id.ok_or(KafkaError::UnknownTopicOrPartition)?;
-    let broker = context.service.broker_id();
+    let broker = context.ops.broker_id();
     let is_replica = (image.partition(id)).is_some_and(|state| state.replicas.contains(&broker));
-    let local = context.service.router().local();
-    let timeout = context.service.request_timeout();
+    let local = context.ops.router().local();
+    let timeout = context.ops.request_timeout();
     let batches = vec![marker.clone()];
     let appended = local.append(id, batches, RequiredAcks::All, timeout).await;
     appended.map(drop).map_err(|error| match error {

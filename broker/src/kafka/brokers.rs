@@ -1,0 +1,38 @@
+//! How messages identify brokers and give their addresses.
+
+use trimaran_metadata::BrokerRegistration;
+use trimaran_types::{BrokerId, KafkaError};
+
+use super::{ResponseError, Writer};
+
+/// Converts a broker id to its wire type. Every valid `node.id` fits.
+pub(super) fn wire_broker_id(id: BrokerId) -> i32 {
+    i32::try_from(id.0).unwrap_or(i32::MAX)
+}
+
+/// Returns the host and port of a broker's Kafka listener, or `None` if the broker is fenced.
+pub(super) fn kafka_address(broker: &BrokerRegistration) -> Option<(&str, u16)> {
+    registered_address(broker).filter(|_| !broker.fenced)
+}
+
+/// Returns the host and port of a broker's Kafka listener, even if the broker is fenced.
+pub(super) fn registered_address(broker: &BrokerRegistration) -> Option<(&str, u16)> {
+    let (host, port) = broker.kafka_address.as_deref()?.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']), port.parse().ok()?))
+}
+
+/// Converts the broker ids from a request, rejecting negative ones.
+pub(super) fn parse_broker_ids(ids: &[i32]) -> Result<Vec<BrokerId>, ResponseError> {
+    let broker = |id: &i32| {
+        u32::try_from(*id).map(BrokerId).map_err(|_| {
+            let message = format!("{id} is not a broker id");
+            ResponseError::new(KafkaError::InvalidReplicaAssignment, message)
+        })
+    };
+    ids.iter().map(broker).collect()
+}
+
+// TRANSITION: remove when no handler writes fields by position.
+pub(super) fn write_brokers(reply: &mut Writer, ids: &[BrokerId]) {
+    reply.array(ids, |reply, id| reply.i32(wire_broker_id(*id)));
+}

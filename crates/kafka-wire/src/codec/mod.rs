@@ -1,0 +1,24 @@
+//! The wire encoding: big-endian fields in message order.
+//!
+//! Newer versions of a message are *flexible* (KIP-482): lengths are varints, and each struct ends
+//! with tagged fields. The reader and the writer track which encoding applies, so one codec
+//! handles both.
+
+mod field;
+mod frame;
+mod message;
+// TRANSITION: remove when no handler reads or writes fields by position.
+mod positional;
+mod reader;
+mod records;
+#[cfg(test)]
+pub(crate) mod sample;
+mod writer;
+
+pub use field::Codec;
+pub(crate) use field::{Struct, encode_empty};
+pub use frame::Frame;
+pub(crate) use message::messages;
+pub use reader::{DecodeError, Reader};
+pub use records::Records;
+pub use writer::Writer;

@@ -1,0 +1,173 @@
+//! [`Writer`]: encodes the fields of a message in order.
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use uuid::Uuid;
+
+use super::{Codec, Frame};
+
+/// Buffers of at least this size are sent by reference instead of being copied.
+const SHARED_BYTES_MIN: usize = 4 * 1024;
+/// The initial capacity of a frame, which holds most responses without records.
+const FRAME_BYTES_INITIAL: usize = 256;
+
+/// Encodes the fields of a message in order.
+#[derive(Debug)]
+pub struct Writer {
+    /// The completed buffers that precede `current`.
+    completed: Vec<Bytes>,
+    current: BytesMut,
+    is_flexible: bool,
+}
+
+// TRANSITION: make these methods `pub(crate)` when no handler writes fields by position.
+impl Writer {
+    /// Creates a writer without a length prefix, for data that is embedded in a message.
+    pub(crate) fn new(is_flexible: bool) -> Self {
+        Self {
+            completed: Vec::new(),
+            current: BytesMut::new(),
+            is_flexible,
+        }
+    }
+
+    /// Starts a frame, in the non-flexible encoding.
+    pub(crate) fn framed() -> Self {
+        let mut writer = Self::new(false);
+        writer.current.reserve(FRAME_BYTES_INITIAL);
+        // Placeholder for the total length, which `finish` fills in.
+        writer.i32(0);
+        writer
+    }
+
+    /// Switches the encoding, for writing the body after the header.
+    pub(crate) const fn set_flexible(&mut self, is_flexible: bool) {
+        self.is_flexible = is_flexible;
+    }
+
+    /// Returns the bytes of embedded data as one buffer.
+    pub fn into_bytes(mut self) -> Bytes {
+        if self.completed.is_empty() {
+            return self.current.freeze();
+        }
+        self.completed.push(self.current.freeze());
+        self.completed.concat().into()
+    }
+
+    /// Completes a frame for sending.
+    pub fn finish(mut self) -> Frame {
+        self.completed.push(self.current.freeze());
+        Frame::new(self.completed)
+    }
+
+    /// Writes a boolean.
+    #[inline]
+    pub fn bool(&mut self, value: bool) {
+        self.current.put_u8(value.into());
+    }
+
+    /// Writes an 8-bit integer.
+    #[inline]
+    pub fn i8(&mut self, value: i8) {
+        self.current.put_i8(value);
+    }
+
+    /// Writes a 16-bit integer.
+    #[inline]
+    pub fn i16(&mut self, value: i16) {
+        self.current.put_i16(value);
+    }
+
+    /// Writes a 32-bit integer.
+    #[inline]
+    pub fn i32(&mut self, value: i32) {
+        self.current.put_i32(value);
+    }
+
+    /// Writes a 64-bit integer.
+    #[inline]
+    pub fn i64(&mut self, value: i64) {
+        self.current.put_i64(value);
+    }
+
+    /// Writes a UUID.
+    #[inline]
+    pub fn uuid(&mut self, value: Uuid) {
+        self.current.put_u128(value.as_u128());
+    }
+
+    fn varint(&mut self, mut value: usize) {
+        while value >= 0x80 {
+            // The mask keeps seven bits, so the cast is lossless.
+            self.current.put_u8((value & 0x7f) as u8 | 0x80);
+            value >>= 7;
+        }
+        self.current.put_u8(value as u8);
+    }
+
+    pub(super) fn write_length32(&mut self, length: Option<usize>) {
+        if self.is_flexible {
+            self.varint(length.map_or(0, |length| length + 1));
+        } else {
+            // Responses are far smaller than `i32::MAX` bytes.
+            let length = length.map(|length| i32::try_from(length).unwrap_or(i32::MAX));
+            self.i32(length.unwrap_or(-1));
+        }
+    }
+
+    /// Writes a nullable string.
+    pub fn nullable_string(&mut self, text: Option<&str>) {
+        let text = text.map(|text| {
+            // Only error messages can be long enough to be truncated; names are validated on input.
+            let end = text.floor_char_boundary(text.len().min(i16::MAX as usize));
+            &text[..end]
+        });
+        if self.is_flexible {
+            self.varint(text.map_or(0, |text| text.len() + 1));
+        } else {
+            let length = text.map(|text| i16::try_from(text.len()).unwrap_or(i16::MAX));
+            self.i16(length.unwrap_or(-1));
+        }
+        self.current.put_slice(text.unwrap_or_default().as_bytes());
+    }
+
+    /// Writes a string.
+    pub fn string(&mut self, text: &str) {
+        self.nullable_string(Some(text));
+    }
+
+    /// Writes several buffers as one byte array. Large buffers are shared instead of copied.
+    pub(crate) fn buffers<'a>(&mut self, buffers: impl Iterator<Item = &'a Bytes> + Clone) {
+        self.write_length32(Some(buffers.clone().map(Bytes::len).sum()));
+        for buffer in buffers {
+            if buffer.len() < SHARED_BYTES_MIN {
+                self.current.put_slice(buffer);
+            } else {
+                let before = self.current.split();
+                self.completed.extend([before.freeze(), buffer.clone()]);
+            }
+        }
+    }
+
+    /// Writes the number of tagged fields that end a struct. Does nothing in non-flexible versions.
+    #[inline]
+    pub(crate) fn tag_count(&mut self, count: usize) {
+        if self.is_flexible {
+            self.varint(count);
+        }
+    }
+
+    /// Writes one tagged field.
+    pub(crate) fn encode_tagged(&mut self, tag: usize, value: &impl Codec, version: i16) {
+        let mut field = Self::new(true);
+        value.encode(&mut field, version);
+        self.tagged_bytes(tag, &field.into_bytes());
+    }
+
+    pub(super) fn tagged_bytes(&mut self, tag: usize, value: &[u8]) {
+        if self.is_flexible {
+            self.varint(tag);
+            self.varint(value.len());
+            self.current.put_slice(value);
+        }
+    }
+}
