@@ -1,11 +1,84 @@
-//! Runs the operations that another broker forwards together with its client's context.
+//! Runs the operations that another broker forwards together with its client's context. They run on
+//! this broker or fail, and are never forwarded again.
 
 use std::sync::Arc;
 
 use axum::Router;
+use axum::body::{HttpBody as _, to_bytes};
+use axum::extract::{FromRequest, Request};
+use axum::routing::post;
+use serde::de::DeserializeOwned;
+use trimaran_api::forwarding::group_operation_path;
+use trimaran_api::{ApiError, body};
+use trimaran_transport::Peer;
+use trimaran_types::KafkaError;
+use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
-use crate::ops::App;
+use super::{NodeError, NodeResult, msgpack_response};
+use crate::ops::forwarding::{Forwarded, GroupOperation};
+use crate::ops::{App, ByteShare, Ops, RequestContext};
+
+/// Maximum size of a forwarded request, which may be larger than the client's body.
+const BODY_BYTES_MAX: usize = 4 * REQUEST_BODY_BYTES_MAX;
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
+}
+
+/// Returns the route on which other brokers forward the operation `O`.
+pub(super) fn route<O: GroupOperation>() -> Router<Arc<App>> {
+    Router::new().route(&group_operation_path(O::NAME), post(run::<O>))
+}
+
+async fn run<O: GroupOperation>(request: ForwardedRequest<O>) -> NodeResult {
+    let (ops, context) = (&request.ops, &request.context);
+    msgpack_response(
+        &ops.run_at_local_coordinator(context, &request.operation)
+            .await,
+    )
+}
+
+/// Extracts a forwarded operation and its client's context. Like a client's own request, it fails
+/// unless this broker accepts requests.
+struct ForwardedRequest<T> {
+    ops: Arc<Ops>,
+    context: RequestContext,
+    operation: T,
+    /// Charges the operation to the budget of request bodies.
+    _share: ByteShare,
+}
+
+impl<T: DeserializeOwned> FromRequest<Arc<App>> for ForwardedRequest<T> {
+    type Rejection = NodeError;
+
+    async fn from_request(request: Request, app: &Arc<App>) -> NodeResult<Self> {
+        let ops = Arc::clone(app.ready_ops()?);
+        let connection: Peer = request.extensions().get().cloned().unwrap_or_default();
+        let length = request.body().size_hint().exact();
+        let length = length.and_then(|length| usize::try_from(length).ok());
+        let Some(length) = length.filter(|length| *length <= BODY_BYTES_MAX) else {
+            let message =
+                format!("the body must declare a length of at most {BODY_BYTES_MAX} bytes");
+            return Err(ApiError::new(413, message).into());
+        };
+        let mut share = app.body_budget.share();
+        if !share.grow(length) {
+            let message = "request bodies fill queued.max.request.bytes; try again in a moment";
+            return Err(ApiError::throttled(message).into());
+        }
+        let bytes = to_bytes(request.into_body(), length)
+            .await
+            .map_err(|error| {
+                let message = format!("failed to read the forwarded request: {error}");
+                ApiError::kafka(KafkaError::NetworkException, message)
+            })?;
+        let Forwarded { context, operation } = body::from_msgpack(&bytes)
+            .map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.to_string()))?;
+        Ok(Self {
+            ops,
+            context: context.into_context(connection),
+            operation,
+            _share: share,
+        })
+    }
 }

@@ -10,6 +10,7 @@ pub mod consumers;
 mod context;
 pub mod diagnosis;
 mod error;
+pub(crate) mod forwarding;
 pub mod groups;
 pub mod records;
 mod service;

@@ -14,6 +14,7 @@ pub mod controller;
 mod error;
 mod error_response;
 mod exposition;
+pub mod forwarding;
 pub mod headers;
 mod outcome;
 mod parse_errors;

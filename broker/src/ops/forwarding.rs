@@ -1,0 +1,189 @@
+//! Runs an operation on one consumer group at the group's coordinator, on this broker or another.
+//!
+//! The operation travels to another broker as a typed request, together with the client's context.
+//! It is retried while the coordinator moves or loads. The broker that receives it never forwards
+//! it again.
+
+mod relay;
+mod retry;
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use trimaran_api::forwarding::group_operation_path;
+use trimaran_api::rpc::{CallError, Request, Response};
+use trimaran_coordinator::{GroupError, GroupId};
+use trimaran_types::limits::LONG_POLL_MS_MAX;
+use trimaran_types::{BrokerId, KafkaError};
+
+use super::{ClientListener, ForwardedContext, OpError, OpResult, Ops, Reason, RequestContext};
+use crate::coordinators::groups::{CoordinationError, CoordinatorHandle};
+
+pub(crate) use relay::{RelayOutcome, without_forwarding};
+pub(crate) use retry::is_coordinator_unavailable;
+
+/// Timeout for the coordinator's response: the longest long poll plus time for processing.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_millis(LONG_POLL_MS_MAX + 15_000);
+/// Timeout for a response that is a stream of records.
+pub(crate) const STREAM_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long a forwarded stream may stay idle. This covers several keep-alive intervals.
+pub(crate) const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// An operation that runs on the broker that coordinates its group. Its serialised form is a
+/// message between brokers, so it must stay readable by the neighbouring releases.
+pub(crate) trait GroupOperation:
+    Serialize + DeserializeOwned + Send + Sync + 'static
+{
+    /// The unique name of the operation, which is the last segment of its inter-node path.
+    const NAME: &'static str;
+
+    /// For an operation that is not idempotent, what may have happened if the coordinator's
+    /// response is lost. Such an operation then fails instead of being retried.
+    const UNKNOWN_OUTCOME: Option<&'static str> = None;
+
+    /// The result of a successful operation.
+    type Output: Serialize + DeserializeOwned + Send;
+
+    /// Returns the group whose coordinator runs the operation.
+    fn group(&self) -> &GroupId;
+
+    /// Runs one attempt on the coordinator's broker.
+    fn run(
+        &self,
+        ops: &Ops,
+        context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> impl Future<Output = OpResult<Self::Output>> + Send;
+}
+
+/// The body of a forwarded request.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Forwarded<T> {
+    pub(crate) context: ForwardedContext,
+    pub(crate) operation: T,
+}
+
+/// Another broker that coordinates a group.
+#[derive(Debug, Clone)]
+pub(super) struct RemoteCoordinator {
+    broker_id: BrokerId,
+    address: String,
+}
+
+impl Ops {
+    /// Runs `operation` at its group's coordinator.
+    ///
+    /// # Errors
+    /// Returns the operation's error, or fails if no coordinator is available in time.
+    pub(crate) async fn run_at_coordinator<O: GroupOperation>(
+        &self,
+        context: &RequestContext,
+        operation: &O,
+    ) -> OpResult<O::Output> {
+        if !may_forward(context) {
+            return self.run_at_local_coordinator(context, operation).await;
+        }
+        let run_locally = |coordinator: CoordinatorHandle| async move {
+            operation.run(self, context, &coordinator).await
+        };
+        let forward = |coordinator| async move {
+            let request = forwarded_request(O::NAME, context, operation).timeout(RESPONSE_TIMEOUT);
+            self.forward(coordinator, request).await?.decode().await
+        };
+        let group = operation.group().as_str();
+        self.retry_at_coordinator(group, O::UNKNOWN_OUTCOME, run_locally, forward)
+            .await
+    }
+
+    /// Runs `operation` once, and only on this broker.
+    ///
+    /// # Errors
+    /// Returns the operation's error, or `NOT_COORDINATOR`.
+    pub(crate) async fn run_at_local_coordinator<O: GroupOperation>(
+        &self,
+        context: &RequestContext,
+        operation: &O,
+    ) -> OpResult<O::Output> {
+        let coordinator = self.local_coordinator(operation.group())?;
+        operation.run(self, context, &coordinator).await
+    }
+
+    /// Returns the coordinator of `group`, or `NOT_COORDINATOR` unless it runs on this broker.
+    pub(super) fn local_coordinator(&self, group: &GroupId) -> OpResult<CoordinatorHandle> {
+        let coordinator = self.groups().local_for_key(group.as_str());
+        coordinator.ok_or_else(|| CoordinationError::NotCoordinator.into())
+    }
+
+    /// Sends a forwarded request, and returns the response with its body unread.
+    pub(super) async fn forward(
+        &self,
+        RemoteCoordinator { broker_id, address }: RemoteCoordinator,
+        request: Request,
+    ) -> Result<Response, CallError> {
+        match self.peers().send(broker_id, &address, request).await {
+            Err(CallError::Refused(error)) if error.status == http::StatusCode::NOT_FOUND => {
+                let message = format!(
+                    "the group's coordinator, broker {broker_id}, runs an older release that does \
+                     not support this request"
+                );
+                Err(trimaran_api::ApiError::kafka(KafkaError::UnsupportedVersion, message).into())
+            }
+            result => result,
+        }
+    }
+}
+
+/// Returns whether an operation may leave this broker. Kafka clients find the coordinator themselves.
+pub(super) fn may_forward(context: &RequestContext) -> bool {
+    context.listener != ClientListener::Kafka && !relay::is_relayed()
+}
+
+/// Encodes the operation `name` and its client's context for another broker.
+pub(super) fn forwarded_request(
+    name: &str,
+    context: &RequestContext,
+    operation: &impl Serialize,
+) -> Request {
+    let context = context.to_forwarded();
+    Request::post(group_operation_path(name)).msgpack(&Forwarded { context, operation })
+}
+
+impl From<CoordinationError> for OpError {
+    fn from(error: CoordinationError) -> Self {
+        use CoordinationError as E;
+        let reason = match &error {
+            E::UnknownInstance { .. } => Some(Reason::UnknownConsumer),
+            E::InstanceExists { .. } => Some(Reason::ConsumerExists),
+            E::ConflictingSubscription
+            | E::NotSubscribed
+            | E::ReaderReplaced
+            | E::NotAssigned { .. }
+            | E::OffsetRejected {
+                error: KafkaError::IllegalGeneration,
+                ..
+            }
+            | E::Group(GroupError::CommitByNonMember { .. }) => Some(Reason::ConsumerConflict),
+            _ => None,
+        };
+        Self {
+            reason,
+            ..Self::new(error.kafka_error(), error.to_string())
+        }
+    }
+}
+
+/// Serialises a [`GroupId`] as a string, for `#[serde(with)]`.
+pub(crate) mod group_id {
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+    use trimaran_coordinator::GroupId;
+
+    pub(crate) fn serialize<S: Serializer>(id: &GroupId, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(id.as_str())
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<GroupId, D::Error> {
+        GroupId::new(&String::deserialize(input)?).map_err(D::Error::custom)
+    }
+}

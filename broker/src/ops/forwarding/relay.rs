@@ -1,0 +1,83 @@
+//! Relays a client's raw HTTP request to a group's coordinator, in a cluster that may still
+//! contain brokers that do not accept typed requests.
+
+use trimaran_api::ApiError;
+use trimaran_api::rpc::{CallError, Request, Response};
+use trimaran_metadata::MetadataVersion;
+
+use super::{RemoteCoordinator, is_coordinator_unavailable};
+use crate::ops::{OpResult, Ops};
+
+tokio::task_local! {
+    /// Set while the handler of a relayed request runs.
+    static RELAYED: ();
+}
+
+/// Where a relayed request ran, and its response.
+#[derive(Debug)]
+pub(crate) enum RelayOutcome<T> {
+    /// This broker is the coordinator.
+    Local(T),
+    /// Another broker returned a successful response, whose body is unread.
+    Remote(Response),
+    /// Another broker rejected the request, and a retry would not help.
+    Rejected(ApiError),
+}
+
+impl Ops {
+    /// Returns whether a coordinator may run a release without typed requests. A broker's
+    /// registration does not name its release, but the cluster's `metadata.version` is raised only
+    /// once every broker supports the new level.
+    pub(crate) fn needs_raw_relay(&self) -> bool {
+        self.image().metadata_version() < MetadataVersion::V3
+    }
+
+    /// Sends `request` to the coordinator of `group`, or calls `run_locally` if that is this broker.
+    /// The retries are those of a typed request.
+    ///
+    /// # Errors
+    /// Fails if no coordinator is available in time.
+    pub(crate) async fn relay_to_coordinator<T, L: Future<Output = OpResult<T>>>(
+        &self,
+        group: &str,
+        request: &Request,
+        unknown_outcome: Option<&str>,
+        run_locally: impl Fn() -> L,
+    ) -> OpResult<RelayOutcome<T>> {
+        let run_locally = |_| {
+            let attempt = without_forwarding(run_locally());
+            async move { attempt.await.map(RelayOutcome::Local) }
+        };
+        let relay = |RemoteCoordinator { broker_id, address }| async move {
+            let is_final = |error: &ApiError| {
+                !error
+                    .body
+                    .kafka_error
+                    .is_some_and(is_coordinator_unavailable)
+            };
+            match self
+                .peers()
+                .send(broker_id, &address, request.clone())
+                .await
+            {
+                Ok(response) => Ok(Ok(RelayOutcome::Remote(response))),
+                Err(CallError::Refused(error)) if is_final(&error) => {
+                    Ok(Ok(RelayOutcome::Rejected(error)))
+                }
+                Err(error) => Err(error),
+            }
+        };
+        self.retry_at_coordinator(group, unknown_outcome, run_locally, relay)
+            .await
+    }
+}
+
+/// Runs the handler of a relayed request. Its operations fail with `NOT_COORDINATOR` instead of
+/// being forwarded, because the relaying broker retries them.
+pub(crate) fn without_forwarding<F: Future>(handler: F) -> impl Future<Output = F::Output> {
+    RELAYED.scope((), handler)
+}
+
+pub(super) fn is_relayed() -> bool {
+    RELAYED.try_with(|()| ()).is_ok()
+}
