@@ -17,5 +17,5 @@ pub(super) fn routes() -> Router<Arc<App>> {
 
 /// Returns the settings by name, as written in the configuration file.
 async fn file_settings(StartedOps(ops): StartedOps) -> Json<BTreeMap<String, String>> {
-    Json(ops.file_settings().clone())
+    Json(ops.local_file_settings())
 }

@@ -2,7 +2,7 @@
 
 use trimaran_api::rest::{ConfigSource, SettingData};
 
-use crate::rest::setting_values::UNLIMITED;
+use crate::ops::settings::UNLIMITED;
 
 /// Returns the value of a topic setting. Kafka never reports null, so an unset limit is reported as the
 /// largest `long`.

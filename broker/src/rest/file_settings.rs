@@ -1,3 +1,5 @@
+//! TRANSITION: unused; remove together with its re-exports in `rest/mod.rs`.
+//!
 //! Fetches a broker's static settings, which are not in the cluster metadata and only that broker
 //! can report.
 

@@ -1,3 +1,5 @@
+//! TRANSITION: unused; remove together with its re-exports in `rest/mod.rs`.
+//!
 //! Forwards changes of topic and broker settings to the controllers, and responds once this
 //! broker's metadata includes them.
 

@@ -1,3 +1,5 @@
+//! TRANSITION: unused; remove together with its re-exports in `rest/mod.rs`.
+//!
 //! Forwards topic creation, deletion and partition increases to the controllers, and responds once
 //! this broker's metadata includes the change.
 

@@ -1,72 +1,170 @@
-//! `AlterConfigs` (33): replaces all dynamic settings of a resource with those in the request. Old
-//! clients have no other way to change settings. Concurrent requests overwrite each other's
-//! changes.
+//! `IncrementalAlterConfigs` (44), which changes individual settings (KIP-339), and `AlterConfigs`
+//! (33), with which old clients replace all dynamic settings of a resource. Each resource succeeds
+//! or fails by itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use trimaran_api::controller::ConfigEntry;
-use trimaran_metadata::MetadataImage;
-
-use super::config_resource::{
-    ConfigResource, ResolvedResource, check_no_null, check_unique_names, check_unique_resource,
-    find_duplicates, write_alter_response,
+use trimaran_kafka_wire::settings::alter_configs::{
+    AlterConfigsRequest, AlterConfigsResponse, ResponseResource,
 };
-use crate::kafka::{Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer};
+use trimaran_kafka_wire::settings::incremental_alter_configs::{
+    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, RequestConfig,
+};
+use trimaran_types::KafkaError;
 
-type RequestedConfigs = Vec<(String, Option<String>)>;
+use super::config_resource::{ConfigResource, TOPIC};
+use crate::kafka::error::error_fields;
+use crate::kafka::{Context, Request, ResponseError};
+use crate::ops::settings::{SettingEdit, SettingOperation, SettingsResource};
 
-fn read_resource(body: &mut Reader) -> Result<(ConfigResource, RequestedConfigs), DecodeError> {
-    let resource = ConfigResource::read(body)?;
-    let requested = body.structs(|body| Ok((body.string()?, body.nullable_string()?)))?;
-    Ok((resource, requested))
-}
+/// Kafka's operation ids (`AlterConfigOp.OpType`).
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+const APPEND: i8 = 2;
+const SUBTRACT: i8 = 3;
 
-pub(super) async fn handle(
+pub(super) async fn replace(
     context: &Context,
-    mut request: Request,
-    reply: &mut Writer,
-) -> HandlerResult {
-    let body = &mut request.body;
-    let (resources, requested): (Vec<_>, Vec<_>) = body.structs(read_resource)?.into_iter().unzip();
-    let validate_only = body.bool()?;
-    body.tags()?;
-    let repeated = find_duplicates(&resources);
-    let altered = resources
-        .iter()
-        .zip(&requested)
-        .map(|(resource, requested)| {
-            let repeated = &repeated;
-            async move {
-                check_unique_resource(repeated, resource)?;
-                check_unique_names(requested.iter().map(|(name, _)| name.as_str()))?;
-                let nulls = requested.iter().filter(|(_, value)| value.is_none());
-                check_no_null(nulls.map(|(name, _)| name))?;
-                let owner = resource.owner_to_alter(context).await?;
-                let entries = entries(&context.ops.image(), &owner, requested);
-                owner.alter(context, entries, validate_only).await
-            }
+    request: Request<AlterConfigsRequest>,
+) -> AlterConfigsResponse {
+    let (ops, body, caller) = (&context.ops, &request.body, &request.context);
+    let resources = body.resources.iter().map(|it| ConfigResource {
+        kind: it.resource_type,
+        name: &it.resource_name,
+    });
+    let resources: Vec<_> = resources.collect();
+    let duplicates = &find_duplicates(&resources);
+    let mut changes = Vec::new();
+    for (&resource, requested) in resources.iter().zip(&body.resources) {
+        let configs = requested.configs.iter();
+        let names = configs.clone().map(|it| (&*it.name, it.value.is_none()));
+        let target = validate(resource, duplicates, names);
+        let settings = configs.filter_map(|it| Some((it.name.clone(), it.value.clone()?)));
+        let settings: BTreeMap<_, _> = settings.collect();
+        changes.push(async move {
+            let target = target?;
+            let replaced = ops.replace_settings(caller, &target, settings, body.validate_only);
+            replaced.await.map_err(|error| resource.error(error))
         });
-    let altered: Vec<Result<(), ResponseError>> = join_all(altered).await;
-    write_alter_response(reply, &resources, &altered);
-    Ok(())
+    }
+    let results = join_all(changes).await;
+    AlterConfigsResponse {
+        responses: to_responses(&resources, &results),
+        ..Default::default()
+    }
 }
 
-/// Returns the changes that replace the current settings with the requested ones.
-fn entries(
-    image: &MetadataImage,
-    owner: &ResolvedResource,
-    requested: &RequestedConfigs,
-) -> Vec<ConfigEntry> {
-    let unset = |(name, _): (&str, &str)| (name.to_owned(), None);
-    let mut entries: BTreeMap<String, Option<String>> = match owner {
-        ResolvedResource::Topic(name) => image.configs.topic(name).map(unset).collect(),
-        ResolvedResource::Broker(id) => image.configs.broker(*id).map(unset).collect(),
-        ResolvedResource::AllBrokers => image.configs.cluster().map(unset).collect(),
+pub(super) async fn incremental(
+    context: &Context,
+    request: Request<IncrementalAlterConfigsRequest>,
+) -> IncrementalAlterConfigsResponse {
+    let (ops, body, caller) = (&context.ops, &request.body, &request.context);
+    let resources = body.resources.iter().map(|it| ConfigResource {
+        kind: it.resource_type,
+        name: &it.resource_name,
+    });
+    let resources: Vec<_> = resources.collect();
+    let duplicates = &find_duplicates(&resources);
+    let mut changes = Vec::new();
+    for (&resource, requested) in resources.iter().zip(&body.resources) {
+        let configs = requested.configs.iter();
+        let lacks_value = |it: &RequestConfig| it.config_operation != DELETE && it.value.is_none();
+        let names = configs.clone().map(|it| (&*it.name, lacks_value(it)));
+        let target = validate(resource, duplicates, names);
+        // An unknown resource takes precedence over an unknown operation. Without edits, the
+        // operation only checks that the resource exists.
+        let (edits, parsed) = match configs.map(to_edit).collect::<Result<Vec<_>, _>>() {
+            Ok(edits) => (edits, Ok(())),
+            Err(error) => (Vec::new(), Err(error)),
+        };
+        changes.push(async move {
+            let target = target?;
+            let edited = ops.edit_settings(caller, &target, edits, body.validate_only);
+            edited.await.map_err(|error| resource.error(error))?;
+            parsed
+        });
+    }
+    let results = join_all(changes).await;
+    IncrementalAlterConfigsResponse {
+        responses: to_responses(&resources, &results),
+        ..Default::default()
+    }
+}
+
+fn to_edit(config: &RequestConfig) -> Result<SettingEdit, ResponseError> {
+    let name = config.name.clone();
+    let operand = config.value.clone().unwrap_or_default();
+    let operation = match config.config_operation {
+        SET => SettingOperation::Set(operand),
+        DELETE => SettingOperation::Delete,
+        APPEND => SettingOperation::Append(operand),
+        SUBTRACT => SettingOperation::Subtract(operand),
+        operation => {
+            return Err(invalid_request(format!(
+                "'{name:.64}' has the operation {operation}; expected 0 (set), 1 (delete), 2 (append) \
+                 or 3 (subtract)"
+            )));
+        }
     };
-    entries.extend(requested.iter().cloned());
-    let entries = entries.into_iter();
-    entries
-        .map(|(name, value)| ConfigEntry { name, value })
-        .collect()
+    Ok(SettingEdit { name, operation })
+}
+
+/// Returns the resources that appear more than once.
+fn find_duplicates<'a>(resources: &[ConfigResource<'a>]) -> BTreeSet<ConfigResource<'a>> {
+    let mut seen = BTreeSet::new();
+    let resources = resources.iter().copied();
+    resources.filter(|it| !seen.insert(*it)).collect()
+}
+
+/// Validates one resource of a request. `settings` has the name of each setting to change, and
+/// whether its value is null although one is required.
+fn validate<'a>(
+    resource: ConfigResource<'a>,
+    duplicates: &BTreeSet<ConfigResource<'a>>,
+    settings: impl Iterator<Item = (&'a str, bool)>,
+) -> Result<SettingsResource, ResponseError> {
+    if duplicates.contains(&resource) {
+        let message = format!("the request lists resource '{}' twice", resource.name);
+        return Err(invalid_request(message));
+    }
+    let (mut seen, mut first_null) = (BTreeSet::new(), None);
+    for (name, lacks_value) in settings {
+        if !seen.insert(name) {
+            return Err(invalid_request(format!(
+                "the request changes '{name}' twice"
+            )));
+        }
+        first_null = first_null.or(lacks_value.then_some(name));
+    }
+    if let Some(name) = first_null {
+        return Err(invalid_request(format!("'{name:.64}' has a null value")));
+    }
+    // Kafka reports the empty name as an invalid request here, but as an invalid topic in
+    // `DescribeConfigs`.
+    if resource.kind == TOPIC && resource.name.is_empty() {
+        let message = "the topic name is empty; defaults for all topics are broker settings";
+        return Err(invalid_request(message));
+    }
+    resource.parse()
+}
+
+fn invalid_request(message: impl Into<String>) -> ResponseError {
+    ResponseError::new(KafkaError::InvalidRequest, message)
+}
+
+fn to_responses(
+    resources: &[ConfigResource<'_>],
+    results: &[Result<(), ResponseError>],
+) -> Vec<ResponseResource> {
+    let responses = resources.iter().zip(results).map(|(resource, result)| {
+        let (error_code, error_message) = error_fields(result);
+        ResponseResource {
+            error_code,
+            error_message,
+            resource_type: resource.kind,
+            resource_name: resource.name.to_owned(),
+        }
+    });
+    responses.collect()
 }

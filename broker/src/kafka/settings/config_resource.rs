@@ -1,96 +1,49 @@
-//! [`ConfigResource`]: the topic or broker whose settings a request reads or changes.
+//! How requests identify the resources that have settings, and `ListConfigResources` (74), which
+//! lists them. Groups, loggers and client metrics have no settings of their own, so none are listed.
 
-use std::collections::BTreeSet;
-
-use trimaran_api::controller::{AlterBrokerConfigsRequest, AlterTopicConfigsRequest, ConfigEntry};
-use trimaran_metadata::settings::{CONTROLLER_SETTINGS, STATIC_BROKER_SETTINGS, broker_setting};
+use trimaran_kafka_wire::settings::list_config_resources::{
+    ConfigResource as ListedResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
+};
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
-use crate::kafka::{Context, DecodeError, Reader, ResponseError, Writer, error_code_and_message};
-use crate::rest::{alter_broker_configs, alter_topic_configs, topic_exists};
+use crate::kafka::{Context, Request, ResponseError};
+use crate::ops::settings::SettingsResource;
+use crate::ops::{OpError, Reason};
 
 /// Kafka's resource type ids (`ConfigResource.Type`).
 pub(super) const TOPIC: i8 = 2;
-pub(super) const BROKER: i8 = 4;
-pub(super) const BROKER_LOGGER: i8 = 8;
-pub(super) const CLIENT_METRICS: i8 = 16;
+const BROKER: i8 = 4;
+const BROKER_LOGGER: i8 = 8;
+const CLIENT_METRICS: i8 = 16;
 pub(super) const GROUP: i8 = 32;
+const KNOWN_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
+
+/// The first version of `ListConfigResources` that lists more than client metrics.
+const ALL_TYPES_FROM: i16 = 1;
 
 /// A resource type and name as sent by the client, not yet validated.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ConfigResource {
-    kind: i8,
-    name: String,
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ConfigResource<'a> {
+    pub(super) kind: i8,
+    pub(super) name: &'a str,
 }
 
-/// A resource that is known to exist.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum ResolvedResource {
-    Topic(TopicName),
-    Broker(BrokerId),
-    AllBrokers,
-}
-
-impl ConfigResource {
-    pub(super) fn read(body: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(Self {
-            kind: body.i8()?,
-            name: body.string()?,
-        })
-    }
-
-    /// Writes the resource to a response exactly as the client sent it.
-    pub(super) fn write(&self, reply: &mut Writer) {
-        reply.i8(self.kind);
-        reply.string(&self.name);
-    }
-
-    pub(super) const fn is_group(&self) -> bool {
-        self.kind == GROUP && !self.name.is_empty()
-    }
-
-    /// Resolves the resource of a request that changes settings. Unlike [`ConfigResource::resolve`], this
-    /// rejects the empty topic name as an invalid request, as Kafka does.
-    pub(super) async fn owner_to_alter(
-        &self,
-        context: &Context,
-    ) -> Result<ResolvedResource, ResponseError> {
-        if self.kind == TOPIC && self.name.is_empty() {
-            let message = "the topic name is empty; defaults for all topics are broker settings";
-            return Err(ResponseError::new(KafkaError::InvalidRequest, message));
-        }
-        self.resolve(context).await
-    }
-
-    pub(super) async fn resolve(
-        &self,
-        context: &Context,
-    ) -> Result<ResolvedResource, ResponseError> {
-        let name = &self.name;
+impl ConfigResource<'_> {
+    /// Validates the type and the name. The resource may still not exist.
+    pub(super) fn parse(self) -> Result<SettingsResource, ResponseError> {
         match self.kind {
-            TOPIC => {
-                let topic = TopicName::new(name).map_err(|cause| {
-                    ResponseError::new(KafkaError::InvalidTopicException, cause.to_string())
-                })?;
-                if topic_exists(&context.ops, &topic).await {
-                    return Ok(ResolvedResource::Topic(topic));
+            TOPIC => match TopicName::new(self.name) {
+                Ok(name) => Ok(SettingsResource::Topic(name)),
+                Err(cause) => {
+                    let code = KafkaError::InvalidTopicException;
+                    Err(ResponseError::new(code, cause.to_string()))
                 }
-                let message = format!("topic '{name}' does not exist");
-                Err(ResponseError::new(
-                    KafkaError::UnknownTopicOrPartition,
-                    message,
-                ))
-            }
-            BROKER if name.is_empty() => Ok(ResolvedResource::AllBrokers),
-            BROKER => {
-                let image = context.ops.image();
-                let id = name.parse().map(BrokerId).ok();
-                let registered = id.filter(|id| image.brokers.get(*id).is_some());
-                let message = format!("broker '{name}' does not exist");
-                let registered = registered
-                    .ok_or_else(|| ResponseError::new(KafkaError::InvalidRequest, message));
-                registered.map(ResolvedResource::Broker)
-            }
+            },
+            BROKER if self.name.is_empty() => Ok(SettingsResource::Cluster),
+            BROKER => match self.name.parse() {
+                Ok(id) => Ok(SettingsResource::Broker(BrokerId(id))),
+                Err(_) => Err(self.not_found("broker", KafkaError::InvalidRequest)),
+            },
             kind => {
                 let message = format!(
                     "resource type {kind} is not supported: settings can be set on topics (2) and \
@@ -100,116 +53,47 @@ impl ConfigResource {
             }
         }
     }
-}
 
-impl ResolvedResource {
-    /// Applies the changes atomically and leaves other settings unchanged.
-    pub(super) async fn alter(
-        self,
-        context: &Context,
-        configs: Vec<ConfigEntry>,
-        validate_only: bool,
-    ) -> Result<(), ResponseError> {
-        let broker_id = match self {
-            Self::Topic(name) => {
-                let request = AlterTopicConfigsRequest {
-                    configs,
-                    validate_only,
-                };
-                return Ok(alter_topic_configs(&context.ops, &name, &request).await?);
-            }
-            Self::Broker(id) => Some(id),
-            Self::AllBrokers => None,
-        };
-        let request = AlterBrokerConfigsRequest {
-            broker_id,
-            configs,
-            validate_only,
-        };
-        let altered = alter_broker_configs(&context.ops, &request).await;
-        altered
-            .map_err(ResponseError::from)
-            .map_err(|mut rejection| {
-                if rejection.error == KafkaError::InvalidConfig
-                    && request.configs.iter().any(is_invalid_request)
-                {
-                    rejection.error = KafkaError::InvalidRequest;
-                }
-                rejection
-            })
-    }
-}
-
-/// Whether Kafka rejects this change of a broker setting with `INVALID_REQUEST` instead of
-/// `INVALID_CONFIG`: the value is invalid, or the setting is read-only.
-fn is_invalid_request(entry: &ConfigEntry) -> bool {
-    let (name, value) = (entry.name.as_str(), entry.value.as_deref());
-    match broker_setting(name) {
-        Some(setting) => value.is_some_and(|value| setting.values.normalise(value).is_err()),
-        None => STATIC_BROKER_SETTINGS.contains(&name) || CONTROLLER_SETTINGS.contains(&name),
-    }
-}
-
-/// Rejects a null value. `names` are the settings that need a value and have none.
-pub(super) fn check_no_null<'a>(
-    mut names: impl Iterator<Item = &'a String>,
-) -> Result<(), ResponseError> {
-    names.next().map_or(Ok(()), |name| {
-        let message = format!("'{name:.64}' has a null value");
-        Err(ResponseError::new(KafkaError::InvalidRequest, message))
-    })
-}
-
-/// Writes the response to `AlterConfigs` or `IncrementalAlterConfigs`.
-pub(super) fn write_alter_response(
-    reply: &mut Writer,
-    resources: &[ConfigResource],
-    altered: &[Result<(), ResponseError>],
-) {
-    reply.i32(0);
-    reply.array(
-        resources.iter().zip(altered),
-        |reply, (resource, altered)| {
-            let (code, message) = error_code_and_message(altered);
-            reply.i16(code);
-            reply.nullable_string(message);
-            resource.write(reply);
-            reply.tags();
-        },
-    );
-    reply.tags();
-}
-
-/// Returns the resources that appear more than once.
-pub(super) fn find_duplicates(resources: &[ConfigResource]) -> BTreeSet<&ConfigResource> {
-    let mut seen = BTreeSet::new();
-    let duplicates = resources.iter().filter(|resource| !seen.insert(*resource));
-    duplicates.collect()
-}
-
-/// Rejects a resource that appears more than once in a request, because the result would be
-/// ambiguous.
-pub(super) fn check_unique_resource(
-    duplicates: &BTreeSet<&ConfigResource>,
-    resource: &ConfigResource,
-) -> Result<(), ResponseError> {
-    if duplicates.contains(resource) {
-        let message = format!("the request lists resource '{}' twice", resource.name);
-        return Err(ResponseError::new(KafkaError::InvalidRequest, message));
-    }
-    Ok(())
-}
-
-/// Rejects a list that contains the same setting more than once.
-pub(super) fn check_unique_names<'a>(
-    names: impl Iterator<Item = &'a str>,
-) -> Result<(), ResponseError> {
-    let mut seen = BTreeSet::new();
-    for name in names {
-        if !seen.insert(name) {
-            let message = format!("the request changes '{name}' twice");
-            return Err(ResponseError::new(KafkaError::InvalidRequest, message));
+    /// Converts the error of an operation on this resource.
+    pub(super) fn error(self, error: OpError) -> ResponseError {
+        match error.reason {
+            Some(Reason::UnknownTopic) => self.not_found("topic", error.code),
+            Some(Reason::NotFound) => self.not_found("broker", error.code),
+            _ => error.into(),
         }
     }
-    Ok(())
+
+    fn not_found(self, noun: &str, code: KafkaError) -> ResponseError {
+        ResponseError::new(code, format!("{noun} '{}' does not exist", self.name))
+    }
+}
+
+pub(super) async fn list(
+    context: &Context,
+    request: Request<ListConfigResourcesRequest>,
+) -> ListConfigResourcesResponse {
+    let mut response = ListConfigResourcesResponse::default();
+    let types = &request.body.resource_types;
+    if !types.iter().all(|kind| KNOWN_TYPES.contains(kind)) {
+        response.error_code = KafkaError::UnsupportedVersion.into();
+    } else if request.version >= ALL_TYPES_FROM {
+        let resources = context.ops.list_settings_resources(&request.context);
+        let resources = resources.into_iter().map(to_listed_resource);
+        // An empty list selects every type.
+        let selected = resources.filter(|it| types.is_empty() || types.contains(&it.resource_type));
+        response.config_resources = selected.collect();
+    }
+    response
+}
+
+fn to_listed_resource(resource: SettingsResource) -> ListedResource {
+    let (resource_type, resource_name) = match resource {
+        SettingsResource::Topic(name) => (TOPIC, name.to_string()),
+        SettingsResource::Broker(id) => (BROKER, id.to_string()),
+        SettingsResource::Cluster => (BROKER, String::new()),
+    };
+    ListedResource {
+        resource_name,
+        resource_type,
+    }
 }

@@ -5,91 +5,56 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, TopicStatus};
+use trimaran_api::rest::SettingData;
+use trimaran_kafka_wire::topics::create_topics::{
+    CreateTopicsRequest, CreateTopicsResponse, RequestTopic, ResponseConfig, ResponseTopic,
+};
 use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
+use super::distinct_topics;
+use crate::kafka::error::error_fields;
 use crate::kafka::setting_fields::{source_id, topic_value};
-use crate::kafka::{
-    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
-    error_code_and_message,
-};
-use crate::rest::setting_values::TopicInheritance;
-use crate::rest::{Ops, create_topic};
+use crate::kafka::{Context, Request, ResponseError};
+use crate::ops::{Ops, RequestContext};
 
 /// The name under which Kafka's tools address the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// The partition count or replication factor that selects the default.
 const USE_DEFAULT: i64 = -1;
 
-/// One topic of the request.
-struct NewTopic {
-    name: String,
-    partitions: i64,
-    replication_factor: i64,
-    assignments: Vec<(i32, Vec<i32>)>,
-    configs: Vec<(String, Option<String>)>,
-}
-
-fn read_topic(body: &mut Reader) -> Result<NewTopic, DecodeError> {
-    Ok(NewTopic {
-        name: body.string()?,
-        partitions: body.i32()?.into(),
-        replication_factor: body.i16()?.into(),
-        assignments: body.structs(|body| Ok((body.i32()?, body.array(Reader::i32)?)))?,
-        configs: body.structs(|body| Ok((body.string()?, body.nullable_string()?)))?,
-    })
-}
+type Assignments = BTreeMap<PartitionIndex, Vec<BrokerId>>;
 
 pub(super) async fn handle(
     context: &Context,
-    mut request: Request,
-    reply: &mut Writer,
-) -> HandlerResult {
-    let (version, body) = (request.version, &mut request.body);
-    let topics = body.structs(read_topic)?;
-    let _timeout_ms = body.i32()?;
-    let validate_only = body.bool()?;
-    body.tags()?;
-    let service = &*context.ops;
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for topic in &topics {
-        *counts.entry(&topic.name).or_default() += 1;
+    request: Request<CreateTopicsRequest>,
+) -> CreateTopicsResponse {
+    let (ops, body, caller) = (&*context.ops, &request.body, &request.context);
+    let distinct = distinct_topics(&body.topics, |topic| &topic.name);
+    let size = &check_request_size(&distinct, ops.default_partition_count(caller));
+    let results = distinct.iter().map(|&(topic, is_repeated)| async move {
+        let result = match size.clone().and_then(|()| check_name(topic, is_repeated)) {
+            Ok(()) => create(ops, caller, topic, body.validate_only).await,
+            Err(error) => Err(error),
+        };
+        to_response(ops, caller, topic, &result)
+    });
+    CreateTopicsResponse {
+        topics: join_all(results.collect::<Vec<_>>()).await,
+        ..Default::default()
     }
-    // The response has one entry for each name.
-    let distinct: Vec<(&NewTopic, usize)> = topics
-        .iter()
-        .filter_map(|topic| Some((topic, counts.remove(topic.name.as_str())?)))
-        .collect();
-    let unique = distinct.iter().filter(|(_, count)| *count == 1);
-    let size = &check_request_size(service, unique.map(|(topic, _)| *topic));
-    let results = distinct.iter().map(|&(topic, count)| async move {
-        size.clone()?;
-        check_name(topic, count)?;
-        create(service, topic, validate_only).await
-    });
-    let results = join_all(results).await;
-    reply.i32(0);
-    reply.structs(distinct.iter().zip(&results), |reply, it| {
-        let ((topic, _), result) = it;
-        write_topic_result(reply, version, service, topic, result);
-    });
-    reply.tags();
-    Ok(())
 }
 
-/// Like Kafka, rejects the whole request if it would create more than 10,000 partitions.
-fn check_request_size<'a>(
-    service: &Ops,
-    topics: impl Iterator<Item = &'a NewTopic>,
+/// Like Kafka, rejects the whole request if it would create more than 10,000 partitions. Repeated
+/// topics are not created, so they do not count.
+fn check_request_size(
+    distinct: &[(&RequestTopic, bool)],
+    default_partitions: i64,
 ) -> Result<(), ResponseError> {
-    let image = service.image();
-    let default = image.broker_config(service.broker_id(), "num.partitions");
-    let default = default.and_then(|count| count.parse().ok());
-    let default = default.unwrap_or(service.topic_defaults().partitions);
-    let partitions = topics.map(|topic| match (topic.assignments.len(), topic.partitions) {
-        (0, USE_DEFAULT) => default,
-        (0, partitions) => partitions.max(0),
-        (assigned, _) => i64::try_from(assigned).unwrap_or(i64::MAX),
+    let unique = distinct.iter().filter(|(_, is_repeated)| !is_repeated);
+    let partitions = unique.map(|(topic, _)| match topic.assignments.len() {
+        0 => count(topic.num_partitions).map_or(default_partitions, |count| count.max(0)),
+        assigned => i64::try_from(assigned).unwrap_or(i64::MAX),
     });
     let total = partitions.fold(0, i64::saturating_add);
     if total <= TOPIC_PARTITIONS_MAX.into() {
@@ -101,9 +66,8 @@ fn check_request_size<'a>(
     Err(ResponseError::new(KafkaError::PolicyViolation, message))
 }
 
-/// `count` is the number of times that the request lists the topic.
-fn check_name(topic: &NewTopic, count: usize) -> Result<(), ResponseError> {
-    let message = if count > 1 {
+fn check_name(topic: &RequestTopic, is_repeated: bool) -> Result<(), ResponseError> {
+    let message = if is_repeated {
         "the request lists this topic more than once"
     } else if topic.name == METADATA_TOPIC {
         "this name is reserved for the metadata log"
@@ -114,131 +78,119 @@ fn check_name(topic: &NewTopic, count: usize) -> Result<(), ResponseError> {
 }
 
 async fn create(
-    service: &Ops,
-    topic: &NewTopic,
+    ops: &Ops,
+    caller: &RequestContext,
+    topic: &RequestTopic,
     validate_only: bool,
 ) -> Result<TopicStatus, ResponseError> {
-    let configs = topic
-        .settings()
-        .into_iter()
-        .map(|(name, value)| ConfigEntry {
-            name: name.to_owned(),
-            value: Some(value.to_owned()),
-        });
-    let mut request = CreateTopicRequest {
-        name: topic.name.clone(),
-        partitions: Some(1),
-        replication_factor: None,
-        assignments: None,
-        configs: configs.collect(),
-        validate_only,
+    let to_entry = |(name, value): (&str, &str)| ConfigEntry {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
     };
-    let assignments = match topic.check_values().and_then(|()| topic.assignments()) {
+    let configs = settings(topic).into_iter().map(to_entry).collect();
+    let assignments = match check_values(topic).and_then(|()| parse_assignments(topic)) {
         Ok(assignments) => assignments,
         Err(error) => {
-            // Errors in the name and in the settings take precedence, and the controllers check those.
-            request.validate_only = true;
-            create_topic(service, &request).await?;
+            // Errors in the name and in the settings take precedence.
+            ops.validate_new_topic(caller, &topic.name, configs).await?;
             return Err(error);
         }
     };
-    let defaults = service.default_topic_counts();
-    let count = |requested: i64, default: Option<i64>| match requested {
-        USE_DEFAULT if assignments.is_some() => None,
-        USE_DEFAULT => default,
-        requested => Some(requested),
+    let request = CreateTopicRequest {
+        name: topic.name.clone(),
+        partitions: count(topic.num_partitions),
+        replication_factor: count(topic.replication_factor),
+        assignments,
+        configs,
+        validate_only,
     };
-    request.partitions = count(topic.partitions, defaults.partitions);
-    request.replication_factor = count(topic.replication_factor, defaults.replication_factor);
-    request.assignments = assignments;
-    Ok(create_topic(service, &request).await?)
+    Ok(ops.create_topic(caller, request).await?)
 }
 
-type Assignments = BTreeMap<PartitionIndex, Vec<BrokerId>>;
-
-impl NewTopic {
-    /// The settings that have a value. If a name is repeated, its last value counts.
-    fn settings(&self) -> BTreeMap<&str, &str> {
-        let configs = self.configs.iter();
-        let with_value =
-            configs.filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
-        with_value.collect()
-    }
-
-    fn check_values(&self) -> Result<(), ResponseError> {
-        match self.configs.iter().find(|(_, value)| value.is_none()) {
-            Some((name, _)) => {
-                let message = format!("'{name:.64}' has a null value; omit it to use the default");
-                Err(ResponseError::new(KafkaError::InvalidConfig, message))
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// The manual assignment, or `None` if the controllers place the replicas.
-    fn assignments(&self) -> Result<Option<Assignments>, ResponseError> {
-        if self.assignments.is_empty() {
-            return Ok(None);
-        }
-        if (self.partitions, self.replication_factor) != (USE_DEFAULT, USE_DEFAULT) {
-            let message = "with a manual assignment, the number of partitions and the replication \
-                           factor must be -1";
-            return Err(ResponseError::new(KafkaError::InvalidRequest, message));
-        }
-        let invalid = |message| ResponseError::new(KafkaError::InvalidReplicaAssignment, message);
-        let unsigned = |number: i32| {
-            let message = || format!("{number} is neither a partition nor a broker id");
-            u32::try_from(number).map_err(|_| invalid(message()))
-        };
-        let mut assignments = Assignments::new();
-        for (partition, brokers) in &self.assignments {
-            let brokers = brokers.iter().map(|id| unsigned(*id).map(BrokerId));
-            let brokers = brokers.collect::<Result<_, ResponseError>>()?;
-            let index = PartitionIndex(unsigned(*partition)?);
-            if assignments.insert(index, brokers).is_some() {
-                return Err(invalid(format!("partition {partition} is assigned twice")));
-            }
-        }
-        Ok(Some(assignments))
-    }
+/// Returns a partition count or replication factor, or `None` if it selects the default.
+fn count(requested: impl Into<i64>) -> Option<i64> {
+    Some(requested.into()).filter(|count| *count != USE_DEFAULT)
 }
 
-fn write_topic_result(
-    reply: &mut Writer,
-    version: i16,
-    service: &Ops,
-    topic: &NewTopic,
+/// Returns the settings that have a value. If a name is repeated, its last value counts.
+fn settings(topic: &RequestTopic) -> BTreeMap<&str, &str> {
+    let configs = topic.configs.iter();
+    let with_value = configs.filter_map(|it| Some((it.name.as_str(), it.value.as_deref()?)));
+    with_value.collect()
+}
+
+fn check_values(topic: &RequestTopic) -> Result<(), ResponseError> {
+    let Some(config) = topic.configs.iter().find(|it| it.value.is_none()) else {
+        return Ok(());
+    };
+    let name = &config.name;
+    let message = format!("'{name:.64}' has a null value; omit it to use the default");
+    Err(ResponseError::new(KafkaError::InvalidConfig, message))
+}
+
+/// Returns the manual assignment, or `None` if the controllers place the replicas.
+fn parse_assignments(topic: &RequestTopic) -> Result<Option<Assignments>, ResponseError> {
+    if topic.assignments.is_empty() {
+        return Ok(None);
+    }
+    if count(topic.num_partitions).is_some() || count(topic.replication_factor).is_some() {
+        let message = "with a manual assignment, the number of partitions and the replication \
+                       factor must be -1";
+        return Err(ResponseError::new(KafkaError::InvalidRequest, message));
+    }
+    let invalid = |message| ResponseError::new(KafkaError::InvalidReplicaAssignment, message);
+    let unsigned = |number: i32| {
+        let message = || format!("{number} is neither a partition nor a broker id");
+        u32::try_from(number).map_err(|_| invalid(message()))
+    };
+    let mut assignments = Assignments::new();
+    for assignment in &topic.assignments {
+        let (partition, brokers) = (assignment.partition_index, &assignment.broker_ids);
+        let brokers = brokers.iter().map(|id| unsigned(*id).map(BrokerId));
+        let brokers = brokers.collect::<Result<_, ResponseError>>()?;
+        let index = PartitionIndex(unsigned(partition)?);
+        if assignments.insert(index, brokers).is_some() {
+            return Err(invalid(format!("partition {partition} is assigned twice")));
+        }
+    }
+    Ok(Some(assignments))
+}
+
+fn to_response(
+    ops: &Ops,
+    caller: &RequestContext,
+    topic: &RequestTopic,
     result: &Result<TopicStatus, ResponseError>,
-) {
-    let (code, message) = error_code_and_message(result);
-    let created = result.as_ref().ok();
-    reply.string(&topic.name);
-    if version >= 7 {
-        let id = created.map(|created| created.topic_id.as_uuid());
-        reply.uuid(id.unwrap_or_default());
-    }
-    reply.i16(code);
-    reply.nullable_string(message);
-    if version < 5 {
-        return;
-    }
-    let partitions = created.map(|created| created.partitions.len());
-    let replicas = created.and_then(|created| Some(created.partitions.first()?.replicas.len()));
-    let number = |count: Option<usize>| count.and_then(|count| i16::try_from(count).ok());
-    reply.i32(number(partitions).unwrap_or(-1).into());
-    reply.i16(number(replicas).unwrap_or(-1));
-    let inheritance = TopicInheritance {
-        image: &service.image(),
-        broker: None,
-        file: service.file_settings(),
+) -> ResponseTopic {
+    let (error_code, error_message) = error_fields(result);
+    let response = ResponseTopic {
+        name: topic.name.clone(),
+        error_code,
+        error_message,
+        configs: Some(Vec::new()),
+        ..Default::default()
     };
+    let Ok(created) = result else {
+        return response;
+    };
+    let replicas = created.partitions.first().map(|it| it.replicas.len());
     // Kafka returns the topic's own values as the request spelled them.
-    let settings = created.map(|_| inheritance.resolve(topic.settings().into_iter()));
-    reply.structs(&settings.unwrap_or_default(), |reply, setting| {
-        reply.string(&setting.name);
-        reply.string(topic_value(setting));
-        reply.bool(setting.is_read_only);
-        reply.i8(source_id(setting.source));
-        reply.bool(setting.is_sensitive);
-    });
+    let effective = ops.describe_new_topic_settings(caller, &created.name, settings(topic));
+    ResponseTopic {
+        topic_id: created.topic_id.as_uuid(),
+        num_partitions: i32::try_from(created.partitions.len()).unwrap_or(-1),
+        replication_factor: replicas.and_then(|it| it.try_into().ok()).unwrap_or(-1),
+        configs: Some(effective.into_iter().map(to_config).collect()),
+        ..response
+    }
+}
+
+fn to_config(setting: SettingData) -> ResponseConfig {
+    ResponseConfig {
+        value: Some(topic_value(&setting).to_owned()),
+        name: setting.name,
+        read_only: setting.is_read_only,
+        config_source: source_id(setting.source),
+        is_sensitive: setting.is_sensitive,
+    }
 }

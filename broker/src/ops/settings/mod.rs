@@ -1,1 +1,41 @@
-//! Operations on the settings of topics, brokers and the cluster.
+//! Operations on the settings of topics, brokers, groups and the cluster: describe and change.
+
+mod alter;
+mod describe;
+mod values;
+
+use std::collections::BTreeMap;
+
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{BrokerId, KafkaError, TopicName};
+
+use crate::ops::{OpError, Reason};
+
+pub(crate) use alter::{SettingEdit, SettingOperation};
+pub(crate) use describe::InheritedFrom;
+pub(crate) use values::UNLIMITED;
+
+/// A resource that has dynamic settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SettingsResource {
+    Topic(TopicName),
+    Broker(BrokerId),
+    /// The defaults of all brokers.
+    Cluster,
+}
+
+impl SettingsResource {
+    /// Returns the names and values of the settings that are set on the resource itself.
+    fn overrides<'a>(&self, image: &'a MetadataImage) -> BTreeMap<&'a str, &'a str> {
+        match self {
+            Self::Topic(name) => image.configs.topic(name).collect(),
+            Self::Broker(id) => image.configs.broker(*id).collect(),
+            Self::Cluster => image.configs.cluster().collect(),
+        }
+    }
+}
+
+fn unknown_broker(broker: BrokerId) -> OpError {
+    let message = format!("broker '{broker}' does not exist");
+    OpError::new(KafkaError::InvalidRequest, message).with_reason(Reason::NotFound)
+}

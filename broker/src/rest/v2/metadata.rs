@@ -1,87 +1,73 @@
 //! Handlers for `/topics`, `/topics/{topic}`, a topic's partitions, and `/brokers`.
 
 use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use serde::Serialize;
 use trimaran_api::rest::{BrokersV2, PartitionV2, ReplicaV2, TopicV2};
-use trimaran_metadata::PartitionState;
-use trimaran_types::{PartitionIndex, TopicName};
+use trimaran_metadata::{PartitionState, TopicImage};
+use trimaran_types::{BrokerId, PartitionIndex, TopicName};
 
-use crate::coordinators::runtime::internal_topic_kind;
-use crate::rest::app::ClientService;
+use crate::ops::settings::InheritedFrom;
 use crate::rest::content_type::V2;
+use crate::rest::error::json_bytes;
 use crate::rest::path_params::{PathParams, partition_index, topic_name};
-use crate::rest::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC};
-use crate::rest::{HttpError, HttpResult, setting_values};
+use crate::rest::{Caller, HttpResult};
 
 /// Lists the names of all topics except the internal ones, which Kafka also omits.
-pub(in crate::rest) async fn topics(ClientService(service): ClientService) -> Response {
-    let image = service.image();
-    let names = image.topics.iter().map(|topic| &topic.name);
-    let names: Vec<&TopicName> = names
-        .filter(|name| internal_topic_kind(name.as_str()).is_none())
-        .collect();
+pub(in crate::rest) async fn topics(caller: Caller) -> HttpResult {
+    let topics = caller.ops.list_topics(&caller.context);
+    let names = topics.iter().map(|topic| &topic.name);
+    let names: Vec<&TopicName> = names.filter(|name| !name.is_internal()).collect();
     v2_response(&names)
 }
 
 /// Returns a topic with its settings and partitions.
-pub(in crate::rest) async fn topic(
-    ClientService(service): ClientService,
-    path: PathParams,
-) -> HttpResult {
+pub(in crate::rest) async fn topic(caller: Caller, path: PathParams) -> HttpResult {
+    let (ops, context) = (&caller.ops, &caller.context);
     let name = topic_name(path.at(0))?;
-    let resolved = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
-    let settings = setting_values::describe_topic(&service, resolved.image(), &name).into_iter();
-    Ok(v2_response(&TopicV2 {
+    let topic = ops.describe_topic(context, &name).await?;
+    let settings = ops.describe_topic_settings(context, &name, InheritedFrom::Cluster);
+    let settings = settings.await?.into_iter();
+    v2_response(&TopicV2 {
         configs: settings.map(|it| (it.name, it.value)).collect(),
-        partitions: describe_partitions(&resolved),
+        partitions: to_partitions(&topic),
         name,
-    }))
+    })
 }
 
 /// Lists the partitions of a topic.
-pub(in crate::rest) async fn partitions(
-    ClientService(service): ClientService,
-    path: PathParams,
-) -> HttpResult {
+pub(in crate::rest) async fn partitions(caller: Caller, path: PathParams) -> HttpResult {
     let name = topic_name(path.at(0))?;
-    let resolved = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
-    Ok(v2_response(&describe_partitions(&resolved)))
-}
-
-fn describe_partitions(resolved: &ResolvedTopic) -> Vec<PartitionV2> {
-    let partitions = resolved.topic().partitions();
-    partitions
-        .map(|(index, state)| describe_partition(index, state))
-        .collect()
+    let topic = caller.ops.describe_topic(&caller.context, &name).await?;
+    v2_response(&to_partitions(&topic))
 }
 
 /// Returns one partition.
-pub(in crate::rest) async fn partition(
-    ClientService(service): ClientService,
-    path: PathParams,
-) -> HttpResult {
+pub(in crate::rest) async fn partition(caller: Caller, path: PathParams) -> HttpResult {
     let name = topic_name(path.at(0))?;
     let index = partition_index(path.at(1))?;
-    let resolved = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
-    resolved.partition(index)?;
-    let state = resolved.topic().partition(index);
-    Ok(v2_response(
-        &state.map(|state| describe_partition(index, state)),
-    ))
+    let state = caller.ops.describe_partition(&caller.context, &name, index);
+    v2_response(&to_partition(index, &state.await?))
 }
 
 /// Lists the ids of the brokers in service.
-pub(in crate::rest) async fn brokers(ClientService(service): ClientService) -> Response {
-    let image = service.image();
-    let active = image.brokers.iter().filter(|broker| broker.is_active());
+pub(in crate::rest) async fn brokers(caller: Caller) -> HttpResult {
+    let brokers = caller.ops.list_brokers(&caller.context);
+    let active = brokers.iter().filter(|broker| broker.is_active());
     v2_response(&BrokersV2 {
         brokers: active.map(|broker| broker.broker_id).collect(),
     })
 }
 
-fn describe_partition(partition: PartitionIndex, state: &PartitionState) -> PartitionV2 {
-    let replica = |broker: &trimaran_types::BrokerId| ReplicaV2 {
+fn to_partitions(topic: &TopicImage) -> Vec<PartitionV2> {
+    let partitions = topic.partitions();
+    partitions
+        .map(|(index, state)| to_partition(index, state))
+        .collect()
+}
+
+fn to_partition(partition: PartitionIndex, state: &PartitionState) -> PartitionV2 {
+    let replica = |broker: &BrokerId| ReplicaV2 {
         broker: *broker,
         leader: state.leader == Some(*broker),
         in_sync: state.isr.contains(broker),
@@ -94,11 +80,6 @@ fn describe_partition(partition: PartitionIndex, state: &PartitionState) -> Part
 }
 
 /// Builds a successful response with the v2 media type.
-fn v2_response<T: Serialize>(value: &T) -> Response {
-    match serde_json::to_vec(value) {
-        Ok(bytes) => ([(CONTENT_TYPE, V2)], bytes).into_response(),
-        Err(error) => {
-            HttpError(trimaran_api::ApiError::new(500, error.to_string())).into_response()
-        }
-    }
+fn v2_response<T: Serialize>(value: &T) -> HttpResult {
+    Ok(([(CONTENT_TYPE, V2)], json_bytes(value)?).into_response())
 }

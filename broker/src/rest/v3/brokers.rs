@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use trimaran_api::ApiError;
 use trimaran_api::rest::BrokerData;
-use trimaran_metadata::{BrokerRegistration, MetadataImage};
+use trimaran_metadata::BrokerRegistration;
 use trimaran_types::BrokerId;
 
 use super::cluster_request::ClusterPath;
@@ -14,38 +14,36 @@ use crate::rest::{Caller, HttpResult};
 
 /// Lists the brokers in service.
 pub(in crate::rest) async fn brokers(request: ClusterPath) -> HttpResult {
-    let service = &request.service;
-    let image = service.image();
-    let active = image.brokers.iter().filter(|broker| broker.is_active());
-    let data = active.map(|broker| to_broker_data(service, broker));
-    Ok(list(service, ("KafkaBrokerList", "/brokers"), data)?)
+    let caller = &request.service;
+    let brokers = caller.ops.list_brokers(&caller.context);
+    let active = brokers.iter().filter(|broker| broker.is_active());
+    let data = active.map(|broker| to_broker_data(caller, broker));
+    Ok(list(caller, ("KafkaBrokerList", "/brokers"), data)?)
 }
 
 /// Returns one broker, even if it is not in service, because replicas on a fenced broker link to
 /// it.
 pub(in crate::rest) async fn broker(request: ClusterPath) -> HttpResult {
-    let image = request.service.image();
-    let broker = resolve_broker(&image, &request.path)?;
-    Ok(json(
-        StatusCode::OK,
-        &to_broker_data(&request.service, broker),
-    )?)
+    let caller = &request.service;
+    let broker = resolve_broker(caller, &request.path)?;
+    Ok(json(StatusCode::OK, &to_broker_data(caller, &broker))?)
 }
 
 /// Returns the registered broker that the path names.
-pub(super) fn resolve_broker<'a>(
-    image: &'a MetadataImage,
+pub(super) fn resolve_broker(
+    caller: &Caller,
     path: &PathParams,
-) -> Result<&'a BrokerRegistration, ApiError> {
+) -> Result<BrokerRegistration, ApiError> {
     let id = path.at(1).parse().ok().map(BrokerId);
-    id.and_then(|id| image.brokers.get(id)).ok_or_else(|| {
+    let broker = id.and_then(|id| caller.ops.describe_broker(&caller.context, id));
+    broker.ok_or_else(|| {
         let truncated: String = path.at(1).chars().take(64).collect();
         ApiError::new(404, format!("Broker {truncated} cannot be found."))
     })
 }
 
-fn to_broker_data(service: &Caller, broker: &BrokerRegistration) -> BrokerData {
-    let links = Links(service);
+fn to_broker_data(caller: &Caller, broker: &BrokerRegistration) -> BrokerData {
+    let links = Links(caller);
     let subpath = format!("/brokers/{}", broker.broker_id);
     let (host, port) = match broker.client_address.rsplit_once(':') {
         Some((host, port)) => (Some(host.to_owned()), port.parse().ok()),
@@ -54,7 +52,7 @@ fn to_broker_data(service: &Caller, broker: &BrokerRegistration) -> BrokerData {
     BrokerData {
         kind: "KafkaBroker".to_owned(),
         metadata: links.resource(&subpath, &format!("/broker={}", broker.broker_id)),
-        cluster_id: service.cluster_id(),
+        cluster_id: caller.ops.cluster_id(),
         broker_id: broker.broker_id,
         host,
         port,

@@ -3,9 +3,14 @@
 use trimaran_api::ApiError;
 use trimaran_api::controller::ConfigEntry;
 use trimaran_api::rest::{AlterConfigEntry, AlterConfigsBody, ConfigOperation, SetConfigBody};
+use trimaran_metadata::settings::{
+    STATIC_BROKER_SETTINGS, broker_setting, removed_setting, topic_setting,
+};
 use trimaran_types::KafkaError;
 
 use super::cluster_request::ClusterRequest;
+use crate::ops::settings::SettingsResource;
+use crate::rest::Caller;
 
 /// Setting changes that are applied atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,19 +53,31 @@ impl ConfigChanges {
         }
     }
 
-    /// Adjusts the error for these changes: a setting that does not exist gives 404, as it does on
-    /// reads and in Confluent's API. `exists` reports whether a setting name is known.
-    pub(super) fn adjust_error(
-        &self,
-        adjust_error: ApiError,
-        exists: impl Fn(&str) -> bool,
-    ) -> ApiError {
-        let is_unknown = adjust_error.body.kafka_error == Some(KafkaError::InvalidConfig)
-            && self.entries.iter().any(|entry| !exists(&entry.name));
-        if is_unknown {
-            adjust_error.with_code(404)
-        } else {
-            adjust_error
+    /// Applies the changes, and returns once they are committed and in this broker's metadata. A
+    /// setting that does not exist gives 404, as it does on reads and in Confluent's API.
+    pub(super) async fn apply(
+        self,
+        caller: &Caller,
+        resource: &SettingsResource,
+    ) -> Result<(), ApiError> {
+        let has_unknown_name = self.entries.iter().any(|it| !is_known(resource, &it.name));
+        let (ops, context) = (&caller.ops, &caller.context);
+        let altered = ops.alter_settings(context, resource, self.entries, self.validate_only);
+        altered.await.map_err(|error| match error.code {
+            KafkaError::InvalidConfig if has_unknown_name => ApiError::from(error).with_code(404),
+            _ => error.into(),
+        })
+    }
+}
+
+/// Returns whether this kind of resource has a setting of this name, even one that cannot be set.
+fn is_known(resource: &SettingsResource, name: &str) -> bool {
+    match resource {
+        SettingsResource::Topic(_) => {
+            topic_setting(name).is_some() || removed_setting(name).is_some()
+        }
+        SettingsResource::Broker(_) | SettingsResource::Cluster => {
+            broker_setting(name).is_some() || STATIC_BROKER_SETTINGS.contains(&name)
         }
     }
 }

@@ -1,62 +1,144 @@
-//! `/v3/clusters/{cluster}/topics`: lists, returns and deletes topics.
+//! `/v3/clusters/{cluster}/topics`: lists, returns, creates, grows and deletes topics. A change
+//! responds once it is committed and visible through this broker.
 
-use axum::http::StatusCode;
+use std::collections::BTreeMap;
+
+use axum::http::header::LOCATION;
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::IntoResponse;
 use trimaran_api::ApiError;
-use trimaran_api::controller::TopicStatus;
-use trimaran_api::rest::TopicData;
+use trimaran_api::controller::{AddPartitionsRequest, CreateTopicRequest, TopicStatus};
+use trimaran_api::rest::{CreateTopicBody, PartitionsCountBody, TopicData};
 use trimaran_metadata::TopicImage;
-use trimaran_types::TopicName;
+use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
-use super::cluster_request::ClusterPath;
+use super::cluster_request::{ClusterPath, ClusterRequest};
 use super::links::Links;
 use super::response::{json, list};
 use crate::rest::path_params::topic_name;
-use crate::rest::topic_changes::delete_topic;
-use crate::rest::topic_lookup::{self, ResolvedTopic, UNKNOWN_TOPIC};
 use crate::rest::{Caller, HttpResult};
 
 /// Lists all topics.
 pub(in crate::rest) async fn topics(request: ClusterPath) -> HttpResult {
-    let service = &request.service;
-    let image = service.image();
-    let topics = image.topics.iter();
-    let data =
-        topics.map(|topic| to_topic_data(service, &topic.name, TopicCounts::from_image(topic)));
-    Ok(list(service, ("KafkaTopicList", "/topics"), data)?)
+    let caller = &request.service;
+    let topics = caller.ops.list_topics(&caller.context);
+    let data = topics
+        .iter()
+        .map(|topic| to_topic_data(caller, &topic.name, TopicCounts::from_image(topic)));
+    Ok(list(caller, ("KafkaTopicList", "/topics"), data)?)
 }
 
 /// Returns one topic.
 pub(in crate::rest) async fn topic(request: ClusterPath) -> HttpResult {
-    let (name, resolved) = resolve_path_topic(&request).await?;
-    let counts = TopicCounts::from_image(resolved.topic());
-    Ok(json(
-        StatusCode::OK,
-        &to_topic_data(&request.service, &name, counts),
-    )?)
+    let caller = &request.service;
+    let name = topic_name(request.path.at(1))?;
+    let topic = caller.ops.describe_topic(&caller.context, &name).await?;
+    let data = to_topic_data(caller, &name, TopicCounts::from_image(&topic));
+    Ok(json(StatusCode::OK, &data)?)
 }
 
-/// Resolves the topic that the path names.
+// TRANSITION: remove when no other handler resolves a topic itself.
 pub(super) async fn resolve_path_topic(
     request: &ClusterPath,
-) -> Result<(TopicName, ResolvedTopic), ApiError> {
+) -> Result<(TopicName, crate::ops::topics::ResolvedTopic), ApiError> {
     let name = topic_name(request.path.at(1))?;
-    let resolved = topic_lookup::resolve_topic(&request.service, &name, UNKNOWN_TOPIC).await?;
+    let resolved = request.service.ops.resolve_topic(&name).await?;
     Ok((name, resolved))
 }
 
-/// Deletes a topic, and responds once the deletion is committed.
+/// Creates a topic.
+pub(in crate::rest) async fn create(mut request: ClusterRequest) -> HttpResult {
+    let new_topic = to_create_request(request.read_body().await?)?;
+    let validate_only = new_topic.validate_only;
+    let caller = &request.service;
+    let topic = caller.ops.create_topic(&caller.context, new_topic).await?;
+    let data = to_topic_data(caller, &topic.name, TopicCounts::from_status(&topic));
+    if validate_only {
+        return Ok(json(StatusCode::OK, &data)?);
+    }
+    let mut response = json(StatusCode::CREATED, &data)?;
+    let location = Links(caller).url(&format!("/topics/{}", topic.name));
+    if let Ok(location) = HeaderValue::try_from(location) {
+        response.headers_mut().insert(LOCATION, location);
+    }
+    Ok(response)
+}
+
+/// Adds partitions to a topic.
+pub(in crate::rest) async fn add_partitions(mut request: ClusterRequest) -> HttpResult {
+    let name = request.topic()?;
+    let body: PartitionsCountBody = request.read_body().await?;
+    let caller = &request.service;
+    let change = AddPartitionsRequest {
+        partitions: body.partitions_count,
+        assignments: None,
+        validate_only: body.validate_only,
+    };
+    let topic = caller.ops.add_partitions(&caller.context, &name, &change);
+    let data = to_topic_data(caller, &name, TopicCounts::from_status(&topic.await?));
+    Ok(json(StatusCode::OK, &data)?)
+}
+
+/// Deletes a topic.
 pub(in crate::rest) async fn delete(request: ClusterPath) -> HttpResult {
+    let (ops, context) = (&request.service.ops, &request.service.context);
     let name = topic_name(request.path.at(1))?;
-    delete_topic(&request.service, &name, None).await?;
+    ops.delete_topic(context, &name, None).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// The replicas of each partition, with the preferred leader first.
+type Assignments = BTreeMap<PartitionIndex, Vec<BrokerId>>;
+
+fn to_create_request(body: CreateTopicBody) -> Result<CreateTopicRequest, ApiError> {
+    TopicName::new(&body.topic_name).map_err(|invalid| {
+        let error = ApiError::kafka(KafkaError::InvalidTopicException, invalid.to_string());
+        error.with_code(42206)
+    })?;
+    // An empty assignment is treated like a missing one: the controllers place the replicas.
+    let explicit = body.replicas_assignments.filter(|raw| !raw.is_empty());
+    let assignments = explicit.map(parse_assignments).transpose()?;
+    // Drop counts that merely agree with an explicit assignment. Contradicting counts are passed
+    // on, and the controllers reject them.
+    let matches_assignments = |count: &i64, listed: fn(&Assignments) -> usize| {
+        let listed = assignments.as_ref().map(listed);
+        listed.is_some_and(|listed| usize::try_from(*count) == Ok(listed))
+    };
+    let partitions_count = body
+        .partitions_count
+        .filter(|count| !matches_assignments(count, BTreeMap::len));
+    let replication_factor = body.replication_factor.filter(|count| {
+        !matches_assignments(count, |listed| listed.values().next().map_or(0, Vec::len))
+    });
+    Ok(CreateTopicRequest {
+        name: body.topic_name,
+        partitions: partitions_count,
+        replication_factor,
+        assignments,
+        configs: body.configs,
+        validate_only: body.validate_only,
+    })
+}
+
+fn parse_assignments(raw: BTreeMap<String, Vec<BrokerId>>) -> Result<Assignments, ApiError> {
+    raw.into_iter()
+        .map(|(partition, brokers)| {
+            let index = partition.parse().map_err(|_| {
+                let truncated: String = partition.chars().take(64).collect();
+                let message =
+                    format!("'{truncated}' in replicas_assignments is not a partition number");
+                ApiError::kafka(KafkaError::InvalidReplicaAssignment, message)
+            })?;
+            Ok((PartitionIndex(index), brokers))
+        })
+        .collect()
 }
 
 /// The partition count and replication factor of a topic.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TopicCounts {
-    pub(super) partitions: usize,
-    pub(super) replication_factor: usize,
+struct TopicCounts {
+    partitions: usize,
+    replication_factor: usize,
 }
 
 impl TopicCounts {
@@ -69,7 +151,7 @@ impl TopicCounts {
     }
 
     /// Derives the counts from a controller's topic status.
-    pub(super) fn from_status(topic: &TopicStatus) -> Self {
+    fn from_status(topic: &TopicStatus) -> Self {
         let replicas = topic.partitions.iter().map(|it| it.replicas.len());
         Self {
             partitions: topic.partitions.len(),
@@ -78,13 +160,13 @@ impl TopicCounts {
     }
 }
 
-pub(super) fn to_topic_data(service: &Caller, name: &TopicName, counts: TopicCounts) -> TopicData {
-    let links = Links(service);
+fn to_topic_data(caller: &Caller, name: &TopicName, counts: TopicCounts) -> TopicData {
+    let links = Links(caller);
     let subpath = format!("/topics/{name}");
     TopicData {
         kind: "KafkaTopic".to_owned(),
         metadata: links.resource(&subpath, &format!("/topic={name}")),
-        cluster_id: service.cluster_id(),
+        cluster_id: caller.ops.cluster_id(),
         topic_name: name.clone(),
         is_internal: name.is_internal(),
         replication_factor: counts.replication_factor,
