@@ -2,7 +2,8 @@
 //!
 //! The router passes each request through several middleware layers, each of which allocates. For a
 //! small record that costs more than the write itself, so `POST /topics/{topic}` bypasses the
-//! router. A produce request that needs any special handling still goes through the router.
+//! router. It calls the same handler, which identifies the caller and invokes the operation, so it
+//! skips no check. A produce request that needs any special handling still goes through the router.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,7 +19,8 @@ use tower::Service as TowerService;
 use trimaran_api::headers;
 
 use super::content_type::{EmbeddedFormat, set_v2_error_content_type};
-use super::{App, Ops, RestCompat, v2};
+use super::{RestCompat, v2};
+use crate::ops::App;
 
 /// The route pattern of a topic, as it appears in metric labels.
 pub(super) const TOPIC: &str = "/topics/{topic}";
@@ -33,16 +35,15 @@ pub struct ClientRoutes {
 }
 
 impl ClientRoutes {
-    /// Returns the service if the request qualifies for the fast path: a plain
-    /// `POST /topics/{topic}` that the router would accept.
-    fn fast_path_service(&self, request: &Request<Body>) -> Option<Arc<Ops>> {
-        let is_plain = request.method() == Method::POST
+    /// Returns whether the request qualifies for the fast path: a plain `POST /topics/{topic}` that
+    /// the router would accept.
+    fn is_fast_path(&self, request: &Request<Body>) -> bool {
+        request.method() == Method::POST
             && plain_topic(request.uri().path()).is_some()
             && self.app.readiness.accepts_requests()
             && self.compat == RestCompat::default()
             && !request.headers().contains_key(headers::REST_COMPAT)
-            && EmbeddedFormat::from_accept(request.headers()).is_ok();
-        self.app.ops().filter(|_| is_plain).map(Arc::clone)
+            && EmbeddedFormat::from_accept(request.headers()).is_ok()
     }
 }
 
@@ -63,14 +64,14 @@ impl TowerService<Request<Body>> for ClientRoutes {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let Some(service) = self.fast_path_service(&request) else {
+        if !self.is_fast_path(&request) {
             return Either::Right(self.router.call(request));
-        };
+        }
         let app = Arc::clone(&self.app);
         Either::Left(Box::pin(async move {
             let (head, body) = request.into_parts();
             let topic = plain_topic(head.uri.path()).unwrap_or_default();
-            let result = v2::produce(&app, &service, (topic, None), (head.headers, body)).await;
+            let result = v2::produce(&app, (topic, None), &head, body).await;
             let response = set_v2_error_content_type(result.into_response());
             app.metrics.count_request(TOPIC, response.status());
             Ok(response)

@@ -1,11 +1,41 @@
-//! Converts the validation error of a record into a REST error.
+//! Converts the errors of produce requests and of their records into REST errors.
 
 use trimaran_api::ApiError;
 use trimaran_types::KafkaError;
 
 use crate::ops::records::produce::RecordError;
+use crate::ops::{OpError, Reason};
+
+/// Confluent's error code for an unknown topic in a produce request.
+const UNKNOWN_TOPIC_ON_PRODUCE: u32 = 40401;
+
+/// Converts the error with which a produce request fails before any record is sent.
+pub(super) fn produce_error(error: OpError) -> ApiError {
+    match error.reason {
+        Some(Reason::UnknownTopic) => ApiError::from(error).with_code(UNKNOWN_TOPIC_ON_PRODUCE),
+        _ => error.into(),
+    }
+}
 
 impl RecordError {
+    /// Creates the error for a field that is not one of `expected`.
+    pub fn unknown_field(name: &str, expected: impl Into<String>) -> Self {
+        Self::UnknownField {
+            field: name.chars().take(64).collect(),
+            expected: expected.into(),
+        }
+    }
+
+    /// Converts a JSON parse error if it reports an unknown field.
+    pub fn from_unknown_field(error: &serde_json::Error) -> Option<Self> {
+        let text = error.to_string();
+        let (name, rest) = text
+            .strip_prefix("unknown field `")?
+            .rsplit_once("`, expected ")?;
+        let expected = rest.split(" at line ").next()?;
+        Some(Self::unknown_field(name, expected))
+    }
+
     /// Returns the REST error code, from Confluent's table of error codes.
     pub const fn error_code(&self) -> u32 {
         match self {

@@ -132,6 +132,12 @@ async fn invalid_record_fails_alone_and_malformed_json_ends_the_stream() {
         ),
         (format!("{bad_partition}{VALID_RECORD}"), vec![40402, 200]),
         (
+            format!(
+                "{bad_base64}{bad_partition}{VALID_RECORD}{bad_base64}{bad_partition}{VALID_RECORD}"
+            ),
+            vec![400, 40402, 200, 400, 40402, 200],
+        ),
+        (
             format!(r#"{VALID_RECORD}{{"partition_id":0,"Value":{{}}}}{VALID_RECORD}"#),
             vec![200, 400, 200],
         ),

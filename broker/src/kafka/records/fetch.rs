@@ -1,311 +1,250 @@
-//! `Fetch` (1): long-polls many partitions and returns their record batches as stored in the log.
-//!
-//! Batches are always sent whole, and the client skips the records before its fetch offset.
+//! `Fetch`: long-polls many partitions and returns their record batches as stored in the log.
 
-mod admission;
-mod partition_data;
-mod request;
-mod response;
-mod session;
+use std::collections::BTreeMap;
 
-use std::time::Duration;
+use trimaran_api::replica::Isolation;
+use trimaran_kafka_wire::records::fetch::{
+    AbortedTransaction, DivergingEpoch, FetchRequest, FetchResponse, RequestPartition,
+    ResponsePartition, ResponseTopic,
+};
+use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset};
 
-use futures_util::future::select_all;
-use tokio::time::Instant;
-use trimaran_api::replica::{Isolation, ReadQuery};
-use trimaran_data_plane::byte_budget::ByteShare;
-use trimaran_metadata::MetadataImage;
-use trimaran_types::limits::LONG_POLL_MS_MAX;
-use trimaran_types::{KafkaError, Offset, TopicIdPartition};
+use super::fields::{
+    CONSUMER_ID, LeaderHints, decode_isolation, duration, recoverable, topic_fields, topic_ref,
+};
+use crate::kafka::error::downgrade_storage_error;
+use crate::kafka::{Context, Request, WithMemoryShare};
+use crate::ops::records::TopicRef;
+use crate::ops::records::fetch::{Fetch, FetchPosition, Fetcher, PartitionFetch, SessionAction};
 
-use super::leader_epoch::check_epoch;
-use crate::kafka::topic_ref::TopicRef;
-use crate::kafka::{Context, NoResponse, Request, WithMemoryShare, Writer, to_kafka_error};
-use admission::{DivergingEpoch, admit_all, out_of_range_error};
-use partition_data::FetchedPartition;
-pub(super) use request::{CONSUMER_ID, decode_isolation};
-use request::{Fetch, FetchPosition};
-pub(in crate::kafka) use session::Session;
-
-/// A response may use at most the free response memory divided by this. A slow client holds its
-/// response in memory, so this leaves memory for other clients however many are slow.
-const FREE_MEMORY_DIVISOR: usize = 16;
-
+/// The replica id with which Kafka copies a log between two directories of one broker.
+const FUTURE_REPLICA_ID: i32 = -3;
 /// The session id of a sessionless fetch.
 const NO_SESSION: i32 = 0;
 
-/// The delay before reading again when a fetch is still below its minimum size, so that small
-/// appends accumulate.
-const GATHER_PAUSE: Duration = Duration::from_millis(5);
-
-/// Pause before partitions in a stalled log directory are read again.
-const STALLED_PAUSE: Duration = Duration::from_millis(50);
-
-/// The state of one requested partition, including the result of its latest read.
-struct PartitionFetch {
-    id: Result<TopicIdPartition, KafkaError>,
-    params: FetchPosition,
-    result: Result<FetchedPartition, KafkaError>,
-    /// Set instead of reading records if the client's log has diverged from this one.
-    diverging: Option<DivergingEpoch>,
-    /// The offset after the records that were last read.
-    next_offset: Offset,
-    /// The last read was abandoned because the partition's log directory is stalled.
-    is_stalled: bool,
-}
-
-impl PartitionFetch {
-    fn has_records(&self) -> bool {
-        self.result.as_ref().is_ok_and(|result| result.bytes() > 0)
-    }
-
-    /// Discards the records that were read, and returns whether there were any.
-    fn discard_records(&mut self) -> bool {
-        let Ok(result) = &mut self.result else {
-            return false;
-        };
-        let end = result.end();
-        self.next_offset = end.unwrap_or(Offset(self.params.offset));
-        result.discard_records();
-        end.is_some()
-    }
-}
+/// The first version whose clients know `KAFKA_STORAGE_ERROR`.
+const STORAGE_ERROR_FROM: i16 = 6;
+/// The first version in which consumers may read from followers (KIP-392).
+const FOLLOWER_READS_FROM: i16 = 11;
+/// The first version that identifies topics by id.
+const TOPIC_IDS_FROM: i16 = 13;
+/// The first version that has the replica id in `replica_state`.
+const REPLICA_STATE_FROM: i16 = 15;
+/// The first version in which a response redirects the client to the current leader (KIP-951).
+const LEADER_HINT_FROM: i16 = 16;
 
 pub(super) async fn handle(
     context: &Context,
-    request: Request,
-    reply: &mut Writer,
-) -> Result<WithMemoryShare<()>, NoResponse> {
-    let mut fetch = request::read(request)?;
-    if !fetch.has_valid_isolation {
-        response::write_invalid_isolation(reply, &fetch);
-        return Ok(().into());
+    request: Request<FetchRequest>,
+) -> WithMemoryShare<FetchResponse> {
+    let version = request.version;
+    let isolation = decode_isolation(request.body.isolation_level);
+    let fetch = decode(version, request.body, isolation.unwrap_or_default());
+    if isolation.is_none() {
+        return invalid_isolation_response(fetch).into();
     }
-    let budget = &context.app.fetch_session_budget;
-    let session = Session::resolve(&mut context.fetch_session.lock(), &mut fetch, budget);
-    let mut session = match session {
-        Ok(session) => session,
-        Err(error) => {
-            response::write_error(reply, fetch.version, error);
-            return Ok(().into());
-        }
-    };
-    let image = context.ops.image();
-    let mut topics: Vec<(TopicRef, Vec<PartitionFetch>)> = std::mem::take(&mut fetch.topics)
-        .into_iter()
-        .map(|(topic, partitions)| {
-            let partition_fetches = partitions
-                .iter()
-                .map(|params| new_partition_fetch(&image, &topic, params));
-            let partition_fetches = partition_fetches.collect();
-            (topic, partition_fetches)
-        })
-        .collect();
-    let mut deadline = Instant::now() + fetch.wait;
-    let share = loop {
-        let mut share = context.app.response_budget.share();
-        let mut partition_fetches: Vec<&mut PartitionFetch> =
-            topics.iter_mut().flat_map(|topic| &mut topic.1).collect();
-        admit_all(context, &mut partition_fetches, &fetch).await;
-        let is_complete = read_all(context, &mut partition_fetches, &fetch, &mut share).await;
-        if is_complete || Instant::now() >= deadline {
-            break share;
-        }
-        // A waiting fetch holds no memory. It discards its records and reads them again together
-        // with newer ones.
-        let mut had_records = false;
-        for partition_fetch in &mut partition_fetches {
-            had_records |= partition_fetch.discard_records();
-        }
-        drop(share);
-        let wait_for_more = async {
-            wait_for_records(context, &partition_fetches, fetch.isolation, deadline).await;
-            if had_records {
-                tokio::time::sleep_until(deadline.min(Instant::now() + GATHER_PAUSE)).await;
-            }
-        };
-        if context.peer.while_open(wait_for_more).await.is_none() {
-            // The client has half-closed the connection, so respond with the records that are
-            // available now.
-            deadline = Instant::now();
-        }
-    };
-    for partition_fetch in topics.iter().flat_map(|topic| &topic.1) {
-        if let Ok(result) = &partition_fetch.result {
-            context
-                .app
-                .metrics
-                .fetched(result.record_count(), result.bytes());
-        }
-    }
-    if let Some(session) = &mut session {
-        session.retain_changed(&mut topics);
-    }
-    let session_id = session.as_ref().map_or(NO_SESSION, Session::id);
-    if session.is_some() {
-        *context.fetch_session.lock() = session;
-    }
-    response::write(context, reply, &fetch, session_id, &topics);
-    Ok(WithMemoryShare {
-        response: (),
-        share: Some(share),
-    })
-}
-
-fn new_partition_fetch(
-    image: &MetadataImage,
-    topic: &TopicRef,
-    params: &FetchPosition,
-) -> PartitionFetch {
-    let id = topic.partition(image, params.partition);
-    PartitionFetch {
-        id,
-        params: params.clone(),
-        result: id.map(|_| FetchedPartition::EMPTY),
-        diverging: None,
-        next_offset: Offset(params.offset),
-        is_stalled: false,
-    }
-}
-
-/// Reads all partitions within the size limits, and returns whether the response should be sent
-/// now.
-async fn read_all(
-    context: &Context,
-    partition_fetches: &mut [&mut PartitionFetch],
-    fetch: &Fetch,
-    share: &mut ByteShare,
-) -> bool {
-    let free_bytes = context.app.response_budget.free_bytes();
-    let response_bytes_max = fetch.bytes_max.min(free_bytes / FREE_MEMORY_DIVISOR);
-    let mut bytes = 0;
-    let mut is_complete = partition_fetches.is_empty();
-    for partition_fetch in partition_fetches {
-        let (Ok(id), None) = (partition_fetch.id, partition_fetch.diverging) else {
-            is_complete = true;
-            continue;
-        };
-        let remaining_bytes = response_bytes_max.saturating_sub(bytes);
-        let bytes_max = partition_fetch.params.bytes_max.min(remaining_bytes);
-        // The first batch of a response is sent whatever its size, so that the consumer can make
-        // progress.
-        let (is_first, has_capacity) = (bytes == 0, bytes == 0 || bytes_max > 0);
-        let query = immediate_query(&partition_fetch.params, bytes_max.max(1), fetch.isolation);
-        let read_bytes = unless_stalled(context, id, async {
-            if is_first {
-                FetchedPartition::read_within_budget(context, id, query, share).await
-            } else if has_capacity {
-                FetchedPartition::read(context, id, query).await
-            } else {
-                FetchedPartition::offsets_only(context, id)
-            }
-        });
-        let result = read_bytes.await;
-        partition_fetch.is_stalled = result.is_none();
-        let result = result.unwrap_or_else(|| {
-            share.shrink_to(bytes);
-            FetchedPartition::offsets_only(context, id)
-        });
-        let result = result.map_err(|error| to_kafka_error(&error));
-        let current_epoch = partition_fetch.params.current_leader_epoch;
-        partition_fetch.result = match result {
-            Err(KafkaError::OffsetOutOfRange) => {
-                Err(out_of_range_error(context, id, current_epoch, fetch))
-            }
-            result => result.and_then(|result| check_read_epoch(result, current_epoch)),
-        };
-        let Ok(result) = &mut partition_fetch.result else {
-            // Release the memory of records that failed the epoch check. Otherwise fetches could
-            // deadlock, each waiting for memory that another holds.
-            share.shrink_to(bytes);
-            is_complete = true;
-            continue;
-        };
-        let read_bytes = result.bytes();
-        if !is_first && (read_bytes > remaining_bytes || !share.grow(read_bytes)) {
-            result.discard_records();
-            is_complete = true;
-        }
-        bytes += result.bytes();
-        is_complete |= result.has_more_records(fetch.isolation)
-            || !has_capacity
-                && result.is_visible(Offset(partition_fetch.params.offset), fetch.isolation);
-    }
-    is_complete || bytes >= fetch.bytes_min
-}
-
-/// The result of `read`, or `None` if it has to wait for a stalled log directory. The response then carries no records
-/// for this partition, so that those from other directories are not held up. The abandoned read still fills the page
-/// cache for the next attempt.
-async fn unless_stalled<T>(
-    context: &Context,
-    id: TopicIdPartition,
-    read_bytes: impl Future<Output = T>,
-) -> Option<T> {
-    // Created only if the read is not ready at once.
-    let stalled = async { context.ops.router().local().directory_stalled(id).await };
-    tokio::select! {
-        biased;
-        result = read_bytes => Some(result),
-        () = stalled => None,
-    }
-}
-
-/// Builds a read query that does not wait.
-fn immediate_query(params: &FetchPosition, bytes_max: usize, isolation: Isolation) -> ReadQuery {
-    ReadQuery {
-        offset: Offset(params.offset),
-        bytes_max,
-        bytes_min: 1,
-        wait_ms: 0,
-        isolation,
-    }
-}
-
-/// Fails a read whose client knows a different leader epoch (KIP-320).
-fn check_read_epoch(
-    result: FetchedPartition,
-    current_epoch: i32,
-) -> Result<FetchedPartition, KafkaError> {
-    check_epoch(current_epoch, result.bounds.leader_epoch).map(|()| result)
-}
-
-/// Waits until a partition has records beyond those already read, a replica's role changes, or the
-/// deadline passes.
-async fn wait_for_records(
-    context: &Context,
-    partition_fetches: &[&mut PartitionFetch],
-    isolation: Isolation,
-    deadline: Instant,
-) {
-    let wait = deadline.saturating_duration_since(Instant::now());
-    let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX) + 1;
-    let local = context.ops.router().local();
-    let waits = partition_fetches.iter().filter_map(|partition_fetch| {
-        let id = partition_fetch
-            .id
-            .ok()
-            .filter(|_| partition_fetch.result.is_ok() && !partition_fetch.is_stalled)?;
-        let query = ReadQuery {
-            offset: partition_fetch.next_offset,
-            wait_ms,
-            ..immediate_query(&partition_fetch.params, 1, isolation)
-        };
-        Some(local.read_replica(id, query))
-    });
-    let waits: Vec<_> = waits.collect();
-    let until = if partition_fetches
-        .iter()
-        .any(|partition_fetch| partition_fetch.is_stalled)
+    let is_follower = matches!(fetch.fetcher, Fetcher::Broker(_));
+    let session = &context.fetch_session;
+    let fetched = match context
+        .ops
+        .fetch(&request.context, &context.app, session, fetch)
+        .await
     {
-        deadline.min(Instant::now() + STALLED_PAUSE)
-    } else {
-        deadline
+        Ok(fetched) => fetched,
+        Err(error) => return error_response(error).into(),
     };
-    if waits.is_empty() {
-        tokio::time::sleep_until(until).await;
-    } else {
-        // A read can outlast its own wait if the disk hangs.
-        drop(tokio::time::timeout_at(until, select_all(waits)).await);
+    let mut hints = LeaderHints::default();
+    let responses = fetched.topics.into_iter().map(|(topic, partitions)| {
+        let encode =
+            |partition| encode_partition(version, fetched.isolation, partition, &mut hints);
+        response_topic(topic, partitions.into_iter().map(encode).collect())
+    });
+    let mut response = FetchResponse {
+        session_id: fetched.session_id.unwrap_or(NO_SESSION),
+        responses: responses.collect(),
+        ..Default::default()
+    };
+    // Followers know the addresses of brokers from their own metadata.
+    if !is_follower {
+        response.node_endpoints = hints.into_endpoints();
+    }
+    let share = Some(fetched.share);
+    WithMemoryShare { response, share }
+}
+
+fn decode(version: i16, body: FetchRequest, isolation: Isolation) -> Fetch {
+    let uses_topic_ids = version >= TOPIC_IDS_FROM;
+    let replica_id = match version >= REPLICA_STATE_FROM {
+        true => body.replica_state.replica_id,
+        false => body.replica_id,
+    };
+    let topics = body.topics.into_iter().map(|topic| {
+        let positions = topic.partitions.iter().map(decode_position).collect();
+        (
+            topic_ref(topic.topic, topic.topic_id, uses_topic_ids),
+            positions,
+        )
+    });
+    let forgotten = body.forgotten_topics_data.into_iter().map(|topic| {
+        (
+            topic_ref(topic.topic, topic.topic_id, uses_topic_ids),
+            topic.partitions,
+        )
+    });
+    Fetch {
+        fetcher: match replica_id {
+            0.. => Fetcher::Broker(BrokerId(replica_id.unsigned_abs())),
+            CONSUMER_ID => Fetcher::Consumer,
+            FUTURE_REPLICA_ID => Fetcher::FutureReplica,
+            _ => Fetcher::Tool,
+        },
+        accepts_followers: version >= FOLLOWER_READS_FROM,
+        wait: duration(body.max_wait_ms),
+        bytes_min: byte_count(body.min_bytes),
+        bytes_max: byte_count(body.max_bytes),
+        isolation,
+        session: match (body.session_id, body.session_epoch) {
+            (closes, -1) => SessionAction::Sessionless { closes },
+            (_, 0) => SessionAction::Create,
+            (id, epoch) => SessionAction::Continue { id, epoch },
+        },
+        uses_topic_ids,
+        topics: without_duplicates(topics.collect()),
+        forgotten: forgotten.collect(),
+    }
+}
+
+fn decode_position(partition: &RequestPartition) -> FetchPosition {
+    // Any negative epoch means that there is none.
+    let epoch = |epoch: i32| (epoch >= 0).then_some(LeaderEpoch(epoch));
+    FetchPosition {
+        partition: partition.partition,
+        current_leader_epoch: epoch(partition.current_leader_epoch),
+        offset: Offset(partition.fetch_offset),
+        last_fetched_epoch: epoch(partition.last_fetched_epoch),
+        bytes_max: byte_count(partition.partition_max_bytes),
+    }
+}
+
+/// Converts a byte count from the wire, treating negative values as 0.
+fn byte_count(bytes: i32) -> usize {
+    usize::try_from(bytes).unwrap_or(0)
+}
+
+/// Keeps one entry for each partition, at its first position and with its last values, and drops empty topics.
+fn without_duplicates(
+    mut topics: Vec<(TopicRef, Vec<FetchPosition>)>,
+) -> Vec<(TopicRef, Vec<FetchPosition>)> {
+    let mut positions: BTreeMap<&TopicRef, BTreeMap<i32, (usize, usize)>> = BTreeMap::new();
+    let mut distinct: Vec<Vec<FetchPosition>> = vec![Vec::new(); topics.len()];
+    for (entry, (topic, partitions)) in topics.iter().enumerate() {
+        let positions = positions.entry(topic).or_default();
+        for from in partitions {
+            let end = (entry, distinct[entry].len());
+            let (entry, position) = *positions.entry(from.partition).or_insert(end);
+            match distinct[entry].get_mut(position) {
+                Some(first) => first.clone_from(from),
+                None => distinct[entry].push(from.clone()),
+            }
+        }
+    }
+    for ((_, partitions), distinct) in topics.iter_mut().zip(distinct) {
+        *partitions = distinct;
+    }
+    topics.retain(|(_, partitions)| !partitions.is_empty());
+    topics
+}
+
+/// Returns a response that rejects the whole request and lists no partitions.
+fn error_response(error: KafkaError) -> FetchResponse {
+    FetchResponse {
+        error_code: error.into(),
+        ..Default::default()
+    }
+}
+
+/// Rejects an unknown isolation level as Kafka does: at the top level, and in each partition too if
+/// the request identifies topics by name.
+fn invalid_isolation_response(fetch: Fetch) -> FetchResponse {
+    let error = KafkaError::UnknownServerError;
+    let mut response = error_response(error);
+    if !fetch.uses_topic_ids {
+        let reject = |position: &FetchPosition| failed_partition(position.partition, error, true);
+        let topics = fetch.topics.into_iter();
+        response.responses = topics
+            .map(|(topic, positions)| response_topic(topic, positions.iter().map(reject).collect()))
+            .collect();
+    }
+    response
+}
+
+fn response_topic(topic: TopicRef, partitions: Vec<ResponsePartition>) -> ResponseTopic {
+    let (topic, topic_id) = topic_fields(topic);
+    ResponseTopic {
+        topic,
+        topic_id,
+        partitions,
+    }
+}
+
+/// Encodes a partition. The leader never names a follower as the preferred read replica.
+fn encode_partition(
+    version: i16,
+    isolation: Isolation,
+    partition: PartitionFetch,
+    hints: &mut LeaderHints,
+) -> ResponsePartition {
+    let partition_index = partition.position.partition;
+    let mut response = match partition.result {
+        Ok(fetched) => {
+            let lists_aborted =
+                isolation == Isolation::ReadCommitted && partition.diverging.is_none();
+            let aborted = fetched
+                .bounds
+                .aborted
+                .iter()
+                .map(|range| AbortedTransaction {
+                    producer_id: range.producer.0,
+                    first_offset: range.first.0,
+                });
+            ResponsePartition {
+                partition_index,
+                high_watermark: fetched.bounds.high_watermark.0,
+                last_stable_offset: fetched.bounds.last_stable.0,
+                log_start_offset: fetched.bounds.log_start.0,
+                aborted_transactions: lists_aborted.then(|| aborted.collect()),
+                records: fetched.batches.into(),
+                ..Default::default()
+            }
+        }
+        Err(error) => {
+            // Kafka sends an empty list for a partition that does not exist, and null with other errors.
+            let lists_aborted = matches!(
+                error,
+                KafkaError::UnknownTopicId | KafkaError::UnknownTopicOrPartition
+            );
+            let error = downgrade_storage_error(recoverable(error), version >= STORAGE_ERROR_FROM);
+            failed_partition(partition_index, error, lists_aborted)
+        }
+    };
+    if let Some((epoch, end)) = partition.diverging {
+        response.diverging_epoch = DivergingEpoch {
+            epoch: epoch.0,
+            end_offset: end.0,
+        };
+    }
+    if version >= LEADER_HINT_FROM {
+        response.current_leader = hints.add(partition.leader.as_deref());
+    }
+    response
+}
+
+fn failed_partition(index: i32, error: KafkaError, lists_aborted: bool) -> ResponsePartition {
+    ResponsePartition {
+        partition_index: index,
+        error_code: error.into(),
+        high_watermark: -1,
+        aborted_transactions: lists_aborted.then(Vec::new),
+        ..Default::default()
     }
 }

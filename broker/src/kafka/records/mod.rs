@@ -1,12 +1,9 @@
 //! Handlers that write, read and delete the records of partitions.
 
-mod await_leader;
 mod delete_records;
 mod fetch;
-mod leader_epoch;
-mod leader_hint;
-mod list_offsets;
-mod offset_for_leader_epoch;
+mod fields;
+mod offsets;
 mod produce;
 
 #[cfg(test)]
@@ -22,19 +19,17 @@ use trimaran_kafka_wire::records::list_offsets::ListOffsetsRequest;
 use trimaran_kafka_wire::records::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use trimaran_kafka_wire::records::produce::ProduceRequest;
 
-use crate::kafka::apis::Api;
-use crate::kafka::positional::positional_api;
-pub(super) use fetch::Session as FetchSession;
+use crate::kafka::apis::{Api, api};
+pub(super) use crate::ops::records::fetch::FetchSession;
 
 /// The APIs that this module serves.
 pub(super) static APIS: &[Api] = &[
-    positional_api!(ProduceRequest, produce::handle, 3..=13),
-    positional_api!(FetchRequest, fetch::handle, 4..=18),
-    positional_api!(ListOffsetsRequest, list_offsets::handle, 1..=10),
-    positional_api!(DeleteRecordsRequest, delete_records::handle, 0..=2),
-    positional_api!(
+    api!(ProduceRequest, produce::handle),
+    api!(FetchRequest, fetch::handle),
+    api!(ListOffsetsRequest, offsets::list_offsets),
+    api!(DeleteRecordsRequest, delete_records::handle),
+    api!(
         OffsetForLeaderEpochRequest,
-        offset_for_leader_epoch::handle,
-        2..=4
+        offsets::offset_for_leader_epoch
     ),
 ];

@@ -377,3 +377,32 @@ async fn offset_for_leader_epoch_returns_the_epoch_end_offset() {
         }
     }
 }
+
+#[tokio::test]
+async fn list_offsets_accepts_the_pending_upload_selector_from_version_11() {
+    use trimaran_kafka_wire::ErrorCode;
+    use trimaran_kafka_wire::records::list_offsets as wire;
+
+    let mut client = Client::connected().await;
+    let unsupported = ErrorCode::from(KafkaError::UnsupportedVersion);
+    for (version, timestamp, expected) in [
+        (10, -6, (unsupported, -1)),
+        (11, -6, (ErrorCode::NONE, -1)),
+        (11, -1, (ErrorCode::NONE, 0)),
+    ] {
+        let request = wire::ListOffsetsRequest {
+            replica_id: -1,
+            topics: vec![wire::RequestTopic {
+                name: "t".to_owned(),
+                partitions: vec![wire::RequestPartition {
+                    timestamp,
+                    ..Default::default()
+                }],
+            }],
+            ..Default::default()
+        };
+        let response = client.call_declared(version, &request).await;
+        let partition = &response.topics[0].partitions[0];
+        assert_eq!((partition.error_code, partition.offset), expected);
+    }
+}

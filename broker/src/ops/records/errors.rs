@@ -45,6 +45,11 @@ impl From<BlockingTaskError> for OpError {
     }
 }
 
+/// Converts the error of a replica on this broker.
+pub(super) fn local_error(error: PartitionError) -> OpError {
+    RoutingError::Local(error).into()
+}
+
 /// Converts the error of an append. The result always states whether the records may have been
 /// written.
 pub(crate) fn append_error(error: RoutingError) -> OpError {

@@ -1,4 +1,22 @@
 //! Operations on records: produce, fetch, offset queries and deletion.
+//!
+//! Clients are of two kinds. One kind finds each partition's leader itself and exchanges finished
+//! batches, so this broker serves it from its own replicas or redirects it. The other kind sends
+//! and receives single records through any broker, which routes them to and from the leader.
 
+mod delete;
 pub(crate) mod errors;
+pub(crate) mod fetch;
+pub mod json;
+mod leadership;
+mod offsets;
 pub mod produce;
+mod read;
+mod topic_ref;
+
+pub(crate) use delete::{DeleteBefore, DeleteRecords};
+pub(crate) use leadership::{PartitionLeader, Route};
+pub(crate) use offsets::{ListedOffset, OffsetQuery, OffsetReader, OffsetSpec, ReplicaAddress};
+pub use read::{PartitionRead, ReadPosition, ReadStart, RecordPage};
+pub(crate) use topic_ref::TopicRef;
+pub use trimaran_data_plane::partition::Records;

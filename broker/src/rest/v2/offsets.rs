@@ -8,40 +8,39 @@ use trimaran_api::rest::{OffsetsAtTimeV2, OffsetsV2};
 
 use super::records::parse_isolation;
 use super::time_query::parse_timestamp_query;
-use crate::rest::HttpResult;
-use crate::rest::app::ClientService;
+use crate::ops::records::OffsetQuery;
 use crate::rest::content_type::V2;
 use crate::rest::path_params::{PathParams, partition_index, topic_name};
 use crate::rest::query::QueryArgs;
-use crate::rest::topic_lookup::{self, UNKNOWN_TOPIC};
+use crate::rest::{Caller, HttpResult};
 
 /// Returns the leader's log start offset and its end offset for the requested isolation level. With
 /// `timestamp=`, also returns the first record at or after that time; with `timestamp=max`, the
 /// record with the largest timestamp.
 pub(in crate::rest) async fn offsets(
-    ClientService(service): ClientService,
+    caller: Caller,
     path: PathParams,
     query: QueryArgs,
 ) -> HttpResult {
-    let name = topic_name(path.at(0))?;
-    let index = partition_index(path.at(1))?;
-    let (timestamp_query, isolation) = (parse_timestamp_query(&query)?, parse_isolation(&query)?);
-    let topic = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC).await?;
-    let partition = topic.partition(index)?;
-    let leader_offsets = service.router().offsets(partition, timestamp_query).await?;
-    let end = leader_offsets.end_for(isolation);
-    let bounds = OffsetsV2 {
-        beginning_offset: leader_offsets.log_start,
-        end_offset: end,
+    let (topic, partition) = (topic_name(path.at(0))?, partition_index(path.at(1))?);
+    let (timestamp, isolation) = (parse_timestamp_query(&query)?, parse_isolation(&query)?);
+    let query = OffsetQuery {
+        topic,
+        partition,
+        timestamp,
+        isolation,
     };
-    // Hide a match that is not yet visible at this isolation level.
-    let matched = leader_offsets.found.filter(|matched| matched.offset < end);
-    let body = match timestamp_query {
+    let offsets = caller.ops.query_offsets(&caller.context, query).await?;
+    let bounds = OffsetsV2 {
+        beginning_offset: offsets.log_start,
+        end_offset: offsets.end,
+    };
+    let body = match timestamp {
         None => serde_json::to_vec(&bounds),
         Some(_) => serde_json::to_vec(&OffsetsAtTimeV2 {
             bounds,
-            offset: matched.map(|matched| matched.offset),
-            timestamp: matched.map(|matched| matched.timestamp),
+            offset: offsets.found.map(|found| found.offset),
+            timestamp: offsets.found.map(|found| found.timestamp),
         }),
     };
     let bytes = body.map_err(|error| ApiError::new(500, error.to_string()))?;

@@ -12,13 +12,13 @@ use serde_json::value::RawValue;
 use trimaran_api::ApiError;
 use trimaran_types::limits::{RECORD_HEADERS_MAX, REQUEST_RECORDS_MAX};
 
-use crate::ops::records::produce::{
-    Draft, DraftHeader, RecordError, canonical_json_key, decode_base64,
-};
+use crate::ops::records::produce::{Draft, DraftHeader, RecordError};
 use crate::rest::bounded_list::BoundedList;
 use crate::rest::content_type::EmbeddedFormat;
 use crate::rest::json_error;
-use crate::rest::json_scalar::{malformed, partition, string, string_bytes, timestamp};
+use crate::rest::json_scalar::{
+    canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
+};
 
 /// Parses the records of a request body.
 ///

@@ -4,9 +4,8 @@
 use trimaran_api::rest::{ProduceOffset, WriteOutcome};
 use trimaran_api::{ApiError, write_outcome};
 
-use super::number_text;
+use crate::ops::records::json::number_text;
 use crate::ops::records::produce::RecordResult;
-use crate::rest::partition_errors::append_error;
 
 /// Encodes the entries as JSON, or returns an error if it is certain that nothing was written.
 ///
@@ -35,13 +34,13 @@ fn whole_request_error(results: &[Option<RecordResult>]) -> Option<ApiError> {
         match result {
             Some(RecordResult {
                 result: Err(error), ..
-            }) if error.outcome() == WriteOutcome::NothingWritten => {
+            }) if error.outcome == Some(WriteOutcome::NothingWritten) => {
                 first = first.or(Some(error));
             }
             _ => return None,
         }
     }
-    first.cloned().map(append_error)
+    first.cloned().map(ApiError::from)
 }
 
 fn push_entry(out: &mut Vec<u8>, result: Option<RecordResult>) {
@@ -74,7 +73,7 @@ fn push_entry(out: &mut Vec<u8>, result: Option<RecordResult>) {
 fn failed_entry(result: Option<RecordResult>) -> ProduceOffset {
     let partition = result.as_ref().map(|result| result.partition);
     let error = match result.map(|result| result.result) {
-        Some(Err(error)) => append_error(error),
+        Some(Err(error)) => ApiError::from(error),
         _ => ApiError::new(50002, "the record was not sent"),
     };
     let error_code = if error.body.retriable { 50003 } else { 50002 };
@@ -93,15 +92,18 @@ mod tests {
     use super::*;
     use trimaran_api::rest::ProduceResponseV2;
     use trimaran_api::rpc::CallError;
+    use trimaran_data_plane::partition::not_serving;
     use trimaran_types::{KafkaError, Offset, PartitionIndex};
 
+    use crate::ops::records::errors::append_error;
     use crate::peer::routing::RoutingError;
-    use trimaran_data_plane::partition::not_serving;
 
     fn result(partition: u32, result: Result<i64, RoutingError>) -> Option<RecordResult> {
         Some(RecordResult {
             partition: PartitionIndex(partition),
-            result: result.map(|offset| Some(Offset(offset))),
+            result: result
+                .map(|offset| Some(Offset(offset)))
+                .map_err(append_error),
             append_time: None,
             is_duplicate: false,
         })

@@ -2,14 +2,15 @@
 
 use axum::http::StatusCode;
 use trimaran_api::ApiError;
+use trimaran_api::replica::Isolation;
 use trimaran_api::rest::PartitionOffsetsData;
 
 use super::cluster_request::ClusterPath;
 use super::links::Links;
 use super::response::json;
-use super::topics;
+use crate::ops::records::OffsetQuery;
 use crate::rest::HttpResult;
-use crate::rest::path_params::partition_index;
+use crate::rest::path_params::{partition_index, topic_name};
 use crate::rest::query::QueryArgs;
 
 /// The only supported `offset_type`.
@@ -28,22 +29,25 @@ pub(in crate::rest) async fn partition_offset(
         return Err(ApiError::new(400, message).into());
     }
     let index = partition_index(request.path.at(2))?;
-    let (name, topic) = topics::resolve_path_topic(&request).await?;
-    let offsets = request
-        .service
-        .router()
-        .offsets(topic.partition(index)?, None)
-        .await?;
+    let name = topic_name(request.path.at(1))?;
+    let query = OffsetQuery {
+        topic: name.clone(),
+        partition: index,
+        timestamp: None,
+        isolation: Isolation::ReadUncommitted,
+    };
+    let caller = &request.service;
+    let offsets = caller.ops.query_offsets(&caller.context, query).await?;
     let subpath = format!("/topics/{name}/partitions/{index}/offset");
     let crn = format!("/topic={name}/partition={index}/offset_type={EARLIEST_AND_LATEST}");
     let data = PartitionOffsetsData {
         kind: "KafkaPartitionWithOffsets".to_owned(),
-        metadata: Links(&request.service).resource(&subpath, &crn),
-        cluster_id: request.service.cluster_id(),
+        metadata: Links(caller).resource(&subpath, &crn),
+        cluster_id: caller.ops.cluster_id(),
         topic_name: name,
         partition_id: index,
         earliest_offset: offsets.log_start,
-        latest_offset: offsets.high_watermark,
+        latest_offset: offsets.end,
     };
     Ok(json(StatusCode::OK, &data)?)
 }

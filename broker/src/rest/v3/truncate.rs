@@ -6,16 +6,15 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use axum::http::header::ALLOW;
 use axum::response::IntoResponse as _;
-use tokio::time::Instant;
 use trimaran_api::ApiError;
 use trimaran_api::rest::{TruncateBody, TruncationData};
-use trimaran_types::{KafkaError, Offset};
+use trimaran_types::{KafkaError, Offset, TopicPartition};
 
 use super::cluster_request::ClusterRequest;
 use super::links::Links;
 use super::response::json;
+use crate::ops::records::{DeleteBefore, DeleteRecords, Route};
 use crate::rest::path_params::partition_index;
-use crate::rest::topic_lookup::{self, UNKNOWN_TOPIC};
 use crate::rest::{HttpError, HttpResult};
 
 /// The `before_offset` value that means the high watermark, as in Kafka's DeleteRecords.
@@ -31,31 +30,28 @@ pub(in crate::rest) async fn truncate(mut request: ClusterRequest) -> HttpResult
     };
     let partition = partition_index(number)?;
     let body = validate_body(request.read_body().await?)?;
-    let service = request.service;
-    let id = topic_lookup::resolve_topic(&service, &name, UNKNOWN_TOPIC)
-        .await?
-        .partition(partition)?;
-    let timeout_max = service.request_timeout();
-    let timeout = body.timeout_ms.map_or(timeout_max, Duration::from_millis);
-    let deadline = Instant::now() + timeout.min(timeout_max);
-    let before = match body.before_offset {
-        // Resolve the high watermark once, so that a retry does not delete records that were
-        // appended in the meantime.
-        HIGH_WATERMARK => service.router().offsets(id, None).await?.high_watermark,
-        offset => Offset(offset),
+    let caller = request.service;
+    let deletion = DeleteRecords {
+        partition: TopicPartition {
+            topic: name.clone(),
+            partition,
+        },
+        before: match body.before_offset {
+            HIGH_WATERMARK => DeleteBefore::HighWatermark,
+            offset => DeleteBefore::Offset(Offset(offset)),
+        },
+        timeout: body.timeout_ms.map(Duration::from_millis),
+        route: Route::AnyLeader,
     };
-    let log_start_offset = service
-        .router()
-        .delete_records(id, before, deadline)
-        .await?;
+    let log_start_offset = caller.ops.delete_records(&caller.context, deletion).await?;
     let subpath = format!("/topics/{name}/partitions/{partition}");
     let data = TruncationData {
         kind: "KafkaPartitionTruncation".to_owned(),
-        metadata: Links(&service).resource(
+        metadata: Links(&caller).resource(
             &format!("{subpath}:truncate"),
             &format!("/topic={name}/partition={partition}"),
         ),
-        cluster_id: service.cluster_id(),
+        cluster_id: caller.ops.cluster_id(),
         topic_name: name,
         partition_id: partition,
         log_start_offset,

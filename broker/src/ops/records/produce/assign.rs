@@ -10,24 +10,23 @@ use trimaran_records::{
 };
 use trimaran_types::{PartitionIndex, Timestamp};
 
-use super::size_limits::batch_bytes_max;
-use super::timestamps::timestamp_bounds;
+use super::topic_rules::{batch_bytes_max, timestamp_bounds};
 use super::{Draft, RecordError, RequestKey};
 
 /// The batches for one partition and the records that they contain, in order.
 #[derive(Debug)]
-pub struct PartitionBatches {
+pub(super) struct PartitionBatches {
     /// The partition.
-    pub partition: PartitionIndex,
+    pub(super) partition: PartitionIndex,
     /// One batch, or several if the records exceed the topic's batch size limit.
-    pub batches: Vec<RecordBatch>,
+    pub(super) batches: Vec<RecordBatch>,
     /// The indexes of the records in the request.
-    pub records: Vec<usize>,
+    pub(super) records: Vec<usize>,
 }
 
 /// Whether a request may be retried, which determines how its records are partitioned.
 #[derive(Debug, Clone, Copy)]
-pub enum DeliveryMode<'a> {
+pub(super) enum DeliveryMode<'a> {
     /// The request has no idempotency key.
     Once {
         /// The partition for records with neither a partition nor a key.
@@ -43,7 +42,7 @@ pub enum DeliveryMode<'a> {
 ///
 /// # Errors
 /// Returns the index of the first invalid record and its error.
-pub fn assign(
+pub(super) fn assign(
     image: &MetadataImage,
     topic: &TopicImage,
     drafts: &[Draft<'_>],
@@ -94,7 +93,7 @@ pub fn assign(
 /// # Errors
 /// Fails if the record's partition does not exist, the record exceeds the topic's batch size limit,
 /// or its timestamp is too far from the current time.
-pub fn validate_for_topic(
+pub(super) fn validate_for_topic(
     image: &MetadataImage,
     topic: &TopicImage,
     draft: &Draft<'_>,

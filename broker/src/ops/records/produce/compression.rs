@@ -14,7 +14,7 @@ use crate::peer::routing::RoutingError;
 
 /// Returns the topic's compression settings. The controllers validate every value; one that still
 /// fails to parse is treated as unset.
-pub fn topic_compression(image: &MetadataImage, topic: &TopicName) -> TopicCompression {
+pub(super) fn topic_compression(image: &MetadataImage, topic: &TopicName) -> TopicCompression {
     let setting = |key| image.effective_config(topic, key).map(str::trim);
     let compression: Option<TopicCompression> =
         setting("compression.type").and_then(|name| name.parse().ok());
@@ -34,7 +34,7 @@ pub fn topic_compression(image: &MetadataImage, topic: &TopicName) -> TopicCompr
 /// # Errors
 /// Fails if a batch that the producer compressed is unreadable, or if the codec fails. No records
 /// have been written at that point.
-pub(crate) async fn compress(
+pub(super) async fn compress(
     codecs: &CodecWork,
     compression: TopicCompression,
     batches: Vec<RecordBatch>,

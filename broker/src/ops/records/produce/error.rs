@@ -60,23 +60,3 @@ pub enum RecordError {
         number: i64,
     },
 }
-
-impl RecordError {
-    /// Creates the error for a field that is not one of `expected`.
-    pub fn unknown_field(name: &str, expected: impl Into<String>) -> Self {
-        Self::UnknownField {
-            field: name.chars().take(64).collect(),
-            expected: expected.into(),
-        }
-    }
-
-    /// Converts a JSON parse error if it reports an unknown field.
-    pub fn from_unknown_field(error: &serde_json::Error) -> Option<Self> {
-        let text = error.to_string();
-        let (name, rest) = text
-            .strip_prefix("unknown field `")?
-            .rsplit_once("`, expected ")?;
-        let expected = rest.split(" at line ").next()?;
-        Some(Self::unknown_field(name, expected))
-    }
-}

@@ -8,25 +8,27 @@ use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_records::TopicCompression;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 
-use super::PartitionBatches;
+use super::assign::PartitionBatches;
 use super::compression::compress;
+use crate::ops::OpResult;
+use crate::ops::records::errors::append_error;
 use crate::peer::routing::{PartitionRouter, RoutingError};
 
 /// The destination and options for a produce request.
 #[derive(Debug, Clone, Copy)]
-pub struct ProduceTarget<'a> {
+pub(super) struct ProduceTarget<'a> {
     /// Routes the batches to their leaders.
-    pub router: &'a PartitionRouter,
+    pub(super) router: &'a PartitionRouter,
     /// Runs the compression work.
-    pub codecs: &'a CodecWork,
+    pub(super) codecs: &'a CodecWork,
     /// The topic's compression settings.
-    pub compression: TopicCompression,
+    pub(super) compression: TopicCompression,
     /// The topic.
-    pub topic_id: TopicId,
+    pub(super) topic_id: TopicId,
     /// The required acknowledgement level.
-    pub acks: RequiredAcks,
+    pub(super) acks: RequiredAcks,
     /// The time at which the request times out.
-    pub deadline: Instant,
+    pub(super) deadline: Instant,
 }
 
 /// The result of producing one record.
@@ -34,8 +36,9 @@ pub struct ProduceTarget<'a> {
 pub struct RecordResult {
     /// The record's partition.
     pub partition: PartitionIndex,
-    /// The record's offset (`None` with `acks=none`), or the error.
-    pub result: Result<Option<Offset>, RoutingError>,
+    /// The record's offset (`None` with `acks=none`), or an error that states whether the record may
+    /// have been written.
+    pub result: OpResult<Option<Offset>>,
     /// The timestamp assigned by the leader, if the topic uses `LogAppendTime`.
     pub append_time: Option<Timestamp>,
     /// Whether an earlier request had already stored the record.
@@ -52,7 +55,7 @@ pub fn are_all_duplicates(results: &[Option<RecordResult>]) -> bool {
 }
 
 /// Sends the batches and returns the results of the request's `count` records, in request order.
-pub async fn send(
+pub(super) async fn send(
     target: ProduceTarget<'_>,
     mut assigned: Vec<PartitionBatches>,
     count: usize,
@@ -84,6 +87,7 @@ struct PartitionOutcome {
 
 fn fill_results(results: &mut [Option<RecordResult>], sent: PartitionOutcome) {
     for (records, response) in sent.responses {
+        let response = response.map_err(append_error);
         let appended = response.as_ref().ok();
         let append_time = appended.and_then(|it| it.log_append_time);
         let is_duplicate = appended.is_some_and(|it| it.is_duplicate);

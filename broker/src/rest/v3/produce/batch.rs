@@ -7,7 +7,6 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse as _;
-use tokio::time::Instant;
 use trimaran_api::ApiError;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::{BatchFailure, BatchResults, BatchSuccess};
@@ -15,12 +14,10 @@ use trimaran_types::TopicName;
 
 use super::batch_body::{self, Entries};
 use super::chunk::{Chunk, ChunkContext};
-use super::receipt::ReceiptBuilder;
+use crate::ops::App;
 use crate::ops::records::produce::RequestKey;
-use crate::rest::app::{App, ClientService};
 use crate::rest::idempotency_key::{idempotency_key, replayed_header};
 use crate::rest::path_params::{PathParams, check_cluster, topic_name};
-use crate::rest::topic_lookup::{self, UNKNOWN_TOPIC_ON_PRODUCE};
 use crate::rest::v2::required_acks;
 use crate::rest::v3::response::json;
 use crate::rest::v3::strict_body::check_content_type;
@@ -30,41 +27,29 @@ use crate::rest::{Caller, HttpResult, request_body};
 /// results.
 pub(in crate::rest) async fn batch(
     State(app): State<Arc<App>>,
-    ClientService(service): ClientService,
+    caller: Caller,
     path: PathParams,
     headers: HeaderMap,
     body: Body,
 ) -> HttpResult {
-    let (topic, acks, key) = match parse_params(&service, &path, &headers) {
+    let (topic, acks, key) = match parse_params(&caller, &path, &headers) {
         Ok(params) => params,
         Err(error) => {
             request_body::discard(body);
             return Err(error.into());
         }
     };
-    let bytes_max = request_body::produce_limit(&service, &topic, &headers).await;
-    let body = request_body::read_up_to(bytes_max, &app.body_budget, &headers, body).await?;
-    // The timeout starts here, so the time that the client took to send the body does not count.
-    let deadline = Instant::now() + service.request_timeout();
-    let resolved = topic_lookup::resolve_topic(&service, &topic, UNKNOWN_TOPIC_ON_PRODUCE).await?;
+    let body = caller
+        .read_produce_body(&app, &topic, &headers, body)
+        .await?;
     let context = ChunkContext {
-        topic_id: resolved.topic().topic_id,
-        topic: topic.clone(),
-        acks,
-        receipts: ReceiptBuilder {
-            cluster_id: service.cluster_id(),
-            topic,
-        },
         key: key.map(|key| RequestKey::new(key, &body.bytes)),
+        ..ChunkContext::open(&caller, topic, acks).await?
     };
     let Entries { ids, records } = batch_body::parse(&body.bytes)?;
-    let mut chunk = Chunk::from_records(&service, &context, records);
-    if let Some(topic_deleted) = chunk.fatal_error.take() {
-        return Err(topic_deleted.into());
-    }
-    let (count, bytes) = chunk.record_and_byte_counts();
+    let chunk = Chunk::prepare(&caller, &context, records)?;
     let mut results = BatchResults::default();
-    let (receipts, is_replayed) = chunk.send_each(&service, &context, deadline).await;
+    let (receipts, is_replayed) = chunk.send_each(&app, &caller, &context).await;
     for (id, receipt) in ids.into_iter().zip(receipts) {
         match receipt {
             Ok(receipt) => results.successes.push(BatchSuccess::new(id, receipt)),
@@ -76,7 +61,6 @@ pub(in crate::rest) async fn batch(
     }
     // Release the body's budget share only now, because it also covered the batches.
     drop(body);
-    app.metrics.produced(count, bytes);
     let response = json(StatusCode::MULTI_STATUS, &results)?;
     Ok((replayed_header(is_replayed), response).into_response())
 }
@@ -84,11 +68,11 @@ pub(in crate::rest) async fn batch(
 /// Validates the path and headers, and returns the topic, the required acks and the idempotency
 /// key.
 fn parse_params<'a>(
-    service: &Caller,
+    caller: &Caller,
     path: &PathParams,
     headers: &'a HeaderMap,
 ) -> Result<(TopicName, RequiredAcks, Option<&'a [u8]>), ApiError> {
-    check_cluster(service, path.at(0))?;
+    check_cluster(&caller.ops, path.at(0))?;
     let topic = topic_name(path.at(1))?;
     check_content_type(headers)?;
     Ok((topic, required_acks(headers)?, idempotency_key(headers)?))

@@ -6,49 +6,41 @@ use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use bytes::Bytes;
-use tokio::time::Instant;
 use trimaran_api::ApiError;
 use trimaran_types::limits::REQUEST_RECORDS_MAX;
 
-use super::chunk::{Chunk, ChunkContext};
-use super::receipt::push;
+use super::chunk::{Chunk, ChunkContext, parse_objects};
 use super::splitter::Splitter;
 use super::stream::{empty_body, split_error_to_api_error};
+use crate::ops::App;
 use crate::ops::records::produce::RequestKey;
-use crate::rest::app::App;
 use crate::rest::idempotency_key::replayed_header;
-use crate::rest::{Caller, HttpResult, request_body};
+use crate::rest::{Caller, HttpResult};
 
 /// Sends all records, and responds once each has a receipt. A body that is not a valid record
 /// stream is rejected as a whole.
 pub(super) async fn send_buffered(
-    (app, service): (&App, &Caller),
+    (app, caller): (&App, &Caller),
     context: ChunkContext,
     key: &[u8],
     (headers, body): (&HeaderMap, Body),
 ) -> HttpResult {
-    let bytes_max = request_body::produce_limit(service, &context.topic, headers).await;
-    let body = request_body::read_up_to(bytes_max, &app.body_budget, headers, body).await?;
-    // The timeout starts here, so the time that the client took to send the body does not count.
-    let deadline = Instant::now() + service.request_timeout();
+    let body = caller
+        .read_produce_body(app, context.topic.name(), headers, body)
+        .await?;
     let context = ChunkContext {
         key: Some(RequestKey::new(key, &body.bytes)),
         ..context
     };
     let objects = split_objects(&body.bytes)?;
-    let mut chunk = Chunk::prepare(service, &context, &objects);
-    if let Some(error) = chunk.fatal_error.take() {
+    let (records, syntax_error) = parse_objects(&objects);
+    let chunk = Chunk::prepare(caller, &context, records)?;
+    if let Some(error) = syntax_error {
         return Err(error.into());
     }
-    let (records, bytes) = chunk.record_and_byte_counts();
-    let (receipts, is_replayed) = chunk.send_each(service, &context, deadline).await;
-    let mut out = Vec::with_capacity(objects.len().saturating_mul(200));
-    for receipt in receipts {
-        push(&mut out, receipt);
-    }
+    let (out, is_replayed) = chunk.send(app, caller, &context).await;
     // Release the body's budget share only now, because it also covered the batches.
     drop(body);
-    app.metrics.produced(records, bytes);
     let content_type = [(CONTENT_TYPE, "application/json")];
     Ok((content_type, replayed_header(is_replayed), out).into_response())
 }

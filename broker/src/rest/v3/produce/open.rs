@@ -15,12 +15,10 @@ use trimaran_types::TopicName;
 
 use super::chunk::ChunkContext;
 use super::keyed;
-use super::receipt::ReceiptBuilder;
 use super::stream::{ProduceStream, empty_body};
 use crate::rest::idempotency_key::idempotency_key;
 use crate::rest::request_body::{check_content_encoding, declared_bytes, discard};
 use crate::rest::text_body::TextBody;
-use crate::rest::topic_lookup::{self, UNKNOWN_TOPIC_ON_PRODUCE};
 use crate::rest::v2::required_acks;
 use crate::rest::v3::cluster_request::ClusterRequest;
 use crate::rest::v3::strict_body::check_content_type;
@@ -34,13 +32,13 @@ pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
     let name = request.topic();
     let ClusterRequest {
         app,
-        service,
+        service: caller,
         headers,
         body,
         ..
     } = request;
     let is_empty = body.is_end_stream() || declared_bytes(&headers) == Some(0);
-    let (context, permit) = match validate_and_admit(&service, name, &headers, is_empty).await {
+    let (context, permit) = match validate_and_admit(&caller, name, &headers, is_empty).await {
         Ok(validated) => validated,
         Err(error) => {
             // The client may still be sending, and would miss the error if the connection closed
@@ -50,14 +48,13 @@ pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
         }
     };
     if let Some(key) = idempotency_key(&headers)? {
-        return keyed::send_buffered((&app, &service), context, key, (&headers, body)).await;
+        return keyed::send_buffered((&app, &caller), context, key, (&headers, body)).await;
     }
     let body = Body::new(TextBody::new(&headers, body)?);
     let (receipts, receipt_receiver) = mpsc::channel(UNREAD_MAX);
     let stream = ProduceStream {
-        service: Arc::clone(&service),
-        metrics: Arc::clone(&app.metrics),
-        budget: Arc::clone(&app.body_budget),
+        app,
+        caller,
         context: Arc::new(context),
         receipts,
     };
@@ -73,7 +70,7 @@ pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
 /// Performs the checks that do not need the body, and acquires a stream permit unless the request
 /// has an idempotency key.
 async fn validate_and_admit(
-    service: &Caller,
+    caller: &Caller,
     name: Result<TopicName, ApiError>,
     headers: &HeaderMap,
     is_empty: bool,
@@ -86,21 +83,7 @@ async fn validate_and_admit(
     if is_empty {
         return Err(empty_body());
     }
-    let resolved = topic_lookup::resolve_topic(service, &name, UNKNOWN_TOPIC_ON_PRODUCE).await?;
-    let context = ChunkContext {
-        topic_id: resolved.topic().topic_id,
-        topic: name.clone(),
-        acks,
-        receipts: ReceiptBuilder {
-            cluster_id: service.cluster_id(),
-            topic: name,
-        },
-        key: None,
-    };
-    let permit = is_stream.then(|| Arc::clone(&service.streams).try_acquire_owned());
-    let permit = permit.transpose().map_err(|_| {
-        let message = "too many streams of records are open on this broker; try again in a moment";
-        ApiError::throttled(message)
-    })?;
-    Ok((context, permit))
+    let context = ChunkContext::open(caller, name, acks).await?;
+    let permit = is_stream.then(|| caller.ops.admit_produce_stream(&caller.context));
+    Ok((context, permit.transpose()?))
 }

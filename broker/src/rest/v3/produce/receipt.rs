@@ -7,7 +7,6 @@ use trimaran_types::{ClusterId, Timestamp, TopicName};
 
 use super::record::{DataKind, ParsedRecord};
 use crate::ops::records::produce::{RecordError, RecordResult};
-use crate::rest::partition_errors::append_error;
 use crate::wall_clock;
 
 /// The properties of a record that its receipt reports.
@@ -52,7 +51,7 @@ impl ReceiptBuilder {
         let append_time = result.append_time;
         let offset = result
             .result
-            .map_err(|error| with_receipt_error_code(append_error(error)))?;
+            .map_err(|error| with_receipt_error_code(error.into()))?;
         let data = |(kind, size): (DataKind, usize)| ProducedData {
             kind: kind.name().to_owned(),
             size,

@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::ops::records::produce::{
-    Draft, DraftHeader, RecordError, canonical_json_key, decode_base64,
-};
+use crate::ops::records::produce::{Draft, DraftHeader, RecordError};
 use crate::rest::json_error;
-use crate::rest::json_scalar::{malformed, partition, string, string_bytes, timestamp};
+use crate::rest::json_scalar::{
+    canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
+};
 
 /// The reason why an object is not a valid record.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,15 +14,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt as _;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 use trimaran_api::ApiError;
-use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 
-use super::chunk::{Chunk, ChunkContext};
+use super::chunk::{Chunk, ChunkContext, parse_objects};
 use super::receipt::push_error;
 use super::splitter::{SplitError, Splitter};
-use crate::ops::records::produce::produce_body_bytes_max;
-use crate::ops::status::metrics::Metrics;
+use crate::ops::{App, ByteShare};
 use crate::rest::{Caller, text_body};
 
 /// Maximum number of records in a chunk, and therefore in flight.
@@ -36,9 +33,8 @@ const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One stream of produced records.
 pub(super) struct ProduceStream {
-    pub(super) service: Arc<Caller>,
-    pub(super) metrics: Arc<Metrics>,
-    pub(super) budget: Arc<ByteBudget>,
+    pub(super) app: Arc<App>,
+    pub(super) caller: Arc<Caller>,
     pub(super) context: Arc<ChunkContext>,
     pub(super) receipts: mpsc::Sender<Bytes>,
 }
@@ -64,11 +60,12 @@ struct StreamInput {
 impl ProduceStream {
     /// Runs until the body ends, the stream fails, or the client disconnects.
     pub(super) async fn run(self, body: Body) {
-        let text_bytes_max = produce_body_bytes_max(&self.service.image(), &self.context.topic);
+        let (caller, topic) = (&self.caller, self.context.topic.name());
+        let text_bytes_max = caller.ops.produce_body_limit(&caller.context, topic);
         let mut input = StreamInput {
             body,
-            share: self.budget.share(),
-            splitter: Splitter::new(text_bytes_max.min(self.budget.bytes_max())),
+            share: self.app.body_budget.share(),
+            splitter: Splitter::new(text_bytes_max.min(self.app.body_budget.bytes_max())),
             objects: VecDeque::new(),
             is_body_finished: false,
             read_error: None,
@@ -114,20 +111,16 @@ impl ProduceStream {
             return None;
         }
         let objects: Vec<Bytes> = input.objects.drain(..count).collect();
-        let mut chunk = Chunk::prepare(&self.service, &self.context, &objects);
-        if let Some(error) = chunk.fatal_error.take() {
+        let (records, syntax_error) = parse_objects(&objects);
+        let prepared = Chunk::prepare(&self.caller, &self.context, records);
+        if let Some(error) = prepared.as_ref().err().cloned().or(syntax_error) {
             input.stop(Some(error));
             input.objects.clear();
         }
-        let (service, context) = (Arc::clone(&self.service), Arc::clone(&self.context));
-        let metrics = Arc::clone(&self.metrics);
-        let deadline = Instant::now() + service.request_timeout();
-        let sending = async move {
-            let (records, bytes) = chunk.record_and_byte_counts();
-            let receipts = chunk.send(&service, &context, deadline).await;
-            metrics.produced(records, bytes);
-            receipts
-        };
+        let chunk = prepared.ok()?;
+        let (app, caller) = (Arc::clone(&self.app), Arc::clone(&self.caller));
+        let context = Arc::clone(&self.context);
+        let sending = async move { chunk.send(&app, &caller, &context).await.0 };
         Some(sending.boxed())
     }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use bytes::Bytes;
+use trimaran_api::ApiError;
 use trimaran_api::rest::FetchedRecord;
 use trimaran_records::{BatchBuilder, Codec, TimestampType, compress};
 use trimaran_types::{LeaderEpoch, Timestamp};
@@ -152,4 +153,18 @@ fn corrupt_bytes_are_never_returned() {
     records.bytes = Bytes::from(bytes);
     let error = encode_and_parse(&records, 0, 1000, EmbeddedFormat::Json).unwrap_err();
     assert_eq!(error.body.error_code, 50002);
+}
+
+#[test]
+fn pages_are_joined_into_one_array() {
+    let mut array = b"[]".to_vec();
+    for (page, expected) in [
+        ("[]", "[]"),
+        ("[1,2]", "[1,2]"),
+        ("[]", "[1,2]"),
+        ("[3]", "[1,2,3]"),
+    ] {
+        append_json_array(&mut array, page.as_bytes());
+        assert_eq!(array, expected.as_bytes());
+    }
 }

@@ -1,4 +1,4 @@
-//! [`FetchedPartition`]: one partition's data for a Fetch response, collected from as many reads as necessary.
+//! [`FetchedPartition`]: one partition's data for a fetch, collected from as many reads as necessary.
 //!
 //! One read returns only contiguous bytes, which for the newest records may be a single append.
 //! Combining reads matters because small responses make the client fetch more often, and each
@@ -11,16 +11,17 @@ use trimaran_data_plane::partition::{PartitionError, last_batch};
 use trimaran_records::BatchHeader;
 use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
 
-use super::Context;
-use crate::peer::routing::Records;
+use crate::ops::Ops;
+use crate::ops::records::Records;
 
-/// One partition's data for a Fetch response.
-pub(super) struct FetchedPartition {
+/// One partition's data for a fetch.
+#[derive(Debug)]
+pub(crate) struct FetchedPartition {
     /// The partition's offsets, leader epoch and aborted transactions. The record bytes have been
     /// moved to `batches`.
-    pub(super) bounds: Records,
+    pub(crate) bounds: Records,
     /// Consecutive buffers, each containing whole batches.
-    pub(super) batches: Vec<Bytes>,
+    pub(crate) batches: Vec<Bytes>,
 }
 
 impl FetchedPartition {
@@ -40,11 +41,11 @@ impl FetchedPartition {
 
     /// Reads the records that are available now, up to the limit in `query`.
     pub(super) async fn read(
-        context: &Context,
+        ops: &Ops,
         id: TopicIdPartition,
         query: ReadQuery,
     ) -> Result<Self, PartitionError> {
-        let local = context.ops.router().local();
+        let local = ops.router().local();
         let mut fetched = Self::without_records(local.read_replica(id, query.clone()).await?);
         fetched.take_bytes();
         while let Some(next) = fetched.next_query(&query) {
@@ -62,29 +63,26 @@ impl FetchedPartition {
     /// drops the records, waits for memory and reads again, so that a waiting fetch holds no
     /// records.
     pub(super) async fn read_within_budget(
-        context: &Context,
+        ops: &Ops,
         id: TopicIdPartition,
         query: ReadQuery,
         share: &mut ByteShare,
     ) -> Result<Self, PartitionError> {
-        let fetched = Self::read(context, id, query.clone()).await?;
+        let fetched = Self::read(ops, id, query.clone()).await?;
         let bytes_max = fetched.bytes();
         if share.grow(bytes_max) {
             return Ok(fetched);
         }
         drop(fetched);
         share.grow_when_free(bytes_max).await;
-        Self::read(context, id, ReadQuery { bytes_max, ..query }).await
+        Self::read(ops, id, ReadQuery { bytes_max, ..query }).await
     }
 
     /// Returns this broker's local view of the partition's offsets, as a read would, but no
     /// records. It does not contact the controllers, because a response may cover hundreds of
     /// partitions and the controllers may be unavailable.
-    pub(super) fn offsets_only(
-        context: &Context,
-        id: TopicIdPartition,
-    ) -> Result<Self, PartitionError> {
-        let offsets = context.ops.router().local().replica_state(id)?.offsets;
+    pub(super) fn offsets_only(ops: &Ops, id: TopicIdPartition) -> Result<Self, PartitionError> {
+        let offsets = ops.router().local().replica_state(id)?.offsets;
         Ok(Self::without_records(Records {
             high_watermark: offsets.high_watermark,
             last_stable: offsets.end_for(Isolation::ReadCommitted),

@@ -1,4 +1,8 @@
-//! Parses the strings and numbers in a record's JSON, in the forms that clients send.
+//! Parses the strings, numbers, keys and base64 in a record's JSON, in the forms that clients send.
+
+mod base64_text;
+mod java_double;
+mod json_key;
 
 use std::borrow::Cow;
 
@@ -7,6 +11,8 @@ use trimaran_api::time_text;
 use trimaran_types::{PartitionIndex, Timestamp};
 
 use crate::ops::records::produce::RecordError;
+pub(super) use base64_text::decode as decode_base64;
+pub(super) use json_key::canonical as canonical_json_key;
 
 /// Creates the error for a malformed field of a record.
 pub(super) fn malformed(what: &'static str, cause: impl Into<String>) -> RecordError {

@@ -1,4 +1,4 @@
-//! [`Session`]: the state of an incremental fetch session (KIP-227).
+//! [`FetchSession`]: the state of an incremental fetch session (KIP-227).
 //!
 //! Within a session, a request lists only the partitions that changed, and a response only those
 //! with new data. A session ends with its connection, so no eviction is needed. A client that loses
@@ -10,10 +10,9 @@ use std::sync::Arc;
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 use trimaran_types::{KafkaError, Offset};
 
-use super::PartitionFetch;
 use super::partition_data::FetchedPartition;
-use super::request::{Fetch, FetchPosition, SessionAction};
-use crate::kafka::topic_ref::TopicRef;
+use super::{Fetch, FetchPosition, PartitionFetch, SessionAction};
+use crate::ops::records::TopicRef;
 
 /// The estimated memory per partition, including the map's spare capacity.
 const PARTITION_BYTES: usize = 144;
@@ -22,7 +21,7 @@ const TOPIC_BYTES: usize = 1024;
 
 /// The partitions that a client is fetching and the offsets last reported to it.
 #[derive(Debug)]
-pub(in crate::kafka) struct Session {
+pub(crate) struct FetchSession {
     id: i32,
     /// The epoch that the next fetch must have.
     epoch: i32,
@@ -42,7 +41,7 @@ struct CachedPartition {
     reported_offsets: Option<[Offset; 3]>,
 }
 
-impl Session {
+impl FetchSession {
     /// Returns the session that `fetch` uses, taken out of `current`, and fills `fetch` with all of its partitions.
     /// Returns `None` if the client uses no session, the session became empty, or there is no memory for a new one.
     ///
@@ -54,7 +53,7 @@ impl Session {
         fetch: &mut Fetch,
         budget: &Arc<ByteBudget>,
     ) -> Result<Option<Self>, KafkaError> {
-        let uses_topic_ids = fetch.version >= 13;
+        let uses_topic_ids = fetch.uses_topic_ids;
         match fetch.session {
             SessionAction::Sessionless { closes } => {
                 current.take_if(|session| session.id == closes);
@@ -171,7 +170,7 @@ impl Session {
             entries.retain(|entry| {
                 let fetched = entry.result.as_ref().ok();
                 let current_offsets = fetched.map(FetchedPartition::offsets);
-                let cached = cached_partitions.get_mut(&entry.params.partition);
+                let cached = cached_partitions.get_mut(&entry.position.partition);
                 let reported_offsets = cached.and_then(|cached| {
                     std::mem::replace(&mut cached.reported_offsets, current_offsets)
                 });
@@ -181,7 +180,7 @@ impl Session {
                     || entry.diverging.is_some()
             });
             if let Some(last) = entries.iter().rfind(|entry| entry.has_records()) {
-                self.last_served = Some((topic.clone(), last.params.partition));
+                self.last_served = Some((topic.clone(), last.position.partition));
             }
         }
         response.retain(|(_, entries)| !entries.is_empty());

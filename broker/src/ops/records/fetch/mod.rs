@@ -1,0 +1,419 @@
+//! Long-polls many local replicas and returns their record batches as stored in the log.
+//!
+//! Batches are always returned whole, and the client skips the records before its fetch offset.
+//! Errors are bare codes, because one fetch may fail for thousands of partitions and clients
+//! receive no messages for them.
+
+mod admission;
+mod partition_data;
+mod session;
+
+use std::time::Duration;
+
+use futures_util::future::select_all;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use trimaran_api::replica::{Isolation, ReadQuery};
+use trimaran_data_plane::byte_budget::ByteShare;
+use trimaran_metadata::MetadataImage;
+use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
+use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
+
+use super::leadership::check_epoch;
+use super::{PartitionLeader, TopicRef};
+use crate::ops::{App, Ops, RequestContext};
+use admission::{DivergingEpoch, admit_all, out_of_range_error};
+use partition_data::FetchedPartition;
+pub(crate) use session::FetchSession;
+
+/// The maximum size of the records in one response, even if the client requests more. It allows
+/// eight full reads.
+const RESPONSE_BYTES_MAX: usize = 8 * READ_BYTES_MAX;
+
+/// A response may use at most the free response memory divided by this. A slow client holds its
+/// response in memory, so this leaves memory for other clients however many are slow.
+const FREE_MEMORY_DIVISOR: usize = 16;
+
+/// The delay before reading again when a fetch is still below its minimum size, so that small
+/// appends accumulate.
+const GATHER_PAUSE: Duration = Duration::from_millis(5);
+
+/// Pause before partitions in a stalled log directory are read again.
+const STALLED_PAUSE: Duration = Duration::from_millis(50);
+
+/// A request to read from this broker's replicas.
+#[derive(Debug)]
+pub(crate) struct Fetch {
+    pub(crate) fetcher: Fetcher,
+    /// Whether a consumer can handle the response of a follower (KIP-392).
+    pub(crate) accepts_followers: bool,
+    /// How long to wait for `bytes_min`.
+    pub(crate) wait: Duration,
+    pub(crate) bytes_min: usize,
+    /// The limit on all records, which the first batch may exceed.
+    pub(crate) bytes_max: usize,
+    /// The isolation level, which applies only to consumers and tools.
+    pub(crate) isolation: Isolation,
+    pub(crate) session: SessionAction,
+    /// Whether the client identifies topics by id.
+    pub(crate) uses_topic_ids: bool,
+    /// The partitions to fetch, each at most once. An incremental fetch lists only those that are
+    /// new or have changed.
+    pub(crate) topics: Vec<(TopicRef, Vec<FetchPosition>)>,
+    /// The partitions to remove from the session.
+    pub(crate) forgotten: Vec<(TopicRef, Vec<i32>)>,
+}
+
+/// The role in which a client fetches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fetcher {
+    Consumer,
+    /// A client that claims to be this follower.
+    Broker(BrokerId),
+    /// A client that copies a log between two directories of one broker.
+    FutureReplica,
+    /// A debugging tool, which is treated as a consumer that has chosen its replica on purpose.
+    Tool,
+}
+
+/// The position and size limit for fetching one partition.
+#[derive(Debug, Clone)]
+pub(crate) struct FetchPosition {
+    /// The partition index, which may be invalid.
+    pub(crate) partition: i32,
+    /// The leader epoch that the client knows, if it wants it checked.
+    pub(crate) current_leader_epoch: Option<LeaderEpoch>,
+    pub(crate) offset: Offset,
+    /// The epoch of the record before `offset`, if the client asks for a divergence check.
+    pub(crate) last_fetched_epoch: Option<LeaderEpoch>,
+    pub(crate) bytes_max: usize,
+}
+
+/// The effect of a fetch on its connection's fetch session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SessionAction {
+    /// Uses no session, and closes the session with the id `closes`.
+    Sessionless { closes: i32 },
+    /// Creates a new session, replacing the current one.
+    Create,
+    /// Continues the session with an incremental fetch.
+    Continue { id: i32, epoch: i32 },
+}
+
+impl Fetch {
+    /// Returns whether only the leader may serve this request.
+    const fn needs_leader(&self) -> bool {
+        match self.fetcher {
+            Fetcher::Broker(_) => true,
+            Fetcher::FutureReplica => false,
+            Fetcher::Consumer | Fetcher::Tool => !self.accepts_followers,
+        }
+    }
+
+    /// Replaces the requested values with those that this broker honours.
+    fn apply_limits(&mut self) {
+        self.wait = self.wait.min(Duration::from_millis(LONG_POLL_MS_MAX));
+        self.bytes_max = self.bytes_max.min(RESPONSE_BYTES_MAX);
+        // A minimum above the maximum could never be reached.
+        self.bytes_min = self.bytes_min.min(self.bytes_max.max(1));
+        if matches!(self.fetcher, Fetcher::Broker(_) | Fetcher::FutureReplica) {
+            self.isolation = Isolation::ReadUncommitted;
+        }
+    }
+}
+
+/// The result of a fetch.
+#[derive(Debug)]
+pub(crate) struct Fetched {
+    /// The session that the client may continue.
+    pub(crate) session_id: Option<i32>,
+    /// The isolation level that was applied.
+    pub(crate) isolation: Isolation,
+    /// The requested partitions; within a session, only those with news.
+    pub(crate) topics: Vec<(TopicRef, Vec<PartitionFetch>)>,
+    /// The records' share of the response budget, to hold until they have been sent.
+    pub(crate) share: ByteShare,
+}
+
+/// The state of one requested partition, including the result of its latest read.
+#[derive(Debug)]
+pub(crate) struct PartitionFetch {
+    id: Result<TopicIdPartition, KafkaError>,
+    pub(crate) position: FetchPosition,
+    pub(crate) result: Result<FetchedPartition, KafkaError>,
+    /// Set instead of reading records if the client's log has diverged from this one.
+    pub(crate) diverging: Option<DivergingEpoch>,
+    /// The leader to retry with, after a leadership error.
+    pub(crate) leader: Option<Box<PartitionLeader>>,
+    /// The offset after the records that were last read.
+    next_offset: Offset,
+    /// The last read was abandoned because the partition's log directory is stalled.
+    is_stalled: bool,
+}
+
+impl PartitionFetch {
+    fn has_records(&self) -> bool {
+        self.result.as_ref().is_ok_and(|result| result.bytes() > 0)
+    }
+
+    /// Discards the records that were read, and returns whether there were any.
+    fn discard_records(&mut self) -> bool {
+        let Ok(result) = &mut self.result else {
+            return false;
+        };
+        let end = result.end();
+        self.next_offset = end.unwrap_or(self.position.offset);
+        result.discard_records();
+        end.is_some()
+    }
+}
+
+impl Ops {
+    /// Reads the requested partitions, or those of the session in `session_slot`, and waits for
+    /// records as the request allows. Each partition succeeds or fails by itself.
+    ///
+    /// # Errors
+    /// Fails if the request cannot continue the session that it names.
+    pub(crate) async fn fetch(
+        &self,
+        context: &RequestContext,
+        app: &App,
+        session_slot: &Mutex<Option<FetchSession>>,
+        mut fetch: Fetch,
+    ) -> Result<Fetched, KafkaError> {
+        fetch.apply_limits();
+        let budget = &app.fetch_session_budget;
+        let mut session = FetchSession::resolve(&mut session_slot.lock(), &mut fetch, budget)?;
+        let mut topics = resolve_partitions(&self.image(), std::mem::take(&mut fetch.topics));
+        let share = long_poll(context, (self, app), &mut topics, &fetch).await;
+        for (topic, partition_fetches) in &mut topics {
+            for partition_fetch in partition_fetches {
+                match &partition_fetch.result {
+                    Ok(result) => app.metrics.fetched(result.record_count(), result.bytes()),
+                    Err(KafkaError::NotLeaderOrFollower | KafkaError::FencedLeaderEpoch) => {
+                        let image = self.image();
+                        let id = topic.partition(&image, partition_fetch.position.partition);
+                        partition_fetch.leader =
+                            id.ok().and_then(|id| PartitionLeader::of(&image, id));
+                    }
+                    Err(_) => {}
+                }
+            }
+        }
+        if let Some(session) = &mut session {
+            session.retain_changed(&mut topics);
+        }
+        let session_id = session.as_ref().map(FetchSession::id);
+        if session.is_some() {
+            *session_slot.lock() = session;
+        }
+        Ok(Fetched {
+            session_id,
+            isolation: fetch.isolation,
+            topics,
+            share,
+        })
+    }
+}
+
+/// Reads until there are enough records or the wait ends, and returns their share of the budget.
+async fn long_poll(
+    context: &RequestContext,
+    (ops, app): (&Ops, &App),
+    topics: &mut [(TopicRef, Vec<PartitionFetch>)],
+    fetch: &Fetch,
+) -> ByteShare {
+    let mut deadline = Instant::now() + fetch.wait;
+    loop {
+        let mut share = app.response_budget.share();
+        let mut partition_fetches: Vec<&mut PartitionFetch> =
+            topics.iter_mut().flat_map(|topic| &mut topic.1).collect();
+        admit_all(ops, &mut partition_fetches, fetch).await;
+        let is_complete = read_all((ops, app), &mut partition_fetches, fetch, &mut share).await;
+        if is_complete || Instant::now() >= deadline {
+            return share;
+        }
+        // A waiting fetch holds no memory. It discards its records and reads them again together
+        // with newer ones.
+        let mut had_records = false;
+        for partition_fetch in &mut partition_fetches {
+            had_records |= partition_fetch.discard_records();
+        }
+        drop(share);
+        let wait_for_more = async {
+            wait_for_records(ops, &partition_fetches, fetch.isolation, deadline).await;
+            if had_records {
+                tokio::time::sleep_until(deadline.min(Instant::now() + GATHER_PAUSE)).await;
+            }
+        };
+        if context.connection.while_open(wait_for_more).await.is_none() {
+            // The client has half-closed the connection, so respond with the records that are
+            // available now.
+            deadline = Instant::now();
+        }
+    }
+}
+
+fn resolve_partitions(
+    image: &MetadataImage,
+    topics: Vec<(TopicRef, Vec<FetchPosition>)>,
+) -> Vec<(TopicRef, Vec<PartitionFetch>)> {
+    let resolve = |(topic, positions): (TopicRef, Vec<FetchPosition>)| {
+        let resolve = |position| new_partition_fetch(image, &topic, position);
+        let partition_fetches = positions.iter().map(resolve).collect();
+        (topic, partition_fetches)
+    };
+    topics.into_iter().map(resolve).collect()
+}
+
+fn new_partition_fetch(
+    image: &MetadataImage,
+    topic: &TopicRef,
+    position: &FetchPosition,
+) -> PartitionFetch {
+    let id = topic.partition(image, position.partition);
+    PartitionFetch {
+        id,
+        position: position.clone(),
+        result: id.map(|_| FetchedPartition::EMPTY),
+        diverging: None,
+        leader: None,
+        next_offset: position.offset,
+        is_stalled: false,
+    }
+}
+
+/// Reads all partitions within the size limits, and returns whether the response should be sent
+/// now.
+async fn read_all(
+    (ops, app): (&Ops, &App),
+    partition_fetches: &mut [&mut PartitionFetch],
+    fetch: &Fetch,
+    share: &mut ByteShare,
+) -> bool {
+    let free_bytes = app.response_budget.free_bytes();
+    let response_bytes_max = fetch.bytes_max.min(free_bytes / FREE_MEMORY_DIVISOR);
+    let mut bytes = 0;
+    let mut is_complete = partition_fetches.is_empty();
+    for partition_fetch in partition_fetches {
+        let (Ok(id), None) = (partition_fetch.id, partition_fetch.diverging) else {
+            is_complete = true;
+            continue;
+        };
+        let remaining_bytes = response_bytes_max.saturating_sub(bytes);
+        let bytes_max = partition_fetch.position.bytes_max.min(remaining_bytes);
+        // The first batch of a response is sent whatever its size, so that the consumer can make
+        // progress.
+        let (is_first, has_capacity) = (bytes == 0, bytes == 0 || bytes_max > 0);
+        let query = immediate_query(&partition_fetch.position, bytes_max.max(1), fetch.isolation);
+        let read_bytes = unless_stalled(ops, id, async {
+            if is_first {
+                FetchedPartition::read_within_budget(ops, id, query, share).await
+            } else if has_capacity {
+                FetchedPartition::read(ops, id, query).await
+            } else {
+                FetchedPartition::offsets_only(ops, id)
+            }
+        });
+        let result = read_bytes.await;
+        partition_fetch.is_stalled = result.is_none();
+        let result = result.unwrap_or_else(|| {
+            share.shrink_to(bytes);
+            FetchedPartition::offsets_only(ops, id)
+        });
+        let result = result.map_err(|error| error.kafka_error());
+        let current_epoch = partition_fetch.position.current_leader_epoch;
+        partition_fetch.result = match result {
+            Err(KafkaError::OffsetOutOfRange) => {
+                Err(out_of_range_error(ops, id, current_epoch, fetch))
+            }
+            result => result.and_then(|result| {
+                check_epoch(current_epoch, result.bounds.leader_epoch).map(|()| result)
+            }),
+        };
+        let Ok(result) = &mut partition_fetch.result else {
+            // Release the memory of records that failed the epoch check. Otherwise fetches could
+            // deadlock, each waiting for memory that another holds.
+            share.shrink_to(bytes);
+            is_complete = true;
+            continue;
+        };
+        let read_bytes = result.bytes();
+        if !is_first && (read_bytes > remaining_bytes || !share.grow(read_bytes)) {
+            result.discard_records();
+            is_complete = true;
+        }
+        bytes += result.bytes();
+        is_complete |= result.has_more_records(fetch.isolation)
+            || !has_capacity && result.is_visible(partition_fetch.position.offset, fetch.isolation);
+    }
+    is_complete || bytes >= fetch.bytes_min
+}
+
+/// The result of `read`, or `None` if it has to wait for a stalled log directory. The response then carries no records
+/// for this partition, so that those from other directories are not held up. The abandoned read still fills the page
+/// cache for the next attempt.
+async fn unless_stalled<T>(
+    ops: &Ops,
+    id: TopicIdPartition,
+    read_bytes: impl Future<Output = T>,
+) -> Option<T> {
+    // Created only if the read is not ready at once.
+    let stalled = async { ops.router().local().directory_stalled(id).await };
+    tokio::select! {
+        biased;
+        result = read_bytes => Some(result),
+        () = stalled => None,
+    }
+}
+
+/// Builds a read query that does not wait.
+fn immediate_query(position: &FetchPosition, bytes_max: usize, isolation: Isolation) -> ReadQuery {
+    ReadQuery {
+        offset: position.offset,
+        bytes_max,
+        bytes_min: 1,
+        wait_ms: 0,
+        isolation,
+    }
+}
+
+/// Waits until a partition has records beyond those already read, a replica's role changes, or the
+/// deadline passes.
+async fn wait_for_records(
+    ops: &Ops,
+    partition_fetches: &[&mut PartitionFetch],
+    isolation: Isolation,
+    deadline: Instant,
+) {
+    let wait = deadline.saturating_duration_since(Instant::now());
+    let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX) + 1;
+    let local = ops.router().local();
+    let waits = partition_fetches.iter().filter_map(|partition_fetch| {
+        let id = partition_fetch
+            .id
+            .ok()
+            .filter(|_| partition_fetch.result.is_ok() && !partition_fetch.is_stalled)?;
+        let query = ReadQuery {
+            offset: partition_fetch.next_offset,
+            wait_ms,
+            ..immediate_query(&partition_fetch.position, 1, isolation)
+        };
+        Some(local.read_replica(id, query))
+    });
+    let waits: Vec<_> = waits.collect();
+    let until = if partition_fetches
+        .iter()
+        .any(|partition_fetch| partition_fetch.is_stalled)
+    {
+        deadline.min(Instant::now() + STALLED_PAUSE)
+    } else {
+        deadline
+    };
+    if waits.is_empty() {
+        tokio::time::sleep_until(until).await;
+    } else {
+        // A read can outlast its own wait if the disk hangs.
+        drop(tokio::time::timeout_at(until, select_all(waits)).await);
+    }
+}

@@ -1,0 +1,380 @@
+//! Produces finished batches: validates one batch for each partition and appends it to the local
+//! leader.
+//!
+//! The checks run in Kafka's order, so that a request with several faults gets the same error code.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use tokio::time::Instant;
+use trimaran_api::replica::RequiredAcks;
+use trimaran_data_plane::partition::{AppendOrder, PartitionError};
+use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_records::{
+    Attributes, Compression, ProducedBatch, RecordBatch, RejectedRecord, ValidationError,
+};
+use trimaran_types::{
+    KafkaError, Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicPartition,
+};
+
+use super::Transaction;
+use super::compression::compress;
+use super::topic_rules::TopicRules;
+use crate::ops::records::errors::local_error;
+use crate::ops::records::leadership::{wait_for_image, wait_for_leadership};
+use crate::ops::records::{PartitionLeader, TopicRef};
+use crate::ops::topics::check_writable;
+use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
+use crate::wall_clock;
+
+/// The upper limit on a request's timeout for the acknowledgement of all replicas.
+const TIMEOUT_MAX: Duration = Duration::from_secs(600);
+/// Maximum number of record errors in one result, not counting the first error of each partition.
+const RECORD_ERRORS_MAX: usize = 100_000;
+
+/// A request to append one batch to each of several partitions that this broker leads.
+#[derive(Debug)]
+pub(crate) struct ProduceBatches {
+    /// The required acknowledgements, or the error for an invalid value. Only partitions without an
+    /// earlier fault report that error.
+    pub(crate) acks: OpResult<RequiredAcks>,
+    /// How long the leaders may wait for replication.
+    pub(crate) timeout: Duration,
+    /// The producer's transaction, if it has a transactional id.
+    pub(crate) transaction: Option<Transaction>,
+    /// Whether the batches may be compressed with zstd (KIP-110).
+    pub(crate) allows_zstd: bool,
+    /// Released once no later request of the connection can overtake these batches.
+    pub(crate) order: AppendOrder,
+    pub(crate) topics: Vec<(TopicRef, Vec<PartitionBatch>)>,
+}
+
+/// The batch for one partition.
+#[derive(Debug)]
+pub(crate) struct PartitionBatch {
+    partition: i32,
+    batch: Result<ProducedBatch, ValidationError>,
+}
+
+impl PartitionBatch {
+    /// Wraps a client's bytes. The operation reports an invalid index or batch.
+    pub(crate) fn new(partition: i32, bytes: Bytes) -> Self {
+        let batch = ProducedBatch::new(bytes);
+        Self { partition, batch }
+    }
+}
+
+/// The results of a request, in its order.
+#[derive(Debug)]
+pub(crate) struct ProducedBatches {
+    /// The topics that have partitions, each with its number of entries in `results`.
+    pub(crate) topics: Vec<(TopicRef, usize)>,
+    pub(crate) results: Vec<BatchResult>,
+}
+
+/// The result for one partition.
+#[derive(Debug)]
+pub(crate) struct BatchResult {
+    pub(crate) partition: i32,
+    pub(crate) outcome: Result<Appended, BatchFailure>,
+    /// The log start offset, with which an idempotent producer tells lost records from deleted ones.
+    pub(crate) log_start: Option<Offset>,
+    /// The leader to retry with, if this broker does not lead.
+    pub(crate) leader: Option<Box<PartitionLeader>>,
+}
+
+/// A batch that is as durable as the request requires.
+#[derive(Debug)]
+pub(crate) struct Appended {
+    pub(crate) base_offset: Option<Offset>,
+    pub(crate) log_append_time: Option<Timestamp>,
+}
+
+/// The error of one batch.
+#[derive(Debug)]
+pub(crate) struct BatchFailure {
+    pub(crate) cause: OpError,
+    /// The invalid records, if they caused the error (KIP-467).
+    pub(crate) records: Vec<RejectedRecord>,
+}
+
+impl From<OpError> for BatchFailure {
+    fn from(cause: OpError) -> Self {
+        let records = Vec::new();
+        Self { cause, records }
+    }
+}
+
+impl BatchFailure {
+    /// Lists as many of the invalid records as `budget` still allows, and at least one.
+    fn from_validation_error(error: ValidationError, budget: &AtomicUsize) -> Self {
+        let cause = OpError::new(error.kafka_error(), error.to_string());
+        let ValidationError::Records { mut rejected, .. } = error else {
+            return cause.into();
+        };
+        // The appends of a request run on one task, so the load and the store do not race.
+        let remaining = budget.load(Ordering::Relaxed);
+        budget.store(remaining.saturating_sub(rejected.len()), Ordering::Relaxed);
+        rejected.truncate(remaining.max(1));
+        rejected.shrink_to_fit();
+        let records = rejected;
+        Self { cause, records }
+    }
+}
+
+/// The state that the appends of one request share.
+struct Appends<'a> {
+    ops: &'a Ops,
+    app: &'a App,
+    transaction: Option<Transaction>,
+    deadline: Instant,
+    /// How many more record errors the results may list.
+    record_errors_left: AtomicUsize,
+}
+
+/// A batch for an existing partition, before its records are validated.
+struct PendingAppend {
+    id: TopicIdPartition,
+    name: TopicPartition,
+    batch: ProducedBatch,
+    rules: TopicRules,
+    acks: RequiredAcks,
+}
+
+impl Ops {
+    /// Appends the batches concurrently. Each partition succeeds or fails by itself.
+    pub(crate) async fn produce_batches(
+        &self,
+        context: &RequestContext,
+        app: &App,
+        request: ProduceBatches,
+    ) -> ProducedBatches {
+        let ProduceBatches {
+            acks,
+            timeout,
+            transaction,
+            allows_zstd,
+            order,
+            topics: requested,
+        } = request;
+        let deadline = Instant::now() + timeout.min(TIMEOUT_MAX);
+        // The timeout applies only to replication; many clients that do not wait for it send 0.
+        let deadline = match acks {
+            Ok(RequiredAcks::All) => deadline,
+            _ => deadline.max(context.deadline),
+        };
+        let has_all_partitions = |image: &MetadataImage| {
+            requested.iter().all(|(topic, batches)| {
+                topic.has_partitions(image, batches.iter().map(|batch| batch.partition))
+            })
+        };
+        let image = wait_for_image(self, has_all_partitions).await;
+        let request_check = check_transactional_batches(transaction.is_some(), &requested);
+        let appends = &Appends {
+            ops: self,
+            app,
+            transaction,
+            deadline,
+            record_errors_left: AtomicUsize::new(RECORD_ERRORS_MAX),
+        };
+        let mut topics = Vec::with_capacity(requested.len());
+        let mut results = Vec::new();
+        for (topic_ref, batches) in requested.into_iter().filter(|it| !it.1.is_empty()) {
+            let topic = request_check.clone().and_then(|()| {
+                let topic = topic_ref.find(&image).map_err(|code| {
+                    OpError::new(code, "the topic does not exist in this broker's metadata")
+                })?;
+                Ok((topic, TopicRules::of(&image, self.broker_id(), &topic.name)))
+            });
+            topics.push((topic_ref, batches.len()));
+            for batch in batches {
+                let partition = batch.partition;
+                let pending = (topic.clone())
+                    .and_then(|(topic, rules)| prepare(topic, rules, batch, allows_zstd, &acks));
+                results.push(appends.run(partition, pending, order.clone()));
+            }
+        }
+        drop((order, image));
+        let results = join_all(results).await;
+        ProducedBatches { topics, results }
+    }
+}
+
+/// Checks for the errors for which Kafka rejects every partition of the request.
+fn check_transactional_batches(
+    has_transactional_id: bool,
+    topics: &[(TopicRef, Vec<PartitionBatch>)],
+) -> OpResult<()> {
+    let partitions = topics.iter().flat_map(|(_, partitions)| partitions);
+    let mut batches = partitions.filter_map(|partition| partition.batch.as_ref().ok());
+    if !has_transactional_id {
+        if batches.any(is_transactional) {
+            let message = "a request with transactional batches must have a transactional id";
+            let code = KafkaError::TransactionalIdAuthorizationFailed;
+            return Err(OpError::new(code, message));
+        }
+        return Ok(());
+    }
+    let producers = batches.filter_map(ProducedBatch::transactional_producer);
+    let mut producers = producers.map(|producer| (producer.id, producer.epoch));
+    let first = producers.next();
+    if producers.any(|other| Some(other) != first) {
+        let message =
+            "all transactional batches of a request must have the same producer id and epoch";
+        return Err(OpError::new(KafkaError::InvalidProducerIdMapping, message));
+    }
+    Ok(())
+}
+
+fn is_transactional(batch: &ProducedBatch) -> bool {
+    batch.attributes().is_some_and(Attributes::is_transactional)
+}
+
+/// Runs the checks that need neither the partition's state nor the records.
+fn prepare(
+    topic: &TopicImage,
+    rules: TopicRules,
+    requested: PartitionBatch,
+    allows_zstd: bool,
+    acks: &OpResult<RequiredAcks>,
+) -> OpResult<PendingAppend> {
+    let index = requested.partition;
+    let partition = u32::try_from(index).map(PartitionIndex).ok();
+    let partition = partition.filter(|partition| topic.partition(*partition).is_some());
+    let partition = partition.ok_or_else(|| {
+        let message = format!("topic {} has no partition {index}", topic.name);
+        OpError::new(KafkaError::UnknownTopicOrPartition, message)
+    })?;
+    let batch = requested.batch;
+    let batch = batch.map_err(|error| OpError::new(error.kafka_error(), error.to_string()))?;
+    if !allows_zstd && batch.attributes().map(Attributes::compression) == Some(Compression::Zstd) {
+        let message = "zstd requires version 7 of the Produce request";
+        let code = KafkaError::UnsupportedCompressionType;
+        return Err(OpError::new(code, message));
+    }
+    let acks = acks.clone()?;
+    check_writable(topic.name.as_str())?;
+    Ok(PendingAppend {
+        id: TopicIdPartition {
+            topic_id: topic.topic_id,
+            partition,
+        },
+        name: TopicPartition {
+            topic: topic.name.clone(),
+            partition,
+        },
+        batch,
+        rules,
+        acks,
+    })
+}
+
+impl Appends<'_> {
+    async fn run(
+        &self,
+        partition: i32,
+        pending: OpResult<PendingAppend>,
+        order: AppendOrder,
+    ) -> BatchResult {
+        // A client that waits for no acknowledgement has no use for the offset or the leader.
+        let acknowledged = (pending.as_ref().ok()).filter(|it| it.acks != RequiredAcks::None);
+        let id = acknowledged.map(|pending| pending.id);
+        let outcome = match pending {
+            Ok(pending) => self.append(pending, order).await,
+            Err(cause) => Err(cause.into()),
+        };
+        let error = outcome.as_ref().err().map(|failure| failure.cause.code);
+        let replica = (id.filter(|_| has_log_start_offset(error)))
+            .and_then(|id| self.ops.router().local().replica_state(id).ok());
+        let misdirected = id.filter(|_| error == Some(KafkaError::NotLeaderOrFollower));
+        BatchResult {
+            partition,
+            outcome,
+            log_start: replica.map(|replica| replica.offsets.log_start),
+            leader: misdirected.and_then(|id| PartitionLeader::of(&self.ops.image(), id)),
+        }
+    }
+
+    /// Holding `order` keeps the connection's next request from overtaking this batch.
+    async fn append(
+        &self,
+        pending: PendingAppend,
+        order: AppendOrder,
+    ) -> Result<Appended, BatchFailure> {
+        let PendingAppend {
+            id,
+            name,
+            batch,
+            rules,
+            acks,
+        } = pending;
+        let (ops, deadline) = (self.ops, self.deadline);
+        wait_for_leadership(ops, id, deadline).await;
+        let local = ops.router().local();
+        if !local.leads(id) {
+            let message = format!("this broker does not lead {name}; nothing was written");
+            return Err(OpError::new(KafkaError::NotLeaderOrFollower, message).into());
+        }
+        let (bytes, is_transactional) = (batch.total_bytes(), is_transactional(&batch));
+        rules.check_size(bytes, is_transactional)?;
+        let batch = self.validate(batch, &rules).await?;
+        let header = *batch.header();
+        let batches = compress(ops.codecs(), rules.compression, vec![batch]).await;
+        let batches = batches.map_err(OpError::from)?;
+        // Renumbering and recompression change the size.
+        for batch in &batches {
+            rules.check_size(batch.bytes().len(), is_transactional)?;
+        }
+        let response = match self.transaction.as_ref().filter(|_| is_transactional) {
+            // Hold `order` until the append completes, because the batch may have to wait for the
+            // coordinator.
+            Some(transaction) => {
+                let appended = transaction.append(ops, (id, &name), batches, acks, deadline);
+                appended.await?
+            }
+            None => {
+                let timeout = deadline.saturating_duration_since(Instant::now());
+                let appended = local.append_in_order(order, id, batches, acks, timeout);
+                appended.await.map_err(local_error)?
+            }
+        };
+        let metrics = &self.app.metrics;
+        metrics.produced(header.record_count as usize, bytes);
+        // For a duplicate, Kafka returns the batch's timestamp even if the topic uses `CreateTime`.
+        let duplicate_time = response.is_duplicate.then_some(header.max_timestamp);
+        Ok(Appended {
+            base_offset: response.base_offset,
+            log_append_time: response.log_append_time.or(duplicate_time),
+        })
+    }
+
+    async fn validate(
+        &self,
+        batch: ProducedBatch,
+        rules: &TopicRules,
+    ) -> Result<RecordBatch, BatchFailure> {
+        let (effort, rules) = (batch.validation_effort(), rules.records);
+        let validate = move || batch.validate(&rules, wall_clock::now());
+        let validated = self.ops.codecs().run(effort, validate).await;
+        let validated = validated.map_err(|error| local_error(PartitionError::from(error)))?;
+        let budget = &self.record_errors_left;
+        validated.map_err(|error| BatchFailure::from_validation_error(error, budget))
+    }
+}
+
+/// Returns whether a result with `error` includes the log start offset. Kafka omits it for the
+/// listed errors.
+const fn has_log_start_offset(error: Option<KafkaError>) -> bool {
+    !matches!(
+        error,
+        Some(
+            KafkaError::NotLeaderOrFollower
+                | KafkaError::MessageTooLarge
+                | KafkaError::RecordListTooLarge
+                | KafkaError::CorruptMessage
+                | KafkaError::KafkaStorageError
+        )
+    )
+}

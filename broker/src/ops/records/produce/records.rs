@@ -1,0 +1,260 @@
+//! Produces single records: validates them, builds batches, and routes those to the leaders.
+//!
+//! [`Ops::produce_records`] rejects a whole request for one invalid record. A client that wants a
+//! result for each record, or streams its records, calls [`Ops::prepare_records`] and
+//! [`Ops::append_records`] for each chunk instead.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+use trimaran_api::replica::RequiredAcks;
+use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_records::TopicCompression;
+use trimaran_types::{KafkaError, Timestamp, TopicId, TopicName};
+
+use super::assign::{DeliveryMode, PartitionBatches, assign, validate_for_topic};
+use super::compression::topic_compression;
+use super::send::{ProduceTarget, send};
+use super::topic_rules::produce_body_bytes_max;
+use super::{Draft, RecordError, RecordResult, RequestKey};
+use crate::ops::{App, OpError, OpResult, Ops, Reason, RequestContext};
+use crate::wall_clock;
+
+/// Parses the records of a request body. It may run on a blocking thread, and the records borrow
+/// from the body, so that they are copied only into their batches.
+pub(crate) trait RecordDecoder: Send + 'static {
+    /// The front end's error for an invalid body.
+    type Error: Send + 'static;
+
+    /// Returns the records in `body`.
+    fn decode<'a>(&self, body: &'a [u8]) -> Result<Vec<Draft<'a>>, Self::Error>;
+}
+
+/// A request to produce the records in a body.
+#[derive(Debug)]
+pub(crate) struct ProduceRecords<D> {
+    pub(crate) topic: TopicName,
+    pub(crate) acks: RequiredAcks,
+    /// Makes the request safe to retry.
+    pub(crate) key: Option<RequestKey>,
+    pub(crate) body: Bytes,
+    pub(crate) decoder: D,
+}
+
+/// The reason why no record of a request was sent.
+#[derive(Debug)]
+pub(crate) enum ProduceRecordsError<E> {
+    /// The request failed for a reason other than its content.
+    Operation(OpError),
+    /// The decoder rejected the body.
+    Body(E),
+    /// The record at `index` is not valid for the topic.
+    Record { index: usize, error: RecordError },
+}
+
+impl<E> From<OpError> for ProduceRecordsError<E> {
+    fn from(error: OpError) -> Self {
+        Self::Operation(error)
+    }
+}
+
+/// A topic that a client may write to. A later topic of the same name is not the same one.
+#[derive(Debug, Clone)]
+pub(crate) struct ProduceTopic {
+    name: TopicName,
+    id: TopicId,
+}
+
+impl ProduceTopic {
+    pub(crate) const fn name(&self) -> &TopicName {
+        &self.name
+    }
+}
+
+/// Records that are validated individually and sent together.
+#[derive(Debug)]
+pub(crate) struct RecordChunk<'a> {
+    pub(crate) topic: &'a ProduceTopic,
+    pub(crate) drafts: Vec<Draft<'a>>,
+    /// Makes the chunk safe to retry.
+    pub(crate) key: Option<&'a RequestKey>,
+    /// The timestamp of records that have none, and the reference for the topic's timestamp limits.
+    pub(crate) received_at: Timestamp,
+}
+
+/// The batches of records that have passed all checks.
+#[derive(Debug)]
+pub(crate) struct PreparedRecords {
+    topic_id: TopicId,
+    compression: TopicCompression,
+    partitions: Vec<PartitionBatches>,
+    count: usize,
+}
+
+/// Invalid records, each with its position among the records of its chunk, in order.
+type RejectedRecords = Vec<(usize, RecordError)>;
+
+impl PreparedRecords {
+    fn build(
+        image: &MetadataImage,
+        topic: &TopicImage,
+        drafts: &[Draft<'_>],
+        now: Timestamp,
+        mode: DeliveryMode<'_>,
+    ) -> Result<Self, (usize, RecordError)> {
+        Ok(Self {
+            topic_id: topic.topic_id,
+            compression: topic_compression(image, &topic.name),
+            partitions: assign(image, topic, drafts, now, mode)?,
+            count: drafts.len(),
+        })
+    }
+}
+
+impl Ops {
+    /// Produces the records of a body, and returns one result for each, in order.
+    ///
+    /// # Errors
+    /// Fails without sending anything if the topic is unknown or internal, or a record is invalid.
+    pub(crate) async fn produce_records<D: RecordDecoder>(
+        &self,
+        context: &RequestContext,
+        app: &App,
+        request: ProduceRecords<D>,
+    ) -> Result<Vec<Option<RecordResult>>, ProduceRecordsError<D::Error>> {
+        let ProduceRecords {
+            topic,
+            acks,
+            key,
+            body,
+            decoder,
+        } = request;
+        let resolved = self.resolve_writable_topic(&topic).await?;
+        let effort = CodecWork::json_effort(body.len());
+        let sticky = self.sticky_partition(resolved.topic(), body.len());
+        let prepare = move || {
+            let drafts = decoder.decode(&body).map_err(ProduceRecordsError::Body)?;
+            let mode = (key.as_ref()).map_or(DeliveryMode::Once { sticky }, DeliveryMode::Keyed);
+            let now = wall_clock::now();
+            PreparedRecords::build(resolved.image(), resolved.topic(), &drafts, now, mode)
+                .map_err(|(index, error)| ProduceRecordsError::Record { index, error })
+        };
+        let prepared = self.codecs().run(effort, prepare).await;
+        let prepared = prepared.map_err(OpError::from)??;
+        Ok(self.append_records(context, app, prepared, acks).await)
+    }
+
+    /// Resolves the topic for the chunks of one request or stream.
+    ///
+    /// # Errors
+    /// Fails if the topic is unknown or internal.
+    pub(crate) async fn open_produce_topic(
+        &self,
+        _context: &RequestContext,
+        name: TopicName,
+    ) -> OpResult<ProduceTopic> {
+        let id = self.resolve_writable_topic(&name).await?.topic().topic_id;
+        Ok(ProduceTopic { name, id })
+    }
+
+    /// Admits a produce stream, which stays counted until the permit is dropped.
+    ///
+    /// # Errors
+    /// Fails if too many streams are open.
+    pub(crate) fn admit_produce_stream(
+        &self,
+        _context: &RequestContext,
+    ) -> OpResult<OwnedSemaphorePermit> {
+        Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
+            let message =
+                "too many streams of records are open on this broker; try again in a moment";
+            OpError::new(KafkaError::ThrottlingQuotaExceeded, message)
+        })
+    }
+
+    /// Builds batches from the valid records of a chunk, and also returns the invalid ones.
+    ///
+    /// # Errors
+    /// Fails if the topic has been deleted.
+    pub(crate) fn prepare_records(
+        &self,
+        _context: &RequestContext,
+        chunk: RecordChunk<'_>,
+    ) -> OpResult<(PreparedRecords, RejectedRecords)> {
+        let (image, now) = (self.image(), chunk.received_at);
+        let Some(topic) = image.topics.get(chunk.topic.id) else {
+            let message = format!("topic {} no longer exists", chunk.topic.name);
+            let error = OpError::new(KafkaError::UnknownTopicOrPartition, message);
+            let error = error.with_reason(Reason::UnknownTopic);
+            return Err(error.with_retriable(false));
+        };
+        let (mut drafts, mut rejected) = (chunk.drafts, Vec::new());
+        let mut index = 0;
+        drafts.retain(|draft| {
+            let error = validate_for_topic(&image, topic, draft, now).err();
+            let is_valid = error.is_none();
+            rejected.extend(error.map(|error| (index, error)));
+            index += 1;
+            is_valid
+        });
+        let mode = match chunk.key {
+            Some(key) => DeliveryMode::Keyed(key),
+            None => DeliveryMode::Once {
+                sticky: self.sticky_partition(topic, drafts.iter().map(Draft::payload_bytes).sum()),
+            },
+        };
+        // Records that pass `validate_for_topic` cannot fail here.
+        let prepared = PreparedRecords::build(&image, topic, &drafts, now, mode)
+            .map_err(|(_, error)| OpError::new(KafkaError::InvalidRecord, error.to_string()))?;
+        Ok((prepared, rejected))
+    }
+
+    /// Sends prepared records to their leaders, and returns one result for each, in order.
+    pub(crate) async fn append_records(
+        &self,
+        context: &RequestContext,
+        app: &App,
+        records: PreparedRecords,
+        acks: RequiredAcks,
+    ) -> Vec<Option<RecordResult>> {
+        let batches = records.partitions.iter().flat_map(|it| &it.batches);
+        let bytes = batches.map(|batch| batch.bytes().len()).sum();
+        let target = ProduceTarget {
+            router: self.router(),
+            codecs: self.codecs(),
+            compression: records.compression,
+            topic_id: records.topic_id,
+            acks,
+            deadline: context.deadline,
+        };
+        let results = send(target, records.partitions, records.count).await;
+        app.metrics.produced(records.count, bytes);
+        results
+    }
+
+    /// Returns the size limit of a produce body, and of the text of one streamed record.
+    pub(crate) fn produce_body_limit(&self, _context: &RequestContext, topic: &TopicName) -> usize {
+        produce_body_bytes_max(&self.image(), topic)
+    }
+
+    /// Returns the limit like [`Ops::produce_body_limit`], but first asks the controllers about an
+    /// unknown topic, which may have just been created with a limit above the default.
+    pub(crate) async fn latest_produce_body_limit(
+        &self,
+        context: &RequestContext,
+        topic: &TopicName,
+    ) -> usize {
+        // The produce operation reports an unknown topic after the body has been read.
+        let _ = self.resolve_topic(topic).await;
+        self.produce_body_limit(context, topic)
+    }
+
+    /// Gives the caller the whole request timeout from now on, so that the time in which a client
+    /// sends its records does not count.
+    pub(crate) fn restart_produce_timeout(&self, context: &mut RequestContext) {
+        context.deadline = Instant::now() + self.request_timeout();
+    }
+}

@@ -1,0 +1,249 @@
+//! Reads single records from a partition's leader, on this broker or another.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use trimaran_api::replica::{Isolation, ReadQuery, TimestampQuery};
+use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_records::{BatchHeader, decompression_effort};
+use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_MAX};
+use trimaran_types::{Backoff, KafkaError, Offset, PartitionIndex, TopicIdPartition, TopicName};
+
+use super::json::{JsonEncoder, append_json_array};
+use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
+use crate::response_body::reserve_response;
+
+/// Minimum size of a read that the client's byte limit does not determine.
+const READ_BYTES_MIN: usize = 64 * 1024;
+/// Number of bytes to read for each record that a client requests by count.
+const BYTES_PER_RECORD: usize = 1024;
+
+/// The place in a log at which a read starts.
+#[derive(Debug, Clone, Copy)]
+pub enum ReadStart {
+    /// This offset.
+    At(Offset),
+    /// The log start offset.
+    Earliest,
+    /// The end that is visible at the isolation level.
+    Latest,
+    /// The record that the timestamp selects, or the end of the log if there is none.
+    Time(TimestampQuery),
+}
+
+/// Where a client without a consumer instance wants to read.
+#[derive(Debug, Clone)]
+pub struct ReadPosition {
+    /// The topic.
+    pub topic: TopicName,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The first record.
+    pub start: ReadStart,
+    /// Whether to omit the records of open and aborted transactions.
+    pub isolation: Isolation,
+}
+
+/// A single read from a resolved partition.
+#[derive(Debug, Clone)]
+pub struct PartitionRead {
+    /// The topic's name.
+    pub topic: TopicName,
+    /// The partition.
+    pub id: TopicIdPartition,
+    /// The first offset to return.
+    pub offset: Offset,
+    /// Whether to omit the records of open and aborted transactions.
+    pub isolation: Isolation,
+    /// Maximum size of the batches to read, in bytes.
+    pub batch_bytes_max: usize,
+    /// Maximum size of the keys and values to return, in bytes. The first record may exceed it.
+    pub payload_bytes_max: usize,
+    /// Maximum number of records to return.
+    pub records_max: usize,
+    /// How long to wait for the first record.
+    pub wait: Duration,
+}
+
+/// The result of a single read.
+#[derive(Debug)]
+pub struct RecordPage {
+    /// The records as a JSON array.
+    pub encoded: Vec<u8>,
+    /// The number of records.
+    pub count: usize,
+    /// The offset after the last returned record.
+    pub next: Offset,
+    /// The offset after the last batch that was read.
+    pub end: Option<Offset>,
+    /// The partition's high watermark.
+    pub high_watermark: Offset,
+}
+
+impl Ops {
+    /// Returns up to `bytes_max` of keys and values, and waits up to `wait` for the first record.
+    ///
+    /// # Errors
+    /// Fails if the partition is unknown or has no reachable leader, the offset is out of range, or
+    /// the first record cannot be encoded.
+    pub(crate) async fn poll_partition(
+        &self,
+        context: &RequestContext,
+        app: &App,
+        position: ReadPosition,
+        (bytes_max, wait): (usize, Duration),
+        encoder: JsonEncoder,
+    ) -> OpResult<RecordPage> {
+        let bytes_max = bytes_max.clamp(1, READ_BYTES_MAX);
+        let mut read = first_read(self, position, bytes_max).await?;
+        let mut deadline = Instant::now() + wait.min(Duration::from_millis(LONG_POLL_MS_MAX));
+        let mut backoff = Backoff::from_millis(2, 200);
+        loop {
+            read.wait = deadline.saturating_duration_since(Instant::now());
+            let reading = self.read_page(context, app, read.clone(), encoder);
+            let result = match read.wait.is_zero() {
+                true => Some(reading.await),
+                false => context.connection.while_open(reading).await,
+            };
+            let page = match result {
+                Some(Ok(page)) => page,
+                // Continue the long poll at the new leader.
+                Some(Err(error)) if is_leader_change(&error) && Instant::now() < deadline => {
+                    tokio::time::sleep(backoff.next_delay()).await;
+                    continue;
+                }
+                Some(Err(error)) => return Err(error),
+                None => {
+                    // The client's side of the connection has closed; return what is available now.
+                    deadline = Instant::now();
+                    continue;
+                }
+            };
+            // Markers and batches emptied by compaction contain no visible records. Skip them here;
+            // otherwise the client would get an empty response and request the same offset forever.
+            let Some(end) = page.end.filter(|end| page.count == 0 && *end > read.offset) else {
+                return Ok(page);
+            };
+            read.offset = end;
+            read.batch_bytes_max = bytes_max.max(READ_BYTES_MIN);
+        }
+    }
+
+    /// Returns up to `count` records without waiting for more, as one JSON array.
+    ///
+    /// # Errors
+    /// Fails like [`Ops::poll_partition`], unless some records were read before the error.
+    pub(crate) async fn read_available_records(
+        &self,
+        context: &RequestContext,
+        app: &App,
+        position: ReadPosition,
+        count: usize,
+        encoder: JsonEncoder,
+    ) -> OpResult<Vec<u8>> {
+        let count = count.min(REQUEST_RECORDS_MAX);
+        let mut read = first_read(self, position, READ_BYTES_MAX).await?;
+        read.records_max = count;
+        let mut json = b"[]".to_vec();
+        while read.records_max > 0 && json.len() < READ_BYTES_MAX {
+            let bytes = read.records_max.saturating_mul(BYTES_PER_RECORD);
+            read.batch_bytes_max = bytes.clamp(READ_BYTES_MIN, READ_BYTES_MAX);
+            let reading = self.read_page(context, app, read.clone(), encoder);
+            let page = match reading.await {
+                Ok(page) => page,
+                // Return the records read so far. The next request will get the error.
+                Err(_) if read.records_max < count => break,
+                Err(error) => return Err(error),
+            };
+            let next = page.end.filter(|_| page.count == 0).unwrap_or(page.next);
+            append_json_array(&mut json, &page.encoded);
+            read.records_max -= page.count;
+            if next <= read.offset || next >= page.high_watermark {
+                break;
+            }
+            read.offset = next;
+        }
+        Ok(json)
+    }
+
+    /// Performs a single read at the partition's leader, and encodes its records.
+    ///
+    /// # Errors
+    /// Fails if the leader or the encoder does, or if the response budget is exhausted.
+    pub(crate) async fn read_page(
+        &self,
+        _context: &RequestContext,
+        app: &App,
+        read: PartitionRead,
+        encoder: JsonEncoder,
+    ) -> OpResult<RecordPage> {
+        let query = ReadQuery {
+            offset: read.offset,
+            bytes_max: read.batch_bytes_max,
+            bytes_min: 1,
+            wait_ms: u64::try_from(read.wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX),
+            isolation: read.isolation,
+        };
+        let records = self.router().read(read.id, query).await?;
+        let (high_watermark, fetched_bytes) = (records.high_watermark, records.bytes.len());
+        let capacity = 64 + fetched_bytes + fetched_bytes / 2;
+        let share = reserve_response(&app.response_budget, fetched_bytes + capacity);
+        let _share = share.map_err(OpError::relayed)?;
+        let (codec_effort, end) = scan_batch_headers(&records.bytes);
+        let encode = move || {
+            let mut encoded = Vec::with_capacity(capacity);
+            let written = encoder.encode(&mut encoded, &read, &records);
+            written.map(|written| (encoded, written))
+        };
+        let effort = codec_effort.saturating_add(CodecWork::json_effort(fetched_bytes));
+        let (encoded, written) = self.codecs().run(effort, encode).await??;
+        app.metrics.fetched(written.count, fetched_bytes);
+        Ok(RecordPage {
+            encoded,
+            count: written.count,
+            next: written.next,
+            end,
+            high_watermark,
+        })
+    }
+}
+
+/// Resolves the partition and the start offset into a read that does not wait.
+async fn first_read(
+    ops: &Ops,
+    position: ReadPosition,
+    bytes_max: usize,
+) -> OpResult<PartitionRead> {
+    let topic = ops.resolve_topic(&position.topic).await?;
+    let id = topic.partition(position.partition)?;
+    let isolation = position.isolation;
+    Ok(PartitionRead {
+        offset: ops.resolve_start(id, position.start, isolation).await?,
+        topic: position.topic,
+        id,
+        isolation,
+        batch_bytes_max: bytes_max,
+        payload_bytes_max: bytes_max,
+        records_max: usize::MAX,
+        wait: Duration::ZERO,
+    })
+}
+
+/// Returns whether the queried broker is no longer the leader or is unreachable.
+const fn is_leader_change(error: &OpError) -> bool {
+    matches!(
+        error.code,
+        KafkaError::NotLeaderOrFollower | KafkaError::BrokerNotAvailable
+    )
+}
+
+/// Returns the cost of decompressing the batches, and the offset after the last batch.
+fn scan_batch_headers(batches: &[u8]) -> (usize, Option<Offset>) {
+    let (mut rest, mut effort, mut end) = (batches, 0_usize, None);
+    while let Ok(header) = BatchHeader::parse(rest) {
+        effort = effort.saturating_add(decompression_effort(&header, rest));
+        end = Some(header.next_offset());
+        rest = rest.get(header.total_bytes()..).unwrap_or_default();
+    }
+    (effort, end)
+}

@@ -1,0 +1,54 @@
+//! [`TopicRef`]: a topic as a client names it, and its lookup in this broker's metadata.
+
+use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
+
+/// A topic's name or id, as given in a request. The name may be invalid.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TopicRef {
+    Name(String),
+    Id(TopicId),
+}
+
+impl TopicRef {
+    pub(super) fn find<'a>(&self, image: &'a MetadataImage) -> Result<&'a TopicImage, KafkaError> {
+        match self {
+            Self::Name(name) => {
+                let name = TopicName::new(name);
+                let topic = name.ok().and_then(|name| image.topics.by_name(&name));
+                topic.ok_or(KafkaError::UnknownTopicOrPartition)
+            }
+            Self::Id(id) => image.topics.get(*id).ok_or(KafkaError::UnknownTopicId),
+        }
+    }
+
+    /// Resolves a partition of this topic, if both exist.
+    pub(super) fn partition(
+        &self,
+        image: &MetadataImage,
+        index: i32,
+    ) -> Result<TopicIdPartition, KafkaError> {
+        let topic = self.find(image)?;
+        let partition = u32::try_from(index).map(PartitionIndex).ok();
+        let partition = partition.filter(|partition| topic.partition(*partition).is_some());
+        Ok(TopicIdPartition {
+            topic_id: topic.topic_id,
+            partition: partition.ok_or(KafkaError::UnknownTopicOrPartition)?,
+        })
+    }
+
+    /// Returns whether the topic and all of these partitions exist. Negative indexes are ignored,
+    /// because they can never exist.
+    pub(super) fn has_partitions(
+        &self,
+        image: &MetadataImage,
+        mut indexes: impl Iterator<Item = i32>,
+    ) -> bool {
+        let exists = |topic: &TopicImage, index: i32| {
+            let index = u32::try_from(index).map(PartitionIndex);
+            index.map_or(true, |index| topic.partition(index).is_some())
+        };
+        let topic = self.find(image);
+        topic.is_ok_and(|topic| indexes.all(|index| exists(topic, index)))
+    }
+}
