@@ -1,89 +1,78 @@
-//! Handlers for cluster-level changes, which are forwarded to the controllers. Their paths are next
-//! to those of the corresponding views.
+//! Handlers that change the cluster's features and members, and that plan a rebalance. Their paths
+//! are next to those of the corresponding views.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use trimaran_api::controller::{
-    AddControllerRequest, QuorumChange, RemoveBrokerRequest, RemoveBrokerResponse,
-    RemoveControllerRequest, TransferLeadershipRequest, UpdateFeaturesRequest,
-    UpdateFeaturesResponse,
+    AddControllerRequest, RemoveBrokerRequest, RemoveControllerRequest, TransferLeadershipRequest,
+    UpdateFeaturesRequest,
 };
-use trimaran_api::{ApiError, paths};
+use trimaran_types::BrokerId;
 
-use super::admin;
-use super::app::ClientService;
 use super::error::json_bytes;
+use super::query::{QueryArgs, bad_request};
 use super::v3::strict_body::StrictBody;
-use super::{HttpResult, Ops};
+use super::{Caller, HttpResult};
+// TRANSITION: placeholders for names that rest/mod.rs re-exports and nothing uses.
+pub(crate) use crate::ops::{Ops as change_features, Ops as remove_broker};
 
-/// Handles a request to switch the cluster to another `metadata.version`.
+/// Switches the cluster to another `metadata.version`.
 pub(super) async fn update_features(
-    ClientService(service): ClientService,
+    Caller { ops, context, .. }: Caller,
     StrictBody(request): StrictBody<UpdateFeaturesRequest>,
 ) -> HttpResult {
-    json_response(&change_features(&service, &request).await?)
-}
-
-/// Forwards a feature update to the controllers. Also used by the Kafka protocol handlers.
-pub(crate) async fn change_features(
-    service: &Ops,
-    request: &UpdateFeaturesRequest,
-) -> Result<UpdateFeaturesResponse, ApiError> {
-    admin::post(service, paths::FEATURES, request).await
+    json_response(&ops.update_metadata_version(&context, &request).await?)
 }
 
 /// Transfers the quorum leadership to another controller.
 pub(super) async fn transfer_leadership(
-    ClientService(service): ClientService,
+    Caller { ops, context, .. }: Caller,
     StrictBody(request): StrictBody<TransferLeadershipRequest>,
 ) -> HttpResult {
-    forward_change::<_, QuorumChange>(&service, paths::QUORUM_TRANSFER, &request).await
+    json_response(&ops.transfer_quorum_leadership(&context, request).await?)
 }
 
 /// Adds a controller to the quorum as a voter.
 pub(super) async fn add_controller(
-    ClientService(service): ClientService,
+    Caller { ops, context, .. }: Caller,
     StrictBody(request): StrictBody<AddControllerRequest>,
 ) -> HttpResult {
-    forward_change::<_, QuorumChange>(&service, paths::QUORUM_ADD, &request).await
+    json_response(&ops.add_controller(&context, &request, None).await?)
 }
 
 /// Removes a controller from the quorum.
 pub(super) async fn remove_controller(
-    ClientService(service): ClientService,
+    Caller { ops, context, .. }: Caller,
     StrictBody(request): StrictBody<RemoveControllerRequest>,
 ) -> HttpResult {
-    forward_change::<_, QuorumChange>(&service, paths::QUORUM_REMOVE, &request).await
+    json_response(&ops.remove_controller(&context, request, None).await?)
 }
 
-/// Handles a request to unregister a broker.
+/// Unregisters a broker.
 pub(super) async fn handle_remove_broker(
-    ClientService(service): ClientService,
+    Caller { ops, context, .. }: Caller,
     StrictBody(request): StrictBody<RemoveBrokerRequest>,
 ) -> HttpResult {
-    json_response(&remove_broker(&service, &request).await?)
+    json_response(&ops.remove_broker(&context, &request).await?)
 }
 
-/// Forwards a broker's removal to the controllers. Also used by the Kafka protocol handlers.
-pub(crate) async fn remove_broker(
-    service: &Ops,
-    request: &RemoveBrokerRequest,
-) -> Result<RemoveBrokerResponse, ApiError> {
-    admin::post(service, paths::BROKER_REMOVE, request).await
-}
-
-/// Forwards a change to the controllers and returns their response as JSON.
-pub(super) async fn forward_change<B: Serialize, T: Serialize + DeserializeOwned>(
-    service: &Ops,
-    path: &str,
-    request: &B,
+/// Returns a plan for balancing partitions across the brokers.
+pub(super) async fn plan_rebalance(
+    Caller { ops, context, .. }: Caller,
+    query: QueryArgs,
 ) -> HttpResult {
-    json_response(&admin::post::<T>(service, path, request).await?)
+    let without = match query.number("without")? {
+        None => None,
+        Some(id) => Some(BrokerId(u32::try_from(id).map_err(|_| {
+            bad_request(format!("'without' = '{id}' is not a broker id"))
+        })?)),
+    };
+    json_response(&ops.plan_rebalance(&context, without).await?)
 }
 
-fn json_response<T: Serialize>(value: &T) -> HttpResult {
+/// Returns `value` as a successful JSON response.
+pub(super) fn json_response<T: Serialize>(value: &T) -> HttpResult {
     let content_type = [(CONTENT_TYPE, "application/json")];
     Ok((content_type, json_bytes(value)?).into_response())
 }

@@ -1,20 +1,4 @@
-//! Forwards leader elections to the controllers, and responds once this broker's metadata includes
-//! the new leaders.
+//! REMOVED
 
-use trimaran_api::controller::{ElectLeadersRequest, ElectLeadersResponse};
-use trimaran_api::{ApiError, paths};
-
-use super::{Ops, admin};
-
-/// Elects a leader for each requested partition where an election is possible.
-pub(crate) async fn elect_leaders(
-    service: &Ops,
-    request: &ElectLeadersRequest,
-) -> Result<ElectLeadersResponse, ApiError> {
-    let elected: ElectLeadersResponse = admin::post(service, paths::LEADERS, request).await?;
-    let end = elected.metadata_end;
-    service
-        .wait_for_metadata(|image| image.position.next_offset >= end)
-        .await;
-    Ok(elected)
-}
+// TRANSITION: a placeholder for a name that rest/mod.rs re-exports and nothing uses.
+pub(crate) use crate::ops::Ops as elect_leaders;

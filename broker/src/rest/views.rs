@@ -1,194 +1,97 @@
-//! Proxies the controllers' read-only views through any broker, for the CLI and for operators.
-//!
-//! Only the routed paths are forwarded, only with `GET`, and paths with `.` or `..` segments are
-//! rejected, so that no other controller endpoint is reachable.
-
-use std::time::Duration;
+//! Relays the controllers' read-only views through any broker, for the CLI and for operators.
 
 use axum::body::Body;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::Response;
-use trimaran_api::controller::{BrokersResponse, ClusterStatus, QuorumStatus};
-use trimaran_api::rpc::{self, Request};
 use trimaran_api::{ApiError, paths};
-use trimaran_metadata::MetadataVersion;
-use trimaran_transport::Peer;
-use trimaran_types::KafkaError;
 
-use super::admin::anonymous_context;
-use super::app::ClientService;
-use super::error::json_bytes;
+use super::cluster_changes::json_response;
 use super::path_params::{PathParams, topic_name};
-use super::{Caller, HttpResult, Ops};
-use crate::ops::cluster::controllers::decode_view;
-
-/// Timeout for a page of the metadata log, slightly longer than its longest long poll.
-const LOG_TIMEOUT: Duration = Duration::from_secs(70);
-const VIEW_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for the quorum status, which is small and needs no waiting. A controller that has not
-/// responded by then is hung, which is exactly when operators check the status.
-const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
+use super::{Caller, HttpResult};
+use crate::ops::cluster::{ControllerView, ViewRequest};
+// TRANSITION: placeholders for names that rest/mod.rs re-exports and nothing uses.
+pub(crate) use crate::ops::{Ops as broker_statuses, Ops as quorum_status};
 
 /// Returns the identity of this broker and its cluster.
-pub(crate) async fn cluster(ClientService(service): ClientService) -> HttpResult {
-    let status = ClusterStatus {
-        cluster_id: Some(service.cluster_id()),
-        node: format!("broker-{}", service.broker_id()),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        metadata_version_max: MetadataVersion::LATEST,
+pub(super) async fn cluster(caller: Caller) -> HttpResult {
+    json_response(&caller.ops.describe_node())
+}
+
+/// Relays the status of the quorum.
+pub(super) async fn quorum(caller: Caller, uri: Uri, headers: HeaderMap) -> HttpResult {
+    relay(&caller, ControllerView::Quorum, &uri, &headers).await
+}
+
+/// Relays one of the views whose path has no parameters.
+pub(super) async fn view(caller: Caller, uri: Uri, headers: HeaderMap) -> HttpResult {
+    let view = match uri.path() {
+        paths::BROKERS => ControllerView::Brokers,
+        paths::FEATURES => ControllerView::Features,
+        paths::TOPICS => ControllerView::Topics,
+        paths::METADATA_SNAPSHOT => ControllerView::MetadataSnapshot,
+        paths::METADATA_TREE => ControllerView::MetadataTree,
+        path => return Err(ApiError::new(404, format!("there is no view at {path}")).into()),
     };
-    let mut response = Response::new(Body::from(json_bytes(&status)?));
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    Ok(response)
+    relay(&caller, view, &uri, &headers).await
 }
 
-/// Returns the quorum status as seen by its leader, because only the leader knows each voter's
-/// progress.
-///
-/// If there is no leader or it does not respond, returns the view of the controller that did
-/// respond.
-pub(super) async fn quorum(
-    ClientService(service): ClientService,
-    uri: Uri,
-    headers: HeaderMap,
-) -> HttpResult {
-    let view = service.active_controller_view(&service.context, view_request(&uri, &headers));
-    Ok(relay(view.await?))
+/// Relays a page of the metadata log.
+pub(super) async fn log(caller: Caller, uri: Uri, headers: HeaderMap) -> HttpResult {
+    relay(&caller, ControllerView::MetadataLog, &uri, &headers).await
 }
 
-/// Returns the quorum status as seen by its leader, for Kafka clients.
-///
-/// # Errors
-/// Returns `NOT_CONTROLLER` while there is no leader, because in Kafka only the leader describes
-/// the quorum.
-pub(crate) async fn quorum_status(service: &Ops) -> Result<QuorumStatus, ApiError> {
-    let request = Request::get(paths::QUORUM).timeout(STATUS_TIMEOUT);
-    let view = service
-        .active_controller_view(&anonymous_context(service), request)
-        .await?;
-    let status: QuorumStatus = decode_view(view).await?;
-    if status.leader_id.is_none() {
-        let message = "there is no active controller; `trimaran explain quorum` shows why";
-        return Err(ApiError::kafka(KafkaError::NotController, message));
-    }
-    Ok(status)
-}
-
-/// Returns all registered brokers, as seen by the active controller.
-pub(crate) async fn broker_statuses(service: &Ops) -> Result<BrokersResponse, ApiError> {
-    let request = Request::get(paths::BROKERS).timeout(VIEW_TIMEOUT);
-    let view = service
-        .controller_view(&anonymous_context(service), request)
-        .await?;
-    Ok(decode_view(view).await?)
-}
-
-/// Proxies a view whose path has no parameters that could escape its route.
-pub(super) async fn view(
-    ClientService(service): ClientService,
-    uri: Uri,
-    headers: HeaderMap,
-) -> HttpResult {
-    Ok(proxy(&service, &uri, &headers).await?)
-}
-
-/// Proxies the metadata log. The request may long-poll for the next entry.
-pub(super) async fn log(
-    ClientService(service): ClientService,
-    uri: Uri,
-    headers: HeaderMap,
-    peer: Peer,
-) -> HttpResult {
-    match peer.while_open(proxy(&service, &uri, &headers)).await {
-        Some(page) => Ok(page?),
-        None => Ok(proxy(&service, &without_wait(&uri), &headers).await?),
-    }
-}
-
-/// Removes `wait_ms` from the query, so that the controller responds immediately.
-fn without_wait(uri: &Uri) -> Uri {
-    let query = uri.query().unwrap_or_default().split('&');
-    let rest: Vec<&str> = query
-        .filter(|param| !param.starts_with("wait_ms="))
-        .collect();
-    let stripped = format!("{}?{}", uri.path(), rest.join("&"));
-    stripped
-        .parse()
-        .unwrap_or_else(|_| Uri::from_static(paths::METADATA_LOG))
-}
-
-/// Proxies the view of one topic.
+/// Relays the view of one topic.
 pub(super) async fn topic(
-    ClientService(service): ClientService,
+    caller: Caller,
     path: PathParams,
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
-    topic_name(path.at(0))?;
-    Ok(proxy(&service, &uri, &headers).await?)
+    let view = ControllerView::Topic(topic_name(path.at(0))?);
+    relay(&caller, view, &uri, &headers).await
 }
 
-/// Proxies a subtree of the metadata tree.
+/// Relays a subtree of the metadata tree.
 pub(super) async fn subtree(
-    ClientService(service): ClientService,
+    caller: Caller,
     path: PathParams,
     uri: Uri,
     headers: HeaderMap,
 ) -> HttpResult {
-    let is_dot_segment = |part: &str| matches!(part, "." | "..");
-    if path.at(0).split(['/', '\\']).any(is_dot_segment) {
-        return Err(ApiError::new(404, "a metadata path must not contain '.' or '..'").into());
-    }
-    Ok(proxy(&service, &uri, &headers).await?)
+    let view = ControllerView::MetadataSubtree(path.at(0).to_owned());
+    relay(&caller, view, &uri, &headers).await
 }
 
-async fn proxy(caller: &Caller, uri: &Uri, headers: &HeaderMap) -> Result<Response, ApiError> {
-    let view = caller
-        .ops
-        .controller_view(&caller.context, view_request(uri, headers));
-    Ok(relay(view.await?))
-}
-
-fn view_request(uri: &Uri, headers: &HeaderMap) -> Request {
-    let timeout = match uri.path() {
-        paths::METADATA_LOG => LOG_TIMEOUT,
-        paths::QUORUM => STATUS_TIMEOUT,
-        _ => VIEW_TIMEOUT,
+/// Streams a view to the client, with the client's query and in the encoding that it accepts.
+async fn relay(
+    caller: &Caller,
+    view: ControllerView,
+    uri: &Uri,
+    headers: &HeaderMap,
+) -> HttpResult {
+    let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
+    let request = ViewRequest {
+        view,
+        query: uri.query().map(str::to_owned),
+        accept: accept.map(str::to_owned),
     };
-    let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let request = Request::get(path).timeout(timeout);
-    match headers.get(ACCEPT) {
-        Some(accept) => request.header(ACCEPT, accept.clone()),
-        None => request,
+    let stream = caller.ops.stream_view(&caller.context, request).await?;
+    let mut response = Response::new(Body::from_stream(stream.body));
+    if let Some(Ok(content_type)) = stream.content_type.map(HeaderValue::try_from) {
+        response.headers_mut().insert(CONTENT_TYPE, content_type);
     }
-}
-
-/// Converts a controller's successful response into a streamed response for the client.
-fn relay(response: rpc::Response) -> Response {
-    let mut headers = HeaderMap::new();
-    if let Some(content_type) = response.headers().get(CONTENT_TYPE) {
-        headers.insert(CONTENT_TYPE, content_type.clone());
-    }
-    let status = response.status();
-    let mut relayed = Response::new(Body::from_stream(response.into_body()));
-    *relayed.status_mut() = status;
-    *relayed.headers_mut() = headers;
-    relayed
+    Ok(response)
 }
 
 #[cfg(test)]
 mod tests {
     use axum::Router;
-    use axum::http::Uri;
     use axum::routing::get;
     use serde_json::json;
     use tokio::net::TcpListener;
     use trimaran_api::{headers, paths};
 
-    use super::without_wait;
     use crate::rest::test_client::TestBroker;
 
     /// Starts a fake controller that reports `view` as the observer and `leader` as the quorum
@@ -203,13 +106,6 @@ mod tests {
         };
         let router = Router::new().route(paths::QUORUM, get(handler));
         tokio::spawn(async move { axum::serve(listener, router).await });
-    }
-
-    #[test]
-    fn without_wait_keeps_the_other_query_parameters() {
-        let uri = Uri::from_static("/v1/metadata/log?from=7&wait_ms=60000&max_bytes=9");
-        let expected = "/v1/metadata/log?from=7&max_bytes=9";
-        assert_eq!(without_wait(&uri).to_string(), expected);
     }
 
     async fn observer(follower: TcpListener, leader: &str) -> String {
@@ -230,5 +126,30 @@ mod tests {
         // If the leader is down, the view of the responding controller is returned.
         let dead_leader = listen().await.local_addr().unwrap().to_string();
         assert_eq!(observer(listen().await, &dead_leader).await, "follower");
+    }
+
+    #[tokio::test]
+    async fn each_route_relays_its_own_view_with_the_query() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let leader = [(headers::CONTROLLER_LEADER, format!("1@{address}"))];
+        let echo =
+            move |uri: axum::http::Uri| std::future::ready((leader.clone(), uri.to_string()));
+        tokio::spawn(async move { axum::serve(listener, Router::new().fallback(echo)).await });
+        let broker = TestBroker::serving_with_controller(address);
+        for target in [
+            paths::BROKERS,
+            paths::FEATURES,
+            paths::TOPICS,
+            paths::METADATA_TREE,
+            "/v1/topics/t?partition=3",
+            "/v1/metadata/log?from=7&wait_ms=1",
+            "/v1/metadata/snapshot?at=2",
+            "/v1/metadata/get/topics/a%20b",
+        ] {
+            assert_eq!(broker.get(target).await.text, target);
+        }
+        let escape = broker.get("/v1/metadata/get/%2e%2e/log").await;
+        assert_eq!((escape.status.as_u16(), escape.error_code()), (404, 404));
     }
 }

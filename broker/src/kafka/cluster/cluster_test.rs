@@ -1,8 +1,13 @@
 //! Tests the cluster APIs in every version. No controller is running, so metadata changes fail,
 //! while reads are served from the broker's metadata image.
 
+use std::sync::Arc;
+
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -10,11 +15,13 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, ApiVersionsRequest, DescribeClusterRequest,
-    DescribeLogDirsRequest, DescribeQuorumRequest, ElectLeadersRequest,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, ApiVersionsRequest,
+    DescribeClusterRequest, DescribeLogDirsRequest, DescribeQuorumRequest, ElectLeadersRequest,
     ListPartitionReassignmentsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
+use trimaran_kafka_wire::cluster::describe_log_dirs;
 use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::record::{Config, ConfigResourceType};
 use trimaran_types::KafkaError;
 
 use crate::kafka::test_client::{Client, NO_CONTROLLER, batch, name, produce, text, versions};
@@ -64,6 +71,60 @@ async fn describe_log_dirs_lists_replicas() {
         let response = client.call(version, &request).await;
         assert!(response.results[0].topics.is_empty());
     }
+}
+
+/// Requests the directory `path` for partitions of the topic `t`, and returns their error codes.
+async fn alter_log_dirs(
+    client: &mut Client,
+    version: i16,
+    path: &str,
+    partitions: &[i32],
+) -> Vec<i16> {
+    let topic = AlterReplicaLogDirTopic::default()
+        .with_name(name("t"))
+        .with_partitions(partitions.to_vec());
+    let dir = AlterReplicaLogDir::default()
+        .with_path(text(path))
+        .with_topics(vec![topic]);
+    let request = AlterReplicaLogDirsRequest::default().with_dirs(vec![dir]);
+    let response = client.call(version, &request).await;
+    let results = response.results[0].partitions.iter();
+    results.map(|it| it.error_code).collect()
+}
+
+#[tokio::test]
+async fn alter_replica_log_dirs_succeeds_once_the_replica_exists() {
+    for version in versions::<AlterReplicaLogDirsRequest>() {
+        let mut client = Client::connected().await;
+        let missing = KafkaError::ReplicaNotAvailable.code();
+        let errors = alter_log_dirs(&mut client, version, "/data", &[0]).await;
+        assert_eq!(errors, [missing]);
+        let records = batch(&["a"]).into_bytes();
+        client.call(9, &produce(9, 0, records, -1)).await;
+        let errors = alter_log_dirs(&mut client, version, "/data", &[0, 0, 1]).await;
+        assert_eq!(errors, [0, missing]);
+        let errors = alter_log_dirs(&mut client, version, "/other", &[0]).await;
+        assert_eq!(errors, [KafkaError::LogDirNotFound.code()]);
+    }
+}
+
+#[tokio::test]
+async fn cordoned_log_dir_is_reported_and_rejected_as_a_target() {
+    let mut client = Client::connected().await;
+    let describe = describe_log_dirs::DescribeLogDirsRequest::default();
+    assert!(!client.call_declared(5, &describe).await.results[0].is_cordoned);
+    let cordon = Config {
+        resource_type: ConfigResourceType::Broker,
+        resource_name: "1".to_owned(),
+        name: "cordoned.log.dirs".to_owned(),
+        value: Some("*".to_owned()),
+    };
+    client.broker.images.send_modify(|image| {
+        *image = Arc::new(image.replay_pending(&[cordon.into()]).unwrap());
+    });
+    assert!(client.call_declared(5, &describe).await.results[0].is_cordoned);
+    let errors = alter_log_dirs(&mut client, 2, "/data", &[0]).await;
+    assert_eq!(errors, [KafkaError::InvalidReplicaAssignment.code()]);
 }
 
 #[tokio::test]

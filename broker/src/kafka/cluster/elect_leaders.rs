@@ -1,185 +1,111 @@
-//! `ElectLeaders` (43): runs preferred leader elections (KIP-183), or unclean elections, in which a
-//! partition without a leader elects the replica with the most records (KIP-460).
+//! `ElectLeaders` (43): runs preferred (KIP-183) or unclean (KIP-460) leader elections.
 
-use std::collections::BTreeSet;
-
-use trimaran_api::controller::{ElectLeadersRequest, ElectionType};
-use trimaran_metadata::{MetadataImage, PartitionState};
-use trimaran_types::{KafkaError, TopicIdPartition};
-
-use crate::kafka::partitions::{
-    PerTopic, ResolvedPartition, resolve_partition, wire_partition_index,
+use trimaran_api::controller::ElectionType;
+use trimaran_kafka_wire::cluster::elect_leaders::{
+    ElectLeadersRequest, ElectLeadersResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
-use crate::kafka::{
-    Context, DecodeError, HandlerResult, Reader, Request, ResponseError, Writer,
-    error_code_and_message,
-};
-use crate::rest::elect_leaders;
+use trimaran_types::KafkaError;
 
-struct ElectionRequest {
-    /// `None` if the election type is unknown.
-    election: Option<ElectionType>,
-    /// `None` selects all partitions.
-    partitions: Option<Vec<(String, Vec<i32>)>>,
-}
-
-fn read_request(body: &mut Reader, version: i16) -> Result<ElectionRequest, DecodeError> {
-    let request = ElectionRequest {
-        // Kafka's `ElectionType` ids.
-        election: match if version >= 1 { body.i8()? } else { 0 } {
-            0 => Some(ElectionType::Preferred),
-            1 => Some(ElectionType::Unclean),
-            _ => None,
-        },
-        partitions: body.nullable_structs(|body| Ok((body.string()?, body.array(Reader::i32)?)))?,
-    };
-    let _timeout_ms = body.i32()?;
-    Ok(request)
-}
-
-/// The outcome for each partition, in the order of the request.
-type Results = PerTopic<(i32, Result<(), ResponseError>)>;
+use super::requested_partitions;
+use crate::kafka::error::error_fields;
+use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::{Context, Request, ResponseError};
 
 pub(super) async fn handle(
     context: &Context,
-    mut request: Request,
-    reply: &mut Writer,
-) -> HandlerResult {
-    let version = request.version;
-    let request = request.read(read_request)?;
-    let (error, results) = match elect(context, &request).await {
-        Ok(results) => (0, results),
+    request: Request<ElectLeadersRequest>,
+) -> ElectLeadersResponse {
+    let requested = request.body.topic_partitions.as_deref();
+    let results = match requested {
+        None => elect_all(context, &request).await,
+        Some([]) => Ok(Vec::new()),
+        Some(topics) => elect_listed(context, &request, topics).await,
+    };
+    match results {
+        Ok(replica_election_results) => ElectLeadersResponse {
+            replica_election_results,
+            ..Default::default()
+        },
         // Version 0 has no top-level error code, so every partition carries the error too.
-        Err(error) => {
-            let requested = request.partitions.as_deref().unwrap_or_default();
-            let results = map_partitions(requested, |_, _| Err(error.clone()));
-            (error.error.code(), results)
-        }
-    };
-    reply.i32(0);
-    if version >= 1 {
-        reply.i16(error);
+        Err(failure) => ElectLeadersResponse {
+            error_code: failure.error.into(),
+            replica_election_results: group_by_topic(
+                requested.unwrap_or_default(),
+                std::iter::repeat(Err(failure)),
+            ),
+            ..Default::default()
+        },
     }
-    reply.structs(results, |reply, (topic, partitions)| {
-        reply.string(&topic);
-        reply.structs(partitions, |reply, (partition, elected)| {
-            let (code, message) = error_code_and_message(&elected);
-            reply.i32(partition);
-            reply.i16(code);
-            reply.nullable_string(message);
+}
+
+async fn elect_all(
+    context: &Context,
+    request: &Request<ElectLeadersRequest>,
+) -> Result<Vec<ResponseTopic>, ResponseError> {
+    let election_type = parse_election_type(request.body.election_type)?;
+    let topics = (context.ops)
+        .elect_all_leaders(&request.context, election_type)
+        .await?;
+    let topics = topics.into_iter().map(|elections| {
+        let partitions = elections.partitions.into_iter().map(|(index, result)| {
+            partition_result(wire_partition_index(index), &result.map_err(Into::into))
         });
+        ResponseTopic {
+            topic: elections.topic.to_string(),
+            partition_result: partitions.collect(),
+        }
     });
-    reply.tags();
-    Ok(())
+    Ok(topics.collect())
 }
 
-async fn elect(context: &Context, request: &ElectionRequest) -> Result<Results, ResponseError> {
-    if request.partitions.as_ref().is_some_and(Vec::is_empty) {
-        return Ok(Results::new());
-    }
-    let Some(election) = request.election else {
-        let message = "invalid election type: expected 0 (preferred) or 1 (unclean)";
-        return Err(ResponseError::new(KafkaError::InvalidRequest, message));
-    };
-    let before = context.ops.image();
-    let requested = request.partitions.clone();
-    let requested = requested.unwrap_or_else(|| partitions_needing_election(&before, election));
-    let candidate =
-        |topic: &str, index| check_needed(election, &resolve_partition(&before, topic, index)?);
-    let candidates =
-        flatten_partitions(&requested).filter_map(|(topic, index)| candidate(topic, index).ok());
-    let candidates: BTreeSet<TopicIdPartition> = candidates.collect();
-    if !candidates.is_empty() {
-        let request = ElectLeadersRequest {
-            partitions: Some(candidates.into_iter().collect()),
-            election_type: election,
-            validate_only: false,
-        };
-        elect_leaders(&context.ops, &request).await?;
-    }
-    let after = context.ops.image();
-    Ok(map_partitions(&requested, |topic, index| {
-        candidate(topic, index)?;
-        check_outcome(election, &resolve_partition(&after, topic, index)?)
-    }))
+async fn elect_listed(
+    context: &Context,
+    request: &Request<ElectLeadersRequest>,
+    topics: &[RequestTopic],
+) -> Result<Vec<ResponseTopic>, ResponseError> {
+    let election_type = parse_election_type(request.body.election_type)?;
+    let partitions: Vec<_> = topics
+        .iter()
+        .flat_map(|it| requested_partitions(&it.topic, &it.partitions))
+        .collect();
+    let results = (context.ops)
+        .elect_leaders(&request.context, election_type, &partitions)
+        .await?;
+    let results = results.into_iter().map(|it| it.map_err(Into::into));
+    Ok(group_by_topic(topics, results))
 }
 
-fn map_partitions(
-    topics: &[(String, Vec<i32>)],
-    result_of: impl Fn(&str, i32) -> Result<(), ResponseError>,
-) -> Results {
-    let results = topics.iter().map(|(topic, indexes)| {
-        let partitions = indexes.iter().map(|it| (*it, result_of(topic, *it)));
-        (topic.clone(), partitions.collect())
-    });
-    results.collect()
-}
-
-/// Checks that the election produced the requested kind of leader.
-fn check_outcome(
-    election: ElectionType,
-    resolved: &ResolvedPartition<'_>,
-) -> Result<(), ResponseError> {
-    let (name, leader) = (resolved.name(), resolved.state.leader);
-    let (succeeded, error, message) = match election {
-        ElectionType::Preferred => (
-            leader == resolved.state.replicas.first().copied(),
-            KafkaError::PreferredLeaderNotAvailable,
-            format!("the preferred replica of {name} is not in sync"),
-        ),
-        ElectionType::Unclean => (
-            leader.is_some(),
-            KafkaError::EligibleLeadersNotAvailable,
-            format!("no broker with a replica of {name} is in service"),
-        ),
-    };
-    if succeeded {
-        Ok(())
-    } else {
-        Err(ResponseError::new(error, message))
+/// Converts one of Kafka's `ElectionType` ids.
+fn parse_election_type(id: i8) -> Result<ElectionType, ResponseError> {
+    match id {
+        0 => Ok(ElectionType::Preferred),
+        1 => Ok(ElectionType::Unclean),
+        _ => {
+            let message = "invalid election type: expected 0 (preferred) or 1 (unclean)";
+            Err(ResponseError::new(KafkaError::InvalidRequest, message))
+        }
     }
 }
 
-/// Returns the partition's id, or `ELECTION_NOT_NEEDED` if an election would change nothing.
-fn check_needed(
-    election: ElectionType,
-    resolved: &ResolvedPartition<'_>,
-) -> Result<TopicIdPartition, ResponseError> {
-    if is_needed(election, resolved.state) {
-        return Ok(resolved.id());
-    }
-    let name = resolved.name();
-    let message = match election {
-        ElectionType::Preferred => format!("{name} is led by its preferred replica"),
-        ElectionType::Unclean => format!("{name} has a leader"),
-    };
-    Err(ResponseError::new(KafkaError::ElectionNotNeeded, message))
-}
-
-fn is_needed(election: ElectionType, state: &PartitionState) -> bool {
-    match election {
-        ElectionType::Preferred => state.leader != state.replicas.first().copied(),
-        ElectionType::Unclean => state.leader.is_none(),
-    }
-}
-
-fn flatten_partitions(topics: &[(String, Vec<i32>)]) -> impl Iterator<Item = (&str, i32)> {
-    topics.iter().flat_map(|(topic, partitions)| {
-        let partitions = partitions.iter();
-        partitions.map(|partition| (topic.as_str(), *partition))
-    })
-}
-
-/// Returns the partitions whose leader the election could change.
-fn partitions_needing_election(
-    image: &MetadataImage,
-    election: ElectionType,
-) -> Vec<(String, Vec<i32>)> {
-    let topics = image.topics.iter().map(|topic| {
-        let candidates = topic.partitions();
-        let candidates = candidates.filter(|(_, state)| is_needed(election, state));
-        let candidates = candidates.map(|(index, _)| wire_partition_index(index));
-        (topic.name.to_string(), candidates.collect())
+/// Arranges `results`, which have the order of the requested partitions, as the request does.
+fn group_by_topic(
+    topics: &[RequestTopic],
+    mut results: impl Iterator<Item = Result<(), ResponseError>>,
+) -> Vec<ResponseTopic> {
+    let topics = topics.iter().map(|topic| ResponseTopic {
+        topic: topic.topic.clone(),
+        partition_result: (topic.partitions.iter().zip(&mut results))
+            .map(|(index, result)| partition_result(*index, &result))
+            .collect(),
     });
     topics.collect()
+}
+
+fn partition_result(partition_id: i32, result: &Result<(), ResponseError>) -> ResponsePartition {
+    let (error_code, error_message) = error_fields(result);
+    ResponsePartition {
+        partition_id,
+        error_code,
+        error_message,
+    }
 }

@@ -1,47 +1,58 @@
 //! Handlers that describe and administer brokers, replicas, features and the controller quorum.
 
-mod alter_reassignments;
-mod describe_cluster;
-mod describe_log_dirs;
-mod describe_quorum;
+mod brokers;
 mod elect_leaders;
 mod features;
-mod list_reassignments;
-mod unregister_broker;
-mod update_features;
+mod log_dirs;
+mod quorum;
+mod reassignments;
 
 #[cfg(test)]
 mod cluster_test;
+#[cfg(test)]
+mod quorum_test;
 
+use trimaran_kafka_wire::cluster::add_raft_voter::AddRaftVoterRequest;
 use trimaran_kafka_wire::cluster::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
+use trimaran_kafka_wire::cluster::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use trimaran_kafka_wire::cluster::describe_cluster::DescribeClusterRequest;
 use trimaran_kafka_wire::cluster::describe_log_dirs::DescribeLogDirsRequest;
 use trimaran_kafka_wire::cluster::describe_quorum::DescribeQuorumRequest;
 use trimaran_kafka_wire::cluster::elect_leaders::ElectLeadersRequest;
 use trimaran_kafka_wire::cluster::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use trimaran_kafka_wire::cluster::remove_raft_voter::RemoveRaftVoterRequest;
 use trimaran_kafka_wire::cluster::unregister_broker::UnregisterBrokerRequest;
 use trimaran_kafka_wire::cluster::update_features::UpdateFeaturesRequest;
 
-use crate::kafka::apis::Api;
-use crate::kafka::positional::positional_api;
+use crate::kafka::apis::{Api, api};
+use crate::ops::cluster::RequestedPartition;
 pub(super) use features::advertised_features;
 
 /// The APIs that this module serves.
 pub(super) static APIS: &[Api] = &[
-    positional_api!(DescribeLogDirsRequest, describe_log_dirs::handle, 1..=4),
-    positional_api!(ElectLeadersRequest, elect_leaders::handle, 0..=2),
-    positional_api!(
-        AlterPartitionReassignmentsRequest,
-        alter_reassignments::handle,
-        0..=1
-    ),
-    positional_api!(
-        ListPartitionReassignmentsRequest,
-        list_reassignments::handle,
-        0..=0
-    ),
-    positional_api!(DescribeQuorumRequest, describe_quorum::handle, 0..=2),
-    positional_api!(UpdateFeaturesRequest, update_features::handle, 0..=2),
-    positional_api!(DescribeClusterRequest, describe_cluster::handle, 0..=2),
-    positional_api!(UnregisterBrokerRequest, unregister_broker::handle, 0..=0),
+    api!(AlterReplicaLogDirsRequest, log_dirs::alter),
+    api!(DescribeLogDirsRequest, log_dirs::describe),
+    api!(ElectLeadersRequest, elect_leaders::handle),
+    api!(AlterPartitionReassignmentsRequest, reassignments::alter),
+    api!(ListPartitionReassignmentsRequest, reassignments::list),
+    api!(DescribeQuorumRequest, quorum::describe),
+    api!(UpdateFeaturesRequest, features::update),
+    api!(DescribeClusterRequest, brokers::describe_cluster),
+    api!(UnregisterBrokerRequest, brokers::unregister),
+    api!(AddRaftVoterRequest, quorum::add_voter),
+    api!(RemoveRaftVoterRequest, quorum::remove_voter),
 ];
+
+/// Pairs a request's topic with each of its partition indexes.
+fn requested_partitions<'a>(
+    topic: &'a str,
+    indexes: &'a [i32],
+) -> impl Iterator<Item = RequestedPartition<'a>> {
+    let indexes = indexes.iter().copied();
+    indexes.map(move |index| RequestedPartition { topic, index })
+}
+
+/// Converts a size, an offset or an index to its wire type.
+fn saturating_i64(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}

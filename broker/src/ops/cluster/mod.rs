@@ -1,3 +1,20 @@
-//! Operations on the cluster: brokers, the quorum, features, elections and reassignments.
+//! Operations on the cluster: the quorum, features, elections, reassignments, log directories and
+//! the controllers' views.
 
 pub(crate) mod controllers;
+mod elections;
+mod features;
+mod log_dirs;
+mod membership;
+mod reassignments;
+mod replica_sizes;
+mod requested_partition;
+mod views;
+
+pub(crate) use elections::ElectionRequest;
+pub(crate) use features::FeatureUpdate;
+pub(crate) use log_dirs::{LogDirStatus, ReplicaUsage};
+pub(crate) use membership::{ObserverStatus, QuorumDescription};
+pub(crate) use reassignments::{ReassignmentStatus, RequestedReassignment};
+pub(crate) use requested_partition::RequestedPartition;
+pub(crate) use views::{ControllerView, ViewRequest};

@@ -6,18 +6,17 @@ use trimaran_api::rest::{ClusterData, ListMetadata, ResourceList};
 use super::cluster_request::ClusterPath;
 use super::links::Links;
 use super::response::json;
-use crate::rest::app::ClientService;
 use crate::rest::{Caller, HttpResult};
 
 /// Lists the clusters, which is only the one that this broker belongs to.
-pub(in crate::rest) async fn clusters(ClientService(service): ClientService) -> HttpResult {
+pub(in crate::rest) async fn clusters(caller: Caller) -> HttpResult {
     let list = ResourceList {
         kind: "KafkaClusterList".to_owned(),
         metadata: ListMetadata {
-            this: service.url("/v3/clusters"),
+            this: caller.url("/v3/clusters"),
             next: None,
         },
-        data: vec![to_cluster_data(&service)],
+        data: vec![to_cluster_data(&caller)],
     };
     Ok(json(StatusCode::OK, &list)?)
 }
@@ -27,12 +26,12 @@ pub(in crate::rest) async fn cluster(request: ClusterPath) -> HttpResult {
     Ok(json(StatusCode::OK, &to_cluster_data(&request.service))?)
 }
 
-fn to_cluster_data(service: &Caller) -> ClusterData {
-    let links = Links(service);
+fn to_cluster_data(caller: &Caller) -> ClusterData {
+    let links = Links(caller);
     ClusterData {
         kind: "KafkaCluster".to_owned(),
         metadata: links.resource("", ""),
-        cluster_id: service.cluster_id(),
+        cluster_id: caller.ops.cluster_id(),
         controller: None,
         acls: links.related("/acls"),
         brokers: links.related("/brokers"),

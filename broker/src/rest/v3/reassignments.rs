@@ -1,79 +1,141 @@
-//! Reads the ongoing reassignments of a partition, a topic or the whole cluster.
+//! Reads, starts and cancels the reassignments of a partition, a topic or the whole cluster.
 
 use axum::http::StatusCode;
-use trimaran_api::rest::ReassignmentData;
-use trimaran_metadata::{PartitionRef, PartitionState};
-use trimaran_types::{PartitionIndex, TopicName};
+use axum::response::IntoResponse as _;
+use trimaran_api::ApiError;
+use trimaran_api::controller::{ReassignRequest, Reassignment};
+use trimaran_api::rest::{ReassignBody, ReassignmentData, ReassignmentPlan};
 
-use super::cluster_request::ClusterPath;
+use super::cluster_request::{ClusterPath, ClusterRequest};
 use super::links::Links;
-use super::partitions::resolve_partition;
-use super::reassignment_progress::add_progress;
 use super::response::{json, list};
-use super::topics;
+use crate::ops::cluster::ReassignmentStatus;
+use crate::rest::path_params::{partition_index, topic_name};
 use crate::rest::{Caller, HttpResult};
+
+/// The path of the list of all reassignments, under the cluster's URL.
+const ALL_REASSIGNMENTS: &str = "/topics/-/partitions/-/reassignment";
 
 /// Returns the reassignment of one partition. If none is in progress, the lists of adding and
 /// removing replicas are empty.
 pub(in crate::rest) async fn reassignment(request: ClusterPath) -> HttpResult {
-    let (name, index, state) = resolve_partition(&request).await?;
-    let mut data = vec![to_reassignment_data(&request.service, &name, index, &state)];
-    add_progress(&request.service, &mut data).await;
-    Ok(json(StatusCode::OK, &data.remove(0))?)
+    let partition = partition_index(request.path.at(2))?;
+    let topic = topic_name(request.path.at(1))?;
+    let caller: &Caller = &request.service;
+    let Caller { ops, context, .. } = caller;
+    let mut status = ops
+        .describe_reassignment(context, &topic, partition)
+        .await?;
+    ops.measure_reassignments(context, std::slice::from_mut(&mut status))
+        .await;
+    Ok(json(StatusCode::OK, &to_reassignment_data(caller, status))?)
 }
 
 /// Lists the ongoing reassignments of one topic.
 pub(in crate::rest) async fn list_for_topic(request: ClusterPath) -> HttpResult {
-    let (name, resolved) = topics::resolve_path_topic(&request).await?;
-    let ongoing = resolved.topic().partitions();
-    let ongoing = ongoing.filter(|(_, state)| state.is_reassigning());
-    let ongoing =
-        ongoing.map(|(index, state)| to_reassignment_data(&request.service, &name, index, state));
-    let subpath = format!("/topics/{name}/partitions/-/reassignment");
-    list_with_progress(&request.service, &subpath, ongoing.collect()).await
+    let topic = topic_name(request.path.at(1))?;
+    let caller: &Caller = &request.service;
+    let Caller { ops, context, .. } = caller;
+    let mut ongoing = ops.list_topic_reassignments(context, &topic).await?;
+    ops.measure_reassignments(context, &mut ongoing).await;
+    let subpath = format!("/topics/{topic}/partitions/-/reassignment");
+    list_response(caller, &subpath, ongoing)
 }
 
 /// Lists all ongoing reassignments.
 pub(in crate::rest) async fn list_all(request: ClusterPath) -> HttpResult {
-    let service = &request.service;
-    let image = service.image();
-    let ongoing = image.partitions().filter(|it| it.state.is_reassigning());
-    let describe = |it: PartitionRef<'_>| {
-        to_reassignment_data(service, &it.topic.name, it.partition, it.state)
+    let caller: &Caller = &request.service;
+    let Caller { ops, context, .. } = caller;
+    let mut ongoing = ops.list_reassignments(context);
+    ops.measure_reassignments(context, &mut ongoing).await;
+    list_response(caller, ALL_REASSIGNMENTS, ongoing)
+}
+
+/// Reassigns one partition, and responds once the reassignment has started.
+pub(in crate::rest) async fn start(mut request: ClusterRequest) -> HttpResult {
+    let (topic, partition) = (request.topic()?, partition_index(request.path.at(2))?);
+    let body: ReassignBody = request.read_body().await?;
+    let change = ReassignRequest {
+        reassignments: vec![Reassignment {
+            topic: topic.clone(),
+            partition,
+            from: None,
+            to: Some(body.replicas),
+        }],
+        planned_for: None,
+        validate_only: body.validate_only,
     };
-    let data = ongoing.map(describe).collect();
-    list_with_progress(service, "/topics/-/partitions/-/reassignment", data).await
+    let caller: &Caller = &request.service;
+    let Caller { ops, context, .. } = caller;
+    let started = ops.reassign_partitions(context, &change).await?.pop();
+    let status = started.ok_or_else(|| {
+        let message =
+            format!("{topic}-{partition} was deleted while its reassignment was starting");
+        ApiError::new(40403, message)
+    })?;
+    Ok(json(StatusCode::OK, &to_reassignment_data(caller, status))?)
 }
 
-async fn list_with_progress(
-    service: &Caller,
-    subpath: &str,
-    mut data: Vec<ReassignmentData>,
-) -> HttpResult {
-    add_progress(service, &mut data).await;
-    Ok(list(service, ("KafkaReassignmentList", subpath), data)?)
+/// Cancels the reassignment of one partition, and responds once the change is committed.
+pub(in crate::rest) async fn cancel(request: ClusterRequest) -> HttpResult {
+    let change = ReassignRequest {
+        reassignments: vec![Reassignment {
+            topic: request.topic()?,
+            partition: partition_index(request.path.at(2))?,
+            from: None,
+            to: None,
+        }],
+        planned_for: None,
+        validate_only: false,
+    };
+    let caller: &Caller = &request.service;
+    let Caller { ops, context, .. } = caller;
+    ops.reassign_partitions(context, &change).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-pub(super) fn to_reassignment_data(
-    service: &Caller,
-    name: &TopicName,
-    index: PartitionIndex,
-    state: &PartitionState,
-) -> ReassignmentData {
-    let links = Links(service);
-    let subpath = format!("/topics/{name}/partitions/{index}");
-    let crn = format!("/topic={name}/partition={index}/reassignment");
+/// Reassigns several partitions atomically.
+pub(in crate::rest) async fn start_many(mut request: ClusterRequest) -> HttpResult {
+    let plan: ReassignmentPlan = request.read_body().await?;
+    let reassignments = plan.data.into_iter().map(|entry| Reassignment {
+        topic: entry.topic_name,
+        partition: entry.partition_id,
+        from: entry.from,
+        to: entry.replicas,
+    });
+    let change = ReassignRequest {
+        reassignments: reassignments.collect(),
+        planned_for: plan.planned_for,
+        validate_only: plan.validate_only,
+    };
+    let caller: &Caller = &request.service;
+    let Caller { ops, context, .. } = caller;
+    let started = ops.reassign_partitions(context, &change).await?;
+    list_response(caller, ALL_REASSIGNMENTS, started)
+}
+
+fn list_response(caller: &Caller, subpath: &str, statuses: Vec<ReassignmentStatus>) -> HttpResult {
+    let statuses = statuses.into_iter();
+    let data = statuses.map(|status| to_reassignment_data(caller, status));
+    Ok(list(caller, ("KafkaReassignmentList", subpath), data)?)
+}
+
+fn to_reassignment_data(caller: &Caller, status: ReassignmentStatus) -> ReassignmentData {
+    let links = Links(caller);
+    let (topic, index) = (status.topic, status.partition.partition);
+    let subpath = format!("/topics/{topic}/partitions/{index}");
+    let crn = format!("/topic={topic}/partition={index}/reassignment");
     ReassignmentData {
         kind: "KafkaReassignment".to_owned(),
         metadata: links.resource(&format!("{subpath}/reassignment"), &crn),
-        cluster_id: service.cluster_id(),
-        topic_name: name.clone(),
+        cluster_id: caller.ops.cluster_id(),
+        topic_name: topic,
         partition_id: index,
-        adding_replicas: state.adding_replicas.clone(),
-        removing_replicas: state.removing_replicas.clone(),
-        bytes_total: None,
-        bytes_left: None,
-        seconds_left: None,
+        adding_replicas: status.adding_replicas,
+        removing_replicas: status.removing_replicas,
+        bytes_total: status.progress.map(|it| it.bytes_total),
+        bytes_left: status.progress.map(|it| it.bytes_left),
+        seconds_left: status.progress.and_then(|it| it.seconds_left),
         replicas: links.related(&format!("{subpath}/replicas")),
     }
 }

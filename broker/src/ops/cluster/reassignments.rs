@@ -1,0 +1,206 @@
+//! Starts, cancels and lists partition reassignments (KIP-455).
+//!
+//! A change returns once it is committed and this broker's metadata includes it.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use trimaran_api::controller::{ReassignRequest, ReassignResponse, Reassignment};
+use trimaran_api::paths;
+use trimaran_metadata::{MetadataImage, PartitionRef};
+use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicIdPartition, TopicName};
+
+use super::RequestedPartition;
+use super::replica_sizes::ReassignmentProgress;
+use crate::ops::{OpError, OpResult, Ops, RequestContext};
+
+/// The replicas of a partition, and those that a reassignment is adding and removing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ReassignmentStatus {
+    pub(crate) topic: TopicName,
+    pub(crate) partition: TopicIdPartition,
+    pub(crate) leader: Option<BrokerId>,
+    /// All current replicas, including those that are being added or removed.
+    pub(crate) replicas: Vec<BrokerId>,
+    pub(crate) adding_replicas: Vec<BrokerId>,
+    pub(crate) removing_replicas: Vec<BrokerId>,
+    /// Only [`Ops::measure_reassignments`] sets it.
+    pub(crate) progress: Option<ReassignmentProgress>,
+}
+
+impl From<PartitionRef<'_>> for ReassignmentStatus {
+    fn from(partition: PartitionRef<'_>) -> Self {
+        Self {
+            topic: partition.topic.name.clone(),
+            partition: partition.id(),
+            leader: partition.state.leader,
+            replicas: partition.state.replicas.clone(),
+            adding_replicas: partition.state.adding_replicas.clone(),
+            removing_replicas: partition.state.removing_replicas.clone(),
+            progress: None,
+        }
+    }
+}
+
+/// A reassignment that has not been validated.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RequestedReassignment<'a> {
+    pub(crate) partition: RequestedPartition<'a>,
+    /// The ids of the target brokers, or `None` to cancel the reassignment in progress.
+    pub(crate) replicas: Option<&'a [i32]>,
+}
+
+impl Ops {
+    /// Lists all reassignments in progress, ordered by topic id and partition index.
+    pub(crate) fn list_reassignments(&self, _context: &RequestContext) -> Vec<ReassignmentStatus> {
+        let image = self.image();
+        let ongoing = image.partitions().filter(|it| it.state.is_reassigning());
+        ongoing.map(ReassignmentStatus::from).collect()
+    }
+
+    /// Lists the reassignments in progress in one topic.
+    ///
+    /// # Errors
+    /// Fails if the topic is unknown.
+    pub(crate) async fn list_topic_reassignments(
+        &self,
+        _context: &RequestContext,
+        topic: &TopicName,
+    ) -> OpResult<Vec<ReassignmentStatus>> {
+        let resolved = self.resolve_topic(topic).await?;
+        let topic = resolved.topic();
+        let partitions = topic.partitions().map(|(partition, state)| PartitionRef {
+            topic,
+            partition,
+            state,
+        });
+        let ongoing = partitions.filter(|it| it.state.is_reassigning());
+        Ok(ongoing.map(ReassignmentStatus::from).collect())
+    }
+
+    /// Describes the reassignment of one partition. If none is in progress, no replicas are being
+    /// added or removed.
+    ///
+    /// # Errors
+    /// Fails if the partition is unknown.
+    pub(crate) async fn describe_reassignment(
+        &self,
+        _context: &RequestContext,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) -> OpResult<ReassignmentStatus> {
+        let resolved = self.resolve_topic(topic).await?;
+        let id = resolved.partition(partition)?;
+        let partition = resolved.image().partition_ref(id);
+        let partition = partition.expect("the image is immutable and contains the partition");
+        Ok(partition.into())
+    }
+
+    /// Starts or cancels all reassignments of `request`, or none. The result omits partitions that
+    /// have been deleted since.
+    ///
+    /// # Errors
+    /// Returns the controllers' rejection of the first invalid reassignment.
+    pub(crate) async fn reassign_partitions(
+        &self,
+        context: &RequestContext,
+        request: &ReassignRequest,
+    ) -> OpResult<Vec<ReassignmentStatus>> {
+        let change = self.post_change(context, paths::REASSIGNMENTS, request);
+        let ReassignResponse { partitions } = change.await?;
+        let is_applied = |image: &MetadataImage| {
+            partitions.iter().all(|change| {
+                let state = image.partition(change.partition);
+                state.is_none_or(|state| state.partition_epoch >= change.partition_epoch)
+            })
+        };
+        self.wait_for_metadata(is_applied).await;
+        let image = self.image();
+        let existing = (partitions.iter()).filter_map(|it| image.partition_ref(it.partition));
+        Ok(existing.map(ReassignmentStatus::from).collect())
+    }
+
+    /// Starts or cancels reassignments independently of each other, and returns their results in the
+    /// same order.
+    ///
+    /// The valid ones are first submitted together. Only if the controllers reject that request is
+    /// each one submitted separately.
+    pub(crate) async fn reassign_independently(
+        &self,
+        context: &RequestContext,
+        requested: &[RequestedReassignment<'_>],
+        allows_factor_change: bool,
+    ) -> Vec<OpResult<()>> {
+        let image = self.image();
+        let validated: Vec<OpResult<Reassignment>> = requested
+            .iter()
+            .map(|it| validate_reassignment(&image, *it, allows_factor_change))
+            .collect();
+        let valid: Vec<Reassignment> = validated.iter().flatten().cloned().collect();
+        if valid.is_empty() || self.submit_reassignments(context, valid).await.is_ok() {
+            return validated.into_iter().map(|it| it.map(drop)).collect();
+        }
+        let separate_requests = validated
+            .into_iter()
+            .map(|it| async { self.submit_reassignments(context, vec![it?]).await });
+        join_all(separate_requests).await
+    }
+
+    async fn submit_reassignments(
+        &self,
+        context: &RequestContext,
+        reassignments: Vec<Reassignment>,
+    ) -> OpResult<()> {
+        let request = ReassignRequest {
+            reassignments,
+            planned_for: None,
+            validate_only: false,
+        };
+        self.reassign_partitions(context, &request).await?;
+        Ok(())
+    }
+}
+
+fn validate_reassignment(
+    image: &MetadataImage,
+    requested: RequestedReassignment<'_>,
+    allows_factor_change: bool,
+) -> OpResult<Reassignment> {
+    let resolved = requested.partition.resolve(image)?;
+    let to = requested.replicas.map(parse_replicas).transpose()?;
+    let current_factor = resolved.state.target_replicas().count();
+    if let Some(to) = &to
+        && !allows_factor_change
+        && to.len() != current_factor
+    {
+        // An invalid assignment takes precedence over the changed replication factor.
+        let registered = to.iter().filter(|id| image.brokers.get(**id).is_some());
+        if to.is_empty() || registered.collect::<BTreeSet<_>>().len() != to.len() {
+            let message = "the replicas must be one or more distinct, registered brokers";
+            return Err(OpError::new(KafkaError::InvalidReplicaAssignment, message));
+        }
+        let message = format!(
+            "cannot change the replication factor of {} from {current_factor} to {}: the request \
+             disallows replication factor changes",
+            requested.partition,
+            to.len()
+        );
+        return Err(OpError::new(KafkaError::InvalidReplicationFactor, message));
+    }
+    Ok(Reassignment {
+        topic: resolved.topic.name.clone(),
+        partition: resolved.partition,
+        from: None,
+        to,
+    })
+}
+
+fn parse_replicas(ids: &[i32]) -> OpResult<Vec<BrokerId>> {
+    let parse = |id: &i32| {
+        u32::try_from(*id).map(BrokerId).map_err(|_| {
+            let message = format!("{id} is not a broker id");
+            OpError::new(KafkaError::InvalidReplicaAssignment, message)
+        })
+    };
+    ids.iter().map(parse).collect()
+}
