@@ -43,7 +43,6 @@ mod partitions;
 mod setting_fields;
 mod topic_ref;
 
-pub(crate) use groups::decode_classic_assignment;
 pub use listener::serve;
 
 use context::Context;

@@ -1,10 +1,46 @@
-//! [`RequestedPartitions`]: the partitions of a request that commits or deletes offsets, and their results.
+//! Converts the topics and offsets of the requests that commit and fetch offsets.
 
+use trimaran_types::{Offset, TopicId};
+use uuid::Uuid;
+
+use crate::ops::groups::{OffsetToCommit, OffsetTopic};
+
+/// Converts the fields of one partition's offset. A `leader_epoch` of -1 means unknown.
+pub(super) fn offset_to_commit(
+    offset: i64,
+    leader_epoch: i32,
+    metadata: Option<String>,
+) -> OffsetToCommit {
+    OffsetToCommit {
+        next_offset: Offset(offset),
+        leader_epoch: Some(leader_epoch).filter(|epoch| *epoch != -1),
+        metadata: metadata.unwrap_or_default(),
+    }
+}
+
+/// Returns the topic of a request, whose version has either the name or the id.
+pub(super) fn offset_topic(is_by_id: bool, name: String, topic_id: Uuid) -> OffsetTopic {
+    if is_by_id {
+        OffsetTopic::Id(TopicId::from_uuid(topic_id))
+    } else {
+        OffsetTopic::Name(name)
+    }
+}
+
+/// Returns the fields of a topic in a response. The version encodes only the one that is set.
+pub(super) fn name_and_id(topic: OffsetTopic) -> (String, Uuid) {
+    match topic {
+        OffsetTopic::Name(name) => (name, Uuid::nil()),
+        OffsetTopic::Id(id) => (String::new(), id.as_uuid()),
+    }
+}
+
+// TRANSITION: remove the rest of this file when TxnOffsetCommit no longer uses it.
 use std::collections::BTreeMap;
 
-use trimaran_coordinator::{OffsetToCommit, RejectedOffset};
+use trimaran_coordinator::RejectedOffset;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::{KafkaError, Offset, TopicPartition};
+use trimaran_types::{KafkaError, TopicPartition};
 
 use super::partitions::parse_partition;
 use super::{DecodeError, Reader, Writer, error_code};

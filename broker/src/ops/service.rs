@@ -11,14 +11,14 @@ use trimaran_api::rpc::CallError;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::{BrokerRegistration, MetadataImage, TopicImage};
 use trimaran_types::{
-    BrokerEpoch, BrokerId, ClusterId, Offset, PartitionIndex, ProducerId, Timestamp,
-    TopicIdPartition, TopicPartition,
+    BrokerEpoch, BrokerId, ClusterId, PartitionIndex, ProducerId, TopicIdPartition,
 };
 
 use crate::cluster::ControllerClient;
 use crate::cluster::producer_ids::ProducerIds;
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::transactions::TransactionCoordinators;
+use crate::ops::groups::NextRecordTimestamps;
 use crate::ops::records::produce::{LocalBroker, Sticky};
 use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;
@@ -98,9 +98,6 @@ pub(crate) struct NewTopicCounts {
     pub(crate) partitions: Option<i64>,
     pub(crate) replication_factor: Option<i64>,
 }
-
-/// The timestamps of the records that groups will read next, by partition and offset.
-pub(crate) type NextRecordTimestamps = BTreeMap<(TopicPartition, Offset), Timestamp>;
 
 /// The entry point of all operations, and the components that they use. Clones share all of them.
 #[derive(Debug, Clone)]

@@ -1,9 +1,10 @@
 //! [`CommittedOffset`]: a group's committed position in a partition.
 
+use serde::{Deserialize, Serialize};
 use trimaran_types::{Offset, Timestamp, TopicId};
 
 /// A group's committed position in a partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommittedOffset {
     /// The next record to read; negative if the client has cleared its position.
     pub next_offset: Offset,

@@ -1,11 +1,12 @@
 //! [`GroupDescription`]: a snapshot of a group for the describe APIs.
 
+use serde::{Deserialize, Serialize};
 use trimaran_types::TopicIdPartition;
 
 use crate::{Client, GroupId, InstanceId, MemberEpoch, MemberId, Subscription};
 
 /// The state of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum GroupState {
     /// The group has no members, but may have committed offsets.
     Empty,
@@ -39,7 +40,7 @@ impl GroupState {
 }
 
 /// The rebalance protocol of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum GroupKind {
     /// The coordinator computes the assignment (KIP-848).
     Consumer,

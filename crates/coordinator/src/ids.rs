@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+
 /// Maximum length of an id, in bytes. It keeps a record key with two ids and a topic name below 64
 /// KiB, and fits the 15-bit length of Kafka's string encoding.
 const ID_BYTES_MAX: usize = 16 * 1024;
@@ -28,7 +31,8 @@ pub enum InvalidId {
 macro_rules! text_id {
     ($(#[doc = $doc:literal])* $name:ident, $kind:literal) => {
         $(#[doc = $doc])*
-        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+        #[serde(transparent)]
         pub struct $name(Arc<str>);
 
         impl $name {
@@ -54,6 +58,16 @@ macro_rules! text_id {
             /// Returns the id as a string.
             pub fn as_str(&self) -> &str {
                 &self.0
+            }
+        }
+
+        /// Rejects an id that is too long for a record key. An empty id is valid in some requests.
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                match Self::new(&String::deserialize(deserializer)?) {
+                    Err(InvalidId::Empty { .. }) => Ok(Self::unchecked("")),
+                    checked => checked.map_err(D::Error::custom),
+                }
             }
         }
 
@@ -96,4 +110,19 @@ text_id! {
 text_id! {
     /// The id of a transactional producer (`transactional.id`), which is stable across restarts.
     TransactionalId, "transactional id"
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::value::{Error, StrDeserializer};
+
+    use super::*;
+
+    #[test]
+    fn deserialization_accepts_an_empty_id_and_rejects_an_oversized_one() {
+        let parse = |text: &str| GroupId::deserialize(StrDeserializer::<Error>::new(text));
+        assert_eq!(parse("g").unwrap().as_str(), "g");
+        assert_eq!(parse("").unwrap().as_str(), "");
+        assert!(parse(&"g".repeat(ID_BYTES_MAX + 1)).is_err());
+    }
 }

@@ -1,8 +1,10 @@
 //! [`MemberEpoch`]: the version of a member's assignment.
 
+use serde::{Deserialize, Serialize};
+
 /// The version of a member's assignment. It only increases, and requests with an older epoch are
 /// rejected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MemberEpoch(pub i32);
 
 impl MemberEpoch {

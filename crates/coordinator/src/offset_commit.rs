@@ -1,5 +1,6 @@
 //! [`OffsetCommit`]: a request to commit a group's offsets.
 
+use serde::{Deserialize, Serialize};
 use trimaran_types::{KafkaError, Offset, TopicPartition};
 
 use crate::{GroupId, InstanceId, MemberEpoch, MemberId};
@@ -53,7 +54,7 @@ pub struct CommitOptions {
 }
 
 /// One partition's offset.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetToCommit {
     /// The next record to read. A negative offset is stored, and means that the group has no position.
     pub next_offset: Offset,

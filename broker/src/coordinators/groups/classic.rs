@@ -5,13 +5,12 @@ use std::collections::HashMap;
 
 use tokio::sync::oneshot;
 use trimaran_coordinator::{
-    ClassicJoin, ClassicLeave, ClassicResponse, ClassicSender, ClassicSync, CommitOptions,
-    Completion, GroupError, GroupId, Join, OffsetCommit, RejectedOffset, Sync, WaiterId,
+    ClassicJoin, ClassicLeave, ClassicResponse, ClassicSender, ClassicSync, Completion, GroupError,
+    GroupId, Join, Sync, WaiterId,
 };
 
-use super::CoordinatorHandle;
 use super::shard::Shard;
-use crate::coordinators::runtime::CoordinationError;
+use crate::coordinators::runtime::{CoordinationError, Request};
 
 type WaiterResult = Result<ClassicResponse, CoordinationError>;
 
@@ -55,104 +54,117 @@ impl Waiters {
     }
 }
 
-impl CoordinatorHandle {
-    /// Handles a JoinGroup request. Returns once all members have joined or the rebalance has timed
-    /// out.
+/// The response to a JoinGroup or SyncGroup request that the group has accepted. It is complete once
+/// the other members have sent their requests.
+#[derive(Debug)]
+pub struct PendingResponse(oneshot::Receiver<WaiterResult>);
+
+impl PendingResponse {
+    /// Waits until all members have joined or the rebalance has timed out.
     ///
     /// # Errors
-    /// Fails if the group rejects the request or the coordinator moves in the meantime.
-    pub async fn join(&self, request: ClassicJoin) -> Result<Join, CoordinationError> {
-        // Skip a request whose client has given up: each attempt of a new member gets its own id,
-        // and the group would wait for it.
-        let receiver = self.call_cancellable(|shard| {
-            shard.register_waiter(request, |shard, waiter, request| {
-                let request = ClassicJoin { waiter, ..request };
-                let joined = shard.try_decide(|groups, context| groups.join(context, &request));
-                if let Err(
-                    GroupError::MemberIdRequired { .. } | GroupError::NoCommonProtocol { .. },
-                ) = joined
-                {
-                    shard.create_group(&request.group);
-                }
-                joined?;
-                shard.reconcile_http_consumers(&request.group);
-                Ok(())
-            })
-        });
-        match await_response(receiver.await?).await? {
-            ClassicResponse::Join(joined) => Ok(joined),
-            ClassicResponse::Sync(_) => Err(CoordinationError::NotCoordinator),
+    /// Fails if the group rejects the member or the coordinator moves in the meantime.
+    pub async fn joined(self) -> Result<Join, CoordinationError> {
+        match self.0.await {
+            Ok(Ok(ClassicResponse::Join(joined))) => Ok(joined),
+            Ok(Err(error)) => Err(error),
+            Ok(Ok(ClassicResponse::Sync(_))) | Err(_) => Err(CoordinationError::NotCoordinator),
         }
     }
 
-    /// Handles a SyncGroup request. Returns once the leader has submitted the assignment.
-    pub async fn sync(&self, request: ClassicSync) -> Result<Sync, CoordinationError> {
-        let receiver = self.call(|shard| {
-            shard.register_waiter(request, |shard, waiter, request| {
-                let request = ClassicSync { waiter, ..request };
-                shard.try_decide(|groups, context| groups.sync(context, &request))
-            })
-        });
-        match await_response(receiver.await?).await? {
-            ClassicResponse::Sync(synced) => Ok(synced),
-            ClassicResponse::Join(_) => Err(CoordinationError::NotCoordinator),
+    /// Waits until the group leader has submitted the assignment.
+    ///
+    /// # Errors
+    /// Fails if another rebalance starts or the coordinator moves in the meantime.
+    pub async fn synced(self) -> Result<Sync, CoordinationError> {
+        match self.0.await {
+            Ok(Ok(ClassicResponse::Sync(synced))) => Ok(synced),
+            Ok(Err(error)) => Err(error),
+            Ok(Ok(ClassicResponse::Join(_))) | Err(_) => Err(CoordinationError::NotCoordinator),
         }
     }
 }
 
-async fn await_response(result: oneshot::Receiver<WaiterResult>) -> WaiterResult {
-    let result = result.await;
-    result.map_err(|_| CoordinationError::NotCoordinator)?
+/// The shard assigns the request's `waiter`.
+impl Request<Shard> for ClassicJoin {
+    type Response = PendingResponse;
+
+    // Each attempt of a new member gets its own id, so the group would wait for an abandoned one.
+    const IS_CANCELLABLE: bool = true;
+
+    fn apply(self, shard: &mut Shard) -> Result<PendingResponse, CoordinationError> {
+        shard.register_waiter(|shard, waiter| {
+            let request = Self { waiter, ..self };
+            let joined = shard.try_decide(|groups, context| groups.join(context, &request));
+            if let Err(GroupError::MemberIdRequired { .. } | GroupError::NoCommonProtocol { .. }) =
+                joined
+            {
+                shard.create_group(&request.group);
+            }
+            joined?;
+            shard.reconcile_http_consumers(&request.group);
+            Ok(())
+        })
+    }
+}
+
+/// The shard assigns the request's `waiter`.
+impl Request<Shard> for ClassicSync {
+    type Response = PendingResponse;
+
+    fn apply(self, shard: &mut Shard) -> Result<PendingResponse, CoordinationError> {
+        shard.register_waiter(|shard, waiter| {
+            let request = Self { waiter, ..self };
+            shard.try_decide(|groups, context| groups.sync(context, &request))
+        })
+    }
+}
+
+/// Renews the session of a classic member. It fails while the group is rebalancing.
+#[derive(Debug)]
+pub struct ClassicHeartbeat(pub ClassicSender);
+
+impl Request<Shard> for ClassicHeartbeat {
+    type Response = ();
+
+    fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        Ok(shard.try_decide(|groups, context| groups.classic_heartbeat(context, &self.0))?)
+    }
+}
+
+/// Removes the members of a `LeaveGroup` request, and returns a result for each.
+#[derive(Debug)]
+pub struct RemoveMembers {
+    /// The group.
+    pub group: GroupId,
+    /// The members to remove.
+    pub members: Vec<ClassicLeave>,
+}
+
+impl Request<Shard> for RemoveMembers {
+    type Response = Vec<Result<(), GroupError>>;
+
+    fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
+        let Self { group, members } = &self;
+        let results = shard.decide(|groups, context| groups.classic_leave(context, group, members));
+        shard.reconcile_http_consumers(group);
+        Ok(results)
+    }
 }
 
 impl Shard {
-    /// Registers a waiter for the request and runs `handle`. The waiter is removed if the request
-    /// is rejected immediately.
-    fn register_waiter<R>(
+    /// Registers a waiter and runs `handle`. The waiter is removed if the request is rejected
+    /// immediately.
+    fn register_waiter(
         &mut self,
-        request: R,
-        handle: impl FnOnce(&mut Self, WaiterId, R) -> Result<(), GroupError>,
-    ) -> Result<oneshot::Receiver<WaiterResult>, CoordinationError> {
+        handle: impl FnOnce(&mut Self, WaiterId) -> Result<(), GroupError>,
+    ) -> Result<PendingResponse, CoordinationError> {
         let (waiter, receiver) = self.waiters.register();
-        if let Err(error) = handle(self, waiter, request) {
+        if let Err(error) = handle(self, waiter) {
             self.waiters.waiting.remove(&waiter);
             return Err(error.into());
         }
-        Ok(receiver)
-    }
-
-    /// Handles the heartbeat of a classic member.
-    ///
-    /// # Errors
-    /// Returns the group's error, which includes a rebalance in progress.
-    pub fn classic_heartbeat(&mut self, sender: &ClassicSender) -> Result<(), CoordinationError> {
-        Ok(self.try_decide(|groups, context| groups.classic_heartbeat(context, sender))?)
-    }
-
-    /// Removes the members of a `LeaveGroup` request, and returns a result for each.
-    pub fn classic_leave(
-        &mut self,
-        group: &GroupId,
-        members: &[ClassicLeave],
-    ) -> Vec<Result<(), GroupError>> {
-        let results = self.decide(|groups, context| groups.classic_leave(context, group, members));
-        self.reconcile_http_consumers(group);
-        results
-    }
-
-    /// Commits the offsets of an `OffsetCommit` request, and returns those that were rejected individually.
-    ///
-    /// # Errors
-    /// Fails if the sender is not allowed to commit for the group.
-    pub fn commit_offsets(
-        &mut self,
-        request: &OffsetCommit,
-        options: CommitOptions,
-    ) -> Result<Vec<RejectedOffset>, CoordinationError> {
-        let rejected =
-            self.try_decide(|groups, context| groups.commit_with(context, request, options))?;
-        self.create_group(&request.group);
-        Ok(rejected)
+        Ok(PendingResponse(receiver))
     }
 
     /// Kafka's clients expect a group to exist from its first commit or join, even if it has no offsets.

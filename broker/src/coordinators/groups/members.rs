@@ -6,7 +6,7 @@ use trimaran_coordinator::{Heartbeat, HeartbeatReply, Leave, Subscription, Topic
 use trimaran_types::TopicName;
 
 use super::shard::Shard;
-use crate::coordinators::runtime::CoordinationError;
+use crate::coordinators::runtime::{CoordinationError, Request};
 
 /// The subscription fields of a heartbeat. A field that is `None` keeps its previous value.
 #[derive(Debug, Clone, Default)]
@@ -15,6 +15,33 @@ pub struct SubscriptionChange {
     pub names: Option<BTreeSet<TopicName>>,
     /// The subscribed pattern. `Some(None)` removes it.
     pub pattern: Option<Option<TopicPattern>>,
+}
+
+/// The heartbeat of a member that joins or stays in its group.
+#[derive(Debug)]
+pub struct ConsumerHeartbeat {
+    /// The heartbeat, without its subscription.
+    pub heartbeat: Heartbeat,
+    /// The changes to the member's subscription.
+    pub change: SubscriptionChange,
+}
+
+impl Request<Shard> for ConsumerHeartbeat {
+    type Response = HeartbeatReply;
+
+    fn apply(self, shard: &mut Shard) -> Result<HeartbeatReply, CoordinationError> {
+        shard.consumer_heartbeat(self.heartbeat, self.change)
+    }
+}
+
+impl Request<Shard> for Leave {
+    type Response = ();
+
+    fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        shard.try_decide(|groups, context| groups.leave(context, &self))?;
+        shard.reconcile_http_consumers(&self.group);
+        Ok(())
+    }
 }
 
 impl Shard {
@@ -53,12 +80,5 @@ impl Shard {
             };
         }
         Ok(reply)
-    }
-
-    /// Removes a member that leaves the group.
-    pub fn consumer_leave(&mut self, request: &Leave) -> Result<(), CoordinationError> {
-        self.try_decide(|groups, context| groups.leave(context, request))?;
-        self.reconcile_http_consumers(&request.group);
-        Ok(())
     }
 }

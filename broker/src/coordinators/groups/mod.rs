@@ -3,19 +3,21 @@
 //!
 //! The group protocols are implemented in the `coordinator` crate. This module connects them to the
 //! log and adds the consumers that clients use over HTTP. The tasks that own the topic's partitions
-//! are in `coordination`.
+//! are in `runtime`.
 //!
-//! Reading order: `shard` (the groups of one partition), `transactional` (offsets in transactions),
+//! Reading order: `shard` (the groups of one partition); the requests to it in `classic`,
+//! `members`, `offsets` and `inspection`; `transactional` (offsets in transactions);
 //! `http_consumers`.
 
 mod classic;
 mod config;
-mod http_consumers;
+pub(crate) mod http_consumers;
 mod inspection;
 mod members;
 mod metrics;
+mod offsets;
 mod shard;
-mod transactional;
+pub mod transactional;
 
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::TopicName;
@@ -25,15 +27,20 @@ use crate::coordinators::runtime;
 #[cfg(test)]
 mod instances_test;
 
+pub use classic::{ClassicHeartbeat, PendingResponse, RemoveMembers};
 pub use config::GroupsConfig;
 pub(crate) use http_consumers::HTTP_HOST;
 pub use http_consumers::{
     AssignmentStatus, CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription,
     OffsetReset, PositionAdvance, PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat,
 };
-pub use inspection::GroupSnapshot;
-pub use members::SubscriptionChange;
+pub use inspection::{
+    DeleteGroup, DescribeGroup, GroupSnapshot, ListGroups, SnapshotGroup, SnapshotGroups,
+    ensure_none_rejected,
+};
+pub use members::{ConsumerHeartbeat, SubscriptionChange};
 pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics};
+pub use offsets::{CommitOffsets, DeleteOffsets, FetchOffsets, StoredOffsets};
 pub use runtime::{CoordinationError, partition_of_key as partition_of_group};
 pub use shard::{GroupsContext, Shard};
 pub use transactional::TransactionalCommit;

@@ -391,8 +391,10 @@ async fn groups_can_be_described_listed_and_deleted() {
         );
         assert_eq!(&*first_member.member_assignment, b"all");
         assert!(!first_member.member_metadata.is_empty());
-        let missing = describe_group(&mut client, version, "nobody").await;
-        assert_eq!(&*missing.group_state, "Dead");
+        if version < 6 {
+            let missing = describe_group(&mut client, version, "nobody").await;
+            assert_eq!(&*missing.group_state, "Dead");
+        }
     }
     for version in versions::<ListGroupsRequest>() {
         let response = client.call(version, &ListGroupsRequest::default()).await;

@@ -1,1 +1,39 @@
 //! Operations on consumer groups and their committed offsets.
+//!
+//! Kafka clients connect to a group's coordinator themselves, and any other broker rejects their
+//! requests with `NOT_COORDINATOR`. The operations that the REST API offers are forwarded to the
+//! coordinator; see `forwarding`.
+
+mod classic;
+mod consumer_heartbeat;
+mod coordinator;
+mod describe;
+mod lag;
+mod list;
+mod metrics;
+mod offsets;
+mod partitions;
+
+#[cfg(test)]
+mod groups_test;
+
+pub use classic::{GroupSender, JoinGroup, JoinOutcome, SyncGroup};
+pub use consumer_heartbeat::{ConsumerGroupHeartbeat, HeartbeatOutcome};
+pub use coordinator::{CoordinatorBroker, CoordinatorKind};
+pub(crate) use coordinator::{parse_group_id, parse_group_id_allowing_empty};
+pub use describe::{AssignedTopic, DescribedGroup, DescribedMember};
+pub(crate) use lag::MeasureLag;
+pub use lag::{GroupLag, MemberIdentity, PartitionLag};
+pub use list::ListedGroup;
+pub(crate) use metrics::NextRecordTimestamps;
+pub(crate) use offsets::{ClearOffsets, ListOffsets, SetOffsets};
+pub use offsets::{FetchedOffsets, OffsetCommitRequest, OffsetFetchRequest};
+pub(in crate::ops) use partitions::RequestedPartitions;
+pub use partitions::{OffsetTopic, PartitionResults, TopicEntries};
+// These types are part of the operations' signatures.
+pub use trimaran_coordinator::{
+    ClassicLeave, Client, CommitOptions, CommittedOffset, Committer, GroupDescription, GroupId,
+    GroupKind, GroupState, InstanceId, Join, MemberEpoch, MemberId, OffsetToCommit, Sync,
+};
+
+pub(crate) use crate::coordinators::groups::{DeleteGroup, DescribeGroup, GroupMetrics};

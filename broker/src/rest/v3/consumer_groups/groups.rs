@@ -1,26 +1,54 @@
-//! Returns and deletes a single consumer group.
+//! Lists, returns and deletes consumer groups.
 
 use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
+use trimaran_api::rest::{GroupData, GroupOverview};
+use trimaran_types::BrokerId;
 
-use super::describe::{GroupPath, overview, to_group_data};
-use crate::rest::group_forwarding::GroupHttpError;
-use crate::rest::v3::response::json;
+use super::{GroupPath, subpath};
+use crate::rest::v3::cluster_request::ClusterPath;
+use crate::rest::v3::links::Links;
+use crate::rest::v3::response::{json, list};
+use crate::rest::{Caller, HttpResult};
+
+/// Lists the groups of the cluster, sorted by id.
+pub(in crate::rest) async fn groups(request: ClusterPath) -> HttpResult {
+    let caller = &request.service;
+    let groups = caller.ops.list_groups(&caller.context).await?.into_iter();
+    let data = groups.map(|group| to_group_data(caller, group.overview, group.coordinator));
+    let kind_and_path = ("KafkaConsumerGroupList", "/consumer-groups");
+    Ok(list(caller, kind_and_path, data)?)
+}
 
 /// Returns one group.
-pub(in crate::rest) async fn group(request: GroupPath) -> Result<Response, GroupHttpError> {
-    let (service, state) = (&request.service, request.describe_group().await?);
-    let data = to_group_data(service, overview(&state.description), service.broker_id());
+pub(in crate::rest) async fn group(GroupPath { caller, group, .. }: GroupPath) -> HttpResult {
+    let group = caller.ops.describe_group(&caller.context, &group).await?;
+    let data = to_group_data(&caller, group.overview(), group.coordinator);
     Ok(json(StatusCode::OK, &data)?)
 }
 
 /// Deletes a group that has no members, together with its offsets.
-pub(in crate::rest) async fn delete(request: GroupPath) -> Result<Response, GroupHttpError> {
-    let GroupPath {
-        coordinator, group, ..
-    } = request;
-    coordinator
-        .call(move |shard| shard.delete_group(&group))
-        .await?;
+pub(in crate::rest) async fn delete(GroupPath { caller, group, .. }: GroupPath) -> HttpResult {
+    caller.ops.delete_group(&caller.context, &group).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+fn to_group_data(caller: &Caller, summary: GroupOverview, coordinator: BrokerId) -> GroupData {
+    let links = Links(caller);
+    let subpath = subpath(&summary.group_id);
+    GroupData {
+        kind: "KafkaConsumerGroup".to_owned(),
+        metadata: links.resource(&subpath, &format!("/consumer-group={}", summary.group_id)),
+        cluster_id: caller.ops.cluster_id(),
+        consumer_group_id: summary.group_id,
+        is_simple: summary.is_simple,
+        partition_assignor: summary.partition_assignor,
+        state: summary.state,
+        group_type: summary.group_type,
+        is_mixed_consumer_group: summary.is_mixed,
+        members_count: summary.members,
+        coordinator: Some(links.related(&format!("/brokers/{coordinator}"))),
+        consumers: links.related(&format!("{subpath}/consumers")),
+        lag_summary: links.related(&format!("{subpath}/lag-summary")),
+    }
 }

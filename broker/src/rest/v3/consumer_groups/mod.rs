@@ -1,19 +1,49 @@
 //! `/v3/clusters/{cluster}/consumer-groups` and its subresources.
 
-mod describe;
 mod groups;
-mod lag_calculation;
 mod lags;
-mod list;
 mod members;
 mod offsets;
 
-pub(in crate::rest) use groups::{delete, group};
-pub(in crate::rest) use lag_calculation::{
-    age_seconds, lag_in_records, leadership, record_timestamp,
-};
-pub(in crate::rest) use lags::{lag, lag_summary, lags};
-pub(in crate::rest) use list::groups;
-pub(crate) use list::local_groups;
+use std::sync::Arc;
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+
+use super::cluster_request::ClusterPath;
+use crate::ops::App;
+use crate::ops::groups::GroupId;
+use crate::rest::path_params::PathParams;
+use crate::rest::v2::consumers::{encode_path_segment, group_id};
+use crate::rest::{Caller, HttpError};
+
+pub(in crate::rest) use groups::{delete, group, groups};
+pub(in crate::rest) use lags::{lag, lag_summary, lags, to_lag_data};
 pub(in crate::rest) use members::{assignment, assignments, member, members};
 pub(in crate::rest) use offsets::{delete_offsets, offsets, set_offsets};
+
+/// Extracts a request under the path of a single group.
+#[derive(Debug)]
+pub(in crate::rest) struct GroupPath {
+    caller: Arc<Caller>,
+    path: PathParams,
+    group: GroupId,
+}
+
+impl FromRequestParts<Arc<App>> for GroupPath {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, HttpError> {
+        let ClusterPath { service, path } = ClusterPath::from_request_parts(parts, app).await?;
+        Ok(Self {
+            caller: service,
+            group: group_id(path.at(1))?,
+            path,
+        })
+    }
+}
+
+/// Returns a group's path relative to the cluster's.
+fn subpath(group: &str) -> String {
+    format!("/consumer-groups/{}", encode_path_segment(group))
+}

@@ -1,0 +1,225 @@
+//! Calculates a group's lag, in records and in seconds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use trimaran_api::replica::{Isolation, PartitionOffsets, ReadQuery};
+use trimaran_coordinator::GroupId;
+use trimaran_metadata::MetadataImage;
+use trimaran_records::split;
+use trimaran_types::{BrokerId, Offset, Timestamp, TopicIdPartition, TopicPartition};
+
+use super::describe::DescribedGroup;
+use crate::coordinators::groups::{CoordinatorHandle, GroupSnapshot, SnapshotGroup};
+use crate::ops::forwarding::GroupOperation;
+use crate::ops::{OpResult, Ops, RequestContext};
+use crate::wall_clock;
+
+/// Maximum number of partitions that are queried concurrently.
+const QUERY_CONCURRENCY: usize = 32;
+
+/// A group's lag in every partition that has a committed offset or is assigned to a member.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct GroupLag {
+    /// The partitions, sorted by topic name and index.
+    pub partitions: Vec<PartitionLag>,
+}
+
+impl GroupLag {
+    /// Returns the number of unconsumed records in the partitions whose lag is known.
+    pub fn total_records(&self) -> i64 {
+        let lags = self.partitions.iter();
+        lags.filter_map(PartitionLag::records).sum()
+    }
+
+    /// Returns the age of the oldest unconsumed record, in seconds.
+    pub fn max_seconds(&self) -> f64 {
+        let lags = self.partitions.iter();
+        lags.filter_map(|lag| lag.seconds).fold(0.0, f64::max)
+    }
+
+    /// Returns the partition with the most unconsumed records.
+    pub fn most_lagging(&self) -> Option<&PartitionLag> {
+        self.partitions.iter().max_by_key(|lag| lag.records())
+    }
+}
+
+/// A group's lag in one partition. The values that need the partition's leader are `None` if it
+/// does not respond.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct PartitionLag {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The committed offset, which is the next record to read.
+    pub committed_offset: Option<Offset>,
+    /// The offset after the last readable record.
+    pub high_watermark: Option<Offset>,
+    /// The age of the next record, in seconds.
+    pub seconds: Option<f64>,
+    /// The member to which the partition is assigned.
+    pub consumer: Option<MemberIdentity>,
+}
+
+impl PartitionLag {
+    /// Returns the number of records that remain to be read.
+    pub fn records(&self) -> Option<i64> {
+        Some(lag_in_records(self.high_watermark?, self.committed_offset?))
+    }
+}
+
+/// The ids of a group member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberIdentity {
+    /// The member id.
+    pub member_id: String,
+    /// The group instance id of a static member.
+    pub instance_id: Option<String>,
+    /// The client id.
+    pub client_id: String,
+}
+
+impl Ops {
+    /// Measures a group's lag.
+    ///
+    /// # Errors
+    /// Fails if the group does not exist or its coordinator is unavailable.
+    pub(crate) async fn group_lag(
+        &self,
+        context: &RequestContext,
+        group: &GroupId,
+    ) -> OpResult<GroupLag> {
+        let group = group.clone();
+        self.run_at_coordinator(context, &MeasureLag { group })
+            .await
+    }
+}
+
+/// The part of [`Ops::group_lag`] that runs at the coordinator.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct MeasureLag {
+    group: GroupId,
+}
+
+impl GroupOperation for MeasureLag {
+    const NAME: &'static str = "measure-lag";
+    type Output = GroupLag;
+
+    fn group(&self) -> &GroupId {
+        &self.group
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<GroupLag> {
+        let group = self.group.clone();
+        let snapshot = coordinator.send(SnapshotGroup { group }).await?;
+        let queries = unmeasured_lags(ops, snapshot).into_iter();
+        let queries = stream::iter(queries.map(|lag| measure(ops, lag)));
+        let partitions = queries.buffered(QUERY_CONCURRENCY).collect().await;
+        Ok(GroupLag { partitions })
+    }
+}
+
+/// Returns the group's partitions with the values that the coordinator knows.
+fn unmeasured_lags(ops: &Ops, group: GroupSnapshot) -> Vec<PartitionLag> {
+    let members = DescribedGroup::new(ops, group.description).members;
+    let mut consumers = BTreeMap::new();
+    for member in &members {
+        let assigned = member.partitions().into_iter();
+        consumers.extend(assigned.map(|partition| (partition, member)));
+    }
+    let partitions: BTreeSet<_> = group.offsets.keys().chain(consumers.keys()).collect();
+    let lags = partitions.into_iter().map(|partition| PartitionLag {
+        partition: partition.clone(),
+        committed_offset: group.offsets.get(partition).map(|it| it.next_offset),
+        high_watermark: None,
+        seconds: None,
+        consumer: consumers.get(partition).map(|member| MemberIdentity {
+            member_id: member.member.to_string(),
+            instance_id: member.instance.as_ref().map(ToString::to_string),
+            client_id: member.client.id.clone(),
+        }),
+    });
+    lags.collect()
+}
+
+/// Adds the values that the partition's leader knows, if it responds.
+async fn measure(ops: &Ops, mut lag: PartitionLag) -> PartitionLag {
+    let Some((id, _)) = leadership(&ops.image(), &lag.partition) else {
+        return lag;
+    };
+    let Ok(bounds) = ops.router().offsets(id, None).await else {
+        return lag;
+    };
+    lag.high_watermark = Some(bounds.high_watermark);
+    if let Some(committed_offset) = lag.committed_offset {
+        lag.seconds = match first_unconsumed_offset(&bounds, committed_offset) {
+            None => Some(0.0),
+            Some(offset) => record_timestamp(ops, id, offset).await.map(age_seconds),
+        };
+    }
+    lag
+}
+
+/// Returns the age of a record with this timestamp, in seconds.
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "f64 represents thousands of years in milliseconds exactly"
+)]
+pub(super) fn age_seconds(timestamp: Timestamp) -> f64 {
+    let ms = wall_clock::now().0.saturating_sub(timestamp.0);
+    ms.max(0) as f64 / 1_000.0
+}
+
+/// Returns the number of records from offset `next` up to `high_watermark`.
+pub(super) fn lag_in_records(high_watermark: Offset, next: Offset) -> i64 {
+    high_watermark.0.saturating_sub(next.0).max(0)
+}
+
+/// Returns the offset of the first record that the group has not consumed, or `None` if it has
+/// consumed all.
+pub(super) fn first_unconsumed_offset(bounds: &PartitionOffsets, next: Offset) -> Option<Offset> {
+    (next < bounds.high_watermark).then(|| next.max(bounds.log_start))
+}
+
+/// Returns a partition's id and its leader, or `None` if it does not exist or has no leader.
+pub(super) fn leadership(
+    image: &MetadataImage,
+    partition: &TopicPartition,
+) -> Option<(TopicIdPartition, BrokerId)> {
+    let id = image.resolve_partition_id(partition)?;
+    Some((id, image.partition(id)?.leader?))
+}
+
+/// Returns the timestamp of the record at `offset`, or of the next record that still exists. The
+/// result is `None` if there is no such record or the read fails.
+pub(super) async fn record_timestamp(
+    ops: &Ops,
+    id: TopicIdPartition,
+    offset: Offset,
+) -> Option<Timestamp> {
+    let query = ReadQuery {
+        offset,
+        bytes_max: 1,
+        bytes_min: 1,
+        wait_ms: 0,
+        isolation: Isolation::ReadUncommitted,
+    };
+    let read = ops.router().read(id, query).await.ok()?;
+    for batch in split(read.bytes).flatten() {
+        let header = *batch.header();
+        let Ok(views) = batch.record_views() else {
+            // For a compressed batch, its maximum timestamp is a good enough approximation.
+            return Some(header.max_timestamp);
+        };
+        let mut remaining = views.flatten().filter(|record| record.offset >= offset);
+        if let Some(record) = remaining.next() {
+            return Some(record.timestamp);
+        }
+    }
+    None
+}

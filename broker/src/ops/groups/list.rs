@@ -1,0 +1,133 @@
+//! Lists the groups of this broker, and those of the whole cluster.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use trimaran_api::paths;
+use trimaran_api::rest::GroupOverview;
+use trimaran_api::rpc::{CallError, Request};
+use trimaran_coordinator::GroupDescription;
+use trimaran_types::{BrokerId, KafkaError};
+
+use super::describe::overview;
+use crate::coordinators::groups::{CoordinationError, ListGroups, offsets_topic};
+use crate::ops::{OpError, OpResult, Ops, RequestContext};
+
+/// Timeout for querying another broker for its groups.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A group in the list of the cluster's groups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedGroup {
+    /// The broker that coordinates the group.
+    pub coordinator: BrokerId,
+    /// The group's summary.
+    pub overview: GroupOverview,
+}
+
+impl Ops {
+    /// Lists the groups that this broker coordinates, without those that have just moved to another
+    /// broker.
+    ///
+    /// # Errors
+    /// Returns `COORDINATOR_LOAD_IN_PROGRESS` if one of the coordinators does not respond.
+    pub(crate) async fn list_local_groups(
+        &self,
+        _context: &RequestContext,
+    ) -> OpResult<Vec<GroupDescription>> {
+        let mut all = Vec::new();
+        for groups in self.query_local_groups().await {
+            match groups {
+                Ok(groups) => all.extend(groups),
+                Err(CoordinationError::NotCoordinator) => {}
+                Err(error) => {
+                    let code = KafkaError::CoordinatorLoadInProgress;
+                    return Err(OpError::new(code, error.to_string()));
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    /// Lists the groups of the cluster, sorted by id.
+    ///
+    /// # Errors
+    /// Fails if any coordinator is unavailable, because the list would be incomplete.
+    pub(crate) async fn list_groups(
+        &self,
+        _context: &RequestContext,
+    ) -> OpResult<Vec<ListedGroup>> {
+        let brokers = self.coordinating_brokers()?;
+        let queries = brokers
+            .iter()
+            .map(|(broker_id, address)| self.groups_on_broker(*broker_id, address));
+        let mut listed = Vec::new();
+        for (&coordinator, groups) in brokers.keys().zip(join_all(queries).await) {
+            listed.extend(groups?.into_iter().map(|overview| ListedGroup {
+                coordinator,
+                overview,
+            }));
+        }
+        listed.sort_by(|a, b| a.overview.group_id.cmp(&b.overview.group_id));
+        Ok(listed)
+    }
+
+    /// Returns this broker's part of the cluster's list of groups.
+    ///
+    /// # Errors
+    /// Fails if one of the coordinators has moved or does not respond.
+    pub(crate) async fn coordinated_groups(&self) -> OpResult<Vec<GroupOverview>> {
+        let mut overviews = Vec::new();
+        for groups in self.query_local_groups().await {
+            overviews.extend(groups?.iter().map(|it| {
+                let members = it.members.iter().map(|member| member.is_classic);
+                overview(&it.group_id, it.kind, it.state, &it.assignor, members)
+            }));
+        }
+        Ok(overviews)
+    }
+
+    async fn query_local_groups(&self) -> Vec<Result<Vec<GroupDescription>, CoordinationError>> {
+        let coordinators = self.groups().all_local();
+        join_all(coordinators.iter().map(|it| it.send(ListGroups))).await
+    }
+
+    /// Returns the brokers that coordinate groups, with their inter-node addresses.
+    fn coordinating_brokers(&self) -> OpResult<BTreeMap<BrokerId, String>> {
+        let image = self.image();
+        let topic = offsets_topic(&image);
+        let mut brokers = BTreeMap::new();
+        for (partition, state) in topic.into_iter().flat_map(|topic| topic.partitions()) {
+            let Some(leader) = state.leader else {
+                let message = format!(
+                    "the groups of __consumer_offsets-{partition} currently have no coordinator"
+                );
+                return Err(OpError::new(KafkaError::CoordinatorNotAvailable, message));
+            };
+            let broker = image.brokers.get(leader);
+            let address = broker.map(|broker| broker.inter_node_address.clone());
+            brokers.insert(leader, address.unwrap_or_default());
+        }
+        Ok(brokers)
+    }
+
+    async fn groups_on_broker(
+        &self,
+        broker_id: BrokerId,
+        address: &str,
+    ) -> OpResult<Vec<GroupOverview>> {
+        if broker_id == self.broker_id() {
+            return self.coordinated_groups().await;
+        }
+        let request = Request::get(paths::COORDINATED_GROUPS).timeout(TIMEOUT);
+        let result = self.peers().call(broker_id, address, request).await;
+        result.map_err(|error| match error {
+            CallError::Refused(response) => OpError::relayed(response),
+            error => {
+                let message = format!("failed to list the groups of broker {broker_id}: {error}");
+                OpError::new(KafkaError::CoordinatorNotAvailable, message)
+            }
+        })
+    }
+}
