@@ -4,17 +4,22 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::{HttpBody as _, to_bytes};
-use axum::extract::{FromRequest, Request};
+use axum::body::{Body, HttpBody as _, to_bytes};
+use axum::extract::{FromRequest, Request, State};
+use axum::response::IntoResponse as _;
 use axum::routing::post;
 use serde::de::DeserializeOwned;
 use trimaran_api::forwarding::group_operation_path;
-use trimaran_api::{ApiError, body};
+use trimaran_api::{ApiError, body, headers};
 use trimaran_transport::Peer;
 use trimaran_types::KafkaError;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use super::{NodeError, NodeResult, msgpack_response};
+use crate::ops::consumers::{
+    ChangeSubscription, CommitConsumer, Consume, ConsumeOutcome, CreateConsumer, DeleteConsumer,
+    DescribeConsumer, FetchConsumerOffsets, RecordStream, SeekConsumer,
+};
 use crate::ops::forwarding::{Forwarded, GroupOperation};
 use crate::ops::{App, ByteShare, Ops, RequestContext};
 
@@ -23,6 +28,14 @@ const BODY_BYTES_MAX: usize = 4 * REQUEST_BODY_BYTES_MAX;
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
+        .merge(route::<CreateConsumer>())
+        .merge(route::<DeleteConsumer>())
+        .merge(route::<DescribeConsumer>())
+        .merge(route::<ChangeSubscription>())
+        .merge(route::<SeekConsumer>())
+        .merge(route::<CommitConsumer>())
+        .merge(route::<FetchConsumerOffsets>())
+        .route(&group_operation_path(Consume::NAME), post(consume))
 }
 
 /// Returns the route on which other brokers forward the operation `O`.
@@ -36,6 +49,23 @@ async fn run<O: GroupOperation>(request: ForwardedRequest<O>) -> NodeResult {
         &ops.run_at_local_coordinator(context, &request.operation)
             .await,
     )
+}
+
+/// Responds with the records themselves, so that neither broker copies them into a message.
+async fn consume(State(app): State<Arc<App>>, request: ForwardedRequest<Consume>) -> NodeResult {
+    let (ops, context) = (&request.ops, &request.context);
+    let rejection = match ops.consume_locally(context, &app, &request.operation).await {
+        Ok(ConsumeOutcome::Records { format, json, .. }) => {
+            return Ok(([(headers::CONSUMED_RECORDS, format.name())], json).into_response());
+        }
+        Ok(ConsumeOutcome::Stream(stream)) => {
+            let frames = Body::from_stream(stream.into_frames());
+            return Ok(([(headers::CONSUMED_RECORDS, RecordStream::NAME)], frames).into_response());
+        }
+        Ok(ConsumeOutcome::Rejected(rejection)) => Ok(rejection),
+        Err(error) => Err(error),
+    };
+    msgpack_response(&rejection)
 }
 
 /// Extracts a forwarded operation and its client's context. Like a client's own request, it fails

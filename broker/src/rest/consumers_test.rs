@@ -567,3 +567,25 @@ async fn offsets_topic_is_hidden_and_rejects_client_changes() {
     let rejected = broker.send(Method::PATCH, &topic, more).await;
     assert_eq!(rejected.json()["kafka_error"], "INVALID_PARTITIONS");
 }
+
+#[tokio::test]
+async fn consumer_may_subscribe_to_an_internal_topic() {
+    let broker = TestBroker::coordinating();
+    for name in ["v1", "v2"] {
+        let body = json!({ "name": name });
+        let created = broker.send(Method::POST, "/consumers/g", body).await;
+        assert_eq!(created.status, StatusCode::OK, "{created:?}");
+    }
+    let topic = "__transaction_state";
+    let v1_poll = format!("/consumers/g/instances/v1/topics/{topic}?timeout=0");
+    let polled = broker.get(&v1_poll).await;
+    assert_eq!((polled.status, polled.json()), (StatusCode::OK, json!([])));
+    let subscription = |name| format!("/consumers/g/instances/{name}/subscription");
+    let topics = json!({ "topics": [topic] });
+    broker
+        .send(Method::POST, &subscription("v2"), topics.clone())
+        .await;
+    for name in ["v1", "v2"] {
+        assert_eq!(broker.get(&subscription(name)).await.json(), topics);
+    }
+}

@@ -1,46 +1,35 @@
-//! Routes requests for a consumer group to the broker that coordinates the group.
+//! Relays raw HTTP requests for a consumer group to the group's coordinator, for brokers of the
+//! releases that do not accept typed requests.
 //!
-//! The handlers run on the coordinator. Any other broker forwards the request unchanged, and
-//! retries if the coordinator moves in the meantime. All of these requests are idempotent except
-//! creating a consumer, which is retried only if no coordinator has received it.
+//! The relay is used only while the cluster may contain such a broker. Afterwards the handlers run
+//! on the broker that the client connected to, and their operations find the coordinator. All of
+//! these requests are idempotent except creating a consumer.
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
-use axum::body::Body;
-use axum::extract::{FromRequestParts, RawPathParams, Request, State};
+use axum::body::{Body, to_bytes};
+use axum::extract::{FromRequestParts as _, RawPathParams, Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
-use tokio::time::Instant;
-use trimaran_api::rpc::{self, CallError};
-use trimaran_api::{ApiError, headers, paths};
-use trimaran_coordinator::GroupError;
+use trimaran_api::{ApiError, ErrorBody, headers, paths, rpc};
 use trimaran_transport::Peer;
-use trimaran_types::limits::LONG_POLL_MS_MAX;
-use trimaran_types::{Backoff, BrokerId, KafkaError};
 
-use super::app::{App, ClientService};
 use super::client_router::coordinated_routes;
-use super::coordinator_retry::CoordinatorRetry;
+use super::error::HttpResult;
 use super::record_stream::StreamFormat;
 use super::{Caller, HttpError, path_params, request_body};
-use crate::coordinators::groups::{CoordinationError, Coordinator, CoordinatorHandle};
-use crate::peer::routing::RoutingError;
-
-/// Delays between attempts to reach a group's coordinator.
-const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 200);
-/// Timeout for the coordinator's response: the longest long poll plus time for processing.
-const RESPONSE_TIMEOUT: Duration = Duration::from_millis(LONG_POLL_MS_MAX + 15_000);
-/// Timeout for a response that is a stream of records.
-const STREAM_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long a forwarded stream may stay idle. This covers several keep-alive intervals.
-const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::ops::consumers::CreateConsumer;
+use crate::ops::forwarding::{
+    GroupOperation as _, RESPONSE_TIMEOUT, RelayOutcome, STREAM_IDLE_TIMEOUT, STREAM_TIMEOUT,
+    is_coordinator_unavailable, without_forwarding,
+};
+use crate::ops::{App, OpError, OpResult};
 
 /// The request headers that are forwarded to the coordinator.
 const FORWARDED_HEADERS: [HeaderName; 3] = [
@@ -49,18 +38,13 @@ const FORWARDED_HEADERS: [HeaderName; 3] = [
     HeaderName::from_static(headers::REST_COMPAT),
 ];
 
-/// Extracts the local coordinator of the group that the request addresses.
-#[derive(Debug, Clone)]
-pub(super) struct LocalCoordinator(pub(super) CoordinatorHandle);
-
-impl<S: Send + Sync> FromRequestParts<S> for LocalCoordinator {
-    type Rejection = GroupHttpError;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, GroupHttpError> {
-        let coordinator = parts.extensions.get::<Self>().cloned();
-        coordinator.ok_or_else(not_coordinator)
-    }
-}
+/// The response headers that are passed on to the client.
+const RELAYED_HEADERS: [HeaderName; 4] = [
+    header::CACHE_CONTROL,
+    header::CONTENT_TYPE,
+    header::CONTENT_LENGTH,
+    header::LOCATION,
+];
 
 /// State of the middleware that wraps the group routes.
 #[derive(Debug, Clone)]
@@ -70,58 +54,42 @@ pub(super) struct GroupRoutesState {
     pub(super) prefix: &'static str,
 }
 
-/// Middleware for the group routes of the client listener: runs the request locally or forwards it
-/// to the coordinator.
+/// Middleware for the group routes of the client listener: validates the path, buffers the body, and
+/// runs the handler or relays the request.
 pub(super) async fn route_to_coordinator(
     State(routes): State<GroupRoutesState>,
     params: RawPathParams,
     request: Request,
     next: Next,
 ) -> Response {
-    let group = group_param(&params);
     let (mut parts, body) = request.into_parts();
     let result = async {
-        let ClientService(service) =
-            ClientService::from_request_parts(&mut parts, &routes.app).await?;
-        path_params::validate(&service, &params)?;
+        let caller = Caller::from_request_parts(&mut parts, &routes.app).await?;
+        path_params::validate(&caller.ops, &params)?;
         let body = request_body::read(&routes.app.body_budget, &parts.headers, body).await?;
         reset_headers_for_utf8(&mut parts.headers);
+        if !caller.ops.needs_raw_relay() {
+            let request = Request::from_parts(parts, Body::from(body.bytes.clone()));
+            return Ok(next.run(request).await);
+        }
         number_poll(&mut parts);
-        let group_request = GroupRequest {
-            service: &service,
+        let request = GroupRequest {
+            caller,
             prefix: routes.prefix,
             parts,
             body: body.bytes.clone(),
         };
-        Ok::<_, HttpError>(group_request.dispatch(&group, next).await?)
+        request.relay(&group_param(&params), next).await
     };
     result.await.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// Returns the routes for forwarded client requests about groups that this broker coordinates.
-pub(crate) fn routes_for_other_brokers(app: &Arc<App>) -> Router<Arc<App>> {
-    let local_only = middleware::from_fn_with_state(Arc::clone(app), require_local_coordinator);
-    coordinated_routes().into_router().route_layer(local_only)
-}
-
-/// Middleware for the group routes of the inter-node listener: runs the request locally and never
-/// forwards it.
-async fn require_local_coordinator(
-    State(app): State<Arc<App>>,
-    params: RawPathParams,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    let coordinator = app
-        .ops()
-        .and_then(|it| it.groups().local_for_key(&group_param(&params)));
-    match coordinator {
-        None => not_coordinator().into_response(),
-        Some(handle) => {
-            request.extensions_mut().insert(LocalCoordinator(handle));
-            next.run(request).await
-        }
-    }
+/// Returns the routes on which other brokers relay requests. Their handlers run on this broker or
+/// fail.
+pub(crate) fn routes_for_other_brokers(_app: &Arc<App>) -> Router<Arc<App>> {
+    let run_locally = |request: Request, next: Next| without_forwarding(next.run(request));
+    let routes = coordinated_routes().into_router();
+    routes.route_layer(middleware::from_fn(run_locally))
 }
 
 fn group_param(params: &RawPathParams) -> String {
@@ -159,127 +127,80 @@ fn number_poll(request: &mut Parts) {
 }
 
 /// A buffered group request that can be sent more than once.
-struct GroupRequest<'a> {
-    service: &'a Caller,
+struct GroupRequest {
+    caller: Caller,
     prefix: &'static str,
     parts: Parts,
     body: Bytes,
 }
 
-impl GroupRequest<'_> {
-    async fn dispatch(&self, group: &str, next: Next) -> Result<Response, ApiError> {
-        let mut retry = CoordinatorRetry::start(Instant::now());
-        let mut backoff = RETRY_BACKOFF;
-        loop {
-            let attempt_start = Instant::now();
-            let error_response = match self.service.groups().find(group).await? {
-                Coordinator::Local(handle) => {
-                    let response = next.clone().run(self.local_request(handle)).await;
-                    if !response.headers().contains_key(headers::NOT_COORDINATOR) {
-                        return Ok(response);
-                    }
-                    response
-                }
-                Coordinator::Remote { broker_id, address } => {
-                    let forwarded = self.forward(broker_id, &address);
-                    let coordinator_moved =
-                        self.service.groups().wait_until_moved(group, broker_id);
-                    let result = tokio::select! {
-                        result = forwarded => result,
-                        () = coordinator_moved => Err(CallError::TimedOut { address: address.clone() }),
-                    };
-                    match result {
-                        Ok(response) => return Ok(response),
-                        Err(error) => self.check_retriable(error)?,
-                    }
-                }
-            };
-            if !retry.should_retry(attempt_start, Instant::now()) {
-                let mut error_response = error_response;
-                error_response
-                    .headers_mut()
-                    .remove(headers::NOT_COORDINATOR);
-                return Ok(error_response);
-            }
-            tokio::time::sleep(backoff.next_delay()).await;
+impl GroupRequest {
+    async fn relay(&self, group: &str, next: Next) -> HttpResult {
+        let is_stream = StreamFormat::from_accept(&self.parts.headers).is_some();
+        let request = self.to_rpc_request().timeout(match is_stream {
+            true => STREAM_TIMEOUT,
+            false => RESPONSE_TIMEOUT,
+        });
+        let is_creation = self.parts.method == Method::POST
+            && self.parts.uri.path().split('/').count() == "/consumers/group".split('/').count();
+        let unknown_outcome = CreateConsumer::UNKNOWN_OUTCOME.filter(|_| is_creation);
+        let (ops, run_locally) = (&self.caller.ops, || self.run_handler(next.clone()));
+        let outcome = ops.relay_to_coordinator(group, &request, unknown_outcome, run_locally);
+        match outcome.await? {
+            RelayOutcome::Local(response) => Ok(response),
+            RelayOutcome::Remote(response) => Ok(self.relay_response(response, is_stream)),
+            RelayOutcome::Rejected(error) => Err(HttpError(error)),
         }
     }
 
-    fn local_request(&self, handle: CoordinatorHandle) -> Request {
-        let mut request = Request::from_parts(self.parts.clone(), Body::from(self.body.clone()));
-        request.extensions_mut().insert(LocalCoordinator(handle));
-        request
+    /// Runs the request on this broker. Fails if the response says that it should be retried.
+    async fn run_handler(&self, next: Next) -> OpResult<Response> {
+        let request = Request::from_parts(self.parts.clone(), Body::from(self.body.clone()));
+        let response = next.run(request).await;
+        if response.status() != StatusCode::SERVICE_UNAVAILABLE {
+            return Ok(response);
+        }
+        let (parts, body) = response.into_parts();
+        let bytes = to_bytes(body, usize::MAX).await.unwrap_or_default();
+        match serde_json::from_slice::<ErrorBody>(&bytes) {
+            Ok(body) if body.kafka_error.is_some_and(is_coordinator_unavailable) => {
+                let (status, body) = (parts.status, Box::new(body));
+                Err(OpError::relayed(ApiError { status, body }))
+            }
+            _ => Ok(Response::from_parts(parts, Body::from(bytes))),
+        }
     }
 
-    async fn forward(&self, broker_id: BrokerId, address: &str) -> Result<Response, CallError> {
+    fn to_rpc_request(&self) -> rpc::Request {
         let uri = &self.parts.uri;
         let path = uri.path_and_query().map_or(uri.path(), |it| it.as_str());
         let path = format!("{}{}{path}", paths::COORDINATOR, self.prefix);
-        let origin = self.service.url("");
+        let origin = self.caller.url("");
         let (scheme, host) = origin.split_once("://").unwrap_or(("http", &origin));
-        let is_stream = StreamFormat::from_accept(&self.parts.headers).is_some();
         let mut request = rpc::Request::new(self.parts.method.clone(), path)
             .header("x-forwarded-proto", scheme)
             .header("x-forwarded-host", host)
-            .timeout(if is_stream {
-                STREAM_TIMEOUT
-            } else {
-                RESPONSE_TIMEOUT
-            })
             .body(self.body.clone());
         for name in FORWARDED_HEADERS {
             for value in self.parts.headers.get_all(&name) {
                 request = request.header(&name, value.clone());
             }
         }
-        let response = self
-            .service
-            .peers()
-            .send(broker_id, address, request)
-            .await?;
-        let mut builder = Response::builder().status(response.status());
-        for name in [
-            header::CACHE_CONTROL,
-            header::CONTENT_TYPE,
-            header::CONTENT_LENGTH,
-            header::LOCATION,
-        ] {
-            if let Some(value) = response.headers().get(&name) {
-                builder = builder.header(name, value);
-            }
-        }
-        let body = if is_stream {
-            let peer = self.parts.extensions.get().cloned().unwrap_or_default();
-            relay_stream(response, peer)
-        } else {
-            Body::from_stream(response.into_body())
-        };
-        builder.body(body).map_err(|error| CallError::Unreadable {
-            address: address.to_owned(),
-            cause: error.to_string(),
-        })
+        request
     }
 
-    /// Classifies a failed attempt. For a retriable failure, returns the response to use if no time
-    /// is left for another attempt; otherwise returns the final error.
-    fn check_retriable(&self, error: CallError) -> Result<Response, ApiError> {
-        let is_creation = self.parts.method == Method::POST
-            && self.parts.uri.path().split('/').count() == "/consumers/group".split('/').count();
-        match error {
-            CallError::Refused(api_error) if should_retry(&api_error) => {
-                Ok(HttpError(api_error).into_response())
-            }
-            CallError::Refused(api_error) => Err(api_error),
-            CallError::Unreachable { .. } => Ok(coordinator_unavailable(&error).into_response()),
-            _ if !is_creation => Ok(coordinator_unavailable(&error).into_response()),
-            _ => {
-                let message = format!(
-                    "the connection to the group's coordinator broke: {error}; the consumer may \
-                     have been created, and will expire if it is not used"
-                );
-                Err(ApiError::kafka(KafkaError::NetworkException, message).with_code(50003))
+    fn relay_response(&self, response: rpc::Response, is_stream: bool) -> Response {
+        let (status, mut headers) = (response.status(), HeaderMap::new());
+        for name in RELAYED_HEADERS {
+            if let Some(value) = response.headers().get(&name) {
+                headers.insert(name, value.clone());
             }
         }
+        let body = match is_stream {
+            true => relay_stream(response, self.caller.context.connection.clone()),
+            false => Body::from_stream(response.into_body()),
+        };
+        (status, headers, body).into_response()
     }
 }
 
@@ -296,99 +217,6 @@ fn relay_stream(response: rpc::Response, peer: Peer) -> Body {
         Some((chunk, (chunks, peer)))
     });
     Body::from_stream(relayed)
-}
-
-fn coordinator_unavailable(error: &CallError) -> HttpError {
-    let message = format!("the group's coordinator did not respond: {error}");
-    HttpError(ApiError::kafka(
-        KafkaError::CoordinatorNotAvailable,
-        message,
-    ))
-}
-
-/// Returns whether a retry may succeed, either on another broker or on this one a moment later.
-fn should_retry(api_error: &ApiError) -> bool {
-    matches!(
-        api_error.body.kafka_error,
-        Some(
-            KafkaError::NotCoordinator
-                | KafkaError::CoordinatorNotAvailable
-                | KafkaError::CoordinatorLoadInProgress
-                | KafkaError::BrokerNotAvailable
-        )
-    )
-}
-
-fn not_coordinator() -> GroupHttpError {
-    CoordinationError::NotCoordinator.into()
-}
-
-/// An error of a group request. Its response carries a marker header if the coordinator has moved
-/// or is unavailable.
-#[derive(Debug)]
-pub(super) struct GroupHttpError(ApiError);
-
-impl GroupHttpError {
-    /// Returns the error that is sent to the client.
-    pub(super) const fn as_api_error(&self) -> &ApiError {
-        &self.0
-    }
-}
-
-impl From<ApiError> for GroupHttpError {
-    fn from(api_error: ApiError) -> Self {
-        Self(api_error)
-    }
-}
-
-impl From<RoutingError> for GroupHttpError {
-    fn from(error: RoutingError) -> Self {
-        Self(error.into())
-    }
-}
-
-impl From<CoordinationError> for GroupHttpError {
-    fn from(error: CoordinationError) -> Self {
-        Self(coordination_api_error(error))
-    }
-}
-
-impl IntoResponse for GroupHttpError {
-    fn into_response(self) -> Response {
-        let should_retry = should_retry(&self.0);
-        let mut response = HttpError(self.0).into_response();
-        if should_retry {
-            let marker = HeaderValue::from_static("1");
-            response
-                .headers_mut()
-                .insert(headers::NOT_COORDINATOR, marker);
-        }
-        response
-    }
-}
-
-/// Converts a coordination error into the client's error, with the REST Proxy API's error codes.
-pub(super) fn coordination_api_error(error: CoordinationError) -> ApiError {
-    use CoordinationError as E;
-    let code = match &error {
-        E::UnknownInstance { .. } => Some(40403),
-        E::InstanceExists { .. } => Some(40902),
-        E::ConflictingSubscription
-        | E::NotSubscribed
-        | E::ReaderReplaced
-        | E::NotAssigned { .. }
-        | E::OffsetRejected {
-            error: KafkaError::IllegalGeneration,
-            ..
-        }
-        | E::Group(GroupError::CommitByNonMember { .. }) => Some(40903),
-        _ => None,
-    };
-    let api_error = ApiError::kafka(error.kafka_error(), error.to_string());
-    match code {
-        Some(code) => api_error.with_code(code),
-        None => api_error,
-    }
 }
 
 #[cfg(test)]

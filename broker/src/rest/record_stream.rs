@@ -1,9 +1,15 @@
 //! [`StreamFormat`]: the framing of an open-ended response that delivers records as they arrive.
 
+use std::io;
+
 use axum::extract::Request;
 use axum::http::{HeaderMap, Uri};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, stream};
 use serde_json::value::RawValue;
 use trimaran_api::{ApiError, accepted_media_types};
+
+use crate::ops::consumers::{RecordStream, StreamItem};
 
 /// How the items of a record stream are delimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,8 +47,28 @@ impl StreamFormat {
         }
     }
 
+    /// Encodes a consumer's stream as the chunks of a response, which ends after the first error.
+    pub(super) fn encode_stream(
+        self,
+        records: RecordStream,
+    ) -> impl Stream<Item = io::Result<Bytes>> + Send {
+        stream::unfold(Some(records.into_items()), move |items| async move {
+            let mut items = items?;
+            let encoded = match items.next().await? {
+                Ok(StreamItem::Records(array)) => self.encode_records(&array).map(Bytes::from),
+                Ok(StreamItem::KeepAlive) => Ok(Bytes::from_static(self.ping())),
+                Ok(StreamItem::Error(error)) => Err(error.into()),
+                Err(broken) => return Some((Err(broken), None)),
+            };
+            Some(match encoded {
+                Ok(chunk) => (Ok(chunk), Some(items)),
+                Err(error) => (Ok(self.encode_error(&error).into()), None),
+            })
+        })
+    }
+
     /// Encodes each element of a JSON array as a separate stream item.
-    pub(super) fn encode_records(self, array: &[u8]) -> Result<Vec<u8>, ApiError> {
+    fn encode_records(self, array: &[u8]) -> Result<Vec<u8>, ApiError> {
         let records: Vec<&RawValue> = serde_json::from_slice(array).map_err(|error| {
             ApiError::new(
                 500,
@@ -57,7 +83,7 @@ impl StreamFormat {
     }
 
     /// Returns the bytes of a keep-alive.
-    pub(super) const fn ping(self) -> &'static [u8] {
+    const fn ping(self) -> &'static [u8] {
         match self {
             Self::Lines => b"\n",
             Self::Events => b"event: ping\ndata: {}\n\n",
@@ -65,7 +91,7 @@ impl StreamFormat {
     }
 
     /// Encodes the error that ends the stream.
-    pub(super) fn encode_error(self, error: &ApiError) -> Vec<u8> {
+    fn encode_error(self, error: &ApiError) -> Vec<u8> {
         let text = serde_json::to_string(&error.body).unwrap_or_default();
         let mut out = Vec::new();
         self.push(&mut out, "error", &text);

@@ -13,9 +13,9 @@ pub const FORWARDED: &str = "trimaran-forwarded";
 /// In a controller's response: the active controller as `id@host:port`, if it is known.
 pub const CONTROLLER_LEADER: &str = "trimaran-controller-leader";
 
-/// Marks the error response of a broker that does not coordinate the requested group. The value is
-/// ignored.
-pub const NOT_COORDINATOR: &str = "trimaran-not-coordinator";
+/// Marks a coordinator's response to a forwarded read whose body holds records. The value is the
+/// consumer's format for the JSON array of a poll, or `stream` for the frames of a stream.
+pub const CONSUMED_RECORDS: &str = "trimaran-consumed-records";
 
 /// In a request to a controller: the caller's timeout in milliseconds. The controller rejects a
 /// request that it could not start in that time, and never executes it later.

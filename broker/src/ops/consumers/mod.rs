@@ -1,8 +1,71 @@
 //! Operations on HTTP consumers, which are group members that their coordinator runs for the client.
+//!
+//! Every operation runs on the broker that coordinates the consumer's group.
+//!
+//! Reading order: `instances` (creation and subscription), `positions` (seeks and commits),
+//! `consume` (the start of a read), `poll`, `stream`.
 
+mod consume;
+mod instances;
+mod poll;
+mod positions;
+mod stream;
+
+use serde::{Deserialize, Serialize};
 use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
 
+use super::forwarding::group_id;
 use super::{OpError, OpResult, Ops, Reason};
+use crate::coordinators::groups::http_consumers::requests::{ConsumerAction, ConsumerRequest};
+use crate::coordinators::groups::{CoordinationError, CoordinatorHandle};
+
+pub use crate::coordinators::groups::{
+    CommittedPosition, ConsumerName, ConsumerSettings, OffsetReset, PositionToCommit, RecordFormat,
+};
+pub(crate) use consume::{Consume, ConsumeMode, ConsumeOutcome, ConsumeRejection, PollOptions};
+pub(crate) use instances::{
+    ChangeSubscription, CreateConsumer, DeleteConsumer, DescribeConsumer, SubscriptionChange,
+    generate_instance_name,
+};
+pub(crate) use positions::{
+    CommitConsumer, FetchConsumerOffsets, OffsetsToCommit, SeekConsumer, SeekTarget,
+};
+pub(crate) use stream::{RecordStream, StreamItem};
+pub use trimaran_coordinator::{GroupId, MemberId};
+
+/// The form of a [`ConsumerName`] in a forwarded operation.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ConsumerName")]
+struct ForwardedName {
+    #[serde(with = "group_id")]
+    group: GroupId,
+    instance: String,
+}
+
+/// A consumer whose group this broker coordinates.
+#[derive(Debug, Clone, Copy)]
+struct LocalConsumer<'a> {
+    ops: &'a Ops,
+    coordinator: &'a CoordinatorHandle,
+    name: &'a ConsumerName,
+}
+
+impl<'a> LocalConsumer<'a> {
+    const fn new(ops: &'a Ops, coordinator: &'a CoordinatorHandle, name: &'a ConsumerName) -> Self {
+        Self {
+            ops,
+            coordinator,
+            name,
+        }
+    }
+
+    async fn send<A: ConsumerAction>(self, action: A) -> Result<A::Response, CoordinationError> {
+        let name = self.name.clone();
+        self.coordinator
+            .send(ConsumerRequest { name, action })
+            .await
+    }
+}
 
 impl Ops {
     /// Resolves a topic name and a partition index in this broker's metadata.

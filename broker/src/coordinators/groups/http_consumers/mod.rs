@@ -22,6 +22,7 @@ mod model_test;
 mod offsets;
 mod position;
 mod reading;
+pub(crate) mod requests;
 mod settings;
 pub(super) mod stored;
 

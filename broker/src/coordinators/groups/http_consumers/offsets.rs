@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use trimaran_coordinator::{
     CommittedOffset, Committer, GroupId, MemberId, OffsetCommit, OffsetToCommit,
 };
@@ -19,7 +20,7 @@ const POSITION_UNCERTAIN: &str = "the group's coordinator changed, and the new o
 const PARTITION_REVOKED: &str = "a rebalance revoked the partition, so its uncommitted records will     be delivered again; the offsets of the assigned partitions were committed";
 
 /// An offset that a client requests to commit.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PositionToCommit {
     /// The partition.
     pub partition: TopicPartition,
@@ -30,7 +31,7 @@ pub struct PositionToCommit {
 }
 
 /// The committed offset of a partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommittedPosition {
     /// The partition.
     pub partition: TopicPartition,

@@ -35,6 +35,20 @@ pub enum RecordFormat {
     Text,
 }
 
+impl RecordFormat {
+    /// All formats.
+    pub const ALL: [Self; 3] = [Self::Binary, Self::Json, Self::Text];
+
+    /// Returns the name of the format.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Binary => "binary",
+            Self::Json => "json",
+            Self::Text => "text",
+        }
+    }
+}
+
 /// Where to start in a partition that has no committed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

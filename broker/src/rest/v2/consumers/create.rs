@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use axum::http::HeaderMap;
-use axum::response::Response;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use trimaran_api::ApiError;
@@ -11,11 +10,12 @@ use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{CreateConsumerBody, CreatedConsumer};
 
 use super::request::{self, ConsumerPath, RawBody, json, no_content, parse};
-use crate::coordinators::groups::{ConsumerSettings, OffsetReset, RecordFormat};
-use crate::rest::RestCompat;
-use crate::rest::app::ClientService;
-use crate::rest::group_forwarding::{GroupHttpError, LocalCoordinator};
+use crate::ops::consumers::{
+    ConsumerSettings, CreateConsumer, OffsetReset, RecordFormat, generate_instance_name,
+};
+use crate::rest::error::HttpResult;
 use crate::rest::path_params::PathParams;
+use crate::rest::{Caller, RestCompat};
 
 /// Upper limit of `fetch.min.bytes`, as in Confluent's REST Proxy.
 const FETCH_BYTES_MAX: i64 = 10_000_000;
@@ -37,33 +37,36 @@ struct BodyWithExtraSettings {
 
 /// Creates a consumer without a subscription.
 pub(in crate::rest) async fn create(
-    ClientService(service): ClientService,
-    LocalCoordinator(coordinator): LocalCoordinator,
+    caller: Caller,
     path: PathParams,
     headers: HeaderMap,
     RawBody(body): RawBody,
-) -> Result<Response, GroupHttpError> {
+) -> HttpResult {
     let expected = RestCompat::from_headers(&headers)?.behaviour();
     let body = if expected.accepts_extra_consumer_settings {
         parse_with_extra_settings(&body)?
     } else {
         parse(&body)?
     };
-    let timeout = service.groups().config().instance_timeout;
+    let timeout = caller.ops.default_consumer_timeout();
     let settings = parse_settings(
         &body,
         i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX),
         expected.offset_reset,
     )?;
-    let generate_name = || format!("rest-consumer-{}", uuid::Uuid::new_v4());
-    let instance = body.id.or(body.name).unwrap_or_else(generate_name);
-    let name = request::consumer_name(path.at(0), &instance)?;
-    let consumer_path = instance_path(path.at(0), &instance)?;
-    coordinator
-        .call(move |shard| shard.create_consumer(&name, settings))
-        .await?;
+    let (group, instance) = (path.at(0), body.id.or(body.name));
+    // Any generated name stands in for the coordinator's, because only its length matters here.
+    let checked_instance = instance.clone().unwrap_or_else(generate_instance_name);
+    let name = request::consumer_name(group, &checked_instance)?;
+    instance_path(group, &checked_instance)?;
+    let request = CreateConsumer {
+        group: name.group,
+        instance,
+        settings,
+    };
+    let instance = caller.ops.create_consumer(&caller.context, request).await?;
     Ok(json(&CreatedConsumer {
-        base_uri: service.url(&consumer_path),
+        base_uri: caller.url(&instance_path(group, &instance)?),
         instance_id: instance,
     })?)
 }
@@ -109,11 +112,10 @@ fn instance_path(group: &str, instance: &str) -> Result<String, ApiError> {
 
 /// Deletes a consumer. Its partitions are reassigned to the other members.
 pub(in crate::rest) async fn delete(
-    ConsumerPath { coordinator, name }: ConsumerPath,
-) -> Result<Response, GroupHttpError> {
-    coordinator
-        .call(move |shard| shard.delete_consumer(&name))
-        .await?;
+    caller: Caller,
+    ConsumerPath(name): ConsumerPath,
+) -> HttpResult {
+    caller.ops.delete_consumer(&caller.context, name).await?;
     Ok(no_content())
 }
 

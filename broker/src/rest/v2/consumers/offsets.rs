@@ -1,20 +1,23 @@
-//! `…/offsets`: commits and returns the offsets of a consumer's group.
+//! `…/offsets` and `…/positions`: the offsets that a consumer's group has committed, and the
+//! positions at which the consumer reads.
 
 use axum::http::HeaderMap;
-use axum::response::Response;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use trimaran_api::ApiError;
-use trimaran_api::rest::{CommitBody, CommittedOffsets, ConsumerOffset, ConsumerPartitions};
+use trimaran_api::rest::{
+    CommitBody, CommittedOffsets, ConsumerOffset, ConsumerPartitions, SeekBody,
+};
+use trimaran_api::{ApiError, time_text};
 use trimaran_types::{Offset, TopicPartition};
 
-use super::assignments::to_topic_partition;
-use super::request::{ConsumerPath, OptionalBody, RawBody, json, no_content, parse};
-use crate::coordinators::groups::PositionToCommit;
-use crate::rest::RestCompat;
-use crate::rest::group_forwarding::GroupHttpError;
+use super::request::{
+    ConsumerPath, OptionalBody, RawBody, json, listed_partitions, no_content, parse,
+};
+use crate::ops::consumers::{ConsumerName, OffsetsToCommit, PositionToCommit, SeekTarget};
+use crate::rest::error::HttpResult;
 use crate::rest::path_params::{partition_index, topic_name};
 use crate::rest::query::QueryArgs;
+use crate::rest::{Caller, RestCompat};
 
 /// The offset that is reported for a partition without a committed offset.
 const NOTHING_COMMITTED: Offset = Offset(-1);
@@ -31,10 +34,11 @@ struct CommitAllBody {
 
 /// Commits the offsets in the body or, if there are none, all records that were delivered.
 pub(in crate::rest) async fn commit(
-    ConsumerPath { coordinator, name }: ConsumerPath,
+    Caller { ops, context, .. }: Caller,
+    ConsumerPath(name): ConsumerPath,
     headers: HeaderMap,
     RawBody(body): RawBody,
-) -> Result<Response, GroupHttpError> {
+) -> HttpResult {
     let behaviour = RestCompat::from_headers(&headers)?.behaviour();
     let CommitBody {
         offsets,
@@ -43,12 +47,10 @@ pub(in crate::rest) async fn commit(
     let offsets =
         offsets.filter(|position| !(position.is_empty() && behaviour.empty_commit_means_all));
     let is_redpanda_form = offsets.is_none() && partitions.is_some();
-    if offsets.is_none() && partitions.is_none() {
+    let to_commit = if offsets.is_none() && partitions.is_none() {
         // A misspelled field must not turn a commit of specific offsets into a commit of everything.
         parse::<CommitAllBody>(&body)?;
-        coordinator
-            .call(move |shard| shard.commit_delivered(&name))
-            .await?;
+        OffsetsToCommit::Delivered
     } else {
         // Confluent's `offsets` name the last processed record, Redpanda's `partitions` the next one.
         let mut to_commit = to_commit_positions(partitions.unwrap_or_default(), 0)?;
@@ -56,10 +58,9 @@ pub(in crate::rest) async fn commit(
             offsets.unwrap_or_default(),
             behaviour.commit_offset_delta,
         )?);
-        coordinator
-            .call(move |shard| shard.commit_positions(&name, &to_commit))
-            .await?;
-    }
+        OffsetsToCommit::Positions(to_commit)
+    };
+    ops.commit_consumer(&context, name, to_commit).await?;
     if is_redpanda_form || behaviour.commit_returns_no_content {
         return Ok(no_content());
     }
@@ -94,15 +95,12 @@ fn to_commit_positions(
 /// Returns the committed offsets of the partitions in the body or the query, or all of them if none
 /// is named.
 pub(in crate::rest) async fn committed(
-    ConsumerPath { coordinator, name }: ConsumerPath,
+    Caller { ops, context, .. }: Caller,
+    ConsumerPath(name): ConsumerPath,
     query: QueryArgs,
     OptionalBody(body): OptionalBody<ConsumerPartitions>,
-) -> Result<Response, GroupHttpError> {
-    let mut requested: Vec<TopicPartition> = body
-        .partitions
-        .into_iter()
-        .map(to_topic_partition)
-        .collect();
+) -> HttpResult {
+    let mut requested = listed_partitions(body);
     if let (Some(topic), Some(partition)) = (query.text("topic"), query.text("partition")) {
         requested.push(TopicPartition {
             topic: topic_name(topic)?,
@@ -110,8 +108,8 @@ pub(in crate::rest) async fn committed(
         });
     }
     let requested = (!requested.is_empty()).then_some(requested);
-    let committed_positions = coordinator
-        .call(move |shard| shard.committed_positions(&name, requested))
+    let committed_positions = ops
+        .fetch_consumer_offsets(&context, name, requested)
         .await?;
     let offsets = committed_positions
         .into_iter()
@@ -124,4 +122,63 @@ pub(in crate::rest) async fn committed(
     Ok(json(&CommittedOffsets {
         offsets: offsets.collect(),
     })?)
+}
+
+/// Seeks to the offsets and timestamps in the body.
+pub(in crate::rest) async fn seek(
+    caller: Caller,
+    ConsumerPath(name): ConsumerPath,
+    OptionalBody(body): OptionalBody<SeekBody>,
+) -> HttpResult {
+    let mut targets = Vec::new();
+    for entry in body.offsets {
+        if entry.offset.0 < 0 {
+            let message = format!("invalid offset {}", entry.offset);
+            return Err(ApiError::new(40002, message).into());
+        }
+        let (topic, partition) = (entry.topic, entry.partition);
+        let target = SeekTarget::Offset(entry.offset);
+        targets.push((TopicPartition { topic, partition }, target));
+    }
+    for entry in body.timestamps {
+        let timestamp = time_text::parse(&entry.timestamp).map_err(|error| {
+            let truncated: String = entry.timestamp.chars().take(64).collect();
+            ApiError::new(40002, format!("invalid timestamp '{truncated}': {error}"))
+        })?;
+        let (topic, partition) = (entry.topic, entry.partition);
+        let target = SeekTarget::Timestamp(timestamp);
+        targets.push((TopicPartition { topic, partition }, target));
+    }
+    let Caller { ops, context, .. } = &caller;
+    ops.seek_consumer(context, name, targets).await?;
+    Ok(no_content())
+}
+
+/// Seeks to the log start offsets.
+pub(in crate::rest) async fn seek_to_beginning(
+    caller: Caller,
+    ConsumerPath(name): ConsumerPath,
+    OptionalBody(body): OptionalBody<ConsumerPartitions>,
+) -> HttpResult {
+    seek_all(&caller, name, body, SeekTarget::Beginning).await
+}
+
+/// Seeks to the end offsets.
+pub(in crate::rest) async fn seek_to_end(
+    caller: Caller,
+    ConsumerPath(name): ConsumerPath,
+    OptionalBody(body): OptionalBody<ConsumerPartitions>,
+) -> HttpResult {
+    seek_all(&caller, name, body, SeekTarget::End).await
+}
+
+async fn seek_all(
+    Caller { ops, context, .. }: &Caller,
+    name: ConsumerName,
+    body: ConsumerPartitions,
+    target: SeekTarget,
+) -> HttpResult {
+    let targets = listed_partitions(body).into_iter().map(|it| (it, target));
+    ops.seek_consumer(context, name, targets.collect()).await?;
+    Ok(no_content())
 }

@@ -12,15 +12,13 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
-use trimaran_coordinator::{GroupId, MemberId};
-use trimaran_metadata::MetadataImage;
-use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
+use trimaran_api::rest::ConsumerPartitions;
+use trimaran_types::{KafkaError, TopicPartition};
 
-use crate::coordinators::groups::{ConsumerName, CoordinatorHandle};
-use crate::rest::app::App;
+use crate::ops::App;
+use crate::ops::consumers::{ConsumerName, GroupId, MemberId};
 use crate::rest::content_type::V2;
 use crate::rest::error::json_bytes;
-use crate::rest::group_forwarding::{GroupHttpError, LocalCoordinator};
 use crate::rest::path_params::PathParams;
 use crate::rest::{HttpError, json_error, request_body};
 
@@ -40,23 +38,16 @@ pub(super) fn consumer_name(group: &str, instance: &str) -> Result<ConsumerName,
     })
 }
 
-/// Extracts the consumer that the path names, and its group's coordinator.
+/// Extracts the consumer that the path names.
 #[derive(Debug)]
-pub(in crate::rest) struct ConsumerPath {
-    pub(super) coordinator: CoordinatorHandle,
-    pub(super) name: ConsumerName,
-}
+pub(in crate::rest) struct ConsumerPath(pub(super) ConsumerName);
 
 impl FromRequestParts<Arc<App>> for ConsumerPath {
-    type Rejection = GroupHttpError;
+    type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, GroupHttpError> {
-        let LocalCoordinator(coordinator) =
-            LocalCoordinator::from_request_parts(parts, app).await?;
-        let path = PathParams::from_request_parts(parts, app).await;
-        let path = path.map_err(|HttpError(error)| error)?;
-        let name = consumer_name(path.at(0), path.at(1))?;
-        Ok(Self { coordinator, name })
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, HttpError> {
+        let path = PathParams::from_request_parts(parts, app).await?;
+        Ok(Self(consumer_name(path.at(0), path.at(1))?))
     }
 }
 
@@ -114,31 +105,11 @@ pub(super) fn no_content() -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
-/// Resolves a topic name and partition index to a partition id.
-///
-/// # Errors
-/// Returns 40403 if the topic does not exist, and 40402 if the partition does not.
-pub(in crate::rest) fn partition_id(
-    image: &MetadataImage,
-    partition: &TopicPartition,
-) -> Result<TopicIdPartition, ApiError> {
-    let not_found = |code, message: String| {
-        let mut error = ApiError::new(code, message);
-        error.body.kafka_error = Some(KafkaError::UnknownTopicOrPartition);
-        error
-    };
-    let TopicPartition { topic, partition } = partition;
-    let Some(topic_image) = image.topics.by_name(topic) else {
-        return Err(not_found(40403, format!("topic {topic} does not exist")));
-    };
-    if topic_image.partition(*partition).is_none() {
-        return Err(not_found(
-            40402,
-            format!("topic {topic} has no partition {partition}"),
-        ));
-    }
-    Ok(TopicIdPartition {
-        topic_id: topic_image.topic_id,
-        partition: *partition,
-    })
+/// Returns the partitions that a body lists.
+pub(super) fn listed_partitions(body: ConsumerPartitions) -> Vec<TopicPartition> {
+    let partitions = body.partitions.into_iter().map(|entry| TopicPartition {
+        topic: entry.topic,
+        partition: entry.partition,
+    });
+    partitions.collect()
 }

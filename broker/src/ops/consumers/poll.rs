@@ -10,23 +10,19 @@ use std::time::Duration;
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::Instant;
-use trimaran_api::ApiError;
 use trimaran_api::replica::Isolation;
-use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
-use super::start_offsets;
+use super::LocalConsumer;
+use crate::coordinators::groups::http_consumers::requests::{Advance, PlanRead, Update};
 use crate::coordinators::groups::{
-    ConsumerName, CoordinationError, CoordinatorHandle, PositionAdvance, ReadPlan, ReadPosition,
-    ReaderId,
+    CoordinationError, PositionAdvance, ReadPlan, ReadPosition, ReaderId,
 };
+use crate::ops::records::json::{JsonEncoder, append_json_array};
+use crate::ops::records::{PartitionRead, RecordPage};
+use crate::ops::{App, ByteShare, OpError, OpResult, RequestContext};
 use crate::response_body::reserve_response;
-use crate::rest::Caller;
-use crate::rest::app::App;
-use crate::rest::content_type::EmbeddedFormat;
-use crate::rest::group_forwarding::GroupHttpError;
-use crate::rest::v2::records::{PartitionReader, ReadLimits, RecordPage, append_json_array};
 
 /// Maximum number of concurrent partition reads while collecting the available records.
 const READ_CONCURRENCY: usize = 8;
@@ -42,13 +38,10 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 /// One poll for a consumer's records.
 pub(super) struct ConsumerPoll<'a> {
     pub(super) app: &'a App,
-    pub(super) service: &'a Caller,
-    pub(super) coordinator: &'a CoordinatorHandle,
-    pub(super) name: ConsumerName,
+    pub(super) context: &'a RequestContext,
+    pub(super) consumer: LocalConsumer<'a>,
     pub(super) reader: ReaderId,
-    pub(super) format: EmbeddedFormat,
-    /// Whether to encode records in the v1 format.
-    pub(super) is_v1: bool,
+    pub(super) encoder: JsonEncoder,
     /// The consumer's isolation level.
     pub(super) isolation: Isolation,
     /// Soft limit on the size of the response, in bytes.
@@ -66,19 +59,16 @@ struct CollectedRecords {
     advance: BTreeMap<TopicIdPartition, PositionAdvance>,
     bytes: usize,
     /// The first non-retriable error of a partition read.
-    error: Option<ApiError>,
+    error: Option<OpError>,
 }
 
 /// The result of reading one partition: its id, the start offset and the page.
-type PartitionRead = (TopicIdPartition, Offset, Result<RecordPage, ApiError>);
+type PageResult = (TopicIdPartition, Offset, OpResult<RecordPage>);
 
 impl ConsumerPoll<'_> {
     /// Returns a JSON array of records and its share of the response budget. The array is empty if
     /// no record arrived before the deadline.
-    pub(super) async fn next_records(
-        &self,
-        mut plan: ReadPlan,
-    ) -> Result<(Vec<u8>, ByteShare), GroupHttpError> {
+    pub(super) async fn next_records(&self, mut plan: ReadPlan) -> OpResult<(Vec<u8>, ByteShare)> {
         let poll_lock = std::sync::Arc::clone(&plan.poll_lock);
         let uncontended = poll_lock.try_lock();
         let is_plan_current = uncontended.is_ok();
@@ -99,8 +89,7 @@ impl ConsumerPoll<'_> {
                 .iter()
                 .any(|position| position.next_offset.is_none())
             {
-                start_offsets::initialise_positions(self.service, self.coordinator, &self.name)
-                    .await?;
+                self.consumer.initialise_positions().await?;
                 plan = self.next_plan().await?;
             }
             let collected = self.collect_records(&mut plan).await;
@@ -111,9 +100,7 @@ impl ConsumerPoll<'_> {
                 return Ok((json, share));
             }
             if is_expired && error.is_none() {
-                let name = self.name.clone();
-                let keep_alive = self.coordinator.call(move |shard| shard.keep_alive(&name));
-                keep_alive.await?;
+                self.consumer.send(Update::KeepAlive).await?;
                 return Ok((json, share));
             }
             if let Some(error) = error {
@@ -124,18 +111,15 @@ impl ConsumerPoll<'_> {
     }
 
     /// Requests the plan for the next read from the coordinator.
-    pub(super) async fn next_plan(&self) -> Result<ReadPlan, GroupHttpError> {
-        let (name, reader) = (self.name.clone(), self.reader.clone());
-        Ok(self
-            .coordinator
-            .call(move |shard| shard.continue_read(&name, &reader))
-            .await?)
+    pub(super) async fn next_plan(&self) -> OpResult<ReadPlan> {
+        let next = PlanRead::Continue(self.reader.clone());
+        Ok(self.consumer.send(next).await?)
     }
 
     /// Reads until there is enough data, the deadline passes, or the plan changes.
     async fn collect_records(&self, plan: &mut ReadPlan) -> CollectedRecords {
         let mut collected = CollectedRecords::default();
-        let image = self.service.image();
+        let image = self.consumer.ops.image();
         // Skip partitions without a leader, because waiting for one would delay all the others.
         let has_leader = |position: &&ReadPosition| {
             image
@@ -224,7 +208,7 @@ impl ConsumerPoll<'_> {
         &self,
         positions: &[(ReadPosition, Offset)],
         wait: Duration,
-    ) -> Vec<impl Future<Output = PartitionRead>> {
+    ) -> Vec<impl Future<Output = PageResult>> {
         let read = |(position, next): &(ReadPosition, Offset)| {
             self.read_partition(position.clone(), *next, positions.len(), wait)
         };
@@ -237,24 +221,21 @@ impl ConsumerPoll<'_> {
         from: Offset,
         partition_count: usize,
         wait: Duration,
-    ) -> PartitionRead {
-        let mut reader = PartitionReader::for_partition(
-            self.app,
-            self.service,
-            position.topic,
-            position.id,
-            self.format,
-        )
-        .with_isolation(self.isolation);
-        reader.is_v1 = self.is_v1;
+    ) -> PageResult {
         let share = self.bytes_max / partition_count.clamp(1, READ_CONCURRENCY);
-        let limits = ReadLimits {
-            read_bytes_max: share.clamp(PARTITION_BYTES_MIN, READ_BYTES_MAX),
-            bytes_max: self.bytes_max,
+        let read = PartitionRead {
+            topic: position.topic,
+            id: position.id,
+            offset: from,
+            isolation: self.isolation,
+            batch_bytes_max: share.clamp(PARTITION_BYTES_MIN, READ_BYTES_MAX),
+            payload_bytes_max: self.bytes_max,
             records_max: usize::MAX,
             wait,
         };
-        (position.id, from, reader.read_page(from, &limits).await)
+        let ops = self.consumer.ops;
+        let page = ops.read_page(self.context, self.app, read, self.encoder);
+        (position.id, from, page.await)
     }
 
     /// Advances the consumer's position, and returns the records of the partitions for which the
@@ -263,13 +244,10 @@ impl ConsumerPoll<'_> {
     /// # Errors
     /// Also fails if the response budget is exhausted. The position then stays unchanged, because
     /// the consumer's next poll marks all records before its position as processed.
-    async fn deliver(
-        &self,
-        collected: CollectedRecords,
-    ) -> Result<(Vec<u8>, ByteShare), GroupHttpError> {
+    async fn deliver(&self, collected: CollectedRecords) -> OpResult<(Vec<u8>, ByteShare)> {
         let mut json = b"[]".to_vec();
         let bytes = collected.pages.iter().map(|(_, page)| page.len()).sum();
-        let share = reserve_response(&self.app.response_budget, bytes)?;
+        let share = reserve_response(&self.app.response_budget, bytes).map_err(OpError::relayed)?;
         if collected.advance.is_empty() {
             return Ok((json, share));
         }
@@ -286,44 +264,33 @@ impl ConsumerPoll<'_> {
 
     /// Advances the positions. After a timeout the coordinator may still do so, although the client receives an
     /// error instead of the records, so the read is then undone.
-    async fn advance(&self, moved: Vec<PositionAdvance>) -> Result<Vec<bool>, CoordinationError> {
-        let (name, reader) = (self.name.clone(), self.reader.clone());
-        let advanced = self
-            .coordinator
-            .call_cancellable(move |shard| shard.advance(&name, &reader, &moved))
-            .await;
+    async fn advance(&self, ranges: Vec<PositionAdvance>) -> Result<Vec<bool>, CoordinationError> {
+        let reader = self.reader.clone();
+        let advanced = self.consumer.send(Advance { reader, ranges }).await;
         if matches!(advanced, Err(CoordinationError::TimedOut { .. })) {
-            let (name, reader) = (self.name.clone(), self.reader.clone());
-            let abandoned = self
-                .coordinator
-                .call(move |shard| shard.abandon_read(&name, &reader));
+            let abandon = Update::AbandonRead(self.reader.clone());
             // A queued job runs before the client's next request, even if this call times out as well.
-            let _ = abandoned.await;
+            let _ = self.consumer.send(abandon).await;
         }
         advanced
     }
 
     /// Resets the position in each partition whose offset is out of range. Any other error is
     /// returned to the client.
-    async fn reset_out_of_range(&self, error: ApiError) -> Result<(), GroupHttpError> {
-        if error.body.kafka_error != Some(KafkaError::OffsetOutOfRange) {
-            return Err(error.into());
+    async fn reset_out_of_range(&self, error: OpError) -> OpResult<()> {
+        if error.code != KafkaError::OffsetOutOfRange {
+            return Err(error);
         }
-        let name = self.name.clone();
         let plan = self.next_plan().await?;
         let positions = plan
             .positions
             .into_iter()
             .filter_map(|position| Some((position.id, position.next_offset?)));
         for (id, next) in positions {
-            let bounds = self.service.router().offsets(id, None).await?;
+            let bounds = self.consumer.ops.router().offsets(id, None).await?;
             if next < bounds.log_start || next > bounds.high_watermark {
                 tracing::info!(partition = %id, offset = %next, "a consumer's offset is out of range; resetting its position");
-                let name = name.clone();
-                let reset = self
-                    .coordinator
-                    .call(move |shard| shard.reset_out_of_range_position(&name, id, next));
-                reset.await?;
+                self.consumer.send(Update::ResetPosition(id, next)).await?;
             }
         }
         Ok(())
@@ -337,10 +304,10 @@ impl CollectedRecords {
     }
 
     /// Adds the page of one partition, unless it would make the response too large.
-    fn add_page(&mut self, (id, from, page): PartitionRead, bytes_max: usize) {
+    fn add_page(&mut self, (id, from, page): PageResult, bytes_max: usize) {
         let page = match page {
             Ok(page) => page,
-            Err(error) if error.body.retriable => {
+            Err(error) if error.is_retriable => {
                 tracing::debug!(partition = %id, %error, "a consumer's partition is temporarily unreadable");
                 return;
             }
@@ -356,12 +323,12 @@ impl CollectedRecords {
             }
             return;
         }
-        if self.bytes > 0 && self.bytes + page.json.len() > bytes_max {
+        if self.bytes > 0 && self.bytes + page.encoded.len() > bytes_max {
             return;
         }
-        self.bytes += page.json.len();
+        self.bytes += page.encoded.len();
         self.record_advance(id, from, page.next);
-        self.pages.push((id, page.json));
+        self.pages.push((id, page.encoded));
     }
 
     fn record_advance(&mut self, id: TopicIdPartition, from: Offset, next: Offset) {

@@ -1,0 +1,284 @@
+//! Creates, describes and deletes consumers, and changes the partitions that they read.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use trimaran_coordinator::{Subscription, TopicPattern};
+use trimaran_types::{KafkaError, TopicName, TopicPartition};
+
+use super::{ConsumerName, ConsumerSettings, ForwardedName, GroupId, LocalConsumer};
+use crate::coordinators::groups::http_consumers::requests::{GetSubscription, Join, Update};
+use crate::coordinators::groups::{ConsumerSubscription, CoordinatorHandle};
+use crate::ops::forwarding::{GroupOperation, group_id};
+use crate::ops::{OpError, OpResult, Ops, RequestContext};
+
+/// How long a subscription waits for non-HTTP members to revoke partitions before it responds
+/// without those partitions.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A request to create a consumer without a subscription.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CreateConsumer {
+    #[serde(with = "group_id")]
+    pub(crate) group: GroupId,
+    /// The consumer's name within the group. By default, the coordinator generates one.
+    pub(crate) instance: Option<String>,
+    pub(crate) settings: ConsumerSettings,
+}
+
+/// The partitions that a consumer is to read from now on.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum SubscriptionChange {
+    /// Its share of these topics, which need not exist yet.
+    Topics(BTreeSet<TopicName>),
+    /// Its share of the topics whose names match this regular expression.
+    Pattern(String),
+    /// These partitions, regardless of the group's other members.
+    Partitions(Vec<TopicPartition>),
+    /// No partitions. They are reassigned to the other members.
+    Unsubscribe,
+}
+
+/// What a consumer reads.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ConsumerDescription {
+    /// The topics that it subscribes to by name.
+    pub(crate) topics: BTreeSet<TopicName>,
+    pub(crate) pattern: Option<String>,
+    /// Its current partitions, whether assigned manually or by its group.
+    pub(crate) assignment: Vec<TopicPartition>,
+}
+
+impl Ops {
+    /// Returns the idle timeout of a consumer that does not choose one.
+    pub(crate) fn default_consumer_timeout(&self) -> Duration {
+        self.groups().config().instance_timeout
+    }
+
+    /// Creates a consumer, and returns its name within the group.
+    ///
+    /// # Errors
+    /// Fails if the name is taken or the coordinator has reached its limit of consumers.
+    pub(crate) async fn create_consumer(
+        &self,
+        context: &RequestContext,
+        request: CreateConsumer,
+    ) -> OpResult<String> {
+        self.run_at_coordinator(context, &request).await
+    }
+
+    /// Deletes a consumer. Its partitions are reassigned to the other members.
+    ///
+    /// # Errors
+    /// Fails if the consumer does not exist.
+    pub(crate) async fn delete_consumer(
+        &self,
+        context: &RequestContext,
+        name: ConsumerName,
+    ) -> OpResult<()> {
+        let operation = DeleteConsumer { name };
+        self.run_at_coordinator(context, &operation).await
+    }
+
+    /// Changes what a consumer reads, and returns once it has its partitions and start offsets.
+    ///
+    /// # Errors
+    /// Fails if the consumer or a named partition does not exist, the pattern is invalid, or the
+    /// change would mix topics, a pattern and partitions.
+    pub(crate) async fn change_consumer_subscription(
+        &self,
+        context: &RequestContext,
+        name: ConsumerName,
+        change: SubscriptionChange,
+    ) -> OpResult<()> {
+        let operation = ChangeSubscription { name, change };
+        self.run_at_coordinator(context, &operation).await
+    }
+
+    /// Returns a consumer's subscription and partitions.
+    ///
+    /// # Errors
+    /// Fails if the consumer does not exist.
+    pub(crate) async fn describe_consumer(
+        &self,
+        context: &RequestContext,
+        name: ConsumerName,
+    ) -> OpResult<ConsumerDescription> {
+        let operation = DescribeConsumer { name };
+        self.run_at_coordinator(context, &operation).await
+    }
+}
+
+/// Returns a unique name for a consumer. All such names have the same length.
+pub(crate) fn generate_instance_name() -> String {
+    format!("rest-consumer-{}", uuid::Uuid::new_v4())
+}
+
+impl GroupOperation for CreateConsumer {
+    const NAME: &'static str = "create-consumer";
+    const UNKNOWN_OUTCOME: Option<&'static str> =
+        Some("the consumer may have been created, and will expire if it is not used");
+    type Output = String;
+
+    fn group(&self) -> &GroupId {
+        &self.group
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<String> {
+        // Each attempt generates its own name, so that it cannot collide with a consumer that a
+        // deposed coordinator created for an earlier attempt.
+        let name = ConsumerName {
+            group: self.group.clone(),
+            instance: self.instance.clone().unwrap_or_else(generate_instance_name),
+        };
+        let consumer = LocalConsumer::new(ops, coordinator, &name);
+        consumer.send(Update::Create(self.settings.clone())).await?;
+        Ok(name.instance)
+    }
+}
+
+/// The forwarded form of [`Ops::delete_consumer`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct DeleteConsumer {
+    #[serde(with = "ForwardedName")]
+    name: ConsumerName,
+}
+
+impl GroupOperation for DeleteConsumer {
+    const NAME: &'static str = "delete-consumer";
+    type Output = ();
+
+    fn group(&self) -> &GroupId {
+        &self.name.group
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<()> {
+        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        Ok(consumer.send(Update::Delete).await?)
+    }
+}
+
+/// The forwarded form of [`Ops::change_consumer_subscription`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ChangeSubscription {
+    #[serde(with = "ForwardedName")]
+    name: ConsumerName,
+    change: SubscriptionChange,
+}
+
+impl GroupOperation for ChangeSubscription {
+    const NAME: &'static str = "change-consumer-subscription";
+    type Output = ();
+
+    fn group(&self) -> &GroupId {
+        &self.name.group
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<()> {
+        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        let mut subscription = Subscription::default();
+        match &self.change {
+            SubscriptionChange::Topics(names) => subscription.names.clone_from(names),
+            SubscriptionChange::Pattern(text) => {
+                let pattern = TopicPattern::new(text).map_err(|invalid| {
+                    OpError::new(KafkaError::InvalidRegularExpression, invalid.to_string())
+                })?;
+                subscription.pattern = Some(pattern);
+            }
+            SubscriptionChange::Partitions(partitions) => {
+                let ids: OpResult<_> = partitions.iter().map(|it| ops.partition_id(it)).collect();
+                consumer.send(Update::Assign(ids?)).await?;
+                return consumer.initialise_positions().await;
+            }
+            SubscriptionChange::Unsubscribe => {
+                return Ok(consumer.send(Update::Unsubscribe).await?);
+            }
+        }
+        consumer.join_group(subscription).await
+    }
+}
+
+/// The forwarded form of [`Ops::describe_consumer`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct DescribeConsumer {
+    #[serde(with = "ForwardedName")]
+    name: ConsumerName,
+}
+
+impl GroupOperation for DescribeConsumer {
+    const NAME: &'static str = "describe-consumer";
+    type Output = ConsumerDescription;
+
+    fn group(&self) -> &GroupId {
+        &self.name.group
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<ConsumerDescription> {
+        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        let (subscription, assignment) = consumer.send(GetSubscription).await?;
+        let Subscription { names, pattern } = match subscription {
+            ConsumerSubscription::Topics(subscription) => subscription,
+            ConsumerSubscription::Unsubscribed | ConsumerSubscription::Partitions(_) => {
+                Subscription::default()
+            }
+        };
+        Ok(ConsumerDescription {
+            topics: names,
+            pattern: pattern.map(|pattern| pattern.as_str().to_owned()),
+            assignment,
+        })
+    }
+}
+
+impl LocalConsumer<'_> {
+    async fn join_group(self, subscription: Subscription) -> OpResult<()> {
+        let deadline = Instant::now() + JOIN_TIMEOUT;
+        let mut status = self.send(Join::Subscribe(subscription)).await?;
+        while !status.is_settled {
+            let changed = tokio::time::timeout_at(deadline, status.changes.changed()).await;
+            if !matches!(changed, Ok(Ok(()))) {
+                break;
+            }
+            status = self.send(Join::Status).await?;
+        }
+        self.initialise_positions().await
+    }
+
+    /// Subscribes a consumer without a subscription to `topic`. Returns whether that is now the
+    /// only topic that it reads.
+    pub(super) async fn subscribe_to_single_topic(self, topic: &TopicName) -> OpResult<bool> {
+        let (current, _) = self.send(GetSubscription).await?;
+        self.ops.resolve_topic(topic).await?;
+        let requested = Subscription {
+            names: BTreeSet::from([topic.clone()]),
+            pattern: None,
+        };
+        match current {
+            ConsumerSubscription::Unsubscribed => self.join_group(requested).await.map(|()| true),
+            ConsumerSubscription::Topics(current) => Ok(current == requested),
+            ConsumerSubscription::Partitions(_) => Ok(false),
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! A consumer's positions: where it starts, seeks, and the offsets that it commits for its group.
+
+use futures_util::{StreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use trimaran_api::replica::{Isolation, TimestampQuery};
+use trimaran_types::{Offset, Timestamp, TopicIdPartition, TopicPartition};
+
+use super::{
+    CommittedPosition, ConsumerName, ForwardedName, GroupId, LocalConsumer, OffsetReset,
+    PositionToCommit,
+};
+use crate::coordinators::groups::CoordinatorHandle;
+use crate::coordinators::groups::http_consumers::requests::{
+    GetCommitted, GetPartitionsWithoutStart, GetSettings, Update,
+};
+use crate::ops::forwarding::GroupOperation;
+use crate::ops::records::ReadStart;
+use crate::ops::{OpResult, Ops, RequestContext};
+
+/// Maximum number of concurrent offset queries.
+const QUERY_CONCURRENCY: usize = 32;
+
+/// Where a seek moves a position.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum SeekTarget {
+    Offset(Offset),
+    /// The first record at or after this time. If no record is that late, the end, as in Kafka.
+    Timestamp(Timestamp),
+    /// The log start offset.
+    Beginning,
+    /// The end that is visible at the consumer's isolation level.
+    End,
+}
+
+/// The offsets that a commit stores.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum OffsetsToCommit {
+    /// The offsets after all records that were delivered.
+    Delivered,
+    Positions(Vec<PositionToCommit>),
+}
+
+impl Ops {
+    /// Moves a consumer's positions, without committing anything. If a partition occurs more than
+    /// once, its last target counts.
+    ///
+    /// # Errors
+    /// Fails if the consumer does not exist, a partition is not assigned to it, or a leader does not
+    /// respond.
+    pub(crate) async fn seek_consumer(
+        &self,
+        context: &RequestContext,
+        name: ConsumerName,
+        targets: Vec<(TopicPartition, SeekTarget)>,
+    ) -> OpResult<()> {
+        let operation = SeekConsumer { name, targets };
+        self.run_at_coordinator(context, &operation).await
+    }
+
+    /// Commits offsets for a consumer's group.
+    ///
+    /// # Errors
+    /// Fails if the consumer does not exist, or the group rejects an offset.
+    pub(crate) async fn commit_consumer(
+        &self,
+        context: &RequestContext,
+        name: ConsumerName,
+        offsets: OffsetsToCommit,
+    ) -> OpResult<()> {
+        let operation = CommitConsumer { name, offsets };
+        self.run_at_coordinator(context, &operation).await
+    }
+
+    /// Returns the offsets that a consumer's group has committed in `partitions`, or all of them.
+    ///
+    /// # Errors
+    /// Fails if the consumer does not exist.
+    pub(crate) async fn fetch_consumer_offsets(
+        &self,
+        context: &RequestContext,
+        name: ConsumerName,
+        partitions: Option<Vec<TopicPartition>>,
+    ) -> OpResult<Vec<CommittedPosition>> {
+        let operation = FetchConsumerOffsets { name, partitions };
+        self.run_at_coordinator(context, &operation).await
+    }
+}
+
+/// The forwarded form of [`Ops::seek_consumer`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SeekConsumer {
+    #[serde(with = "ForwardedName")]
+    name: ConsumerName,
+    targets: Vec<(TopicPartition, SeekTarget)>,
+}
+
+impl GroupOperation for SeekConsumer {
+    const NAME: &'static str = "seek-consumer";
+    type Output = ();
+
+    fn group(&self) -> &GroupId {
+        &self.name.group
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<()> {
+        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        let isolation = consumer.send(GetSettings).await?.isolation;
+        let mut queries = stream::iter(self.targets.clone())
+            .map(|(partition, target)| resolve_target(ops, partition, target, isolation))
+            .buffered(QUERY_CONCURRENCY);
+        let mut positions = Vec::with_capacity(self.targets.len());
+        while let Some(position) = queries.next().await {
+            positions.push(position?);
+        }
+        Ok(consumer.send(Update::Seek(positions)).await?)
+    }
+}
+
+async fn resolve_target(
+    ops: &Ops,
+    partition: TopicPartition,
+    target: SeekTarget,
+    isolation: Isolation,
+) -> OpResult<(TopicPartition, Offset)> {
+    let start = match target {
+        SeekTarget::Offset(offset) => return Ok((partition, offset)),
+        SeekTarget::Timestamp(time) => ReadStart::Time(TimestampQuery::AtLeast(time)),
+        SeekTarget::Beginning => ReadStart::Earliest,
+        SeekTarget::End => ReadStart::Latest,
+    };
+    let id = ops.partition_id(&partition)?;
+    Ok((partition, ops.resolve_start(id, start, isolation).await?))
+}
+
+/// The forwarded form of [`Ops::commit_consumer`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CommitConsumer {
+    #[serde(with = "ForwardedName")]
+    name: ConsumerName,
+    offsets: OffsetsToCommit,
+}
+
+impl GroupOperation for CommitConsumer {
+    const NAME: &'static str = "commit-consumer";
+    type Output = ();
+
+    fn group(&self) -> &GroupId {
+        &self.name.group
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<()> {
+        let commit = match &self.offsets {
+            OffsetsToCommit::Delivered => Update::CommitDelivered,
+            OffsetsToCommit::Positions(positions) => Update::CommitPositions(positions.clone()),
+        };
+        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        Ok(consumer.send(commit).await?)
+    }
+}
+
+/// The forwarded form of [`Ops::fetch_consumer_offsets`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct FetchConsumerOffsets {
+    #[serde(with = "ForwardedName")]
+    name: ConsumerName,
+    partitions: Option<Vec<TopicPartition>>,
+}
+
+impl GroupOperation for FetchConsumerOffsets {
+    const NAME: &'static str = "fetch-consumer-offsets";
+    type Output = Vec<CommittedPosition>;
+
+    fn group(&self) -> &GroupId {
+        &self.name.group
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<Vec<CommittedPosition>> {
+        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        Ok(consumer.send(GetCommitted(self.partitions.clone())).await?)
+    }
+}
+
+impl LocalConsumer<'_> {
+    /// Sets the consumer's position in each of its partitions that has none yet, according to its
+    /// offset reset policy. The next read retries partitions whose leader is missing or does not
+    /// respond.
+    pub(super) async fn initialise_positions(self) -> OpResult<()> {
+        let (settings, mut partitions) = self.send(GetPartitionsWithoutStart).await?;
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let (ops, image, isolation) = (self.ops, self.ops.image(), settings.isolation);
+        partitions.retain(|id| image.partition(*id).is_some_and(|it| it.leader.is_some()));
+        let start = match settings.reset {
+            OffsetReset::Earliest => ReadStart::Earliest,
+            OffsetReset::Latest => ReadStart::Latest,
+        };
+        let query = |id: TopicIdPartition| async move {
+            Some((id, ops.resolve_start(id, start, isolation).await.ok()?))
+        };
+        let queries = stream::iter(partitions).map(query);
+        let starts: Vec<_> = queries.buffer_unordered(QUERY_CONCURRENCY).collect().await;
+        let starts = starts.into_iter().flatten().collect();
+        Ok(self.send(Update::SetStartOffsets(starts)).await?)
+    }
+}

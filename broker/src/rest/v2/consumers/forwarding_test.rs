@@ -1,0 +1,252 @@
+//! Tests of consumers whose client connects to another broker than their coordinator.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use futures_util::{StreamExt as _, stream};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tower::ServiceExt as _;
+use trimaran_api::forwarding::group_operation_path;
+use trimaran_api::{ApiError, body, headers, paths};
+use trimaran_metadata::MetadataVersion;
+use trimaran_transport::Peer;
+use trimaran_types::{BrokerId, KafkaError};
+
+use crate::coordinators::groups::OFFSETS_TOPIC;
+use crate::ops::{ClientListener, OpResult, RequestContext};
+use crate::peer::routing::fake::{image, with_address};
+use crate::rest::test_client::{TestBroker, cluster_id};
+
+/// The level at which brokers relay raw HTTP, and the one at which they forward typed requests.
+const LEVELS: [MetadataVersion; 2] = [MetadataVersion::V2, MetadataVersion::V3];
+
+/// What happens to one request between the brokers.
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    /// The coordinator runs the request, and the connection breaks before the response.
+    LoseResponse,
+    /// The coordinator is still loading.
+    Loading,
+}
+
+/// The connection between the brokers.
+#[derive(Debug, Default)]
+struct Link {
+    next_fault: Option<Fault>,
+    paths: Vec<String>,
+}
+
+/// A coordinator, and a broker that reaches it over a loopback listener.
+struct Brokers {
+    entry: TestBroker,
+    coordinator: TestBroker,
+    link: Arc<Mutex<Link>>,
+}
+
+impl Brokers {
+    async fn start(level: MetadataVersion) -> Self {
+        let (entry, coordinator) = (TestBroker::serving(), TestBroker::coordinating());
+        let link = Arc::default();
+        let layer = from_fn_with_state(Arc::clone(&link), cross_link);
+        let routes = coordinator.inter_node_routes().layer(layer);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move { axum::serve(listener, routes).await.unwrap() });
+        let metadata = with_address(&image(OFFSETS_TOPIC, &[Some(2)]), BrokerId(2), &address);
+        let metadata = metadata.replay_pending(&[level.record().into()]).unwrap();
+        entry.images.send_replace(Arc::new(metadata));
+        Self {
+            entry,
+            coordinator,
+            link,
+        }
+    }
+
+    fn inject(&self, fault: Fault) {
+        self.link.lock().next_fault = Some(fault);
+    }
+
+    fn take_paths(&self) -> Vec<String> {
+        std::mem::take(&mut self.link.lock().paths)
+    }
+}
+
+async fn cross_link(
+    State(link): State<Arc<Mutex<Link>>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    link.lock().paths.push(request.uri().path().to_owned());
+    // Every test broker has the id 1, but the other broker knows the coordinator as broker 2.
+    let target = HeaderValue::from_static("broker-1");
+    request.headers_mut().insert(headers::TARGET_NODE, target);
+    let fault = link.lock().next_fault.take();
+    match fault {
+        None => next.run(request).await,
+        Some(Fault::Loading) => {
+            ApiError::kafka(KafkaError::CoordinatorLoadInProgress, "loading").to_response()
+        }
+        Some(Fault::LoseResponse) => {
+            assert!(next.run(request).await.status().is_success());
+            let broken = stream::iter([Err::<Vec<u8>, _>(io::Error::other("reset"))]);
+            (StatusCode::BAD_GATEWAY, Body::from_stream(broken)).into_response()
+        }
+    }
+}
+
+#[tokio::test]
+async fn consumer_works_through_another_broker_with_one_request_for_each_operation() {
+    for (level, prefix) in LEVELS
+        .into_iter()
+        .zip([paths::COORDINATOR.to_owned(), group_operation_path("")])
+    {
+        let brokers = Brokers::start(level).await;
+        let entry = &brokers.entry;
+        brokers.coordinator.produce_values(0, 0..3).await;
+        let a = entry.create_consumer("a", Value::Null).await;
+        assert_eq!(entry.assigned_partition_count(&a).await, 3);
+        assert_eq!(entry.poll_values(&a).await, [0, 1, 2]);
+        let offsets = format!("{a}/offsets");
+        let commit = entry.send(Method::POST, &offsets, Value::Null).await;
+        assert_eq!(commit.status, StatusCode::OK, "{commit:?}");
+        assert_eq!(entry.get(&offsets).await.json()["offsets"][0]["offset"], 3);
+        let seek = json!({ "offsets": [{ "topic": "t", "partition": 0, "offset": 1 }] });
+        let positions = format!("{a}/positions");
+        entry.send(Method::POST, &positions, seek).await;
+        assert_eq!(entry.poll_values(&a).await, [1, 2]);
+        let deleted = entry.send(Method::DELETE, &a, Value::Null).await;
+        assert_eq!(deleted.status, StatusCode::NO_CONTENT, "{deleted:?}");
+        let paths = brokers.take_paths();
+        assert_eq!(paths.len(), 9, "{paths:?}");
+        assert!(paths.iter().all(|it| it.starts_with(&prefix)), "{paths:?}");
+    }
+}
+
+#[tokio::test]
+async fn responses_are_the_same_on_both_brokers() {
+    for level in LEVELS {
+        let brokers = Brokers::start(level).await;
+        let a = brokers.entry.create_consumer("a", Value::Null).await;
+        let json = "application/vnd.kafka.json.v2+json";
+        for (path, accept, status) in [
+            (format!("{a}/records?timeout=0"), json, 200),
+            (format!("{a}/subscription"), json, 200),
+            (format!("{a}x/records"), json, 404),
+            (
+                format!("{a}/records"),
+                "application/vnd.kafka.text.v2+json",
+                406,
+            ),
+            (format!("{a}/topics/{OFFSETS_TOPIC}"), json, 409),
+        ] {
+            let request = || {
+                let request = Request::get(&path).header("accept", accept);
+                request.body(Body::empty()).unwrap()
+            };
+            let direct = brokers.coordinator.request(request()).await;
+            let forwarded = brokers.entry.request(request()).await;
+            assert_eq!(forwarded.status, status, "{path} {forwarded:?}");
+            assert_eq!(forwarded.text, direct.text, "{path}");
+            assert_eq!(forwarded.headers, direct.headers, "{path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn records_of_a_lost_response_are_delivered_by_the_retry() {
+    for level in LEVELS {
+        let brokers = Brokers::start(level).await;
+        brokers.coordinator.produce_values(0, 0..3).await;
+        let a = brokers.entry.create_consumer("a", Value::Null).await;
+        brokers.take_paths();
+        brokers.inject(Fault::LoseResponse);
+        assert_eq!(brokers.entry.poll_values(&a).await, [0, 1, 2]);
+        assert_eq!(brokers.take_paths().len(), 2);
+        assert!(brokers.entry.poll_values(&a).await.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn creation_is_retried_only_if_it_had_no_effect() {
+    for level in LEVELS {
+        let brokers = Brokers::start(level).await;
+        let create = || (brokers.entry).send(Method::POST, "/consumers/g", Value::Null);
+        brokers.inject(Fault::Loading);
+        assert_eq!(create().await.status, StatusCode::OK);
+        assert_eq!(brokers.take_paths().len(), 2);
+        brokers.inject(Fault::LoseResponse);
+        let unknown = create().await;
+        assert_eq!(unknown.error_code(), 50003, "{unknown:?}");
+        assert!(unknown.text.contains("may have been created"));
+        assert_eq!(brokers.take_paths().len(), 1);
+    }
+}
+
+#[tokio::test]
+async fn stream_delivers_records_and_its_final_error_through_another_broker() {
+    for level in LEVELS {
+        let brokers = Brokers::start(level).await;
+        let a = brokers.entry.create_consumer("a", Value::Null).await;
+        let request = Request::get(format!("{a}/records")).header("accept", "text/event-stream");
+        let request = request.body(Body::empty()).unwrap();
+        let response = brokers
+            .entry
+            .client_routes()
+            .oneshot(request)
+            .await
+            .unwrap();
+        assert_eq!(response.headers()["content-type"], "text/event-stream");
+        let mut chunks = response.into_body().into_data_stream();
+        let mut next_event = async || {
+            let chunk = tokio::time::timeout(Duration::from_secs(30), chunks.next()).await;
+            let chunk = chunk.expect("timed out reading the stream")?.unwrap();
+            Some(String::from_utf8(chunk.to_vec()).unwrap())
+        };
+        brokers.coordinator.produce_values(0, 7..8).await;
+        let record = next_event().await.unwrap();
+        assert!(record.starts_with("event: record\ndata: {"), "{record}");
+        assert!(record.contains(r#""value":7"#), "{record}");
+        brokers.entry.send(Method::DELETE, &a, Value::Null).await;
+        let error = next_event().await.unwrap();
+        assert!(
+            error.starts_with("event: error\ndata: {\"error_code\":40403"),
+            "{error}"
+        );
+        assert_eq!(next_event().await, None);
+    }
+}
+
+#[tokio::test]
+async fn request_from_another_broker_is_never_forwarded_again() {
+    let brokers = Brokers::start(MetadataVersion::V3).await;
+    let from_node = |request: http::request::Builder, body: Body| {
+        let request = request.header(headers::CLUSTER_ID, cluster_id().to_string());
+        request.body(body).unwrap()
+    };
+    for resource in ["subscription", "records"] {
+        let path = format!("{}/consumers/g/instances/a/{resource}", paths::COORDINATOR);
+        let request = from_node(Request::get(path), Body::empty());
+        let relayed = brokers.entry.request_as_node(request).await;
+        assert_eq!(relayed.json()["kafka_error"], "NOT_COORDINATOR");
+    }
+    let timeout = Duration::from_secs(1);
+    let context = RequestContext::new(ClientListener::Http, Peer::default(), timeout);
+    let operation = json!({ "name": { "group": "g", "instance": "a" } });
+    let forwarded = json!({ "context": context.to_forwarded(), "operation": operation });
+    let request = from_node(
+        Request::post(group_operation_path("delete-consumer")),
+        body::to_msgpack(&forwarded).unwrap().into(),
+    );
+    let response = brokers.entry.inter_node_routes().oneshot(request).await;
+    let bytes = axum::body::to_bytes(response.unwrap().into_body(), usize::MAX).await;
+    let result: OpResult<()> = body::from_msgpack(&bytes.unwrap()).unwrap();
+    assert_eq!(result.unwrap_err().code, KafkaError::NotCoordinator);
+    assert!(brokers.take_paths().is_empty());
+}
