@@ -23,6 +23,6 @@ async fn verify_partition(
 ) -> NodeResult<Json<()>> {
     let Json(request) =
         request.map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.body_text()))?;
-    ops.transactions().handle_verification(request).await?;
+    ops.verify_transaction_as_coordinator(request).await?;
     Ok(Json(()))
 }

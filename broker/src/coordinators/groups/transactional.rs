@@ -19,7 +19,7 @@ use trimaran_replication::leader::Outcome;
 use trimaran_types::{KafkaError, LeaderEpoch, ProducerId, TopicIdPartition, TopicPartition};
 
 use super::{Coordinators, Shard};
-use crate::coordinators::runtime::{CoordinationError, PendingWrite};
+use crate::coordinators::runtime::{CoordinationError, PendingWrite, Request};
 
 /// The number of counters that producers are hashed to. Ending a transaction makes the few
 /// producers that share its counter verify again.
@@ -54,65 +54,75 @@ pub enum TransactionalCommit {
     NeedsVerification(u64),
 }
 
-impl Shard {
-    /// Writes offsets that take effect when the transaction of `writer` commits. `verified_at` is
-    /// the counter value that the previous attempt returned.
-    ///
-    /// # Errors
-    /// Fails if the group rejects the whole request.
-    pub fn commit_in_transaction(
-        &mut self,
-        writer: ProducerIdentity,
-        request: &OffsetCommit,
-        verified_at: Option<u64>,
-    ) -> Result<TransactionalCommit, CoordinationError> {
-        let is_open = self.groups.open_transaction(writer.producer) == Some(writer);
-        let end_count = *self.end_counters.counter_mut(writer.producer);
-        if !is_open && verified_at != Some(end_count) {
+/// Writes offsets that take effect when the transaction of `producer` commits.
+#[derive(Debug)]
+pub struct CommitInTransaction {
+    /// The producer whose transaction includes the offsets.
+    pub producer: ProducerIdentity,
+    /// The group, the committer and the offsets. All attempts share them.
+    pub commit: Arc<OffsetCommit>,
+    /// The counter value that the previous attempt returned.
+    pub verified_at: Option<u64>,
+}
+
+impl Request<Shard> for CommitInTransaction {
+    type Response = TransactionalCommit;
+
+    fn apply(self, shard: &mut Shard) -> Result<TransactionalCommit, CoordinationError> {
+        let writer = self.producer;
+        let is_open = shard.groups.open_transaction(writer.producer) == Some(writer);
+        let end_count = *shard.end_counters.counter_mut(writer.producer);
+        if !is_open && self.verified_at != Some(end_count) {
             return Ok(TransactionalCommit::NeedsVerification(end_count));
         }
-        let image = Arc::clone(&self.image);
-        let context = self.context(&image);
-        let decision = self
+        let image = Arc::clone(&shard.image);
+        let context = shard.context(&image);
+        let decision = shard
             .groups
-            .commit_in_transaction(context, writer, request)?;
-        self.create_group(&request.group);
+            .commit_in_transaction(context, writer, &self.commit)?;
+        shard.create_group(&self.commit.group);
         if !decision.records.is_empty() {
-            self.pending_writes
-                .push(PendingWrite::InTransaction(writer, decision.records));
+            let write = PendingWrite::InTransaction(writer, decision.records);
+            shard.pending_writes.push(write);
         }
         Ok(TransactionalCommit::Written(decision.reply))
     }
+}
 
-    /// Returns the group's partitions that have an offset pending in an open transaction.
-    pub fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
-        self.groups.pending_offsets_of(group)
-    }
+/// Ends a producer's transaction by queueing its marker and committing or discarding its offsets.
+/// It fails if the marker has an older epoch than the open transaction.
+struct ApplyMarker {
+    writer: ProducerIdentity,
+    marker: EndMarker,
+}
 
-    /// Ends a producer's transaction by queueing its marker and committing or discarding its
-    /// offsets.
-    ///
-    /// # Errors
-    /// Fails if the marker has an older epoch than the open transaction.
-    pub fn end_transaction(
-        &mut self,
-        writer: ProducerIdentity,
-        marker: EndMarker,
-    ) -> Result<(), CoordinationError> {
-        let end_count = self.end_counters.counter_mut(writer.producer);
+impl Request<Shard> for ApplyMarker {
+    type Response = ();
+
+    fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        let Self { writer, marker } = self;
+        let end_count = shard.end_counters.counter_mut(writer.producer);
         *end_count = end_count.wrapping_add(1);
-        match self.groups.open_transaction(writer.producer) {
+        match shard.groups.open_transaction(writer.producer) {
             // The producer has written nothing to this partition, or the transaction has already
             // ended.
             None => Ok(()),
             Some(open) if writer.epoch < open.epoch => Err(CoordinationError::StaleMarker),
             Some(_) => {
-                self.pending_writes
+                shard
+                    .pending_writes
                     .push(PendingWrite::Marker(writer, marker));
-                self.groups.end_transaction(writer.producer, marker.end);
+                shard.groups.end_transaction(writer.producer, marker.end);
                 Ok(())
             }
         }
+    }
+}
+
+impl Shard {
+    /// Returns the group's partitions that have an offset pending in an open transaction.
+    pub fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
+        self.groups.pending_offsets_of(group)
     }
 }
 
@@ -144,8 +154,7 @@ impl MarkerWriter for Coordinators {
                     &CoordinationError::DeposedCoordinator,
                 ));
             }
-            let result = handle.call(move |shard| shard.end_transaction(writer, marker));
-            match result.await {
+            match handle.send(ApplyMarker { writer, marker }).await {
                 Ok(()) => Ok(AppendResponse {
                     base_offset: None,
                     log_append_time: None,
@@ -230,14 +239,18 @@ mod tests {
             producer: ProducerId(1),
             epoch: ProducerEpoch(0),
         };
-        let request = OffsetCommit {
+        let offsets = Arc::new(OffsetCommit {
             group: GroupId::new("g").unwrap(),
             committer: Committer::Standalone,
             offsets: Vec::new(),
-        };
+        });
         let commit = |shard: &mut Shard, verified_at| {
-            let committed = shard.commit_in_transaction(writer, &request, verified_at);
-            match committed.unwrap() {
+            let request = CommitInTransaction {
+                producer: writer,
+                commit: Arc::clone(&offsets),
+                verified_at,
+            };
+            match request.apply(shard).unwrap() {
                 TransactionalCommit::Written(_) => None,
                 TransactionalCommit::NeedsVerification(end_count) => Some(end_count),
             }

@@ -17,8 +17,7 @@ use trimaran_types::{
 
 use super::handle::{Handle, MAILBOX_JOBS_MAX};
 use super::internal_topic::{self, InternalTopicConfig, find_topic, partition_of_key};
-use super::loading::LoadingGauge;
-use super::owner::Owner;
+use super::owner::{LoadingGauge, Owner};
 use super::partition_log::PartitionLog;
 use super::state::CoordinatedState;
 use crate::cluster::ControllerClient;

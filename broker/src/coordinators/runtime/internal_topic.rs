@@ -1,4 +1,4 @@
-//! The internal topics: mapping keys to partitions, and creating a topic on first use.
+//! The internal topics: their names, mapping keys to partitions, and creating a topic on first use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +12,21 @@ use trimaran_metadata::{MetadataImage, MetadataVersion, TopicImage};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
 use crate::cluster::ControllerClient;
+
+/// The name of the internal topic that stores groups and committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The name of the internal topic that stores the transactional ids.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+
+/// Returns what an internal topic stores, for use in messages, or `None` for any other topic.
+pub fn internal_topic_kind(topic: &str) -> Option<&'static str> {
+    match topic {
+        OFFSETS_TOPIC => Some("consumer groups"),
+        TRANSACTIONS_TOPIC => Some("transactions"),
+        _ => None,
+    }
+}
 
 /// The settings with which an internal topic is created.
 #[derive(Debug, Clone, PartialEq, Eq)]

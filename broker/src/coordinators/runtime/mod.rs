@@ -11,7 +11,6 @@ mod coordinators;
 mod error;
 mod handle;
 mod internal_topic;
-mod loading;
 mod owner;
 mod partition_log;
 mod replica_growth;
@@ -20,20 +19,10 @@ mod state;
 pub use coordinators::{CoordinatorLocation, Coordinators};
 pub use error::CoordinationError;
 pub use handle::{Handle, Request};
-pub use internal_topic::{InternalTopicConfig, partition_of_key};
-pub use loading::LoadingGauge;
+pub use internal_topic::{
+    InternalTopicConfig, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, internal_topic_kind, partition_of_key,
+};
+pub use owner::LoadingGauge;
 pub use partition_log::{LogRecord, PendingWrite};
 pub use replica_growth::ReplicaGrowth;
 pub use state::{CoordinatedState, ShardContext};
-
-use crate::coordinators::groups::OFFSETS_TOPIC;
-use crate::coordinators::transactions::TRANSACTIONS_TOPIC;
-
-/// Returns what an internal topic stores, for use in messages, or `None` for any other topic.
-pub fn internal_topic_kind(topic: &str) -> Option<&'static str> {
-    match topic {
-        OFFSETS_TOPIC => Some("consumer groups"),
-        TRANSACTIONS_TOPIC => Some("transactions"),
-        _ => None,
-    }
-}

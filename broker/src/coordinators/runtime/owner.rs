@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use trimaran_data_plane::partition::Clock;
@@ -17,8 +18,7 @@ use trimaran_types::Backoff;
 use super::error::CoordinationError;
 use super::handle::{Handle, Job, MAILBOX_JOBS_MAX, Reply};
 use super::internal_topic::batch_bytes_max;
-use super::loading::{LoadingGauge, SLOW_LOAD_THRESHOLD};
-use super::partition_log::{PartitionLog, PendingWrite};
+use super::partition_log::{PartitionLog, PendingWrite, SLOW_LOAD_THRESHOLD};
 use super::state::{CoordinatedState, ShardContext};
 
 /// Maximum number of jobs received at once to start a round.
@@ -199,17 +199,154 @@ fn should_warn(error: &CoordinationError, waited: Duration) -> bool {
     matches!(error, CoordinationError::Damaged { .. }) || waited >= SLOW_LOAD_THRESHOLD
 }
 
+/// The start times of the loads in progress. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct LoadingGauge(Arc<Mutex<Vec<Instant>>>);
+
+/// One load, which counts until this guard is dropped.
+#[derive(Debug)]
+struct LoadGuard {
+    loading: LoadingGauge,
+    started: Instant,
+}
+
+impl LoadingGauge {
+    fn begin(&self) -> LoadGuard {
+        let (loading, started) = (self.clone(), Instant::now());
+        self.0.lock().push(started);
+        LoadGuard { loading, started }
+    }
+
+    /// The number of coordinators that are loading.
+    pub fn count(&self) -> i64 {
+        i64::try_from(self.0.lock().len()).unwrap_or(i64::MAX)
+    }
+
+    /// The number of coordinators that have been loading for longer than `duration`.
+    pub fn count_longer_than(&self, duration: Duration) -> usize {
+        let starts = self.0.lock();
+        starts.iter().filter(|it| it.elapsed() > duration).count()
+    }
+}
+
+impl Drop for LoadGuard {
+    fn drop(&mut self) {
+        let mut starts = self.loading.0.lock();
+        if let Some(index) = starts.iter().position(|it| *it == self.started) {
+            starts.swap_remove(index);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::Ordering;
 
-    use trimaran_coordinator::{Client, GroupId, Heartbeat, MemberEpoch, MemberId, Subscription};
-    use trimaran_types::KafkaError;
+    use trimaran_coordinator::EncodedRecord;
     use trimaran_types::limits::BATCH_BYTES_DEFAULT;
+    use trimaran_types::{KafkaError, LeaderEpoch, MonotonicTime, Timestamp};
 
     use super::*;
-    use crate::coordinators::groups::{Shard, SubscriptionChange};
-    use crate::rest::test_client::TestBroker;
+    use crate::coordinators::runtime::{InternalTopicConfig, LogRecord, Request};
+    use crate::peer::routing::fake::{FakePartitions, image, partition};
+
+    /// A state that counts the records of its log.
+    #[derive(Default)]
+    struct RecordCounter {
+        records: usize,
+        pending_writes: Vec<PendingWrite>,
+    }
+
+    impl CoordinatedState for RecordCounter {
+        type Shared = InternalTopicConfig;
+
+        const STATE_NAME: &'static str = "records";
+
+        fn topic(shared: &InternalTopicConfig) -> &InternalTopicConfig {
+            shared
+        }
+
+        fn new(_: ShardContext<'_, Self>) -> Self {
+            Self::default()
+        }
+
+        fn replay(&mut self, _: &LogRecord<'_>) {
+            self.records += 1;
+        }
+
+        fn start(&mut self) {}
+
+        fn set_time(&mut self, _: MonotonicTime, _: Timestamp) {}
+
+        fn apply_image(&mut self, _: &Arc<MetadataImage>) {}
+
+        fn tick(&mut self) {}
+
+        fn next_deadline(&self) -> Option<MonotonicTime> {
+            None
+        }
+
+        fn take_pending_writes(&mut self) -> Vec<PendingWrite> {
+            std::mem::take(&mut self.pending_writes)
+        }
+
+        fn has_pending_responses(&self) -> bool {
+            false
+        }
+
+        fn on_round_finished(&mut self, _: &Result<(), CoordinationError>, _: Option<Duration>) {}
+    }
+
+    /// Writes a record whose value has this many bytes.
+    struct WriteRecord(usize);
+
+    impl Request<RecordCounter> for WriteRecord {
+        type Response = ();
+
+        fn apply(self, state: &mut RecordCounter) -> Result<(), CoordinationError> {
+            let record = EncodedRecord {
+                key: b"key".to_vec(),
+                value: Some(vec![0; self.0]),
+            };
+            state.records += 1;
+            state
+                .pending_writes
+                .push(PendingWrite::Records(vec![record]));
+            Ok(())
+        }
+    }
+
+    struct CountRecords;
+
+    impl Request<RecordCounter> for CountRecords {
+        type Response = usize;
+
+        fn apply(self, state: &mut RecordCounter) -> Result<usize, CoordinationError> {
+            Ok(state.records)
+        }
+    }
+
+    /// Starts the owner of partition `t-0`.
+    fn start_owner(partitions: &Arc<FakePartitions>) -> Handle<RecordCounter> {
+        let (image_sender, images) = watch::channel(Arc::new(image("t", &[Some(1)])));
+        let (sender, jobs) = mpsc::channel(MAILBOX_JOBS_MAX);
+        let handle = Handle::new(sender);
+        let owner = Owner {
+            log: PartitionLog::new(partition(1, 0), LeaderEpoch(0), Arc::clone(partitions) as _),
+            images,
+            shared: InternalTopicConfig::new("t"),
+            clock: Clock::start(),
+            jobs,
+            handle: handle.clone(),
+            loading: LoadingGauge::default(),
+        };
+        tokio::spawn(async move {
+            // The owner stops serving when the image channel closes.
+            let _image_sender = image_sender;
+            owner.run().await;
+        });
+        handle
+    }
 
     #[test]
     fn load_failure_warns_only_if_corrupt_or_persistent() {
@@ -222,75 +359,54 @@ mod tests {
         assert!(should_warn(&transient, SLOW_LOAD_THRESHOLD));
     }
 
-    async fn join(
-        groups: &Handle<Shard>,
-        member: &str,
-        client: String,
-    ) -> Result<(), CoordinationError> {
-        let heartbeat = Heartbeat {
-            group: GroupId::new("g").unwrap(),
-            member: MemberId::new(member).unwrap(),
-            epoch: MemberEpoch::JOIN,
-            instance: None,
-            rack: None,
-            client: Client {
-                id: client,
-                host: String::new(),
-            },
-            subscription: Some(Subscription::default()),
-            owned: None,
-            rebalance_timeout_ms: Some(1_000),
-            session_timeout_ms: None,
-            assignor: None,
+    #[tokio::test(start_paused = true)]
+    async fn each_load_counts_from_its_own_start_until_it_ends() {
+        let loading = LoadingGauge::default();
+        let slow = loading.begin();
+        tokio::time::advance(SLOW_LOAD_THRESHOLD * 2).await;
+        let _recent = loading.begin();
+        let counts = || {
+            (
+                loading.count(),
+                loading.count_longer_than(SLOW_LOAD_THRESHOLD),
+            )
         };
-        let change = SubscriptionChange::default();
-        let joined = groups.call(move |shard| shard.consumer_heartbeat(heartbeat, change));
-        joined.await.map(drop)
+        assert_eq!(counts(), (2, 1));
+        drop(slow);
+        assert_eq!(counts(), (1, 0));
     }
 
     #[tokio::test]
     async fn oversized_write_fails_only_its_own_request_permanently() {
-        let broker = TestBroker::coordinating();
-        let groups = broker
-            .app
-            .ops()
-            .unwrap()
-            .groups()
-            .local_for_key("g")
-            .unwrap();
-        let large = "x".repeat(BATCH_BYTES_DEFAULT);
-        let (large, small) =
-            tokio::join!(join(&groups, "a", large), join(&groups, "b", String::new()));
+        let handle = start_owner(&Arc::default());
+        let (large, small) = tokio::join!(
+            handle.send(WriteRecord(BATCH_BYTES_DEFAULT)),
+            handle.send(WriteRecord(1))
+        );
         assert_eq!(
             large.unwrap_err().kafka_error(),
             KafkaError::MessageTooLarge
         );
         // The other request fails with a retriable error, and its retry succeeds.
         assert_eq!(small.unwrap_err().kafka_error(), KafkaError::NotCoordinator);
-        assert_eq!(join(&groups, "b", String::new()).await, Ok(()));
+        assert_eq!(handle.send(WriteRecord(1)).await, Ok(()));
     }
 
     #[tokio::test]
-    async fn groups_are_served_and_loaded_without_the_controllers() {
-        let broker = TestBroker::coordinating();
-        let groups = broker
-            .app
-            .ops()
-            .unwrap()
-            .groups()
-            .local_for_key("g")
-            .unwrap();
-        assert_eq!(join(&groups, "a", String::new()).await, Ok(()));
-        let are_silent = &broker.partitions.controllers_unreachable;
-        are_silent.store(true, Ordering::Relaxed);
-        let count = || groups.call(|shard| Ok(shard.all_groups().len()));
-        assert_eq!(count().await, Ok(1));
+    async fn state_is_served_and_loaded_without_the_controllers() {
+        let partitions = Arc::new(FakePartitions::default());
+        let handle = start_owner(&partitions);
+        assert_eq!(handle.send(WriteRecord(1)).await, Ok(()));
+        partitions
+            .controllers_unreachable
+            .store(true, Ordering::Relaxed);
+        assert_eq!(handle.send(CountRecords).await, Ok(1));
         // An oversized write forces a reload of the state.
-        let large = join(&groups, "b", "x".repeat(BATCH_BYTES_DEFAULT)).await;
+        let large = handle.send(WriteRecord(BATCH_BYTES_DEFAULT)).await;
         assert_eq!(
             large.unwrap_err().kafka_error(),
             KafkaError::MessageTooLarge
         );
-        assert_eq!(count().await, Ok(1));
+        assert_eq!(handle.send(CountRecords).await, Ok(1));
     }
 }

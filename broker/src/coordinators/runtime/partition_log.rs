@@ -14,10 +14,11 @@ use trimaran_records::{
 use trimaran_types::{Backoff, LeaderEpoch, Timestamp, TopicIdPartition};
 
 use super::error::CoordinationError;
-use super::loading::SLOW_LOAD_THRESHOLD;
 use super::state::CoordinatedState;
 use crate::peer::routing::LocalPartitions;
 
+/// A load that keeps failing for longer than this logs one warning.
+pub(super) const SLOW_LOAD_THRESHOLD: Duration = Duration::from_secs(10);
 /// Maximum number of bytes per read.
 const READ_BYTES: usize = 1024 * 1024;
 /// How long a read waits for records that are not committed yet.

@@ -12,6 +12,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_records::{EndMarker, RecordBatch};
 use trimaran_types::{Backoff, KafkaError, LeaderEpoch, TopicIdPartition, TopicPartition};
 
+use super::requests::CompleteTransaction;
 use super::shard::TransactionShard;
 use crate::coordinators::runtime::{CoordinationError, Handle};
 use crate::peer::routing::PartitionRouter;
@@ -56,9 +57,11 @@ impl MarkerWriter {
         join_all(partitions.map(|partition| self.write(partition, &batch))).await;
         let mut backoff = RETRY_BACKOFF;
         loop {
-            let (id, identity) = (pending.id.clone(), pending.identity);
-            let reported = coordinator.call(move |shard| shard.markers_written(&id, identity));
-            match reported.await {
+            let request = CompleteTransaction {
+                id: pending.id.clone(),
+                identity: pending.identity,
+            };
+            match coordinator.send(request).await {
                 Ok(()) | Err(CoordinationError::NotCoordinator) => return,
                 Err(error) => {
                     tracing::debug!(

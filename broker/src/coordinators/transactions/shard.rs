@@ -1,25 +1,41 @@
 //! [`TransactionShard`]: the transactional ids of one partition, and the tasks that write their markers.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 use trimaran_coordinator::{
-    EndTransaction, Initialize, PendingMarkers, ProducerIdentity, Transaction, TransactionDecision,
-    TransactionError, TransactionState, TransactionVersion, TransactionalId, Transactions,
+    PendingMarkers, TransactionDecision, TransactionSettings, TransactionState, Transactions,
 };
 use trimaran_metadata::MetadataImage;
-use trimaran_types::{LeaderEpoch, MonotonicTime, ProducerId, Timestamp, TopicPartition};
+use trimaran_types::{LeaderEpoch, MonotonicTime, Timestamp};
 
-use super::config::TransactionsConfig;
 use super::connection_order::{ConnectionId, ConnectionOrder};
 use super::markers::MarkerWriter;
 use super::metrics::{OutcomeCounts, TransactionCounts};
 use crate::coordinators::runtime::{
     CoordinatedState, CoordinationError, Handle, InternalTopicConfig, LogRecord, PendingWrite,
-    ShardContext,
+    ShardContext, TRANSACTIONS_TOPIC,
 };
+
+/// The configuration of the transaction coordinator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TransactionsConfig {
+    /// The settings of `__transaction_state`: `transaction.state.log.num.partitions`,
+    /// `transaction.state.log.replication.factor` and `transaction.state.log.segment.bytes`.
+    pub topic: InternalTopicConfig,
+    /// The timeouts of transactions and transactional ids.
+    pub transactions: TransactionSettings,
+}
+
+impl Default for TransactionsConfig {
+    fn default() -> Self {
+        Self {
+            topic: InternalTopicConfig::new(TRANSACTIONS_TOPIC),
+            transactions: TransactionSettings::default(),
+        }
+    }
+}
 
 /// The configuration, marker writer and counters that the shards of all partitions share.
 #[derive(Debug, Clone)]
@@ -46,12 +62,12 @@ impl TransactionsContext {
 /// The transactional ids of one partition.
 #[derive(Debug)]
 pub struct TransactionShard {
-    transactions: Transactions,
-    connections: ConnectionOrder,
+    pub(super) transactions: Transactions,
+    pub(super) connections: ConnectionOrder,
     /// An id greater than that of every connection that was open before this state began to load.
     load_start: ConnectionId,
     now: MonotonicTime,
-    wall_time: Timestamp,
+    pub(super) wall_time: Timestamp,
     pending_writes: Vec<PendingWrite>,
     /// The markers to write once the current round is committed.
     pending_markers: Vec<PendingMarkers>,
@@ -164,7 +180,8 @@ impl CoordinatedState for TransactionShard {
 }
 
 impl TransactionShard {
-    fn apply_decision<T>(
+    /// Queues the record and the markers of a decision, and returns its reply.
+    pub(super) fn apply_decision<T>(
         &mut self,
         decision: TransactionDecision<T>,
     ) -> Result<T, CoordinationError> {
@@ -178,135 +195,5 @@ impl TransactionShard {
             self.pending_markers.push(pending);
         }
         Ok(decision.reply?)
-    }
-
-    /// Handles an InitProducerId request; see [`Transactions::init_producer_id`].
-    pub fn init_producer_id(
-        &mut self,
-        request: &Initialize,
-        new_producer_id: Option<ProducerId>,
-    ) -> Result<ProducerIdentity, CoordinationError> {
-        let decision = self
-            .transactions
-            .init_producer_id(self.wall_time, request, new_producer_id);
-        self.apply_decision(decision)
-    }
-
-    /// Adds partitions to a transaction.
-    pub fn add_partitions(
-        &mut self,
-        id: &TransactionalId,
-        sender: ProducerIdentity,
-        partitions: BTreeSet<TopicPartition>,
-        protocol: TransactionVersion,
-    ) -> Result<(), CoordinationError> {
-        let decision =
-            self.transactions
-                .add_partitions(self.wall_time, id, sender, partitions, protocol);
-        self.apply_decision(decision)
-    }
-
-    /// Adds partitions for a producer that does not bump its epoch with each transaction, and records the connection
-    /// that it uses.
-    pub fn add_partitions_from(
-        &mut self,
-        connection: ConnectionId,
-        id: &TransactionalId,
-        sender: ProducerIdentity,
-        partitions: BTreeSet<TopicPartition>,
-    ) -> Result<(), CoordinationError> {
-        let state_before = self.transactions.get(id).map(|known| known.state);
-        self.add_partitions(id, sender, partitions, TransactionVersion(1))?;
-        match state_before {
-            Some(TransactionState::CompleteCommit | TransactionState::CompleteAbort) => {
-                self.connections.track(id.clone(), connection);
-            }
-            // The first transaction of an epoch is not tracked: no earlier one can have sent an `EndTxn`.
-            _ => self.connections.record_use(id, connection),
-        }
-        Ok(())
-    }
-
-    /// Checks that a partition is part of the sender's transaction.
-    ///
-    /// # Errors
-    /// Fails if the sender has no ongoing transaction that includes the partition.
-    pub fn check_partition(
-        &self,
-        id: &TransactionalId,
-        sender: ProducerIdentity,
-        partition: &TopicPartition,
-    ) -> Result<(), CoordinationError> {
-        Ok(self.transactions.check_partition(id, sender, partition)?)
-    }
-
-    /// Ends a transaction; see [`Transactions::end`].
-    pub fn end(
-        &mut self,
-        connection: ConnectionId,
-        request: &EndTransaction,
-        new_producer_id: Option<ProducerId>,
-    ) -> Result<ProducerIdentity, CoordinationError> {
-        let id = &request.id;
-        let producer = self.transactions.get(id).map(Transaction::identity);
-        // With KIP-890, a delayed request has an old epoch.
-        if request.protocol < TransactionVersion::V2
-            && producer == Some(request.sender)
-            && !self.connections.admit_end(id, connection)
-        {
-            let error = TransactionError::StaleConnection { id: id.clone() };
-            tracing::info!(%error, "rejected an EndTxn request");
-            return Err(error.into());
-        }
-        let decision = self
-            .transactions
-            .end(self.wall_time, request, new_producer_id);
-        self.apply_decision(decision)
-    }
-
-    /// Completes a transaction after all its markers are written.
-    ///
-    /// # Errors
-    /// Never fails. It returns a `Result` to fit `Handle::call`.
-    pub(super) fn markers_written(
-        &mut self,
-        id: &TransactionalId,
-        identity: ProducerIdentity,
-    ) -> Result<(), CoordinationError> {
-        let decision = self
-            .transactions
-            .markers_written(self.wall_time, id, identity);
-        self.apply_decision(decision)
-    }
-
-    /// Returns the state of a transactional id.
-    pub fn get(&self, id: &TransactionalId) -> Option<Transaction> {
-        self.transactions.get(id).cloned()
-    }
-
-    /// Applies `select` to every transactional id and collects the results that are `Some`.
-    pub fn filter_map<T>(
-        &self,
-        select: impl Fn(&TransactionalId, &Transaction) -> Option<T>,
-    ) -> Vec<T> {
-        let entries = self.transactions.iter();
-        entries
-            .filter_map(|(id, transaction)| select(id, transaction))
-            .collect()
-    }
-}
-
-impl CoordinationError {
-    /// Returns whether the request must be retried with a new producer id.
-    pub(crate) const fn needs_producer_id(&self) -> bool {
-        matches!(self, Self::Transaction(TransactionError::NeedsProducerId))
-    }
-
-    /// Returns whether a retry may succeed once the previous transaction's markers are written.
-    pub(crate) const fn is_concurrent_transactions(&self) -> bool {
-        matches!(
-            self,
-            Self::Transaction(TransactionError::ConcurrentTransactions { .. })
-        )
     }
 }

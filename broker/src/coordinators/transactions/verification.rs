@@ -8,10 +8,11 @@ use tokio::time::Instant;
 use trimaran_api::replica::TransactionPartition;
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{ApiError, paths};
-use trimaran_coordinator::{ProducerIdentity, TransactionVersion, TransactionalId};
+use trimaran_coordinator::{ProducerIdentity, TransactionError, TransactionalId};
 use trimaran_types::{Backoff, KafkaError};
 
 use super::TransactionCoordinators;
+use super::requests::{AddPartitions, AddedBy, CheckPartition};
 use crate::coordinators::runtime::{CoordinationError, CoordinatorLocation};
 use crate::peer::PeerClient;
 
@@ -109,31 +110,29 @@ impl TransactionCoordinators {
         let handle = handle.ok_or_else(|| to_api_error(CoordinationError::NotCoordinator))?;
         let id = TransactionalId::new(&request.transactional_id)
             .map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.to_string()))?;
-        let result = handle.call(move |shard| {
-            let sender = ProducerIdentity {
-                producer: request.producer_id,
-                epoch: request.producer_epoch,
+        let sender = ProducerIdentity {
+            producer: request.producer_id,
+            epoch: request.producer_epoch,
+        };
+        let partition = request.partition;
+        let result = if request.adds {
+            let request = AddPartitions {
+                id,
+                sender,
+                partitions: BTreeSet::from([partition]),
+                added_by: AddedBy::PartitionLeader,
             };
-            match request.adds {
-                false => shard.check_partition(&id, sender, &request.partition),
-                true => {
-                    let partitions = BTreeSet::from([request.partition]);
-                    shard.add_partitions(&id, sender, partitions, TransactionVersion::V2)
-                }
-            }
-        });
-        result.await.map_err(to_api_error)
+            handle.send(request).await
+        } else {
+            let request = CheckPartition {
+                id,
+                sender,
+                partition,
+            };
+            handle.send(request).await
+        };
+        result.map_err(to_api_error)
     }
-}
-
-// TRANSITION: remove when the Kafka handlers call `ops`.
-pub(crate) async fn verify_partition(
-    ops: &crate::ops::Ops,
-    request: &TransactionPartition,
-) -> Result<(), ApiError> {
-    ops.transactions()
-        .verify_partition(ops.peers(), request)
-        .await
 }
 
 /// Retries `attempt` while the previous transaction's markers are being written. That takes
@@ -151,60 +150,12 @@ where
     let mut backoff = RETRY_BACKOFF;
     loop {
         match attempt().await {
-            Err(error) if error.is_concurrent_transactions() && Instant::now() < deadline => {
+            Err(CoordinationError::Transaction(TransactionError::ConcurrentTransactions {
+                ..
+            })) if Instant::now() < deadline => {
                 tokio::time::sleep(backoff.next_delay()).await;
             }
             result => return result,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use trimaran_coordinator::Initialize;
-    use trimaran_types::{PartitionIndex, ProducerId, TopicName, TopicPartition};
-
-    use super::*;
-    use crate::peer::routing::fake::with_topic;
-    use crate::rest::test_client::TestBroker;
-
-    #[tokio::test(start_paused = true)]
-    async fn partition_is_added_only_once_it_is_in_the_coordinators_metadata() {
-        let broker = TestBroker::coordinating();
-        let service = broker.app.ops().unwrap();
-        let init = Initialize {
-            id: TransactionalId::new("tx").unwrap(),
-            timeout_ms: 60_000,
-            current: None,
-        };
-        let handle = service.transactions().local_for_key("tx").unwrap();
-        let identity = handle.call(move |shard| shard.init_producer_id(&init, Some(ProducerId(1))));
-        let identity = identity.await.unwrap();
-        let request = TransactionPartition {
-            transactional_id: "tx".to_owned(),
-            producer_id: identity.producer,
-            producer_epoch: identity.epoch,
-            partition: TopicPartition {
-                topic: TopicName::new("new").unwrap(),
-                partition: PartitionIndex(0),
-            },
-            adds: true,
-        };
-        let error = service
-            .transactions()
-            .handle_verification(request.clone())
-            .await
-            .unwrap_err();
-        let unknown = Some(KafkaError::UnknownTopicOrPartition);
-        assert_eq!(error.body.kafka_error, unknown);
-        let image = with_topic(&broker.images.borrow(), "new", 9, 1);
-        broker.images.send_replace(Arc::new(image));
-        service
-            .transactions()
-            .handle_verification(request)
-            .await
-            .unwrap();
     }
 }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::offset_fetch_request::{
@@ -22,11 +24,12 @@ use kafka_protocol::messages::{
     TransactionalId, TxnOffsetCommitRequest, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use trimaran_kafka_wire::ErrorCode;
 use trimaran_records::{BatchBuilder, BatchProducer, EndMarker, TimestampType, TransactionEnd};
 use trimaran_types::{KafkaError, ProducerEpoch, Timestamp};
 
 use crate::kafka::test_client::{Client, produce, versions};
-use crate::peer::routing::fake::partition;
+use crate::peer::routing::fake::{partition, uuid};
 use crate::rest::test_client::TestBroker;
 
 /// Producer id and epoch.
@@ -546,4 +549,108 @@ async fn transactional_records_require_a_transactional_id_and_can_be_fetched() {
         assert_eq!(actual.aborted_transactions.is_some(), has_list);
         assert!(!actual.records.as_ref().unwrap().is_empty());
     }
+}
+
+#[tokio::test]
+async fn partition_leader_adds_and_verifies_the_partitions_of_several_transactions() {
+    let abortable = KafkaError::TransactionAbortable.code();
+    let unknown = KafkaError::UnknownTopicOrPartition.code();
+    let skipped = KafkaError::OperationNotAttempted.code();
+    for version in 4..=*versions::<AddPartitionsToTxnRequest>().end() {
+        let mut client = Client::with_broker(TestBroker::coordinating()).await;
+        let a = ("a", initialize(&mut client, 4, "a").await.1);
+        let b = ("b", initialize(&mut client, 4, "b").await.1);
+        for (verify_only, partitions, expected) in [
+            (
+                false,
+                [vec![0], vec![1, 9]],
+                [vec![0], vec![skipped, unknown]],
+            ),
+            (
+                true,
+                [vec![0, 1], vec![1]],
+                [vec![0, abortable], vec![abortable]],
+            ),
+        ] {
+            let entries = [a, b].into_iter().zip(partitions);
+            let entries = entries.map(|((id, identity), partitions)| {
+                let topic = AddPartitionsToTxnTopic::default()
+                    .with_name(topic_name())
+                    .with_partitions(partitions);
+                AddPartitionsToTxnTransaction::default()
+                    .with_transactional_id(tx(id))
+                    .with_producer_id(ProducerId(identity.0))
+                    .with_producer_epoch(identity.1)
+                    .with_verify_only(verify_only)
+                    .with_topics(vec![topic])
+            });
+            let request = AddPartitionsToTxnRequest::default().with_transactions(entries.collect());
+            let response = client.call(version, &request).await;
+            let codes = response.results_by_transaction.iter().map(|result| {
+                let partitions = result.topic_results[0].results_by_partition.iter();
+                partitions.map(|it| it.partition_error_code).collect()
+            });
+            assert_eq!(codes.collect::<Vec<Vec<i16>>>(), expected);
+        }
+    }
+}
+
+#[tokio::test]
+async fn txn_offset_commit_6_has_topic_ids_and_reports_an_unknown_group() {
+    use trimaran_kafka_wire::transactions::txn_offset_commit as wire;
+
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let (_, identity) = initialize(&mut client, 4, "tx").await;
+    for (version, topic, generation, expected) in [
+        (5, 1, 3, Some(KafkaError::IllegalGeneration)),
+        (6, 1, 3, Some(KafkaError::GroupIdNotFound)),
+        (6, 99, -1, Some(KafkaError::UnknownTopicId)),
+        (6, 1, -1, None),
+    ] {
+        let request = wire::TxnOffsetCommitRequest {
+            transactional_id: "tx".to_owned(),
+            group_id: "g".to_owned(),
+            producer_id: identity.0,
+            producer_epoch: identity.1,
+            generation_id_or_member_epoch: generation,
+            topics: vec![wire::RequestTopic {
+                name: "t".to_owned(),
+                topic_id: uuid(topic),
+                partitions: vec![wire::RequestPartition::default()],
+            }],
+            ..Default::default()
+        };
+        let response = client.call_declared(version, &request).await;
+        let actual = &response.topics[0];
+        assert_eq!(actual.partitions[0].error_code, ErrorCode::from(expected));
+        assert_eq!(actual.topic_id == uuid(topic), version == 6);
+    }
+    let unstable = KafkaError::UnstableOffsetCommit.code();
+    assert_eq!(committed(&mut client, true).await, (-1, unstable));
+}
+
+#[tokio::test]
+async fn write_txn_markers_2_accepts_a_bumped_epoch_and_its_duplicate() {
+    use trimaran_kafka_wire::transactions::write_txn_markers as wire;
+
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let marker = wire::RequestMarker {
+        producer_id: 7,
+        producer_epoch: 3,
+        transaction_version: 2,
+        topics: vec![wire::RequestTopic {
+            name: "t".to_owned(),
+            partition_indexes: vec![0],
+        }],
+        ..Default::default()
+    };
+    let request = wire::WriteTxnMarkersRequest {
+        markers: vec![marker],
+    };
+    for _ in 0..2 {
+        let response = client.call_declared(2, &request).await;
+        let actual = &response.markers[0].topics[0].partitions[0];
+        assert_eq!(actual.error_code, ErrorCode::NONE);
+    }
+    assert_eq!(markers(&client, 1, 0), [((7, 3), TransactionEnd::Abort); 2]);
 }

@@ -1,1 +1,116 @@
 //! Operations on transactions and producer ids.
+//!
+//! Each transactional id has one coordinator. The operations of a producer run only there: other
+//! brokers return `NOT_COORDINATOR`, which makes the client look up the coordinator again.
+
+mod inspection;
+mod offsets;
+mod partitions;
+mod producer;
+mod verification;
+
+use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
+
+use super::{OpError, OpResult, Ops};
+use crate::coordinators::runtime::{CoordinationError, Handle};
+use crate::coordinators::transactions::TransactionShard;
+
+pub use inspection::{CoordinatorMetrics, TransactionFilter};
+pub use offsets::TransactionalOffsetCommit;
+pub use partitions::MarkerRequest;
+pub use producer::{AddPartitionsMode, EndTransactionRequest, InitProducerRequest};
+// These types are part of the operations' signatures.
+pub use crate::coordinators::transactions::TransactionListing;
+pub use trimaran_commit_log::SnapshotProducer;
+pub use trimaran_coordinator::{ProducerIdentity, Transaction, TransactionState, TransactionalId};
+
+/// The transaction that a producer's request belongs to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProducerTransaction {
+    /// The transactional id, as the client sent it.
+    pub transactional_id: String,
+    /// The producer's id and epoch.
+    pub producer: ProducerIdentity,
+}
+
+/// Partitions of one topic, as a client names them. They need not exist.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TopicPartitions {
+    /// The topic name.
+    pub topic: String,
+    /// The partition indexes.
+    pub partitions: Vec<i32>,
+}
+
+/// The results for one [`TopicPartitions`], in the order of the request.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TopicResults<T = ()> {
+    /// The topic name.
+    pub topic: String,
+    /// Each partition index with its result.
+    pub partitions: Vec<(i32, OpResult<T>)>,
+}
+
+/// Returns the topic name and index of every partition, in the order of the request.
+fn flatten(topics: &[TopicPartitions]) -> Vec<(&str, i32)> {
+    let mut partitions = Vec::new();
+    for topic in topics {
+        let indexes = topic.partitions.iter();
+        partitions.extend(indexes.map(|index| (topic.topic.as_str(), *index)));
+    }
+    partitions
+}
+
+/// Groups `results`, which are in the order of [`flatten`], by topic.
+fn group_by_topic<T>(
+    topics: &[TopicPartitions],
+    results: Vec<OpResult<T>>,
+) -> Vec<TopicResults<T>> {
+    let mut results = results.into_iter();
+    let grouped = topics.iter().map(|topic| TopicResults {
+        topic: topic.topic.clone(),
+        partitions: (topic.partitions.iter().copied().zip(&mut results)).collect(),
+    });
+    grouped.collect()
+}
+
+/// Converts a topic name and partition index from a request. Returns `None` if either is invalid.
+fn parse_partition(topic: &str, index: i32) -> Option<TopicPartition> {
+    Some(TopicPartition {
+        topic: TopicName::new(topic).ok()?,
+        partition: PartitionIndex(u32::try_from(index).ok()?),
+    })
+}
+
+fn unknown_partition(topic: &str, index: i32) -> OpError {
+    let message = format!("there is no partition {topic}-{index}");
+    OpError::new(KafkaError::UnknownTopicOrPartition, message)
+}
+
+/// Converts a coordinator's error to one from which a transactional producer can recover.
+fn producer_error(error: &CoordinationError) -> OpError {
+    let code = match error {
+        // The producer looks up the coordinator and retries, which is safe because every request is
+        // idempotent.
+        CoordinationError::TimedOut { .. } | CoordinationError::Log(_) => {
+            KafkaError::NotCoordinator
+        }
+        error => error.kafka_error(),
+    };
+    OpError::new(code, error.to_string())
+}
+
+impl Ops {
+    /// Validates a transactional id, and returns it with its coordinator, which must be on this
+    /// broker.
+    fn local_transaction_coordinator(
+        &self,
+        id: &str,
+    ) -> OpResult<(TransactionalId, Handle<TransactionShard>)> {
+        let validated = TransactionalId::new(id)
+            .map_err(|error| OpError::new(KafkaError::InvalidRequest, error.to_string()))?;
+        let handle = self.transactions().local_for_key(id);
+        let handle = handle.ok_or_else(|| producer_error(&CoordinationError::NotCoordinator))?;
+        Ok((validated, handle))
+    }
+}

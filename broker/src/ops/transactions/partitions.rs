@@ -1,0 +1,183 @@
+//! The producer state of this broker's replicas, with which operators find and abort hanging
+//! transactions.
+
+use futures_util::future::join_all;
+use trimaran_api::replica::RequiredAcks;
+use trimaran_commit_log::SnapshotProducer;
+use trimaran_coordinator::ProducerIdentity;
+use trimaran_data_plane::partition::PartitionError;
+use trimaran_metadata::MetadataImage;
+use trimaran_records::{EndMarker, RecordBatch, TransactionEnd};
+use trimaran_types::{KafkaError, TopicIdPartition, TopicName};
+
+use super::{
+    TopicPartitions, TopicResults, flatten, group_by_topic, parse_partition, unknown_partition,
+};
+use crate::ops::{OpError, OpResult, Ops, RequestContext};
+use crate::wall_clock;
+
+/// A request to write one transaction's marker to partitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MarkerRequest {
+    /// The producer id and epoch of the marker.
+    pub producer: ProducerIdentity,
+    /// Whether the marker commits or aborts the transaction.
+    pub end: TransactionEnd,
+    /// The epoch of the coordinator that decided the outcome.
+    pub coordinator_epoch: i32,
+    /// Whether the transaction's end bumped the producer epoch. The marker then cannot end a
+    /// transaction of its own epoch, because that is the producer's next one (KIP-1228).
+    pub has_bumped_epoch: bool,
+    /// The partitions.
+    pub topics: Vec<TopicPartitions>,
+}
+
+impl MarkerRequest {
+    /// Returns whether `state` has an open transaction that began after this marker was decided.
+    fn precedes_open_transaction(&self, state: &SnapshotProducer) -> bool {
+        // The last epoch cannot be bumped.
+        self.producer.epoch.0 < i16::MAX
+            && (state.producer, state.epoch) == (self.producer.producer, self.producer.epoch)
+            && state.transaction_start.is_some()
+    }
+}
+
+impl Ops {
+    /// Returns the producers and open transactions that this broker's replicas know. Followers
+    /// respond too, so that a tool can compare replicas.
+    pub(crate) async fn describe_producers(
+        &self,
+        _context: &RequestContext,
+        topics: &[TopicPartitions],
+    ) -> Vec<TopicResults<Vec<SnapshotProducer>>> {
+        let mut lookups = Vec::new();
+        for (topic, index) in flatten(topics) {
+            lookups.push(self.replica_producers(topic, index));
+        }
+        group_by_topic(topics, join_all(lookups).await)
+    }
+
+    async fn replica_producers(&self, topic: &str, index: i32) -> OpResult<Vec<SnapshotProducer>> {
+        TopicName::new(topic)
+            .map_err(|error| OpError::new(KafkaError::InvalidTopicException, error.to_string()))?;
+        let id = resolve_partition(&self.image(), topic, index)?;
+        let producers = self.router().local().producers(id).await;
+        producers.map_err(|error| replica_error(&error))
+    }
+
+    /// Writes a transaction marker to partitions that this broker leads. Coordinators write their
+    /// markers without this operation.
+    pub(crate) async fn write_transaction_marker(
+        &self,
+        context: &RequestContext,
+        request: &MarkerRequest,
+    ) -> Vec<TopicResults> {
+        let marker = EndMarker {
+            end: request.end,
+            coordinator_epoch: request.coordinator_epoch,
+            timestamp: wall_clock::now(),
+        };
+        let batch = marker.to_batch(request.producer.producer, request.producer.epoch);
+        let mut appends = Vec::new();
+        for partition in flatten(&request.topics) {
+            appends.push(self.append_marker(context, request, partition, batch.clone()));
+        }
+        group_by_topic(&request.topics, join_all(appends).await)
+    }
+
+    async fn append_marker(
+        &self,
+        context: &RequestContext,
+        request: &MarkerRequest,
+        (topic, index): (&str, i32),
+        batch: RecordBatch,
+    ) -> OpResult<()> {
+        let image = self.image();
+        let id = resolve_partition(&image, topic, index)?;
+        let replicas = image.partition(id).map(|state| &state.replicas);
+        let is_replica = replicas.is_some_and(|replicas| replicas.contains(&self.broker_id()));
+        let to_op_error = |error: PartitionError| match error {
+            PartitionError::NoReplica { .. } if !is_replica => {
+                OpError::new(KafkaError::UnknownTopicOrPartition, error.to_string())
+            }
+            error => replica_error(&error),
+        };
+        let local = self.router().local();
+        // This check is not atomic with the append: it misses a transaction that begins in between.
+        if request.has_bumped_epoch && local.leads(id) {
+            let producers = local.producers(id).await.map_err(to_op_error)?;
+            if producers
+                .iter()
+                .any(|state| request.precedes_open_transaction(state))
+            {
+                let message = format!(
+                    "the marker belongs to an earlier transaction than the open one in {topic}-{index}"
+                );
+                return Err(OpError::new(KafkaError::InvalidProducerEpoch, message));
+            }
+        }
+        let appended = local.append(id, vec![batch], RequiredAcks::All, context.remaining());
+        appended.await.map(drop).map_err(to_op_error)
+    }
+}
+
+fn resolve_partition(image: &MetadataImage, topic: &str, index: i32) -> OpResult<TopicIdPartition> {
+    parse_partition(topic, index)
+        .and_then(|partition| image.resolve_partition_id(&partition))
+        .ok_or_else(|| unknown_partition(topic, index))
+}
+
+fn replica_error(error: &PartitionError) -> OpError {
+    let code = match error.kafka_error() {
+        // Clients expect this error only from requests to the controllers.
+        KafkaError::ThrottlingQuotaExceeded => KafkaError::RequestTimedOut,
+        code => code,
+    };
+    OpError::new(code, error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_commit_log::Sequence;
+    use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn marker_with_a_bumped_epoch_precedes_only_an_open_transaction_of_that_epoch() {
+        for (marker_epoch, (producer, epoch, is_open), expected) in [
+            (5, (1, 5, true), true),
+            // The transaction that the marker ends.
+            (5, (1, 4, true), false),
+            // A duplicate of the last marker.
+            (5, (1, 5, false), false),
+            (5, (2, 5, true), false),
+            (i16::MAX, (1, i16::MAX, true), false),
+        ] {
+            let request = MarkerRequest {
+                producer: ProducerIdentity {
+                    producer: ProducerId(1),
+                    epoch: ProducerEpoch(marker_epoch),
+                },
+                end: TransactionEnd::Abort,
+                coordinator_epoch: 0,
+                has_bumped_epoch: true,
+                topics: Vec::new(),
+            };
+            let state = SnapshotProducer {
+                producer: ProducerId(producer),
+                epoch: ProducerEpoch(epoch),
+                last_sequence: Sequence::NONE,
+                last_batch: None,
+                last_timestamp: Timestamp(0),
+                coordinator_epoch: None,
+                transaction_start: is_open.then_some(Offset(0)),
+            };
+            assert_eq!(
+                request.precedes_open_transaction(&state),
+                expected,
+                "{state:?}"
+            );
+        }
+    }
+}
