@@ -12,7 +12,7 @@ use axum::extract::Request;
 use axum::http::header::{CONNECTION, UPGRADE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
-use bytes::{Buf as _, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -20,6 +20,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use trimaran_api::body::{self, BodyError};
 use trimaran_api::replica::fetch_stream::FetchFrameError;
+use trimaran_api::replica::frame::{FrameTooLong, LENGTH_BYTES, split_frame};
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, with_outcome};
 use trimaran_transport::Upgraded;
@@ -75,12 +76,6 @@ where
     Ok(response)
 }
 
-const LENGTH_BYTES: usize = 4;
-
-/// The read buffer grows in steps of this size as data arrives, because the length prefix is
-/// untrusted.
-const STEP_BYTES: usize = 1024 * 1024;
-
 /// A failure to read or write a message. The stream is unusable afterwards.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum MessageError {
@@ -91,13 +86,8 @@ pub(super) enum MessageError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// The message exceeds the reader's size limit.
-    #[error("a message of {bytes} bytes exceeds the limit of {bytes_max}")]
-    TooLong {
-        /// The message's length.
-        bytes: usize,
-        /// The reader's limit.
-        bytes_max: usize,
-    },
+    #[error(transparent)]
+    TooLong(#[from] FrameTooLong),
     /// The message could not be encoded or decoded.
     #[error(transparent)]
     Body(#[from] BodyError),
@@ -123,7 +113,7 @@ pub(super) async fn write_message<T: Serialize>(
     output.extend_from_slice(&[0; LENGTH_BYTES]);
     body::append_msgpack(message, output)?;
     let bytes = output.len() - LENGTH_BYTES;
-    let length = u32::try_from(bytes).map_err(|_| MessageError::TooLong {
+    let length = u32::try_from(bytes).map_err(|_| FrameTooLong {
         bytes,
         bytes_max: usize::try_from(u32::MAX).unwrap_or(usize::MAX),
     })?;
@@ -182,16 +172,10 @@ pub(super) async fn read_frame_with_progress(
     on_progress: impl Fn(),
 ) -> Result<Bytes, MessageError> {
     loop {
-        if let Some(length) = input.first_chunk::<LENGTH_BYTES>() {
-            let bytes = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
-            if bytes > bytes_max {
-                return Err(MessageError::TooLong { bytes, bytes_max });
-            }
-            if input.len() >= LENGTH_BYTES + bytes {
-                input.advance(LENGTH_BYTES);
-                return Ok(input.split_to(bytes).freeze());
-            }
-            input.reserve((LENGTH_BYTES + bytes - input.len()).min(STEP_BYTES));
+        if let Some(frame) = split_frame(input, bytes_max)? {
+            return Ok(frame);
+        }
+        if input.len() >= LENGTH_BYTES {
             on_progress();
         }
         if stream.read_buf(input).await? == 0 {
@@ -267,10 +251,7 @@ mod tests {
         write.write_all(&u32::MAX.to_be_bytes()).await.unwrap();
         let mut input = BytesMut::new();
         let read = read_message::<u8>(&mut receiver, &mut input, 1 << 20).await;
-        assert!(
-            matches!(read, Err(MessageError::TooLong { .. })),
-            "{read:?}"
-        );
+        assert!(matches!(read, Err(MessageError::TooLong(_))), "{read:?}");
         assert!(input.capacity() < 1 << 16);
         let mut output = Vec::new();
         let write = write_message(&mut write, &mut output, &7_u8);

@@ -31,6 +31,21 @@ pub fn with_valid_checksum(data: &[u8]) -> Option<Bytes> {
     Some(batch.into())
 }
 
+/// Splits `data` into the chunks in which a connection might deliver it. `seed` selects the
+/// boundaries: small values give single bytes.
+pub fn split_into_chunks(mut data: &[u8], seed: u8) -> Vec<&[u8]> {
+    let seed_bytes = [seed];
+    let mut sizes = FuzzInput::new(&seed_bytes);
+    let mut chunks = Vec::new();
+    while !data.is_empty() {
+        let size = 1 + usize::from(sizes.byte()) % (1 + usize::from(seed));
+        let (chunk, rest) = data.split_at(size.min(data.len()));
+        chunks.push(chunk);
+        data = rest;
+    }
+    chunks
+}
+
 /// Reads numbers and bytes from the fuzz input. Once the input is exhausted, numbers come from a
 /// generator seeded by the input, so short inputs can still drive long scenarios.
 #[derive(Debug)]

@@ -34,3 +34,21 @@ pub fn assert_peak_memory(
          output; the limit is {bytes_max}"
     );
 }
+
+/// Returns the result of `operation`, whose memory must be within the bound of
+/// [`assert_peak_memory`]. The result counts towards that bound.
+///
+/// # Panics
+/// Panics if the bound is exceeded.
+pub fn with_peak_memory<T>(
+    input_bytes: usize,
+    fixed_bytes: usize,
+    operation: impl FnOnce() -> T,
+) -> T {
+    let mut result = None;
+    assert_peak_memory(input_bytes, fixed_bytes, || {
+        result = Some(operation());
+        0
+    });
+    result.expect("the operation has run")
+}

@@ -24,6 +24,7 @@ use trimaran_types::{
     TopicIdPartition,
 };
 
+use super::frame::LENGTH_BYTES;
 use super::{
     DivergingEpoch, FetchPartition, FetchPartitionResult, IncrementalFetchRequest,
     ReplicaFetchResponse,
@@ -34,8 +35,6 @@ pub const PROTOCOL: &str = "trimaran-fetch-2";
 
 /// Maximum number of partitions per stream. It exceeds what any broker will host.
 const PARTITIONS_MAX: usize = 1 << 18;
-
-const LENGTH_BYTES: usize = 4;
 
 /// An empty frame that makes the leader respond immediately. It is ignored if the response has
 /// already been sent.

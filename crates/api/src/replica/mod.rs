@@ -2,6 +2,7 @@
 
 pub mod append_stream;
 pub mod fetch_stream;
+pub mod frame;
 mod leaderships;
 mod queries;
 mod transaction;
