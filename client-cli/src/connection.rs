@@ -73,6 +73,20 @@ impl Connection {
         self.long_poll(path, query, Duration::ZERO).await
     }
 
+    /// Sends a `GET` as [`Connection::get`] does, but returns `None` for a 404, which includes a
+    /// route that a controller or a broker of an earlier release does not have.
+    pub(crate) async fn get_optional<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, String)],
+    ) -> Result<Option<T>> {
+        match self.read(path, query, Duration::ZERO, None).await {
+            Ok(response) => Ok(Some(response)),
+            Err(error) if is_not_found(&error) => Ok(None),
+            Err(error) => Err(Failure::from_read_error(&error)),
+        }
+    }
+
     /// Sends a `GET` as a long poll that may take up to `wait`. See [`Connection::get`].
     pub(crate) async fn long_poll<T: DeserializeOwned>(
         &self,

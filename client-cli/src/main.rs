@@ -12,6 +12,7 @@ mod connection;
 mod consume;
 mod demo;
 mod dev;
+mod diagnosis;
 mod elect;
 mod explain;
 mod failure;

@@ -9,9 +9,10 @@ use reqwest::Method;
 use serde::Serialize;
 use trimaran_api::controller::{
     AddControllerRequest, QuorumChange, QuorumStatus, RemoveControllerRequest,
-    TransferLeadershipRequest, VoterRole, VoterStatus,
+    TransferLeadershipRequest, VoterRole,
 };
 use trimaran_api::paths;
+use trimaran_diagnosis::QuorumHealth;
 use trimaran_types::ControllerId;
 
 use crate::connection::Connection;
@@ -215,53 +216,6 @@ pub(crate) fn format_status(status: &QuorumStatus) -> String {
     ];
     text.push_str(&table(&header, rows));
     text
-}
-
-/// The number of reachable voters and the remaining fault tolerance.
-///
-/// A voter counts as alive if the leader had contact with it in the last two seconds, so the counts
-/// are meaningful only in the leader's view.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct QuorumHealth {
-    /// The leader, if one is known.
-    leader: Option<ControllerId>,
-    /// The total number of voters.
-    pub(crate) voters: usize,
-    /// The number of voters required for a quorum.
-    pub(crate) majority: usize,
-    /// The number of reachable voters.
-    pub(crate) alive: usize,
-    /// The number of further failures that the quorum tolerates.
-    pub(crate) tolerated_failures: usize,
-}
-
-impl QuorumHealth {
-    /// Computes the counts from the leader's view of the quorum.
-    pub(crate) fn from_status(status: &QuorumStatus) -> Self {
-        let voters = status.voters.len();
-        let majority = voters / 2 + 1;
-        let mut health = Self {
-            leader: status.leader_id,
-            voters,
-            majority,
-            alive: 0,
-            tolerated_failures: 0,
-        };
-        let alive = status.voters.iter().filter(|it| health.is_alive(it));
-        health.alive = alive.count();
-        health.tolerated_failures = health.alive.saturating_sub(majority);
-        health
-    }
-
-    /// Returns whether the voter is the leader or was in contact with it recently.
-    pub(crate) fn is_alive(&self, voter: &VoterStatus) -> bool {
-        /// Covers several heartbeats at the default interval of 250 ms.
-        const CONTACT_TIMEOUT_MS: u64 = 2_000;
-        self.leader == Some(voter.controller_id)
-            || voter
-                .last_contact_ms
-                .is_some_and(|ms| ms < CONTACT_TIMEOUT_MS)
-    }
 }
 
 /// Summarises in one line whether the quorum works and how many more failures it tolerates. Only

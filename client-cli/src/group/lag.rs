@@ -1,15 +1,17 @@
 //! `trimaran group lag`: shows a group's lag per partition, once or repeatedly.
 
 use std::io::IsTerminal as _;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use clap::Args;
-use serde::Serialize;
+use trimaran_api::paths;
 use trimaran_api::rest::{LagData, ResourceList};
-use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicName};
+use trimaran_diagnosis::{LagFilter, LagReport};
+use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
 use super::group_path;
-use crate::connection::Connection;
+use crate::connection::{Connection, escape_segment};
+use crate::diagnosis::now;
 use crate::failure::{Failure, Result};
 use crate::output::{OutputFormat, Printer, notice, table, timestamp};
 
@@ -44,19 +46,6 @@ pub(crate) struct LagArguments {
     watch: bool,
 }
 
-/// One measurement of a group's lag.
-#[derive(Debug, Serialize)]
-struct LagReport {
-    group: String,
-    /// Milliseconds since 1970, on this machine's clock.
-    measured_at: Timestamp,
-    /// The total lag of the listed partitions, in records.
-    total_lag: i64,
-    /// The age of the oldest unconsumed record, in seconds.
-    max_lag_seconds: f64,
-    lags: Vec<LagData>,
-}
-
 impl LagArguments {
     /// Prints the lag once, or repeatedly with `--watch`.
     pub(super) async fn run(&self, connection: &Connection, printer: &mut Printer) -> Result {
@@ -81,33 +70,37 @@ impl LagArguments {
     }
 
     async fn measure(&self, connection: &Connection) -> Result<LagReport> {
-        let path = format!("{}/lags", group_path(connection, &self.group).await?);
-        let all: ResourceList<LagData> = connection.get(&path, &[]).await?;
-        let mut lags = all.data;
-        lags.retain(|lag| self.matches_filter(lag));
-        if let Some(topic) = self.topic.as_ref().filter(|_| lags.is_empty()) {
+        let path = paths::fill(paths::GROUP_LAG, &[&escape_segment(&self.group)]);
+        let mut query = Vec::new();
+        query.extend(
+            self.topic
+                .as_ref()
+                .map(|topic| ("topic", topic.to_string())),
+        );
+        query.extend(self.partition.map(|index| ("partition", index.to_string())));
+        let report = match connection.get_optional(&path, &query).await {
+            Ok(Some(report)) => report,
+            Err(failure) if !failure.has_kafka_error(KafkaError::UnsupportedVersion) => {
+                return Err(failure);
+            }
+            // The broker or the group's coordinator may be of an earlier release.
+            Ok(None) | Err(_) => self.measure_through_v3(connection).await?,
+        };
+        if let Some(topic) = self.topic.as_ref().filter(|_| report.lags.is_empty()) {
             return Err(self.no_offsets_error(connection, topic).await);
         }
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-        let ms = since_1970.unwrap_or_default().as_millis();
-        Ok(LagReport {
-            group: self.group.clone(),
-            measured_at: Timestamp(i64::try_from(ms).unwrap_or(i64::MAX)),
-            total_lag: lags.iter().filter_map(|lag| lag.lag).sum(),
-            max_lag_seconds: lags
-                .iter()
-                .filter_map(|lag| lag.lag_seconds)
-                .fold(0.0, f64::max),
-            lags,
-        })
+        Ok(report)
     }
 
-    fn matches_filter(&self, lag: &LagData) -> bool {
-        let is_partition = |requested| lag.partition_id == PartitionIndex(requested);
-        self.topic
-            .as_ref()
-            .is_none_or(|topic| *topic == lag.topic_name)
-            && self.partition.is_none_or(is_partition)
+    /// Builds the report from the v3 API, which brokers of earlier releases serve too.
+    async fn measure_through_v3(&self, connection: &Connection) -> Result<LagReport> {
+        let path = format!("{}/lags", group_path(connection, &self.group).await?);
+        let all: ResourceList<LagData> = connection.get(&path, &[]).await?;
+        let filter = LagFilter {
+            topic: self.topic.clone(),
+            partition: self.partition.map(PartitionIndex),
+        };
+        Ok(LagReport::new(self.group.clone(), now(), all.data, &filter))
     }
 
     /// Builds the error for a topic without lag entries: either the topic or partition does not
@@ -191,6 +184,8 @@ fn format_time_lag(seconds: f64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use trimaran_types::Timestamp;
+
     use super::*;
 
     fn lag(partition: u32, current: Option<i64>, seconds: Option<f64>) -> LagData {

@@ -4,17 +4,6 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use trimaran_types::Timestamp;
 
-/// Formats an age in milliseconds as `43ms ago`, `2.1s ago` or `5m ago`, or `-` if unknown.
-pub(crate) fn age(ms: Option<u64>) -> String {
-    match ms {
-        None => "-".to_owned(),
-        Some(ms) if ms < 1_000 => format!("{ms}ms ago"),
-        Some(ms) if ms < 60_000 => format!("{}.{}s ago", ms / 1_000, ms % 1_000 / 100),
-        Some(ms) if ms < 3_600_000 => format!("{}m ago", ms / 60_000),
-        Some(ms) => format!("{}h ago", ms / 3_600_000),
-    }
-}
-
 /// Formats a duration as `312 ms` or `2.41 s`.
 pub(crate) fn milliseconds(duration: Duration) -> String {
     if duration < Duration::from_secs(1) {
@@ -40,20 +29,6 @@ pub(crate) fn timestamp(at: Option<Timestamp>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn age_uses_the_largest_fitting_unit() {
-        for (ms, text) in [
-            (None, "-"),
-            (Some(0), "0ms ago"),
-            (Some(999), "999ms ago"),
-            (Some(2_190), "2.1s ago"),
-            (Some(61_000), "1m ago"),
-            (Some(u64::MAX), "5124095576030h ago"),
-        ] {
-            assert_eq!(age(ms), text);
-        }
-    }
 
     #[test]
     fn out_of_range_timestamps_do_not_panic() {

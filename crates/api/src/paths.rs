@@ -1,6 +1,6 @@
-//! The paths of the controller's listener and of the inter-node listener, in axum's route syntax.
+//! The paths of Trimaran's own routes, in axum's route syntax.
 //!
-//! The client listener serves the paths of the REST APIs, which are defined with its router.
+//! The paths of the REST proxy APIs are defined with the router of the client listener.
 
 /// `GET` describes the quorum, its voters and their lag.
 pub const QUORUM: &str = "/v1/quorum";
@@ -85,6 +85,24 @@ pub const COORDINATOR: &str = "/v1/coordinator";
 pub const COORDINATED_GROUPS: &str = "/v1/coordinated-groups";
 /// `GET` returns the settings in a broker's configuration file to another broker.
 pub const FILE_SETTINGS: &str = "/v1/file-settings";
+/// `POST` returns whether a broker can reach an active controller.
+pub const DIAGNOSIS_QUORUM: &str = "/v1/diagnosis/quorum";
+/// `POST` returns the controllers' views to a broker that cannot reach an active controller itself.
+pub const DIAGNOSIS_VIEWS: &str = "/v1/diagnosis/views";
+
+/// `GET` returns the health of the cluster. The client listener serves it.
+pub const HEALTH: &str = "/v1/health";
+/// `GET` explains the state of the quorum.
+pub const EXPLAIN_QUORUM: &str = "/v1/explain/quorum";
+/// `GET` explains the state of a broker.
+pub const EXPLAIN_BROKER: &str = "/v1/explain/brokers/{broker}";
+/// `GET` explains the state of a partition.
+pub const EXPLAIN_PARTITION: &str = "/v1/explain/topics/{topic}/partitions/{partition}";
+/// `GET` explains the reassignment of a partition.
+pub const EXPLAIN_REASSIGNMENT: &str =
+    "/v1/explain/topics/{topic}/partitions/{partition}/reassignment";
+/// `GET` returns the lag of a consumer group.
+pub const GROUP_LAG: &str = "/v1/groups/{group}/lag";
 
 /// `GET` reports that the process is alive. Every listener serves it.
 pub const HEALTHZ: &str = "/healthz";

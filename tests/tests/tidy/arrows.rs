@@ -103,6 +103,11 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
+        name: "diagnosis",
+        internal: &["types", "metadata", "api"],
+        external: ExternalCrates::Only(&["serde", "schemars", "thiserror"]),
+    },
+    Rule {
         name: "config",
         internal: &[],
         external: ExternalCrates::Only(&[
@@ -149,6 +154,7 @@ const RULES: &[Rule] = &[
             "commit-log",
             "data-plane",
             "api",
+            "diagnosis",
             "config",
             "transport",
             "logging",
@@ -161,6 +167,7 @@ const RULES: &[Rule] = &[
             "types",
             "records",
             "api",
+            "diagnosis",
             "metadata",
             "commit-log",
             "config",

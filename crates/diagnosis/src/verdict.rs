@@ -1,24 +1,31 @@
-//! [`Verdict`]: derives the health of a cluster from the collected facts. Performs no I/O.
+//! [`Verdict`]: derives the health of a cluster from the collected facts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_types::BrokerId;
 
-use crate::explain::{self, ClusterFacts, Explanation};
-use crate::output::{counted, grouped};
-use crate::quorum::QuorumHealth;
+use crate::broker::{explain_broker, metadata_problem};
+use crate::features::release_notes;
+use crate::partition::explain_partition;
+use crate::problems::{explain_problem, has_disk_trouble, reported_problems};
+use crate::quorum::explain_quorum;
+use crate::text::{counted, grouped};
+use crate::{ClusterFacts, Explanation, QuorumHealth};
 
 /// Maximum number of partitions to explain individually. The others are only counted.
 const EXPLAINED_PARTITIONS_MAX: usize = 5;
 
 /// The overall health of a cluster. The values are the exit codes, and follow the convention of
 /// monitoring plugins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum HealthState {
+pub enum HealthState {
     /// No problems were found.
     Healthy = 0,
     /// The cluster is fully available, but with reduced redundancy.
@@ -28,40 +35,42 @@ pub(super) enum HealthState {
 }
 
 /// The number of partitions in total and in each unhealthy state.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub(super) struct PartitionCounts {
-    all: usize,
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PartitionCounts {
+    /// All partitions.
+    pub all: usize,
     /// Partitions without a leader.
-    leaderless: usize,
+    pub leaderless: usize,
     /// Partitions with a leader, but with fewer in-sync replicas than `min.insync.replicas`.
-    under_min_isr: usize,
+    pub under_min_isr: usize,
     /// Partitions with fewer in-sync replicas than their replication factor.
-    under_replicated: usize,
+    pub under_replicated: usize,
     /// Partitions with a leader and enough in-sync replicas, whose writes time out.
-    timing_out: usize,
+    pub timing_out: usize,
 }
 
 /// The health of a cluster, with explanations of its problems.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct Verdict {
-    pub(super) state: HealthState,
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Verdict {
+    /// The overall health.
+    pub state: HealthState,
     /// A one-line summary.
-    pub(super) summary: String,
-    pub(super) partitions: PartitionCounts,
+    pub summary: String,
+    /// The partitions, counted by state.
+    pub partitions: PartitionCounts,
     /// The problems, most severe first.
-    pub(super) problems: Vec<Explanation>,
+    pub problems: Vec<Explanation>,
     /// Informational notes, which do not affect the state.
-    pub(super) notes: Vec<Explanation>,
+    pub notes: Vec<Explanation>,
 }
 
 impl Verdict {
     /// Evaluates the health of a cluster.
-    pub(super) fn from_facts(facts: &ClusterFacts) -> Self {
-        let quorum_health = QuorumHealth::from_status(&facts.quorum);
-        let has_leader = facts.quorum.leader_id.is_some();
+    pub fn from_facts(facts: &ClusterFacts) -> Self {
+        let quorum = facts.active_quorum().map(QuorumHealth::from_status);
         let brokers = BrokerStates::from_facts(facts);
         let (mut partitions, unusable_partitions) = count_partitions(facts);
-        let mut reported: Vec<_> = explain::reported_problems(facts).collect();
+        let mut reported: Vec<_> = reported_problems(facts).collect();
         reported.sort_by_key(|(_, problem)| Reverse(problem.severity));
         let timing_out = reported.iter().map(|(_, problem)| problem);
         let timing_out = timing_out.filter(|problem| problem.kind == kinds::WRITES_TIMING_OUT);
@@ -72,23 +81,22 @@ impl Verdict {
         let (informational, reported): (Vec<_>, Vec<_>) = reported
             .into_iter()
             .partition(|(_, problem)| problem.severity == Severity::Note);
-        let explain_reported =
-            |(id, problem): &(BrokerId, &Problem)| explain::problem(*id, problem);
+        let explain_reported = |(id, problem): &(BrokerId, &Problem)| explain_problem(*id, problem);
 
         let mut problems = Vec::new();
-        if !has_leader || quorum_health.alive < quorum_health.voters {
-            problems.push(explain::quorum(facts));
+        if quorum.is_none_or(|quorum| quorum.alive < quorum.voters) {
+            problems.push(explain_quorum(facts));
         }
         let faulty = brokers.missing.iter().chain(&brokers.stale_metadata);
         let faulty = faulty.chain(&brokers.with_disk_trouble);
-        problems.extend(faulty.filter_map(|id| explain::explain_broker(facts, *id)));
+        problems.extend(faulty.filter_map(|id| explain_broker(facts, *id)));
         problems.extend(reported.iter().map(explain_reported));
         problems.extend(unusable_partitions);
-        let mut notes = explain::features(facts);
+        let mut notes = release_notes(facts);
         notes.extend(informational.iter().map(explain_reported));
 
         // If no broker follows the controllers, no metadata change takes effect.
-        let is_frozen = !has_leader || brokers.in_service == brokers.stale_metadata.len();
+        let is_frozen = quorum.is_none() || brokers.in_service == brokers.stale_metadata.len();
         let state = if is_frozen || is_critical || partitions.unusable() > 0 {
             HealthState::Critical
         } else if problems.is_empty() && partitions.under_replicated == 0 {
@@ -99,7 +107,7 @@ impl Verdict {
         let reporting: BTreeSet<BrokerId> = reported.iter().map(|(id, _)| *id).collect();
         Self {
             state,
-            summary: summary(facts, partitions, &brokers, reporting.len()),
+            summary: summary(quorum, partitions, &brokers, reporting.len()),
             partitions,
             problems,
             notes,
@@ -107,7 +115,7 @@ impl Verdict {
     }
 
     /// Formats the verdict as text.
-    pub(super) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let label = match self.state {
             HealthState::Healthy => "HEALTHY",
             HealthState::Degraded => "DEGRADED",
@@ -163,8 +171,8 @@ impl BrokerStates {
         let in_service = active.len();
         let (stale_metadata, mut with_disk_trouble): (Vec<_>, Vec<_>) = active
             .into_iter()
-            .partition(|id| explain::metadata_problem(facts, *id).is_some());
-        with_disk_trouble.retain(|id| explain::has_disk_trouble(facts, *id));
+            .partition(|id| metadata_problem(facts, *id).is_some());
+        with_disk_trouble.retain(|id| has_disk_trouble(facts, *id));
         Self {
             in_service,
             missing,
@@ -174,10 +182,10 @@ impl BrokerStates {
     }
 }
 
-/// Formats the first line of the verdict. `reporting` is the number of brokers that report
-/// problems.
+/// Formats the first line of the verdict. `quorum` is absent if there is no leader, and `reporting`
+/// is the number of brokers that report problems.
 fn summary(
-    facts: &ClusterFacts,
+    quorum: Option<QuorumHealth>,
     partitions: PartitionCounts,
     brokers: &BrokerStates,
     reporting: usize,
@@ -205,12 +213,11 @@ fn summary(
             summary.push_str(&format!(", {count} {state}"));
         }
     }
-    let quorum_health = QuorumHealth::from_status(&facts.quorum);
-    summary.push_str(&match facts.quorum.leader_id {
+    summary.push_str(&match quorum {
         None => "; NO QUORUM".to_owned(),
-        Some(_) => format!(
+        Some(quorum) => format!(
             "; {} of {} controllers, {} more may fail",
-            quorum_health.alive, quorum_health.voters, quorum_health.tolerated_failures
+            quorum.alive, quorum.voters, quorum.tolerated_failures
         ),
     });
     summary
@@ -236,7 +243,7 @@ fn count_partitions(facts: &ClusterFacts) -> (PartitionCounts, Vec<Explanation>)
             is_under_min_isr
         };
         if is_unusable && explained.len() < EXPLAINED_PARTITIONS_MAX {
-            explained.push(explain::explain_partition(facts, partition));
+            explained.push(explain_partition(facts, partition));
         }
     }
     (partitions, explained)

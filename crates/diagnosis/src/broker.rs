@@ -3,8 +3,9 @@
 use trimaran_metadata::{BrokerRegistration, FenceReason};
 use trimaran_types::BrokerId;
 
-use super::{ClusterFacts, Explanation, has_disk_trouble, reported_problems};
-use crate::output::{age, counted, grouped};
+use crate::problems::{has_disk_trouble, reported_problems};
+use crate::text::{age, counted, grouped};
+use crate::{ClusterFacts, Explanation};
 
 /// Explains the state of a broker. Returns `None` if no broker is registered under this id.
 pub(crate) fn explain_broker(facts: &ClusterFacts, id: BrokerId) -> Option<Explanation> {
@@ -110,7 +111,7 @@ pub(crate) fn metadata_problem(facts: &ClusterFacts, id: BrokerId) -> Option<Str
 }
 
 /// Returns the reason why a broker is out of service.
-pub(super) fn inactive_reason(facts: &ClusterFacts, broker: &BrokerRegistration) -> String {
+pub(crate) fn inactive_reason(facts: &ClusterFacts, broker: &BrokerRegistration) -> String {
     let id = broker.broker_id;
     let last_contact = facts.broker_status(id);
     let last_contact = age(last_contact.and_then(|status| status.last_contact_ms));

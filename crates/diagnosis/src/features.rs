@@ -3,11 +3,10 @@
 use trimaran_api::controller::NodeFeatures;
 use trimaran_types::BrokerId;
 
-use super::{ClusterFacts, Explanation};
-use crate::quorum::QuorumHealth;
+use crate::{ClusterFacts, Explanation, QuorumHealth};
 
 /// Returns informational notes about the nodes' releases.
-pub(crate) fn features(facts: &ClusterFacts) -> Vec<Explanation> {
+pub(crate) fn release_notes(facts: &ClusterFacts) -> Vec<Explanation> {
     let Some(status) = &facts.features else {
         return Vec::new();
     };
@@ -76,8 +75,11 @@ fn is_alive(facts: &ClusterFacts, node: &str) -> bool {
         let broker = facts.image.brokers.get(BrokerId(id));
         return broker.is_some_and(|broker| broker.is_active());
     }
-    let health = QuorumHealth::from_status(&facts.quorum);
-    let mut voters = facts.quorum.voters.iter();
+    let Ok(quorum) = &facts.quorum else {
+        return false;
+    };
+    let health = QuorumHealth::from_status(quorum);
+    let mut voters = quorum.voters.iter();
     voters.any(|voter| {
         health.is_alive(voter) && node == format!("controller-{}", voter.controller_id)
     })

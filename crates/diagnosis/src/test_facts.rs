@@ -4,12 +4,19 @@ use trimaran_metadata::record::{Partition, RegisterBroker, Topic};
 use trimaran_metadata::{ChangeReason, FenceReason, LeaderRecovery, MetadataImage, MetadataRecord};
 use trimaran_types::{
     BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, Timestamp, TopicId,
-    TopicName,
+    TopicName, TopicPartition,
 };
 
-use super::ClusterFacts;
+use crate::{ClusterFacts, ProcessManager};
 
-pub(crate) fn ids(ids: &[u32]) -> Vec<BrokerId> {
+pub(crate) fn orders_0() -> TopicPartition {
+    TopicPartition {
+        topic: TopicName::new("orders").unwrap(),
+        partition: PartitionIndex(0),
+    }
+}
+
+fn ids(ids: &[u32]) -> Vec<BrokerId> {
     ids.iter().copied().map(BrokerId).collect()
 }
 
@@ -109,8 +116,8 @@ pub(crate) fn facts(
         features: None,
         problems: Vec::new(),
         disks: std::collections::BTreeMap::new(),
-        quorum: serde_json::from_value(quorum).unwrap(),
+        quorum: Ok(serde_json::from_value(quorum).unwrap()),
         now: Timestamp(14_000),
-        is_dev: true,
+        process_manager: ProcessManager::Dev,
     }
 }

@@ -1,9 +1,9 @@
-//! Formats numbers and lists for display.
+//! Formats numbers, lists and ages for people.
 
 use std::fmt::Display;
 
 /// Formats a count with thousands separators: `20,000`.
-pub(crate) fn grouped(count: usize) -> String {
+pub fn grouped(count: usize) -> String {
     let digits = count.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
     for (index, digit) in digits.chars().enumerate() {
@@ -22,7 +22,7 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
 }
 
 /// Formats `[1, 2, 3]` as `1,2,3`, and an empty list as `-`.
-pub(crate) fn list<T: Display>(items: &[T]) -> String {
+pub fn list<T: Display>(items: &[T]) -> String {
     if items.is_empty() {
         return "-".to_owned();
     }
@@ -33,9 +33,34 @@ pub(crate) fn list<T: Display>(items: &[T]) -> String {
         .join(",")
 }
 
+/// Formats an age in milliseconds as `43ms ago`, `2.1s ago` or `5m ago`, or `-` if unknown.
+pub fn age(ms: Option<u64>) -> String {
+    match ms {
+        None => "-".to_owned(),
+        Some(ms) if ms < 1_000 => format!("{ms}ms ago"),
+        Some(ms) if ms < 60_000 => format!("{}.{}s ago", ms / 1_000, ms % 1_000 / 100),
+        Some(ms) if ms < 3_600_000 => format!("{}m ago", ms / 60_000),
+        Some(ms) => format!("{}h ago", ms / 3_600_000),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn age_uses_the_largest_fitting_unit() {
+        for (ms, text) in [
+            (None, "-"),
+            (Some(0), "0ms ago"),
+            (Some(999), "999ms ago"),
+            (Some(2_190), "2.1s ago"),
+            (Some(61_000), "1m ago"),
+            (Some(u64::MAX), "5124095576030h ago"),
+        ] {
+            assert_eq!(age(ms), text);
+        }
+    }
 
     #[test]
     fn count_of_one_uses_the_singular() {

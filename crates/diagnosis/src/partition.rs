@@ -1,21 +1,11 @@
 //! Explains why a partition is leaderless or under-replicated.
 
 use trimaran_metadata::{ChangeReason, PartitionRef, PartitionState};
-use trimaran_types::{BrokerId, TopicPartition};
+use trimaran_types::BrokerId;
 
-use super::broker::inactive_reason;
-use super::{ClusterFacts, Explanation};
-use crate::output::list;
-
-/// Looks up a partition by name.
-pub(super) fn find<'a>(facts: &'a ClusterFacts, name: &TopicPartition) -> Option<PartitionRef<'a>> {
-    let topic = facts.image.topics.by_name(&name.topic)?;
-    Some(PartitionRef {
-        topic,
-        partition: name.partition,
-        state: topic.partition(name.partition)?,
-    })
-}
+use crate::broker::inactive_reason;
+use crate::text::list;
+use crate::{ClusterFacts, Explanation};
 
 /// Explains a partition's leader, ISR and fault tolerance.
 pub(crate) fn explain_partition(facts: &ClusterFacts, partition: PartitionRef<'_>) -> Explanation {

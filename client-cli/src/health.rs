@@ -1,18 +1,16 @@
 //! `trimaran health`: reports cluster health as a one-line summary and an exit code, for monitoring
 //! and scripts.
 
-mod verdict;
-
 use std::time::Duration;
 
 use clap::Args;
 use tokio::time::Instant;
+use trimaran_diagnosis::{HealthState, Verdict};
 
 use crate::connection::Connection;
-use crate::explain::ClusterFacts;
+use crate::diagnosis;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
-use verdict::{HealthState, Verdict};
 
 /// The default timeout of `--wait`.
 const WAIT_DEFAULT: &str = "60s";
@@ -37,9 +35,7 @@ impl HealthArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let deadline = self.wait.map(|wait| Instant::now() + wait);
         let result = loop {
-            let result = ClusterFacts::gather(connection)
-                .await
-                .map(|facts| Verdict::from_facts(&facts));
+            let result = diagnosis::health(connection).await;
             let is_healthy =
                 matches!(&result, Ok(verdict) if verdict.state == HealthState::Healthy);
             if is_healthy || deadline.is_none_or(|deadline| Instant::now() >= deadline) {
@@ -57,4 +53,20 @@ impl HealthArguments {
 }
 
 #[cfg(test)]
-mod health_test;
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn unreachable_cluster_exits_with_the_unknown_code() {
+        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = free.local_addr().unwrap().to_string();
+        drop(free);
+        let connection = Connection::open(vec![address]).unwrap();
+        let printer = Printer::to_stdout(crate::output::OutputFormat::Json);
+        let failure = HealthArguments { wait: None }
+            .run(&connection, printer)
+            .await;
+        let code = failure.unwrap_err().exit_code();
+        assert_eq!(code, std::process::ExitCode::from(EXIT_CODE_UNKNOWN));
+    }
+}

@@ -5,8 +5,8 @@ use trimaran_api::problems::{BrokerProblems, Problem, Severity, kinds};
 use trimaran_metadata::{ChangeReason, FenceReason};
 use trimaran_types::BrokerId;
 
-use super::*;
-use crate::explain::test_facts::facts;
+use crate::test_facts::facts;
+use crate::*;
 
 const RECENT_CONTACTS: [Option<u64>; 2] = [Some(50), Some(60)];
 
@@ -49,7 +49,7 @@ fn state_reflects_controller_broker_and_partition_failures() {
             .starts_with("CRITICAL  0 of 1 partitions can be written")
     );
     let mut lost = facts(&[], full_isr, RECENT_CONTACTS);
-    lost.quorum.leader_id = None;
+    lost.quorum.as_mut().unwrap().leader_id = None;
     assert_eq!(Verdict::from_facts(&lost).state, HealthState::Critical);
 }
 
@@ -173,18 +173,36 @@ fn mixed_releases_produce_a_note_and_stay_healthy() {
     assert!(!dead.contains("note"), "{dead}");
 }
 
-#[tokio::test]
-async fn unreachable_cluster_exits_with_the_unknown_code() {
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = free.local_addr().unwrap().to_string();
-    drop(free);
-    let connection = Connection::open(vec![address]).unwrap();
-    let printer = Printer::to_stdout(crate::output::OutputFormat::Json);
-    let failure = HealthArguments { wait: None }
-        .run(&connection, printer)
-        .await;
-    let code = failure.unwrap_err().exit_code();
-    assert_eq!(code, std::process::ExitCode::from(EXIT_CODE_UNKNOWN));
+#[test]
+fn cluster_without_a_responding_controller_is_critical() {
+    let mut facts = facts(
+        &[],
+        (Some(1), &[1, 2, 3], ChangeReason::Created),
+        RECENT_CONTACTS,
+    );
+    facts.quorum = Err("connection refused".to_owned());
+    assert_eq!(
+        Verdict::from_facts(&facts).text(),
+        "CRITICAL  1 of 1 partitions can be written, 0 under-replicated; 3 brokers in service; NO QUORUM\n\n\
+         there is NO QUORUM, or it cannot be reached: no controller reports its status\n  \
+         why: connection refused\n  try: trimaran dev start controller-N"
+    );
+}
+
+#[test]
+fn diagnosis_adds_one_field_to_the_json_of_its_report() {
+    let facts = facts(&[], (Some(1), &[1], ChangeReason::Created), RECENT_CONTACTS);
+    let diagnosis = Diagnosis {
+        report: Verdict::from_facts(&facts),
+        is_partial: false,
+    };
+    let mut expected = serde_json::to_value(&diagnosis.report).unwrap();
+    expected["is_partial"] = false.into();
+    assert_eq!(serde_json::to_value(&diagnosis).unwrap(), expected);
+    assert_eq!(
+        serde_json::from_value::<Diagnosis<Verdict>>(expected).unwrap(),
+        diagnosis
+    );
 }
 
 #[test]

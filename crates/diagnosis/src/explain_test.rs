@@ -1,18 +1,17 @@
 //! Tests the causes, effects and commands reported for an unhealthy cluster.
 
 use trimaran_metadata::{ChangeReason, FenceReason};
+use trimaran_types::{BrokerId, PartitionIndex};
 
-use super::test_facts::facts;
-use super::*;
+use crate::broker::explain_broker;
+use crate::quorum::explain_quorum;
+use crate::test_facts::{facts, orders_0};
+use crate::*;
 
 const RECENT_CONTACTS: [Option<u64>; 2] = [Some(50), Some(60)];
 
-fn orders() -> TopicPartition {
-    partition_name("orders-0").unwrap()
-}
-
 fn explain_orders(facts: &ClusterFacts) -> Explanation {
-    partition::explain_partition(facts, partition::find(facts, &orders()).unwrap())
+    explain(facts, &Subject::Partition(orders_0()), None).unwrap()
 }
 
 #[test]
@@ -84,23 +83,46 @@ fn isr_below_minimum_is_reported_as_blocking_writes() {
             .any(|cause| cause.contains("min.insync.replicas is 2"))
     );
     assert!(explanation.effects[0].starts_with("writes with acks=all are rejected"));
-    let explanation = reassignment::reassignment(&facts, &orders(), None).unwrap();
+    let explanation = explain(&facts, &Subject::Reassignment(orders_0()), None).unwrap();
     assert!(explanation.state.contains("is not being moved"));
 }
 
 #[test]
 fn quorum_explanation_reports_fault_tolerance() {
     let healthy = (Some(1), &[1, 2, 3][..], ChangeReason::Created);
-    let explanation = quorum(&facts(&[], healthy, RECENT_CONTACTS));
+    let explanation = explain_quorum(&facts(&[], healthy, RECENT_CONTACTS));
     assert_eq!(explanation.effects, ["one more controller may fail"]);
     assert!(explanation.causes.is_empty());
-    let explanation = quorum(&facts(&[], healthy, [Some(50), Some(9_000)]));
+    let explanation = explain_quorum(&facts(&[], healthy, [Some(50), Some(9_000)]));
     assert!(explanation.causes[0].contains("controller 3 at 127.0.0.1:9093 is not responding"));
     assert_eq!(explanation.commands, ["trimaran dev start controller-3"]);
     let mut lost = facts(&[], healthy, [None, None]);
-    lost.quorum.leader_id = None;
-    lost.is_dev = false;
-    let explanation = quorum(&lost);
+    lost.quorum.as_mut().unwrap().leader_id = None;
+    lost.process_manager = ProcessManager::Systemd;
+    let explanation = explain_quorum(&lost);
     assert!(explanation.state.starts_with("there is NO QUORUM"));
     assert!(explanation.commands[0].starts_with("systemctl start trimaran-controller@2"));
+}
+
+#[test]
+fn unknown_subjects_are_rejected() {
+    let facts = facts(&[], (Some(1), &[1], ChangeReason::Created), RECENT_CONTACTS);
+    let mut partition = orders_0();
+    partition.partition = PartitionIndex(1);
+    for (subject, message) in [
+        (Subject::Broker(BrokerId(7)), "no broker 7 is registered"),
+        (
+            Subject::Partition(partition.clone()),
+            "there is no partition orders-1",
+        ),
+        (
+            Subject::Reassignment(partition),
+            "there is no partition orders-1",
+        ),
+    ] {
+        assert_eq!(
+            explain(&facts, &subject, None).unwrap_err().to_string(),
+            message
+        );
+    }
 }

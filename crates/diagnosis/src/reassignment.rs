@@ -1,30 +1,37 @@
 //! Explains the progress of a reassignment and what delays it.
 
-use trimaran_api::rest::ReassignmentData;
+use trimaran_metadata::PartitionState;
 use trimaran_types::TopicPartition;
 
-use super::broker::inactive_reason;
-use super::{ClusterFacts, Explanation};
-use crate::output::list;
+use crate::broker::inactive_reason;
+use crate::text::list;
+use crate::{ClusterFacts, Explanation};
 
-/// Explains the reassignment of a partition, using the `progress` that the brokers report. Returns
-/// `None` if the partition does not exist.
-pub(crate) fn reassignment(
+/// How much data the new replicas of a partition need, as the brokers report it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CopyProgress {
+    /// The bytes to copy to all new replicas together.
+    pub bytes_total: u64,
+    /// The bytes that have not been copied yet.
+    pub bytes_left: u64,
+}
+
+/// Explains the reassignment of a partition.
+pub(crate) fn explain_reassignment(
     facts: &ClusterFacts,
     name: &TopicPartition,
-    progress: Option<&ReassignmentData>,
-) -> Option<Explanation> {
-    let topic = facts.image.topics.by_name(&name.topic)?;
-    let state = topic.partition(name.partition)?;
+    state: &PartitionState,
+    progress: Option<CopyProgress>,
+) -> Explanation {
     if !state.is_reassigning() {
         let replicas = list(&state.replicas);
-        return Some(Explanation::new(format!(
+        return Explanation::new(format!(
             "{name} is not being moved; it is on brokers {replicas}"
-        )));
+        ));
     }
     let target: Vec<_> = state.target_replicas().collect();
-    let copied = progress.and_then(|data| Some((data.bytes_total?, data.bytes_left?)));
-    let copied = copied.map_or_else(String::new, |(total, left)| {
+    let copied = progress.map_or_else(String::new, |progress| {
+        let (total, left) = (progress.bytes_total, progress.bytes_left);
         let done = total.saturating_sub(left).saturating_mul(100);
         format!(", {}% copied", done.checked_div(total).unwrap_or(100))
     });
@@ -76,5 +83,5 @@ pub(crate) fn reassignment(
     explanation.add_command(format!(
         "trimaran reassign cancel {name}   (keeps the original replicas)"
     ));
-    Some(explanation)
+    explanation
 }

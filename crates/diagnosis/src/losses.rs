@@ -1,40 +1,29 @@
 //! Searches the retained metadata log for elections that may have lost acknowledged records.
 
-use std::time::Duration;
-
+use trimaran_api::controller::MetadataLogPage;
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataRecord};
-use trimaran_types::{Timestamp, TopicIdPartition};
+use trimaran_types::{Timestamp, TopicIdPartition, TopicPartition};
 
-use super::{ClusterFacts, Explanation};
-use crate::connection::Connection;
-use crate::failure::Result;
-use crate::metadata::log_page;
+use crate::{ClusterFacts, Explanation};
 
-/// Adds a cause for every election of the partition that may have lost records.
-pub(super) async fn add_possible_losses(
-    connection: &Connection,
+/// Adds a cause for every election of the partition in `page` that may have lost records. Returns
+/// the index of the next page to read, or `None` if the search is complete.
+pub fn add_possible_losses(
     facts: &ClusterFacts,
-    partition: TopicIdPartition,
+    name: &TopicPartition,
+    page: &MetadataLogPage,
     explanation: &mut Explanation,
-) -> Result {
-    let mut next = None;
-    loop {
-        let page = log_page(connection, next, Duration::ZERO).await?;
-        for entry in &page.entries {
-            for record in &entry.records {
-                if let Some(loss) =
-                    describe_possible_loss(facts, record, partition, entry.timestamp)
-                {
-                    explanation.add_cause(loss);
-                }
+) -> Option<u64> {
+    let partition = facts.partition(name)?.id();
+    for entry in &page.entries {
+        for record in &entry.records {
+            if let Some(loss) = describe_possible_loss(facts, record, partition, entry.timestamp) {
+                explanation.add_cause(loss);
             }
         }
-        next = Some(page.next);
-        if page.entries.is_empty() || page.next >= page.applied_end {
-            return Ok(());
-        }
     }
+    (!page.entries.is_empty() && page.next < page.applied_end).then_some(page.next)
 }
 
 fn describe_possible_loss(
@@ -69,10 +58,43 @@ fn describe_possible_loss(
 
 #[cfg(test)]
 mod tests {
-    use trimaran_types::{BrokerId, PartitionIndex, TopicId};
+    use trimaran_api::controller::FeedEntry;
+    use trimaran_types::{BrokerId, ClusterId, PartitionIndex, TopicId};
 
     use super::*;
-    use crate::explain::test_facts::facts;
+    use crate::test_facts::{facts, orders_0};
+
+    #[test]
+    fn search_continues_until_the_end_of_the_log() {
+        let facts = facts(&[], (Some(1), &[1], ChangeReason::Created), [None, None]);
+        let id = facts.partition(&orders_0()).unwrap().id();
+        let mut change =
+            PartitionChange::new(id.topic_id, id.partition, ChangeReason::ElectedUncleanly);
+        change.leader = Some(Some(BrokerId(2)));
+        let entry = FeedEntry {
+            index: 4,
+            term: 1,
+            timestamp: None,
+            base_offset: None,
+            decided_in_term: None,
+            records: vec![change.into()],
+        };
+        for (entries, applied_end, next) in [(1, 9, Some(5)), (1, 5, None), (0, 9, None)] {
+            let page = MetadataLogPage {
+                cluster_id: ClusterId::from_uuid(uuid::Uuid::from_u128(2)),
+                entries: vec![entry.clone(); entries],
+                next: 5,
+                applied_end,
+                snapshot: None,
+            };
+            let mut explanation = Explanation::default();
+            assert_eq!(
+                add_possible_losses(&facts, &orders_0(), &page, &mut explanation),
+                next
+            );
+            assert_eq!(explanation.causes.len(), entries);
+        }
+    }
 
     #[test]
     fn only_elections_that_may_lose_records_are_reported() {

@@ -1,0 +1,285 @@
+//! Obtains the verdict of `trimaran health` and the explanations of `trimaran explain`.
+//!
+//! A broker normally makes the diagnosis. The command gathers the facts and applies the same rules
+//! itself in two cases: the server is a controller or a broker of an earlier release, which lack the
+//! routes; or the broker's diagnosis is partial. The broker may then be on the wrong side of a
+//! network partition, and the command may reach nodes that the broker cannot.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::future::join_all;
+use serde::de::DeserializeOwned;
+use trimaran_api::client::{call, http_client};
+use trimaran_api::controller::QuorumStatus;
+use trimaran_api::paths;
+use trimaran_api::problems::ClusterProblemsResponse;
+use trimaran_diagnosis::{
+    ClusterFacts, CopyProgress, Diagnosis, DiskReport, Explanation, ProcessManager, Subject,
+    UnknownSubject, Verdict, add_possible_losses,
+};
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{BrokerId, Timestamp, TopicPartition};
+
+use crate::connection::Connection;
+use crate::failure::{Failure, Result};
+use crate::metadata::{Source, log_page};
+use crate::{broker, dev, features, reassign};
+
+/// The timeout of the feature status request. Each node may take a second to report its levels.
+const FEATURES_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long another broker may take to report the quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout is short, because an unresponsive broker is diagnosed from its missing heartbeats.
+const DISK_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns the health of the cluster.
+pub(crate) async fn health(connection: &Connection) -> Result<Verdict> {
+    let manager = process_manager(connection);
+    match request_diagnosis(connection, paths::HEALTH, manager).await? {
+        Some(verdict) => Ok(verdict),
+        None => Ok(Verdict::from_facts(&gather(connection, manager).await?)),
+    }
+}
+
+/// Explains the state of `subject`.
+pub(crate) async fn explain(connection: &Connection, subject: &Subject) -> Result<Explanation> {
+    let partition_path =
+        |path, name: &TopicPartition| paths::fill(path, &[&name.topic, &name.partition]);
+    let path = match subject {
+        Subject::Quorum => paths::EXPLAIN_QUORUM.to_owned(),
+        Subject::Broker(id) => paths::fill(paths::EXPLAIN_BROKER, &[id]),
+        Subject::Partition(name) => partition_path(paths::EXPLAIN_PARTITION, name),
+        Subject::Reassignment(name) => partition_path(paths::EXPLAIN_REASSIGNMENT, name),
+    };
+    let manager = process_manager(connection);
+    match request_diagnosis(connection, &path, manager).await? {
+        Some(explanation) => Ok(explanation),
+        None => explain_locally(connection, &gather(connection, manager).await?, subject).await,
+    }
+}
+
+/// Returns the time on this machine's clock.
+pub(crate) fn now() -> Timestamp {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
+    Timestamp(i64::try_from(since_1970.unwrap_or_default().as_millis()).unwrap_or(i64::MAX))
+}
+
+fn process_manager(connection: &Connection) -> ProcessManager {
+    let dev_brokers = dev::running_brokers(Path::new(".")).unwrap_or_default();
+    if dev_brokers
+        .iter()
+        .any(|address| connection.addresses().contains(address))
+    {
+        ProcessManager::Dev
+    } else {
+        ProcessManager::Systemd
+    }
+}
+
+/// Returns a broker's report, or `None` if it is partial or the server responds with 404.
+async fn request_diagnosis<T: DeserializeOwned>(
+    connection: &Connection,
+    path: &str,
+    manager: ProcessManager,
+) -> Result<Option<T>> {
+    let query = [(ProcessManager::PARAMETER, manager.name().to_owned())];
+    let diagnosis: Option<Diagnosis<T>> = connection.get_optional(path, &query).await?;
+    let complete = diagnosis.filter(|diagnosis| !diagnosis.is_partial);
+    Ok(complete.map(|diagnosis| diagnosis.report))
+}
+
+async fn explain_locally(
+    connection: &Connection,
+    facts: &ClusterFacts,
+    subject: &Subject,
+) -> Result<Explanation> {
+    let progress = match subject {
+        Subject::Reassignment(name) => fetch_progress(connection, name).await?,
+        _ => None,
+    };
+    let explanation = trimaran_diagnosis::explain(facts, subject, progress);
+    let mut explanation = explanation.map_err(|unknown| {
+        Failure::failed(unknown.to_string()).try_next(match unknown {
+            UnknownSubject::Broker(_) => "trimaran broker list",
+            UnknownSubject::Partition(_) => "trimaran topic list",
+        })
+    })?;
+    if let Subject::Partition(name) = subject {
+        let mut page = log_page(connection, None, Duration::ZERO).await?;
+        while let Some(next) = add_possible_losses(facts, name, &page, &mut explanation) {
+            page = log_page(connection, Some(next), Duration::ZERO).await?;
+        }
+    }
+    Ok(explanation)
+}
+
+async fn fetch_progress(
+    connection: &Connection,
+    name: &TopicPartition,
+) -> Result<Option<CopyProgress>> {
+    let mut reassignments = reassign::fetch_reassignments(connection).await?.into_iter();
+    let reassignment =
+        reassignments.find(|it| it.topic_name == name.topic && it.partition_id == name.partition);
+    Ok(reassignment.and_then(|data| {
+        Some(CopyProgress {
+            bytes_total: data.bytes_total?,
+            bytes_left: data.bytes_left?,
+        })
+    }))
+}
+
+/// Collects the facts from the cluster. A broker may reach only controllers that have lost the
+/// quorum, so the other brokers are tried before the quorum is reported as lost.
+async fn gather(connection: &Connection, manager: ProcessManager) -> Result<ClusterFacts> {
+    let facts = gather_through(connection, manager).await?;
+    if facts.active_quorum().is_none()
+        && let Some(other) = broker_with_quorum(&facts.image).await
+        && let Ok(newer) = gather_through(&other, manager).await
+    {
+        return Ok(newer);
+    }
+    Ok(facts)
+}
+
+async fn gather_through(
+    connection: &Connection,
+    process_manager: ProcessManager,
+) -> Result<ClusterFacts> {
+    let quorum: QuorumStatus = connection.get(paths::QUORUM, &[]).await?;
+    let brokers = broker::fetch_brokers(connection).await?.brokers;
+    let image = Source::Now.image(connection).await?;
+    // The active controller queries every node for this, so do not wait for one that hangs.
+    let request = tokio::time::timeout(FEATURES_TIMEOUT, features::fetch_status(connection));
+    let features = match quorum.leader_id {
+        Some(_) => request.await.ok().and_then(Result::ok),
+        None => None,
+    };
+    let (disks, problems) = tokio::join!(
+        fetch_disk_reports(&image),
+        connection.get_optional::<ClusterProblemsResponse>(paths::BROKER_PROBLEMS, &[])
+    );
+    Ok(ClusterFacts {
+        image,
+        brokers,
+        quorum: Ok(quorum),
+        features,
+        disks,
+        problems: problems?.unwrap_or_default().brokers,
+        now: now(),
+        process_manager,
+    })
+}
+
+/// Returns a connection to a broker that can reach an active controller, if there is one.
+async fn broker_with_quorum(image: &MetadataImage) -> Option<Connection> {
+    let probes = image.brokers.iter().map(|broker| async {
+        let connection = Connection::open(vec![broker.client_address.clone()]).ok()?;
+        let response = connection.try_once(|http, base| {
+            let url = format!("{base}{}", paths::QUORUM);
+            http.get(url).timeout(QUORUM_TIMEOUT)
+        });
+        let quorum: QuorumStatus = response.await.ok()?;
+        quorum.leader_id.map(|_| connection)
+    });
+    join_all(probes).await.into_iter().flatten().next()
+}
+
+/// Fetches the report of every active broker, omitting those that do not respond.
+async fn fetch_disk_reports(image: &MetadataImage) -> BTreeMap<BrokerId, DiskReport> {
+    let Ok(http) = http_client(DISK_REPORT_TIMEOUT) else {
+        return BTreeMap::new();
+    };
+    let in_service = image.brokers.iter().filter(|broker| broker.is_active());
+    let requests = in_service.map(|broker| {
+        let address = &broker.client_address;
+        let request = http.get(format!("http://{address}{}", paths::READYZ));
+        let response = call::<DiskReport>(request.timeout(DISK_REPORT_TIMEOUT), address);
+        async move { Some((broker.broker_id, response.await.ok()?)) }
+    });
+    join_all(requests).await.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+    use trimaran_metadata::Snapshot;
+
+    use super::*;
+
+    /// Starts a server with these responses by path. It responds with 404 to any other path.
+    async fn server(responses: Vec<(&'static str, Value)>) -> Connection {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut head = String::new();
+                while !head.ends_with("\r\n\r\n") {
+                    head.push(stream.read_u8().await.unwrap().into());
+                }
+                let requested = head.split([' ', '?']).nth(1).unwrap();
+                let response = match responses.iter().find(|(path, _)| *path == requested) {
+                    Some((_, body)) => format!("HTTP/1.1 200 X\r\nconnection: close\r\n\r\n{body}"),
+                    None => "HTTP/1.1 404 X\r\nconnection: close\r\n\r\n".to_owned(),
+                };
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        Connection::open(vec![address]).unwrap()
+    }
+
+    /// Returns the views of a single controller in a cluster without brokers.
+    fn controller_views() -> Vec<(&'static str, Value)> {
+        let id = "AAAAAAAAAAAAAAAAAAAAAg";
+        let quorum = json!({
+            "cluster_id": id, "observed_by": 1, "leader_id": 1, "leader_epoch": 1,
+            "high_watermark": 1, "log_start": 0,
+            "voters": [{ "controller_id": 1, "directory_id": id, "address": "c:1", "role": "leader" }],
+        });
+        let snapshot = Snapshot::from_image(&MetadataImage::default());
+        vec![
+            (paths::QUORUM, quorum),
+            (paths::BROKERS, json!({ "brokers": [] })),
+            (
+                paths::METADATA_SNAPSHOT,
+                json!({ "cluster_id": id, "snapshot": snapshot }),
+            ),
+        ]
+    }
+
+    #[tokio::test]
+    async fn brokers_diagnosis_is_used_unless_it_is_partial() {
+        for (is_partial, expected) in [
+            (false, "from the broker"),
+            (true, "controller 1 leads, 1 of 1 controllers are reachable"),
+        ] {
+            let diagnosis = json!({
+                "state": "from the broker", "causes": [], "effects": [], "try": [],
+                "is_partial": is_partial,
+            });
+            let mut responses = controller_views();
+            responses.push((paths::EXPLAIN_QUORUM, diagnosis));
+            let explanation = explain(&server(responses).await, &Subject::Quorum).await;
+            assert_eq!(explanation.unwrap().state, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn server_without_the_routes_is_diagnosed_from_its_views() {
+        let connection = server(controller_views()).await;
+        let summary = health(&connection).await.unwrap().summary;
+        assert!(
+            summary.ends_with("0 brokers in service; 1 of 1 controllers, 0 more may fail"),
+            "{summary}"
+        );
+        let failure = explain(&connection, &Subject::Broker(BrokerId(7)))
+            .await
+            .unwrap_err();
+        let expected =
+            Failure::failed("no broker 7 is registered").try_next("trimaran broker list");
+        assert_eq!(failure, expected);
+    }
+}
