@@ -5,6 +5,7 @@
 //! listener. Requests are never forwarded from here.
 
 mod cluster;
+mod diagnosis;
 mod forwarded;
 mod groups;
 mod settings;
@@ -26,6 +27,7 @@ use crate::ops::{App, Ops};
 pub(crate) fn routes() -> Router<Arc<App>> {
     Router::new()
         .merge(cluster::routes())
+        .merge(diagnosis::routes())
         .merge(forwarded::routes())
         .merge(groups::routes())
         .merge(settings::routes())

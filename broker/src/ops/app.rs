@@ -66,7 +66,7 @@ impl App {
     /// # Errors
     /// Fails unless the broker accepts requests.
     pub fn ready_ops(&self) -> OpResult<&Arc<Ops>> {
-        let ops = self.ops().filter(|_| self.readiness.accepts_requests());
+        let ops = self.ops().filter(|_| self.accepts_requests());
         ops.ok_or_else(|| self.not_ready_error())
     }
 

@@ -13,7 +13,9 @@ use super::content_type::{require_supported_accept, with_v2_middleware};
 use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
 use super::trailing_slash::allow_trailing_slash;
-use super::{App, RestCompat, cluster_changes, health, rebalance, route_errors, v2, v3, views};
+use super::{
+    App, RestCompat, cluster_changes, health, problems, rebalance, route_errors, v2, v3, views,
+};
 
 /// Builds the router of the client listener. Every route is documented in `openapi/describe`.
 pub fn client_router(app: Arc<App>, compat: RestCompat) -> ClientRoutes {
@@ -60,6 +62,7 @@ fn routes(forward_to_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Ro
         .nest("/v3", v3())
         .nest("/kafka/v3", v3())
         .merge(view_routes())
+        .merge(problems::routes())
         .route("/", get(health::root))
         .route("/openapi.json", get(openapi::description))
         .route("/docs", get(openapi::page))
@@ -296,10 +299,6 @@ fn view_routes() -> Routes {
             post(cluster_changes::remove_controller),
         )
         .route(paths::BROKERS, get(views::view))
-        .route(
-            paths::BROKER_PROBLEMS,
-            get(super::problems::get_cluster_problems),
-        )
         .route(
             paths::BROKER_REMOVE,
             post(cluster_changes::handle_remove_broker),

@@ -15,7 +15,7 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .route(paths::HEALTHZ, get(health::healthz))
         .route(paths::READYZ, get(health::readyz))
-        .route(paths::PROBLEMS, get(problems::get_local_problems))
+        .route(paths::PROBLEMS, get(problems::local_problems))
         .route(paths::METRICS, get(metrics_page::metrics))
 }
 

@@ -7,9 +7,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
-use trimaran_data_plane::replicas::DataDirStatus;
 
-use super::App;
+use crate::ops::App;
+use crate::ops::status::readiness::DataDirStatus;
 
 /// Reports that the process is alive.
 pub(super) async fn healthz() -> Response {
@@ -18,24 +18,22 @@ pub(super) async fn healthz() -> Response {
 
 /// Reports whether the broker is ready for requests and, if it is not, all the reasons.
 pub(super) async fn readyz(State(app): State<Arc<App>>) -> Response {
-    let reasons = app.readiness.reasons();
-    let status = if reasons.is_empty() {
+    let report = app.readiness_report();
+    let status = if report.is_ready() {
         StatusCode::OK
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    let out_of_service = app.readiness.out_of_service();
-    let dirs = app.readiness.log_dirs();
-    let warnings: Vec<String> = dirs.iter().filter_map(DataDirStatus::warning).collect();
+    let out_of_service = &report.out_of_service;
     let body = json!({
-        "ready": reasons.is_empty(),
-        "reasons": reasons,
-        "warnings": warnings,
+        "ready": report.is_ready(),
+        "reasons": report.reasons,
+        "warnings": report.warnings(),
         "replicas_out_of_service": out_of_service.names,
         "replicas_out_of_service_reasons": out_of_service.reasons,
         "replicas_out_of_space": out_of_service.out_of_space,
         "stray_logs": out_of_service.retained_strays,
-        "log_dirs": dirs.iter().map(log_dir_json).collect::<Vec<_>>(),
+        "log_dirs": report.log_dirs.iter().map(log_dir_json).collect::<Vec<_>>(),
         // Deprecated names, which programs written for earlier releases read.
         "replicas_lacking_room": out_of_service.out_of_space,
         "stray_logs_kept": out_of_service.retained_strays,

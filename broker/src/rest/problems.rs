@@ -1,78 +1,149 @@
-//! `/v1/problems` and `/v1/brokers/problems`: the current problems of this broker, and of all brokers.
+//! The diagnosis routes: the brokers' problems, the cluster's health, explanations and group lag.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
-use futures_util::future::join_all;
-use trimaran_api::paths;
-use trimaran_api::problems::{
-    BrokerProblems, ClusterProblemsResponse, Problem, ProblemsResponse, Severity, kinds,
+use axum::routing::get;
+use trimaran_api::problems::{ClusterProblemsResponse, ProblemsResponse};
+use trimaran_api::{ApiError, paths};
+use trimaran_diagnosis::{
+    Diagnosis, Explanation, LagFilter, LagReport, ProcessManager, Subject, Verdict,
 };
-use trimaran_api::rpc::{CallError, Request};
-use trimaran_metadata::BrokerRegistration;
+use trimaran_types::{BrokerId, PartitionIndex, TopicPartition};
 
-use super::app::ClientService;
-use super::{App, Ops};
+use super::openapi::Routes;
+use super::path_params::{PathParams, partition_index, topic_name};
+use super::query::{QueryArgs, bad_request};
+use super::v3::consumer_groups::to_lag_data;
+use super::{Caller, HttpError};
+use crate::ops::App;
+use crate::ops::groups::parse_group_id;
+use crate::wall_clock;
 
-/// How long another broker may take to report its problems.
-const TIMEOUT: Duration = Duration::from_secs(3);
+type JsonResult<T> = Result<Json<T>, HttpError>;
+
+/// Returns the routes that only the client listener serves.
+pub(super) fn routes() -> Routes {
+    let explain_with = |subject: fn(&PathParams) -> Result<Subject, ApiError>| {
+        get(move |app, caller, path: PathParams, query| async move {
+            explain(app, caller, subject(&path)?, query).await
+        })
+    };
+    Routes::new()
+        .route(paths::BROKER_PROBLEMS, get(cluster_problems))
+        .route(paths::HEALTH, get(health))
+        .route(paths::EXPLAIN_QUORUM, explain_with(|_| Ok(Subject::Quorum)))
+        .route(
+            paths::EXPLAIN_BROKER,
+            explain_with(|path| broker_id(path).map(Subject::Broker)),
+        )
+        .route(
+            paths::EXPLAIN_PARTITION,
+            explain_with(|path| partition(path).map(Subject::Partition)),
+        )
+        .route(
+            paths::EXPLAIN_REASSIGNMENT,
+            explain_with(|path| partition(path).map(Subject::Reassignment)),
+        )
+        .route(paths::GROUP_LAG, get(group_lag))
+}
 
 /// Responds with this broker's problems, even before it serves clients.
-pub(super) async fn get_local_problems(State(app): State<Arc<App>>) -> Json<ProblemsResponse> {
-    Json(ProblemsResponse {
-        problems: app.problems.current(),
-    })
+pub(super) async fn local_problems(State(app): State<Arc<App>>) -> Json<ProblemsResponse> {
+    let problems = app.local_problems();
+    Json(ProblemsResponse { problems })
 }
 
-/// Responds with the problems of every broker in service. It needs no controller.
-pub(super) async fn get_cluster_problems(
+async fn cluster_problems(
     State(app): State<Arc<App>>,
-    ClientService(service): ClientService,
+    caller: Caller,
 ) -> Json<ClusterProblemsResponse> {
-    let image = service.image();
-    let in_service = image.brokers.iter().filter(|broker| broker.is_active());
-    let reports = in_service.map(|broker| async {
-        let problems = if broker.broker_id == service.broker_id() {
-            app.problems.current()
-        } else {
-            request_problems(&service, broker).await
-        };
-        BrokerProblems {
-            broker_id: broker.broker_id,
-            problems,
-        }
-    });
-    Json(ClusterProblemsResponse {
-        brokers: join_all(reports).await,
+    let brokers = caller.ops.cluster_problems(&caller.context, &app).await;
+    Json(ClusterProblemsResponse { brokers })
+}
+
+/// Responds with status 200 whatever the verdict is, so that a client can tell an unhealthy cluster
+/// from a broker that cannot serve the request.
+async fn health(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    query: QueryArgs,
+) -> JsonResult<Diagnosis<Verdict>> {
+    let manager = process_manager(&query)?;
+    Ok(Json(
+        caller.ops.health(&caller.context, &app, manager).await,
+    ))
+}
+
+async fn explain(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    subject: Subject,
+    query: QueryArgs,
+) -> JsonResult<Diagnosis<Explanation>> {
+    let manager = process_manager(&query)?;
+    let diagnosis = caller.ops.explain(&caller.context, &app, &subject, manager);
+    Ok(Json(diagnosis.await?))
+}
+
+async fn group_lag(caller: Caller, path: PathParams, query: QueryArgs) -> JsonResult<LagReport> {
+    let (group, filter) = (path.at(0), lag_filter(&query)?);
+    let lag = caller
+        .ops
+        .group_lag(&caller.context, &parse_group_id(group)?)
+        .await?;
+    let partitions = lag.partitions.into_iter();
+    let lags = partitions
+        .map(|lag| to_lag_data(&caller, group, lag))
+        .collect();
+    Ok(Json(LagReport::new(
+        group.to_owned(),
+        wall_clock::now(),
+        lags,
+        &filter,
+    )))
+}
+
+fn process_manager(query: &QueryArgs) -> Result<ProcessManager, ApiError> {
+    let Some(name) = query.text(ProcessManager::PARAMETER) else {
+        return Ok(ProcessManager::default());
+    };
+    let manager = ProcessManager::ALL.into_iter().find(|it| it.name() == name);
+    manager.ok_or_else(|| {
+        let names = ProcessManager::ALL.map(ProcessManager::name).join(" or ");
+        bad_request(format!("'{}' must be {names}", ProcessManager::PARAMETER))
     })
 }
 
-async fn request_problems(service: &Ops, broker: &BrokerRegistration) -> Vec<Problem> {
-    let address = &broker.inter_node_address;
-    let request = Request::get(paths::PROBLEMS).timeout(TIMEOUT);
-    let response = service
-        .peers()
-        .call::<ProblemsResponse>(broker.broker_id, address, request);
-    match response.await {
-        Ok(response) => response.problems,
-        // A broker of an earlier release does not have the route.
-        Err(CallError::Refused(error)) if error.status == StatusCode::NOT_FOUND => Vec::new(),
-        Err(error) => vec![Problem {
-            kind: kinds::UNREACHABLE.to_owned(),
-            severity: Severity::Degraded,
-            summary: format!(
-                "the broker is in service but does not respond to broker {}",
-                service.broker_id()
-            ),
-            cause: error.to_string(),
-            remedy: "check that the broker is running, that the two brokers can reach each other, \
-                 and that neither has run out of file descriptors (`ulimit -n`) or reached \
-                 max.connections"
-                .to_owned(),
-            partitions: 0,
-        }],
-    }
+fn lag_filter(query: &QueryArgs) -> Result<LagFilter, ApiError> {
+    let index = |number: u64| {
+        let index = u32::try_from(number).map(PartitionIndex);
+        index.map_err(|_| {
+            bad_request(format!(
+                "invalid value '{number}' for 'partition': it is too large"
+            ))
+        })
+    };
+    Ok(LagFilter {
+        topic: query.text("topic").map(topic_name).transpose()?,
+        partition: query.number("partition")?.map(index).transpose()?,
+    })
 }
+
+fn broker_id(path: &PathParams) -> Result<BrokerId, ApiError> {
+    path.at(0).parse().map(BrokerId).map_err(|_| {
+        let truncated: String = path.at(0).chars().take(64).collect();
+        ApiError::new(404, format!("'{truncated}' is not a broker id"))
+    })
+}
+
+fn partition(path: &PathParams) -> Result<TopicPartition, ApiError> {
+    Ok(TopicPartition {
+        topic: topic_name(path.at(0))?,
+        partition: partition_index(path.at(1))?,
+    })
+}
+
+#[cfg(test)]
+mod diagnosis_test;

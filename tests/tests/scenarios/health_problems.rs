@@ -11,6 +11,8 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, SlowDisk, scenario
 use trimaran_tests::until;
 
 const TIMEOUT: Duration = Duration::from_secs(45);
+/// How long a diagnosis may take while nodes are down.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(10);
 const TOPIC: &str = "orders";
 const BROKER: NodeName = NodeName::Broker(1);
 
@@ -127,6 +129,50 @@ fn health_reports_writes_that_commit_too_slowly_for_their_timeout() -> Result<()
         write_until_health(cluster, &rest, "HEALTHY", &[]).await
     });
     Ok(())
+}
+
+#[test]
+fn diagnosis_routes_match_the_cli_and_respond_without_controllers() {
+    scenario(&ClusterSpec::new(1, 2), async |cluster| {
+        let (rest, admin) = cluster.clients()?;
+        admin.create_topic(TOPIC, 1, 2, &[]).await?;
+        cluster.wait_for_health(1, "HEALTHY", &[]).await?;
+        let address = cluster.node(BROKER)?.address().to_owned();
+        let get = async |path: &str| -> Result<Value> {
+            let request = rest.http().get(format!("http://{address}{path}"));
+            let response = request.timeout(DIAGNOSIS_TIMEOUT).send().await?;
+            Ok(serde_json::from_slice(
+                &response.error_for_status()?.bytes().await?,
+            )?)
+        };
+        // Pointed at a controller, the command gathers the facts itself.
+        let controller = cluster.node(NodeName::Controller(1))?.address().to_owned();
+        for (command, path) in [
+            (&["health"][..], "/v1/health"),
+            (&["explain", "quorum"], "/v1/explain/quorum"),
+            (&["explain", "broker", "2"], "/v1/explain/brokers/2"),
+        ] {
+            let arguments = [command, &["--json", "--server", &controller]].concat();
+            let mut expected: Value = serde_json::from_str(&cluster.trimaran(&arguments).await?)?;
+            expected["is_partial"] = false.into();
+            let response = get(path).await?;
+            ensure!(response == expected, "{path}: {response} != {expected}");
+        }
+
+        cluster.kill(NodeName::Broker(2))?;
+        cluster.wait_for_health(1, "", &["1 missing"]).await?;
+        let partition = get("/v1/explain/topics/orders/partitions/0").await?;
+        let causes = partition["causes"].to_string();
+        ensure!(causes.contains("broker 2 is out of service"), "{partition}");
+
+        cluster.kill(NodeName::Controller(1))?;
+        let health = get("/v1/health").await?;
+        ensure!(
+            health["state"] == "critical" && health["is_partial"] == true,
+            "{health}"
+        );
+        Ok(())
+    });
 }
 
 async fn write_until_health(

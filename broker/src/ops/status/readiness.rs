@@ -3,7 +3,8 @@
 use std::sync::OnceLock;
 
 use tokio::sync::watch;
-use trimaran_data_plane::replicas::DataDirStatus;
+pub use trimaran_data_plane::replicas::DataDirStatus;
+use trimaran_diagnosis::{DiskReport, LogDirReport};
 
 /// The phase of the broker's start-up or shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +29,42 @@ pub enum Phase {
     Serving,
     /// The broker is handing over its leaderships before it stops.
     Stopping,
+}
+
+/// The broker's readiness at one moment.
+#[derive(Debug)]
+pub(crate) struct ReadinessReport {
+    /// Why new requests should go to another broker; empty if the broker is ready.
+    pub(crate) reasons: Vec<String>,
+    pub(crate) out_of_service: OutOfService,
+    pub(crate) log_dirs: Vec<DataDirStatus>,
+}
+
+impl ReadinessReport {
+    pub(crate) fn is_ready(&self) -> bool {
+        self.reasons.is_empty()
+    }
+
+    /// Returns the warnings about directories that still work but need an operator's attention.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.log_dirs
+            .iter()
+            .filter_map(DataDirStatus::warning)
+            .collect()
+    }
+
+    /// Returns what other brokers read from this broker's `/readyz` for a diagnosis.
+    pub(in crate::ops) fn disk_report(&self) -> DiskReport {
+        let report = |dir: &DataDirStatus| LogDirReport {
+            path: dir.path.display().to_string(),
+            state: dir.state().to_owned(),
+            failure: dir.failure.clone(),
+        };
+        DiskReport {
+            warnings: self.warnings(),
+            log_dirs: self.log_dirs.iter().map(report).collect(),
+        }
+    }
 }
 
 /// The broker's readiness, which the lifecycle updates and the listeners read.
@@ -60,7 +97,7 @@ pub struct OutOfService {
 
 impl std::fmt::Debug for ReplicaStatusProbe {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("ReplicasOut")
+        f.write_str("ReplicaStatusProbe")
     }
 }
 
@@ -69,7 +106,7 @@ struct DirStatusProbe(Box<dyn Fn() -> Vec<DataDirStatus> + Send + Sync>);
 
 impl std::fmt::Debug for DirStatusProbe {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Dirs")
+        f.write_str("DirStatusProbe")
     }
 }
 

@@ -6,6 +6,7 @@
 //! To report a new failure, record it in the data plane's `Failures` and describe it in `storage`, or add a
 //! source. As a fallback, `recurring_logs` reports any warning or error that the broker keeps logging.
 
+mod cluster;
 mod descriptors;
 mod recurring_logs;
 mod storage;

@@ -1,6 +1,7 @@
 //! The OpenAPI descriptions of all routes. Describe a new route in the file of its API, or add a
 //! new file and list it in `operations`.
 
+mod diagnosis;
 mod this_broker;
 mod v1_messages;
 mod v2;
@@ -36,6 +37,7 @@ pub(super) fn operations() -> Vec<Operation> {
         v3_partitions::reassignments(),
         views::operations(),
         views::changes(),
+        diagnosis::operations(),
         this_broker::operations(),
     ]
     .into_iter()
