@@ -53,11 +53,8 @@ impl Transaction {
                 partition: name.clone(),
                 adds: self.adds_partitions,
             };
-            let verified = ops
-                .transactions()
-                .verify_partition(ops.peers(), &request)
-                .await;
-            verified.map_err(|error| self.verification_error(OpError::relayed(error)))?;
+            let verified = ops.verify_transaction(&request).await;
+            verified.map_err(|error| self.verification_error(error))?;
             // With KIP-890 each transaction has a new epoch, whose sequences start at 0. The log checks that for
             // the producers that it knows.
             if self.adds_partitions && !guard.is_known_producer() && producer.base_sequence > 0 {
