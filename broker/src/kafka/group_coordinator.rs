@@ -30,25 +30,3 @@ pub(super) const fn legacy_commit_error(code: KafkaError) -> KafkaError {
         code => admin_error(code),
     }
 }
-
-// TRANSITION: remove the rest of this file when TxnOffsetCommit no longer uses it.
-pub(super) fn local_coordinator(
-    context: &super::Context,
-    group: &str,
-) -> Result<
-    (
-        crate::ops::groups::GroupId,
-        crate::coordinators::groups::CoordinatorHandle,
-    ),
-    KafkaError,
-> {
-    let id = crate::ops::groups::parse_group_id(group).map_err(|error| error.code)?;
-    let handle = context.ops.groups().local_for_key(group);
-    Ok((id, handle.ok_or(KafkaError::NotCoordinator)?))
-}
-
-impl crate::coordinators::groups::CoordinationError {
-    pub(super) fn to_legacy_commit_error(&self) -> KafkaError {
-        legacy_commit_error(self.kafka_error())
-    }
-}

@@ -14,17 +14,3 @@ pub(super) fn committer(generation: i32, member_id: &str, instance_id: Option<&s
         instance: instance_id.map(InstanceId::unchecked),
     }
 }
-
-// TRANSITION: remove the rest of this file when TxnOffsetCommit no longer uses it.
-pub(super) struct Sender {
-    pub(super) group: String,
-    pub(super) generation: i32,
-    pub(super) member: String,
-    pub(super) instance: Option<String>,
-}
-
-impl Sender {
-    pub(super) fn committer(&self) -> Committer {
-        committer(self.generation, &self.member, self.instance.as_deref())
-    }
-}

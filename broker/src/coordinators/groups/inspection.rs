@@ -92,7 +92,7 @@ impl Request<Shard> for DeleteGroup {
 
 impl Shard {
     /// Describes every group of this partition.
-    pub fn all_groups(&self) -> Vec<GroupDescription> {
+    fn all_groups(&self) -> Vec<GroupDescription> {
         let groups = self.groups.groups();
         groups
             .filter_map(|group| self.groups.describe(group))

@@ -47,7 +47,7 @@ impl Request<Shard> for Leave {
 impl Shard {
     /// Handles a member's heartbeat. The group's HTTP consumers are reconciled immediately, so that
     /// no member waits for their partitions.
-    pub fn consumer_heartbeat(
+    fn consumer_heartbeat(
         &mut self,
         mut request: Heartbeat,
         change: SubscriptionChange,

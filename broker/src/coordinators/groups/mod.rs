@@ -41,12 +41,9 @@ pub use inspection::{
 pub use members::{ConsumerHeartbeat, SubscriptionChange};
 pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics};
 pub use offsets::{CommitOffsets, DeleteOffsets, FetchOffsets, StoredOffsets};
-pub use runtime::{CoordinationError, partition_of_key as partition_of_group};
+pub use runtime::{CoordinationError, OFFSETS_TOPIC, partition_of_key as partition_of_group};
 pub use shard::{GroupsContext, Shard};
 pub use transactional::TransactionalCommit;
-
-/// The name of the internal topic that stores groups and committed offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The coordinators of consumer groups on this broker.
 pub type Coordinators = runtime::Coordinators<Shard>;

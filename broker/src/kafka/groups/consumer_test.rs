@@ -10,6 +10,7 @@ use trimaran_api::replica::Isolation;
 use trimaran_coordinator::{GroupId, Subscription};
 use trimaran_types::{KafkaError, TopicName};
 
+use crate::coordinators::groups::http_consumers::requests::{ConsumerRequest, Join, Update};
 use crate::coordinators::groups::{ConsumerName, ConsumerSettings, OffsetReset, RecordFormat};
 use crate::kafka::test_client::{Client, versions};
 use crate::peer::routing::fake::uuid;
@@ -180,11 +181,16 @@ async fn http_consumer_releases_partitions_immediately() {
         names: [TopicName::new("t").unwrap()].into(),
         pattern: None,
     };
-    let subscribed = coordinator.call(move |shard| {
-        shard.create_consumer(&name, settings)?;
-        shard.subscribe(&name, subscription).map(drop)
-    });
-    subscribed.await.unwrap();
+    let create = ConsumerRequest {
+        name: name.clone(),
+        action: Update::Create(settings),
+    };
+    coordinator.send(create).await.unwrap();
+    let action = Join::Subscribe(subscription);
+    coordinator
+        .send(ConsumerRequest { name, action })
+        .await
+        .unwrap();
     let assigned = assigned_partitions(&client.call(1, &join("a")).await).unwrap();
     assert!((1..3).contains(&assigned.len()), "{assigned:?}");
 }
