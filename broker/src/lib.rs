@@ -14,13 +14,13 @@
 //! `response_body` and `wall_clock` belong to no layer, and any layer may use them. The replicas
 //! themselves are in the `trimaran-data-plane` crate.
 
-pub mod cluster;
-pub mod coordinators;
+mod cluster;
+mod coordinators;
 mod inter_node;
-pub mod kafka;
-pub mod ops;
-pub mod peer;
+mod kafka;
+mod ops;
+mod peer;
 mod response_body;
-pub mod rest;
+mod rest;
 pub mod server;
-pub mod wall_clock;
+mod wall_clock;

@@ -8,7 +8,7 @@ use trimaran_types::Timestamp;
 const MAX_TIMESTAMP_MS: i64 = 253_402_300_799_999;
 
 /// Returns the current wall-clock time.
-pub fn now() -> Timestamp {
+pub(crate) fn now() -> Timestamp {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
@@ -16,7 +16,7 @@ pub fn now() -> Timestamp {
 }
 
 /// Formats a timestamp as RFC 3339 with milliseconds, clamped to the years 1970 to 9999.
-pub fn to_rfc3339(timestamp: Timestamp) -> String {
+pub(crate) fn to_rfc3339(timestamp: Timestamp) -> String {
     let ms = timestamp.0.clamp(0, MAX_TIMESTAMP_MS).unsigned_abs();
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)).to_string()
 }

@@ -35,7 +35,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A broker's client for the controller quorum.
 #[derive(Debug)]
-pub struct ControllerClient {
+pub(crate) struct ControllerClient {
     connector: Connector,
     addresses: Vec<String>,
     target: Mutex<Target>,
@@ -75,7 +75,7 @@ impl ControllerClient {
     /// Creates a client for these `host:port` addresses, of which there must be at least one. It
     /// stays with a controller for as long as that responds, so it keeps working if this broker
     /// cannot reach the active controller directly.
-    pub fn new(connector: Connector, addresses: Vec<String>) -> Self {
+    pub(crate) fn new(connector: Connector, addresses: Vec<String>) -> Self {
         Self {
             connector,
             addresses,
@@ -89,30 +89,30 @@ impl ControllerClient {
 
     /// Makes the client switch to the active controller as soon as a response names it.
     #[must_use]
-    pub fn following_active(mut self) -> Self {
+    pub(crate) fn following_active(mut self) -> Self {
         self.follows_active = true;
         self
     }
 
     /// Makes `other` prefer the active controller each time this client gets a response from it.
     #[must_use]
-    pub fn share_active_controller_with(mut self, other: Arc<Self>) -> Self {
+    pub(crate) fn share_active_controller_with(mut self, other: Arc<Self>) -> Self {
         self.informed_client = Some(other);
         self
     }
 
     /// Returns the configured controller addresses.
-    pub fn addresses(&self) -> &[String] {
+    pub(crate) fn addresses(&self) -> &[String] {
         &self.addresses
     }
 
     /// Returns the address for the next request.
-    pub fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         self.target.lock().address(&self.addresses).to_owned()
     }
 
     /// Switches to the next controller, unless the client has already moved on from `address`.
-    pub fn mark_failed(&self, address: &str) {
+    pub(crate) fn mark_failed(&self, address: &str) {
         let mut target = self.target.lock();
         if target.address(&self.addresses) == address {
             let index = (target.index + 1) % self.addresses.len().max(1);
@@ -126,7 +126,7 @@ impl ControllerClient {
     /// Records that the broker has joined the cluster. From now on a cluster id mismatch means that
     /// the controller was reformatted or has taken over an old address, so another controller is
     /// tried.
-    pub fn mark_joined(&self) {
+    pub(crate) fn mark_joined(&self) {
         self.has_joined.store(true, Ordering::Relaxed);
     }
 
@@ -134,7 +134,7 @@ impl ControllerClient {
     ///
     /// # Errors
     /// Fails as [`ControllerClient::send`] and [`ControllerClient::decode`] do.
-    pub async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T, CallError> {
+    pub(crate) async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T, CallError> {
         let response = self.send(request).await?;
         self.decode(response).await
     }
@@ -144,7 +144,7 @@ impl ControllerClient {
     /// # Errors
     /// Returns the request's error. Unless a controller rejected the request for good, the next
     /// request goes to another controller.
-    pub async fn send(&self, request: Request) -> Result<Response, CallError> {
+    pub(crate) async fn send(&self, request: Request) -> Result<Response, CallError> {
         let address = self.address();
         match self.send_to(&address, request).await {
             Ok(response) => {
@@ -165,7 +165,11 @@ impl ControllerClient {
     ///
     /// # Errors
     /// Returns the request's error.
-    pub async fn send_to(&self, address: &str, request: Request) -> Result<Response, CallError> {
+    pub(crate) async fn send_to(
+        &self,
+        address: &str,
+        request: Request,
+    ) -> Result<Response, CallError> {
         request.send(&self.connector, address).await
     }
 
@@ -174,7 +178,10 @@ impl ControllerClient {
     /// # Errors
     /// Fails if the body is truncated or malformed. The next request then goes to another
     /// controller.
-    pub async fn decode<T: DeserializeOwned>(&self, response: Response) -> Result<T, CallError> {
+    pub(crate) async fn decode<T: DeserializeOwned>(
+        &self,
+        response: Response,
+    ) -> Result<T, CallError> {
         let address = response.address().to_owned();
         let decoded = response.decode().await;
         decoded.inspect_err(|_| self.mark_failed(&address))
@@ -185,7 +192,7 @@ impl ControllerClient {
     ///
     /// # Errors
     /// Returns the last error.
-    pub async fn query<T: DeserializeOwned>(
+    pub(crate) async fn query<T: DeserializeOwned>(
         &self,
         request: Request,
         timeout: Duration,
@@ -201,7 +208,7 @@ impl ControllerClient {
     ///
     /// # Errors
     /// Returns the last error, which shows whether the change may have been applied.
-    pub async fn change<T: DeserializeOwned>(
+    pub(crate) async fn change<T: DeserializeOwned>(
         &self,
         request: Request,
         timeout: Duration,
@@ -227,7 +234,7 @@ impl ControllerClient {
     ///
     /// # Errors
     /// Returns a controller's rejection, or the last error if no controller responds.
-    pub async fn view(&self, request: &Request) -> Result<Response, CallError> {
+    pub(crate) async fn view(&self, request: &Request) -> Result<Response, CallError> {
         let first_result = self.first_view(request).await;
         let lacks_quorum = match &first_result {
             Ok(response) => active_controller(response.headers()).is_none(),
@@ -245,7 +252,7 @@ impl ControllerClient {
     ///
     /// # Errors
     /// Fails as [`ControllerClient::view`] does.
-    pub async fn active_view(&self, request: &Request) -> Result<Response, CallError> {
+    pub(crate) async fn active_view(&self, request: &Request) -> Result<Response, CallError> {
         let response = self.view(request).await?;
         let active = active_controller(response.headers());
         let Some(active) = active.filter(|active| *active != response.address()) else {

@@ -2,8 +2,8 @@
 //! metadata, and the client through which it calls the controllers.
 
 mod controller_client;
-pub mod metadata_follower;
-pub mod producer_ids;
-pub mod session;
+pub(crate) mod metadata_follower;
+pub(crate) mod producer_ids;
+pub(crate) mod session;
 
-pub use controller_client::ControllerClient;
+pub(crate) use controller_client::ControllerClient;

@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The unused ids of this broker's current block. They are discarded when the process exits, so no
 /// id is issued twice.
 #[derive(Debug)]
-pub struct ProducerIds {
+pub(crate) struct ProducerIds {
     /// Locked while a block is requested, so that all waiting callers share that block.
     remaining: tokio::sync::Mutex<Range<u64>>,
 }
@@ -42,7 +42,7 @@ impl ProducerIds {
     ///
     /// # Errors
     /// Fails if a new block is needed and the controllers cannot assign one.
-    pub async fn next(
+    pub(crate) async fn next(
         &self,
         controllers: &ControllerClient,
         cluster_id: ClusterId,

@@ -1,5 +1,5 @@
 //! The group and transaction coordinators, and the runtime that they share.
 
-pub mod groups;
-pub mod runtime;
-pub mod transactions;
+pub(crate) mod groups;
+pub(crate) mod runtime;
+pub(crate) mod transactions;

@@ -3,7 +3,7 @@
 use trimaran_metadata::{BrokerRegistration, BrokersImage, PartitionState};
 use trimaran_types::{BrokerId, KafkaError};
 
-use super::{ResponseError, Writer};
+use super::ResponseError;
 
 /// Converts a broker id to its wire type. Every valid `node.id` fits.
 pub(super) fn wire_broker_id(id: BrokerId) -> i32 {
@@ -53,9 +53,4 @@ pub(super) fn parse_broker_ids(ids: &[i32]) -> Result<Vec<BrokerId>, ResponseErr
         })
     };
     ids.iter().map(broker).collect()
-}
-
-// TRANSITION: remove when no handler writes fields by position.
-pub(super) fn write_brokers(reply: &mut Writer, ids: &[BrokerId]) {
-    reply.array(ids, |reply, id| reply.i32(wire_broker_id(*id)));
 }

@@ -61,7 +61,7 @@ pub(super) async fn handle_connection(
             next = inbox.next(&mut stream, &mut share), if can_read => next,
         };
         let incoming = match next {
-            Ok(frame) if context.app.readiness.accepts_requests() => parse(frame),
+            Ok(frame) if context.app.accepts_requests() => parse(frame),
             Ok(_) => break,
             Err(error) => {
                 log_disconnect(address, &error);

@@ -9,7 +9,12 @@ use super::connection::handle_connection;
 use crate::ops::App;
 
 /// Serves Kafka clients on `listener` until `stop` is cancelled.
-pub async fn serve(listener: Listener, app: Arc<App>, limits: Limits, stop: CancellationToken) {
+pub(crate) async fn serve(
+    listener: Listener,
+    app: Arc<App>,
+    limits: Limits,
+    stop: CancellationToken,
+) {
     let on_connection = move |stream, stop| handle_connection(stream, Arc::clone(&app), stop);
     serve_streams(listener, limits, stop, on_connection).await;
 }

@@ -15,8 +15,6 @@ mod connection;
 mod context;
 mod frame_reader;
 mod listener;
-// TRANSITION: remove when no handler uses fields by position.
-mod positional;
 mod request;
 mod response;
 
@@ -36,24 +34,16 @@ mod transactions;
 mod authorized_operations;
 mod brokers;
 mod error;
-mod group_coordinator;
-mod group_sender;
 mod partition_offsets;
 mod partitions;
 mod setting_fields;
-mod topic_ref;
 
-pub use listener::serve;
+pub(crate) use listener::serve;
 
 use context::Context;
-use error::{ResponseError, to_kafka_error};
+use error::ResponseError;
 use request::Request;
 use response::{NoResponse, WithMemoryShare};
-
-// TRANSITION: remove these imports when no handler uses fields by position.
-use error::{error_code, error_code_and_message};
-use positional::HandlerResult;
-use trimaran_kafka_wire::{DecodeError, Reader, Writer};
 
 #[cfg(test)]
 mod api_versions_test;

@@ -1,9 +1,11 @@
-//! Converts the topics and offsets of the requests that commit and fetch offsets.
+//! Converts the sender, topics and offsets of the requests that commit and fetch offsets.
 
 use trimaran_types::{Offset, TopicId};
 use uuid::Uuid;
 
-use crate::ops::groups::{OffsetToCommit, OffsetTopic};
+use crate::ops::groups::{
+    Committer, InstanceId, MemberEpoch, MemberId, OffsetToCommit, OffsetTopic,
+};
 
 /// Converts the fields of one partition's offset. A `leader_epoch` of -1 means unknown.
 pub(super) fn offset_to_commit(
@@ -32,5 +34,20 @@ pub(super) fn name_and_id(topic: OffsetTopic) -> (String, Uuid) {
     match topic {
         OffsetTopic::Name(name) => (name, Uuid::nil()),
         OffsetTopic::Id(id) => (String::new(), id.as_uuid()),
+    }
+}
+
+/// Identifies the sender of an offset commit.
+///
+/// Tools, and classic consumers that assign partitions manually, send neither a generation nor an
+/// id. An invalid id needs no check here, because it matches no member.
+pub(super) fn committer(generation: i32, member_id: &str, instance_id: Option<&str>) -> Committer {
+    if generation < 0 && member_id.is_empty() && instance_id.is_none() {
+        return Committer::Standalone;
+    }
+    Committer::Member {
+        member: MemberId::unchecked(member_id),
+        epoch: MemberEpoch(generation),
+        instance: instance_id.map(InstanceId::unchecked),
     }
 }

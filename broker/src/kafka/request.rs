@@ -7,10 +7,9 @@ use super::Context;
 use super::apis::{Api, find_api};
 use crate::ops::{AppendOrder, ClientListener, RequestContext};
 
-// TRANSITION: remove the default of `B` when no handler reads fields by position.
 /// A decoded request.
 #[derive(Debug)]
-pub(super) struct Request<B = Reader> {
+pub(super) struct Request<B> {
     /// The API version.
     pub(super) version: i16,
     /// The request message.

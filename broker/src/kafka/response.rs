@@ -73,13 +73,6 @@ impl<M> HandlerOutput<M> for Result<M, NoResponse> {
     }
 }
 
-// TRANSITION: remove when Fetch no longer decodes its own request.
-impl<M> HandlerOutput<M> for Result<WithMemoryShare<M>, NoResponse> {
-    fn into_response(self) -> Self {
-        self
-    }
-}
-
 /// The reason why a request receives no response.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NoResponse {

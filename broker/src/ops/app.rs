@@ -17,7 +17,7 @@ const FETCH_SESSION_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// State shared by all request handlers.
 #[derive(Debug)]
-pub struct App {
+pub(crate) struct App {
     /// Whether the broker is ready to serve requests.
     pub readiness: Arc<Readiness>,
     /// The broker's current problems.
@@ -36,7 +36,11 @@ pub struct App {
 impl App {
     /// Creates the state without the operations. Until they are set, all requests except health
     /// checks are rejected.
-    pub fn new(readiness: Arc<Readiness>, metrics: Arc<Metrics>, config: &RequestsConfig) -> Self {
+    pub(crate) fn new(
+        readiness: Arc<Readiness>,
+        metrics: Arc<Metrics>,
+        config: &RequestsConfig,
+    ) -> Self {
         Self {
             readiness,
             problems: Problems::default(),
@@ -50,14 +54,14 @@ impl App {
 
     /// Sets the operations, once the broker knows its cluster and has opened its logs. Only the first
     /// call takes effect.
-    pub fn set_ops(&self, ops: Ops) {
+    pub(crate) fn set_ops(&self, ops: Ops) {
         if self.ops.set(Arc::new(ops)).is_err() {
             tracing::error!("the operations were started twice; keeping the first instance");
         }
     }
 
     /// Returns the operations, or `None` while the broker is starting.
-    pub fn ops(&self) -> Option<&Arc<Ops>> {
+    pub(crate) fn ops(&self) -> Option<&Arc<Ops>> {
         self.ops.get()
     }
 
@@ -65,7 +69,7 @@ impl App {
     ///
     /// # Errors
     /// Fails unless the broker accepts requests.
-    pub fn ready_ops(&self) -> OpResult<&Arc<Ops>> {
+    pub(crate) fn ready_ops(&self) -> OpResult<&Arc<Ops>> {
         let ops = self.ops().filter(|_| self.accepts_requests());
         ops.ok_or_else(|| self.not_ready_error())
     }
@@ -74,12 +78,12 @@ impl App {
     ///
     /// # Errors
     /// Fails until the logs are open.
-    pub fn started_ops(&self) -> OpResult<&Arc<Ops>> {
+    pub(crate) fn started_ops(&self) -> OpResult<&Arc<Ops>> {
         self.ops().ok_or_else(|| self.not_ready_error())
     }
 
     /// Returns the error for a request that arrives too early, with the reasons.
-    pub fn not_ready_error(&self) -> OpError {
+    pub(crate) fn not_ready_error(&self) -> OpError {
         let reasons = self.readiness.reasons().join("; ");
         let message = format!("the broker is not ready to serve yet: {reasons}");
         OpError::new(KafkaError::BrokerNotAvailable, message)

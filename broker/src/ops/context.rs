@@ -10,7 +10,7 @@ use trimaran_transport::Peer;
 
 /// The identity on whose behalf an operation runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Principal {
+pub(crate) enum Principal {
     /// A client that has not authenticated.
     #[default]
     Anonymous,
@@ -18,7 +18,7 @@ pub enum Principal {
 
 /// The listener through which a client's request entered the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ClientListener {
+pub(crate) enum ClientListener {
     /// The listener for the Kafka protocol.
     Kafka,
     /// The listener for the REST API.
@@ -27,7 +27,7 @@ pub enum ClientListener {
 
 /// The caller of an operation. A front end creates one for each request.
 #[derive(Debug, Clone)]
-pub struct RequestContext {
+pub(crate) struct RequestContext {
     /// The identity of the caller.
     pub principal: Principal,
     /// The name that the client gives itself. It is not verified.
@@ -45,7 +45,7 @@ pub struct RequestContext {
 
 impl RequestContext {
     /// Creates the context of a request that has just arrived on `connection`.
-    pub fn new(listener: ClientListener, connection: Peer, timeout: Duration) -> Self {
+    pub(crate) fn new(listener: ClientListener, connection: Peer, timeout: Duration) -> Self {
         Self {
             principal: Principal::Anonymous,
             client_id: None,
@@ -57,18 +57,18 @@ impl RequestContext {
     }
 
     /// Returns the time until the deadline.
-    pub fn remaining(&self) -> Duration {
+    pub(crate) fn remaining(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
     /// Returns the deadline for a request that has its own timeout. It can only shorten the wait.
-    pub fn deadline_within(&self, timeout: Duration) -> Instant {
+    pub(crate) fn deadline_within(&self, timeout: Duration) -> Instant {
         let requested = Instant::now().checked_add(timeout);
         requested.map_or(self.deadline, |requested| requested.min(self.deadline))
     }
 
     /// Returns the form in which this context travels to another broker.
-    pub fn to_forwarded(&self) -> ForwardedContext {
+    pub(crate) fn to_forwarded(&self) -> ForwardedContext {
         ForwardedContext {
             principal: self.principal.clone(),
             client_id: self.client_id.clone(),
@@ -82,7 +82,7 @@ impl RequestContext {
 /// A [`RequestContext`] on its way to another broker. It holds the remaining time instead of the
 /// deadline, because the brokers' clocks differ.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ForwardedContext {
+pub(crate) struct ForwardedContext {
     principal: Principal,
     client_id: Option<Arc<str>>,
     peer_address: Option<SocketAddr>,
@@ -92,7 +92,7 @@ pub struct ForwardedContext {
 
 impl ForwardedContext {
     /// Restores the client's context on the broker that received it over `connection`.
-    pub fn into_context(self, connection: Peer) -> RequestContext {
+    pub(crate) fn into_context(self, connection: Peer) -> RequestContext {
         RequestContext {
             principal: self.principal,
             client_id: self.client_id,

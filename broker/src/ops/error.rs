@@ -7,7 +7,7 @@ use trimaran_api::rest::WriteOutcome;
 use trimaran_types::KafkaError;
 
 /// The result of an operation.
-pub type OpResult<T> = Result<T, OpError>;
+pub(crate) type OpResult<T> = Result<T, OpError>;
 
 /// The error of an operation: Kafka's error code, a message, and what a front end needs to know
 /// beyond the code.
@@ -41,6 +41,10 @@ pub enum Reason {
     NoSpace,
     /// A record or its timestamp cannot be read.
     UnreadableRecord,
+    /// A key or value cannot be represented in the requested format.
+    FormatMismatch,
+    /// The bytes of the log are corrupt.
+    CorruptLog,
     /// An idempotency key was used before with other records.
     IdempotencyKeyReused,
     /// The request may or may not have taken effect.

@@ -5,25 +5,24 @@
 //! versions. Every rule that must hold for all clients is applied here, once.
 
 mod app;
-pub mod cluster;
-pub mod consumers;
+pub(crate) mod cluster;
+pub(crate) mod consumers;
 mod context;
-pub mod diagnosis;
+pub(crate) mod diagnosis;
 mod error;
 pub(crate) mod forwarding;
-pub mod groups;
-pub mod records;
+pub(crate) mod groups;
+pub(crate) mod records;
 mod service;
-pub mod settings;
-pub mod status;
-pub mod topics;
-pub mod transactions;
+pub(crate) mod settings;
+pub(crate) mod status;
+pub(crate) mod topics;
+pub(crate) mod transactions;
 
-pub use app::App;
-pub use context::{ClientListener, ForwardedContext, Principal, RequestContext};
-pub use error::{OpError, OpResult, Reason};
-pub(crate) use service::NewTopicCounts;
-pub use service::{Ops, OpsParts, RequestsConfig, TopicDefaults};
+pub(crate) use app::App;
+pub(crate) use context::{ClientListener, ForwardedContext, RequestContext};
+pub(crate) use error::{OpError, OpResult, Reason};
+pub(crate) use service::{Ops, OpsParts, RequestsConfig, TopicDefaults};
 // These types are part of the operations' signatures.
-pub use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
-pub use trimaran_data_plane::partition::{AppendOrder, AppendsQueued};
+pub(crate) use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
+pub(crate) use trimaran_data_plane::partition::{AppendOrder, AppendsQueued};

@@ -62,7 +62,7 @@ pub struct TopicDefaults {
 
 /// The components from which [`Ops`] is built.
 #[derive(Debug)]
-pub struct OpsParts {
+pub(crate) struct OpsParts {
     /// This broker's id.
     pub broker_id: BrokerId,
     /// The id of this broker's cluster.
@@ -94,32 +94,32 @@ pub struct OpsParts {
 /// The partition count and replication factor of a new topic. The controllers choose any value that
 /// is `None`.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct NewTopicCounts {
-    pub(crate) partitions: Option<i64>,
-    pub(crate) replication_factor: Option<i64>,
+pub(super) struct NewTopicCounts {
+    pub(super) partitions: Option<i64>,
+    pub(super) replication_factor: Option<i64>,
 }
 
 /// The entry point of all operations, and the components that they use. Clones share all of them.
 #[derive(Debug, Clone)]
-pub struct Ops {
+pub(crate) struct Ops {
     parts: Arc<OpsParts>,
     /// One permit for each open produce stream.
-    pub(crate) streams: Arc<Semaphore>,
+    pub(super) streams: Arc<Semaphore>,
     /// One permit for each controller lookup of an unknown topic.
-    pub(crate) lookups: Arc<Semaphore>,
+    pub(super) lookups: Arc<Semaphore>,
     /// Runs record compression and decompression.
-    pub(crate) codecs: CodecWork,
+    pub(super) codecs: CodecWork,
     /// Tracks the current partition for records without a key.
     sticky: Arc<Sticky>,
     /// The metrics page's cache of the timestamps of the records that groups will read next.
-    pub(crate) next_record_timestamps: Arc<Mutex<NextRecordTimestamps>>,
+    pub(super) next_record_timestamps: Arc<Mutex<NextRecordTimestamps>>,
     /// Allocates ids for idempotent producers.
     producer_ids: Arc<ProducerIds>,
 }
 
 impl Ops {
     /// Creates the service from its components.
-    pub fn new(parts: OpsParts) -> Self {
+    pub(crate) fn new(parts: OpsParts) -> Self {
         Self {
             parts: Arc::new(parts),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
@@ -139,31 +139,42 @@ impl Ops {
         self.parts.cluster_id
     }
 
+    /// Returns the components with which the peer server serves this broker's partitions.
+    pub(crate) fn local_broker(&self) -> crate::peer::server::LocalBroker {
+        crate::peer::server::LocalBroker {
+            broker_id: self.broker_id(),
+            cluster_id: self.cluster_id(),
+            images: self.images(),
+            partitions: Arc::clone(self.router().local()),
+            codecs: self.codecs.clone(),
+        }
+    }
+
     /// Returns the latest metadata image.
-    pub(crate) fn image(&self) -> Arc<MetadataImage> {
+    pub(super) fn image(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.parts.image.borrow())
     }
 
     /// Returns a receiver for waiting on newer metadata images.
-    pub(crate) fn images(&self) -> watch::Receiver<Arc<MetadataImage>> {
+    pub(super) fn images(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.parts.image.clone()
     }
 
     /// Waits, up to a timeout, until a change made by the controllers appears in this broker's
     /// metadata. The change is committed even if the wait times out.
-    pub(crate) async fn wait_for_metadata(&self, is_applied: impl Fn(&MetadataImage) -> bool) {
+    pub(super) async fn wait_for_metadata(&self, is_applied: impl Fn(&MetadataImage) -> bool) {
         let mut images = self.images();
         let applied = images.wait_for(|image| is_applied(image));
         let _ = tokio::time::timeout(METADATA_WAIT_TIMEOUT, applied).await;
     }
 
-    pub(crate) fn router(&self) -> &PartitionRouter {
+    pub(super) fn router(&self) -> &PartitionRouter {
         &self.parts.router
     }
 
     /// Returns the current partition for records without a key, and accounts for a request of
     /// `bytes` bytes.
-    pub(crate) fn sticky_partition(&self, topic: &TopicImage, bytes: usize) -> PartitionIndex {
+    pub(super) fn sticky_partition(&self, topic: &TopicImage, bytes: usize) -> PartitionIndex {
         let (topic_id, local) = (topic.topic_id, self.router().local());
         let local_broker = LocalBroker {
             broker_id: self.broker_id(),
@@ -177,23 +188,23 @@ impl Ops {
         self.sticky.partition(topic, bytes, &local_broker)
     }
 
-    pub(crate) fn codecs(&self) -> &CodecWork {
+    pub(super) fn codecs(&self) -> &CodecWork {
         &self.codecs
     }
 
-    pub(crate) fn groups(&self) -> &Coordinators {
+    pub(super) fn groups(&self) -> &Coordinators {
         &self.parts.groups
     }
 
-    pub(crate) fn transactions(&self) -> &TransactionCoordinators {
+    pub(super) fn transactions(&self) -> &TransactionCoordinators {
         &self.parts.transactions
     }
 
-    pub(crate) fn peers(&self) -> &PeerClient {
+    pub(super) fn peers(&self) -> &PeerClient {
         &self.parts.peers
     }
 
-    pub(crate) fn controllers(&self) -> &ControllerClient {
+    pub(super) fn controllers(&self) -> &ControllerClient {
         &self.parts.controllers
     }
 
@@ -201,7 +212,7 @@ impl Ops {
     ///
     /// # Errors
     /// Fails if the controllers cannot currently allocate ids to this broker.
-    pub(crate) async fn allocate_producer_id(&self) -> Result<ProducerId, CallError> {
+    pub(super) async fn allocate_producer_id(&self) -> Result<ProducerId, CallError> {
         let broker_id = self.broker_id();
         let epoch = |broker: &BrokerRegistration| broker.broker_epoch;
         let request = ProducerIdsRequest {
@@ -217,6 +228,12 @@ impl Ops {
             .await
     }
 
+    /// Lets tests outside `ops` inspect the coordinators.
+    #[cfg(test)]
+    pub(crate) fn parts(&self) -> &OpsParts {
+        &self.parts
+    }
+
     #[cfg(test)]
     pub(crate) fn producer_ids(&self) -> &ProducerIds {
         &self.producer_ids
@@ -227,13 +244,13 @@ impl Ops {
         self.parts.requests.timeout
     }
 
-    pub(crate) fn topic_defaults(&self) -> &TopicDefaults {
+    pub(super) fn topic_defaults(&self) -> &TopicDefaults {
         &self.parts.topic_defaults
     }
 
     /// Returns the counts for a new topic whose request specifies none. Cluster-wide settings,
     /// which the controllers apply, take precedence over this broker's configuration file.
-    pub(crate) fn default_topic_counts(&self) -> NewTopicCounts {
+    pub(super) fn default_topic_counts(&self) -> NewTopicCounts {
         let (image, defaults) = (self.image(), self.topic_defaults());
         let is_set = |key| image.configs.cluster().any(|(name, _)| name == key);
         NewTopicCounts {
@@ -246,11 +263,11 @@ impl Ops {
 
     /// Returns the default values of the broker settings. A few, such as thread counts, depend on
     /// the machine.
-    pub(crate) fn default_settings(&self) -> &BTreeMap<String, String> {
+    pub(super) fn default_settings(&self) -> &BTreeMap<String, String> {
         &self.parts.default_settings
     }
 
-    pub(crate) fn file_settings(&self) -> &BTreeMap<String, String> {
+    pub(super) fn file_settings(&self) -> &BTreeMap<String, String> {
         &self.parts.file_settings
     }
 

@@ -18,14 +18,14 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The client for all requests to other brokers. Each request names the cluster and the broker that it
 /// is meant for, so that any other process at the address rejects it. Clones share their connections.
 #[derive(Debug, Clone)]
-pub struct PeerClient {
+pub(crate) struct PeerClient {
     connector: Connector,
     cluster_id: HeaderValue,
 }
 
 impl PeerClient {
     /// Creates a client for the brokers of the cluster `cluster_id`.
-    pub fn new(connector: Connector, cluster_id: ClusterId) -> Self {
+    pub(crate) fn new(connector: Connector, cluster_id: ClusterId) -> Self {
         let cluster_id = HeaderValue::try_from(cluster_id.to_string());
         Self {
             connector,
@@ -37,7 +37,7 @@ impl PeerClient {
     ///
     /// # Errors
     /// Returns the broker's rejection, or the reason why no valid response arrived.
-    pub async fn call<T: DeserializeOwned>(
+    pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         broker_id: BrokerId,
         address: &str,
@@ -51,7 +51,7 @@ impl PeerClient {
     ///
     /// # Errors
     /// Returns the broker's rejection, or the reason why no response arrived.
-    pub async fn send(
+    pub(crate) async fn send(
         &self,
         broker_id: BrokerId,
         address: &str,
@@ -63,7 +63,7 @@ impl PeerClient {
 
     /// Sends `GET path` to `broker`, for data that the caller can do without. Returns `None` if the
     /// request fails.
-    pub async fn query<T: DeserializeOwned>(
+    pub(crate) async fn query<T: DeserializeOwned>(
         &self,
         broker: &BrokerRegistration,
         path: &str,

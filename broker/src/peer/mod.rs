@@ -7,8 +7,8 @@
 
 mod client;
 pub(crate) mod network;
-pub mod routing;
+pub(crate) mod routing;
 pub(crate) mod server;
 mod stream;
 
-pub use client::PeerClient;
+pub(crate) use client::PeerClient;

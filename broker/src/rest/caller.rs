@@ -50,12 +50,3 @@ impl FromRequestParts<Arc<App>> for Caller {
         Ok(caller)
     }
 }
-
-// TRANSITION: remove when no handler reaches below `ops`.
-impl std::ops::Deref for Caller {
-    type Target = Ops;
-
-    fn deref(&self) -> &Ops {
-        &self.ops
-    }
-}

@@ -13,12 +13,10 @@ use super::content_type::{require_supported_accept, with_v2_middleware};
 use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
 use super::trailing_slash::allow_trailing_slash;
-use super::{
-    App, RestCompat, cluster_changes, health, problems, rebalance, route_errors, v2, v3, views,
-};
+use super::{App, RestCompat, cluster_changes, diagnosis, health, route_errors, v2, v3, views};
 
 /// Builds the router of the client listener. Every route is documented in `openapi/describe`.
-pub fn client_router(app: Arc<App>, compat: RestCompat) -> ClientRoutes {
+pub(crate) fn client_router(app: Arc<App>, compat: RestCompat) -> ClientRoutes {
     let forward_to_coordinator = |routes: Routes, prefix| {
         let state = GroupRoutesState {
             app: Arc::clone(&app),
@@ -62,7 +60,7 @@ fn routes(forward_to_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Ro
         .nest("/v3", v3())
         .nest("/kafka/v3", v3())
         .merge(view_routes())
-        .merge(problems::routes())
+        .merge(diagnosis::routes())
         .route("/", get(health::root))
         .route("/openapi.json", get(openapi::description))
         .route("/docs", get(openapi::page))
@@ -307,7 +305,7 @@ fn view_routes() -> Routes {
             paths::FEATURES,
             get(views::view).post(cluster_changes::update_features),
         )
-        .route(paths::REBALANCE, get(rebalance::plan))
+        .route(paths::REBALANCE, get(cluster_changes::plan_rebalance))
         .route(paths::TOPICS, get(views::view))
         .route(paths::TOPIC, get(views::topic))
         .route(paths::METADATA_LOG, get(views::log))

@@ -27,7 +27,7 @@ pub(super) const TOPIC: &str = "/topics/{topic}";
 
 /// The service that the client listener runs. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct ClientRoutes {
+pub(crate) struct ClientRoutes {
     pub(super) router: Router,
     pub(super) app: Arc<App>,
     /// The REST proxy to emulate for requests that do not name one.
@@ -40,7 +40,7 @@ impl ClientRoutes {
     fn is_fast_path(&self, request: &Request<Body>) -> bool {
         request.method() == Method::POST
             && plain_topic(request.uri().path()).is_some()
-            && self.app.readiness.accepts_requests()
+            && self.app.accepts_requests()
             && self.compat == RestCompat::default()
             && !request.headers().contains_key(headers::REST_COMPAT)
             && EmbeddedFormat::from_accept(request.headers()).is_ok()

@@ -14,8 +14,6 @@ use super::error::json_bytes;
 use super::query::{QueryArgs, bad_request};
 use super::v3::strict_body::StrictBody;
 use super::{Caller, HttpResult};
-// TRANSITION: placeholders for names that rest/mod.rs re-exports and nothing uses.
-pub(crate) use crate::ops::{Ops as change_features, Ops as remove_broker};
 
 /// Switches the cluster to another `metadata.version`.
 pub(super) async fn update_features(

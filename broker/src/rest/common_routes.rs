@@ -8,14 +8,14 @@ use axum::routing::get;
 use trimaran_api::paths;
 
 use super::openapi::Routes;
-use super::{App, health, measure, metrics_page, problems, route_errors};
+use super::{App, diagnosis, health, measure, metrics_page, route_errors};
 
 /// Returns the routes that both listeners serve.
 pub(super) fn routes() -> Routes {
     Routes::new()
         .route(paths::HEALTHZ, get(health::healthz))
         .route(paths::READYZ, get(health::readyz))
-        .route(paths::PROBLEMS, get(problems::local_problems))
+        .route(paths::PROBLEMS, get(diagnosis::local_problems))
         .route(paths::METRICS, get(metrics_page::metrics))
 }
 

@@ -16,7 +16,7 @@ use tower::ServiceExt as _;
 use trimaran_api::{ApiError, ErrorBody, headers};
 
 use super::query::bad_request;
-use crate::coordinators::groups::OffsetReset;
+use crate::ops::consumers::OffsetReset;
 
 /// Maximum size of an error body whose code is rewritten. All of the broker's error bodies are
 /// smaller.

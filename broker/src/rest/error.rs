@@ -7,11 +7,11 @@ use trimaran_api::{ApiError, with_outcome};
 use crate::ops::{OpError, Reason};
 
 /// The result of a request handler.
-pub type HttpResult = Result<Response, HttpError>;
+pub(crate) type HttpResult = Result<Response, HttpError>;
 
 /// An API error that converts into a response with its status and JSON body.
 #[derive(Debug)]
-pub struct HttpError(pub ApiError);
+pub(crate) struct HttpError(pub ApiError);
 
 impl<E: Into<ApiError>> From<E> for HttpError {
     fn from(error: E) -> Self {
@@ -46,6 +46,8 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
         // HTTP's own status, because retrying on another broker would not help.
         Reason::NoSpace => (507, false),
         Reason::UnreadableRecord => (42203, true),
+        Reason::FormatMismatch => (42203, false),
+        Reason::CorruptLog => (50002, true),
         Reason::IdempotencyKeyReused => (422, false),
         Reason::OutcomeUnknown => (50003, true),
         Reason::NoController => (50302, true),

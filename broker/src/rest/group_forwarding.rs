@@ -86,7 +86,7 @@ pub(super) async fn route_to_coordinator(
 
 /// Returns the routes on which other brokers relay requests. Their handlers run on this broker or
 /// fail.
-pub(crate) fn routes_for_other_brokers(_app: &Arc<App>) -> Router<Arc<App>> {
+pub(crate) fn routes_for_other_brokers() -> Router<Arc<App>> {
     let run_locally = |request: Request, next: Next| without_forwarding(next.run(request));
     let routes = coordinated_routes().into_router();
     routes.route_layer(middleware::from_fn(run_locally))

@@ -4,7 +4,7 @@ use axum::extract::RawPathParams;
 use trimaran_api::ApiError;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
-use super::Ops;
+use crate::ops::Ops;
 
 /// Parses a topic name from a path.
 ///
@@ -30,8 +30,8 @@ pub(super) fn partition_index(text: &str) -> Result<PartitionIndex, ApiError> {
 }
 
 /// Rejects any cluster id other than this cluster's.
-pub(super) fn check_cluster(service: &Ops, text: &str) -> Result<(), ApiError> {
-    if text == service.cluster_id().to_string() {
+pub(super) fn check_cluster(ops: &Ops, text: &str) -> Result<(), ApiError> {
+    if text == ops.cluster_id().to_string() {
         return Ok(());
     }
     let truncated: String = text.chars().take(64).collect();
@@ -42,10 +42,10 @@ pub(super) fn check_cluster(service: &Ops, text: &str) -> Result<(), ApiError> {
 }
 
 /// Rejects invalid path parameters before the request is forwarded or handled.
-pub(super) fn validate(service: &Ops, params: &RawPathParams) -> Result<(), ApiError> {
+pub(super) fn validate(ops: &Ops, params: &RawPathParams) -> Result<(), ApiError> {
     for (name, text) in params {
         match name {
-            "cluster" => check_cluster(service, text)?,
+            "cluster" => check_cluster(ops, text)?,
             "topic" => drop(topic_name(text)?),
             "partition" => drop(partition_index(text)?),
             _ => {}

@@ -19,7 +19,7 @@ pub(super) fn produce_error(error: OpError) -> ApiError {
 
 impl RecordError {
     /// Creates the error for a field that is not one of `expected`.
-    pub fn unknown_field(name: &str, expected: impl Into<String>) -> Self {
+    pub(crate) fn unknown_field(name: &str, expected: impl Into<String>) -> Self {
         Self::UnknownField {
             field: name.chars().take(64).collect(),
             expected: expected.into(),
@@ -27,7 +27,7 @@ impl RecordError {
     }
 
     /// Converts a JSON parse error if it reports an unknown field.
-    pub fn from_unknown_field(error: &serde_json::Error) -> Option<Self> {
+    pub(crate) fn from_unknown_field(error: &serde_json::Error) -> Option<Self> {
         let text = error.to_string();
         let (name, rest) = text
             .strip_prefix("unknown field `")?
@@ -37,7 +37,7 @@ impl RecordError {
     }
 
     /// Returns the REST error code, from Confluent's table of error codes.
-    pub const fn error_code(&self) -> u32 {
+    pub(crate) const fn error_code(&self) -> u32 {
         match self {
             Self::Malformed { .. } => 400,
             Self::TooLarge { .. } => 413,
@@ -49,7 +49,7 @@ impl RecordError {
     }
 
     /// Converts this error into an API error. `index` is the record's position in its request.
-    pub fn to_api_error(&self, index: Option<usize>) -> ApiError {
+    pub(crate) fn to_api_error(&self, index: Option<usize>) -> ApiError {
         let message = match index {
             Some(index) => format!("record {index}: {self}"),
             None => self.to_string(),

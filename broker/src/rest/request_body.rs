@@ -4,18 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::ops::{ByteBudget, ByteShare};
 use axum::body::{Body, HttpBody as _};
 use axum::http::{HeaderMap, HeaderValue, header};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use trimaran_api::ApiError;
-use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
-use trimaran_types::TopicName;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use super::text_body::TextBody;
-use super::{Ops, topic_lookup};
-use crate::ops::records::produce::produce_body_bytes_max;
 
 /// How long a body may take to arrive.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -189,15 +186,6 @@ fn too_large(bytes_max: usize) -> ApiError {
          max.message.bytes, up to the broker's queued.max.request.bytes"
     );
     ApiError::new(413, message)
-}
-
-/// Returns the body size limit of a produce request. An unknown topic may have just been created
-/// with a higher limit, so the controllers are queried if the body might exceed the default limit.
-pub(super) async fn produce_limit(service: &Ops, topic: &TopicName, headers: &HeaderMap) -> usize {
-    if declared_bytes(headers).is_none_or(|bytes| bytes > REQUEST_BODY_BYTES_MAX as u64) {
-        topic_lookup::topic_exists(service, topic).await;
-    }
-    produce_body_bytes_max(&service.image(), topic)
 }
 
 #[cfg(test)]

@@ -17,7 +17,8 @@ use trimaran_coordinator::CoordinatorSettings;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, ClusterId};
 
-use super::{App, ClientRoutes, Ops, RestCompat, client_router};
+use super::client_routes::ClientRoutes;
+use super::{RestCompat, client_router};
 use crate::cluster::ControllerClient;
 use crate::coordinators::groups::{Coordinators, GroupsConfig, OFFSETS_TOPIC};
 use crate::coordinators::runtime::InternalTopicConfig;
@@ -27,6 +28,7 @@ use crate::coordinators::transactions::{
 };
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::readiness::{Phase, Readiness};
+use crate::ops::{App, Ops};
 use crate::ops::{OpsParts, RequestsConfig, TopicDefaults};
 use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;

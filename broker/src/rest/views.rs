@@ -10,8 +10,6 @@ use super::cluster_changes::json_response;
 use super::path_params::{PathParams, topic_name};
 use super::{Caller, HttpResult};
 use crate::ops::cluster::{ControllerView, ViewRequest};
-// TRANSITION: placeholders for names that rest/mod.rs re-exports and nothing uses.
-pub(crate) use crate::ops::{Ops as broker_statuses, Ops as quorum_status};
 
 /// Returns the identity of this broker and its cluster.
 pub(super) async fn cluster(caller: Caller) -> HttpResult {

@@ -9,7 +9,7 @@ use trimaran_api::paths;
 
 use crate::inter_node;
 use crate::ops::{App, Ops};
-use crate::peer::server::{LocalBroker, PeerServer};
+use crate::peer::server::PeerServer;
 use crate::rest::{common_routes, group_forwarding, route_errors};
 
 /// Creates the server of the partition routes, which shares the memory budgets of `app`.
@@ -24,7 +24,7 @@ pub(crate) fn peer_server(app: &Arc<App>) -> Arc<PeerServer> {
 
 /// Builds the router of the inter-node listener.
 pub(crate) fn router(app: &Arc<App>, peer_server: &Arc<PeerServer>) -> Router {
-    let group_routes = group_forwarding::routes_for_other_brokers(app);
+    let group_routes = group_forwarding::routes_for_other_brokers();
     let routes = peer_server
         .routes_with(inter_node::routes().nest(paths::COORDINATOR, group_routes))
         .merge(inter_node::open_routes())
@@ -35,13 +35,7 @@ pub(crate) fn router(app: &Arc<App>, peer_server: &Arc<PeerServer>) -> Router {
 /// Makes the partitions and the operations available to requests.
 pub(crate) fn start_serving(app: &App, peer_server: &PeerServer, ops: Ops) {
     // The peer server starts first, because it checks the caller's cluster id for the operations too.
-    peer_server.start(LocalBroker {
-        broker_id: ops.broker_id(),
-        cluster_id: ops.cluster_id(),
-        images: ops.images(),
-        partitions: Arc::clone(ops.router().local()),
-        codecs: ops.codecs().clone(),
-    });
+    peer_server.start(ops.local_broker());
     app.set_ops(ops);
 }
 

@@ -16,8 +16,8 @@ use super::advertised::advertised_address;
 use super::tasks::Tasks;
 use crate::kafka;
 use crate::ops::App;
-use crate::rest::{RestCompat, client_router};
-use crate::server::config::ListenersConfig;
+use crate::rest::client_router;
+use crate::server::config::{BrokerConfig, ListenersConfig};
 
 /// How long a closing listener still responds, to make its clients disconnect.
 const LINGER: Duration = Duration::from_millis(200);
@@ -32,14 +32,13 @@ pub(super) struct Addresses {
 
 /// Opens the listeners and serves them until `stop`.
 pub(super) async fn open(
-    config: &ListenersConfig,
-    controllers: &[String],
+    broker: &BrokerConfig,
     app: &Arc<App>,
     inter_node_routes: Router,
-    rest_compat: RestCompat,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<Addresses, Fatal> {
+    let (config, controllers) = (&broker.listeners, &broker.controllers);
     let client = bind_listener("listeners.client", &config.client, config).await?;
     let inter_node = bind_listener("listeners.inter_node", &config.inter_node, config).await?;
     let kafka_listener = bind_kafka_listener(config).await?;
@@ -85,7 +84,7 @@ pub(super) async fn open(
             Ok::<(), Fatal>(())
         });
     };
-    let clients = client_router(Arc::clone(app), rest_compat);
+    let clients = client_router(Arc::clone(app), broker.rest_compat);
     run(
         "client listener",
         serve(client, clients, client_limits, stop.clone()).boxed(),

@@ -59,11 +59,9 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
     let peer_server = inter_node_listener::peer_server(&app);
     let addresses = listeners::open(
-        &config.listeners,
-        &config.controllers,
+        &config,
         &app,
         inter_node_listener::router(&app, &peer_server),
-        config.rest_compat,
         &tasks,
         &stop_listening,
     )

@@ -82,9 +82,8 @@ impl RequestHeader {
 }
 
 impl ResponseHeader {
-    // TRANSITION: make this private when no handler writes fields by position.
     /// Starts a response frame with this header.
-    pub fn writer(self) -> Writer {
+    fn writer(self) -> Writer {
         let mut writer = Writer::framed();
         writer.i32(self.correlation_id);
         writer.set_flexible(response_header_has_tags(self.api_key, self.api_version));

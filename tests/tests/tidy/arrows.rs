@@ -71,7 +71,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "coordinator",
         internal: &["types", "records", "metadata"],
-        external: ExternalCrates::Only(&["thiserror", "regex", "uuid"]),
+        external: ExternalCrates::Only(&["thiserror", "regex", "uuid", "serde"]),
     },
     Rule {
         name: "commit-log",

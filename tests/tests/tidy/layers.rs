@@ -1,55 +1,252 @@
-//! Checks that each layer of `commit-log` depends only on itself and lower layers.
+//! Checks the dependencies between the top-level modules of the commit log, the broker and the
+//! controller, and that all traffic between nodes passes through the transport crate.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::sources::{Source, sources};
 
-/// The layers' directories, lowest first. `dir` is below `log` because a log directory uses
-/// segments but not logs.
-const LAYERS: &[&str] = &["disk", "segment", "dir", "log"];
-
-#[test]
-fn commit_log_layers_never_depend_on_higher_layers() {
-    let mut violations = Vec::new();
-    let mut seen = [false; LAYERS.len()];
-    for source in sources() {
-        let Ok(path) = source.path.strip_prefix("crates/commit-log/src") else {
-            continue;
-        };
-        if path == Path::new("lib.rs") {
-            continue;
-        }
-        let folder = path.parent().and_then(|folder| folder.iter().next());
-        match LAYERS
-            .iter()
-            .position(|layer| Some((*layer).as_ref()) == folder)
-        {
-            Some(layer) => {
-                seen[layer] = true;
-                violations.extend(upward_references(&source, layer));
-            }
-            None => violations.push(format!("{} is in no layer", source.path.display())),
-        }
-    }
-    assert!(violations.is_empty(), "{}", violations.join("\n"));
-    assert_eq!(seen, [true; LAYERS.len()]);
+/// The modules of one crate.
+struct Layering {
+    directory: &'static str,
+    /// The layers, lowest first. A module may use those of lower layers, but not its neighbours.
+    layers: &'static [&'static [&'static str]],
 }
 
-/// Returns the lines that refer to a layer above `own`, or that leave the layer through `super`.
-fn upward_references(source: &Source, own: usize) -> Vec<String> {
-    let is_layer_root = source.path.iter().count() == 5 && source.path.ends_with("mod.rs");
-    let goes_up = |line: &str| {
-        let mut named = line.split("crate::").skip(1).map(|rest| {
+/// `dir` is below `log` because a log directory uses segments but not logs.
+const COMMIT_LOG: Layering = Layering {
+    directory: "crates/commit-log/src",
+    layers: &[&["disk"], &["segment"], &["dir"], &["log"]],
+};
+
+const BROKER: Layering = Layering {
+    directory: "broker/src",
+    layers: &[
+        &["wall_clock", "response_body"],
+        &["cluster"],
+        &["peer"],
+        &["coordinators"],
+        &["ops"],
+        FRONT_ENDS,
+        &["server"],
+    ],
+};
+
+const CONTROLLER: Layering = Layering {
+    directory: "controller/src",
+    layers: &[
+        &["config"],
+        &["decide"],
+        &["bootstrap"],
+        &["raft"],
+        &["proposer"],
+        &["sessions"],
+        &["http"],
+        &["recovery"],
+        &["server"],
+    ],
+};
+
+/// The broker's modules that decode requests, call `ops` and encode the results.
+const FRONT_ENDS: &[&str] = &["kafka", "rest", "inter_node"];
+
+/// The broker's modules that a front end may use.
+const FRONT_END_MODULES: &[&str] = &["ops", "wall_clock", "response_body"];
+
+/// Crates and types below `ops`, with which a front end could bypass the operations.
+const BELOW_OPS: &[&str] = &[
+    "trimaran_data_plane",
+    "trimaran_commit_log",
+    "trimaran_replication",
+    "trimaran_coordinator",
+    "trimaran_api::client",
+    "Connector",
+    "MetadataImage",
+];
+
+/// Ways to open or accept a connection without the transport crate.
+const OTHER_TRANSPORTS: &[&str] = &["reqwest", "TcpStream", "TcpListener", "hyper_util::client"];
+
+/// A line of code outside tests and comments.
+struct CodeLine<'a> {
+    source: &'a Source,
+    /// The file's path within the crate's source directory.
+    path: &'a Path,
+    number: usize,
+    text: &'a str,
+}
+
+impl CodeLine<'_> {
+    /// Returns the top-level module that contains the line.
+    fn module(&self) -> &str {
+        let first = self.path.iter().next().and_then(|name| name.to_str());
+        first.unwrap_or_default().trim_end_matches(".rs")
+    }
+
+    /// Returns the other top-level modules that the line names. An empty name stands for a path
+    /// that this check cannot follow, such as `crate::{` or a chain of `super::` up to the root.
+    fn used_modules(&self) -> Vec<&str> {
+        let paths = self.text.split("crate::").skip(1);
+        let names = paths.map(|rest| {
             let end = rest.find(|letter: char| !letter.is_alphanumeric() && letter != '_');
             &rest[..end.unwrap_or(rest.len())]
         });
-        named.any(|name| !LAYERS[..=own].contains(&name))
-            || line.contains("super::super")
-            || (is_layer_root && line.contains("super::"))
-    };
-    let lines = source.text.lines().enumerate();
+        let mut modules: Vec<&str> = names.filter(|name| *name != self.module()).collect();
+        let depth = self.path.iter().count() - usize::from(self.path.ends_with("mod.rs"));
+        if self.text.contains(&"super::".repeat(depth)) {
+            modules.push("");
+        }
+        modules
+    }
+
+    fn describe(&self) -> String {
+        let path = self.source.path.display();
+        format!("{path}:{}: {}", self.number, self.text.trim())
+    }
+}
+
+/// Returns the code under `directory`, except that of the crate root. Tests are excluded, because
+/// they assemble the layers that they need.
+fn code_lines<'a>(sources: &'a [Source], directory: &str) -> Vec<CodeLine<'a>> {
+    let mut lines = Vec::new();
+    for source in sources {
+        let Ok(path) = source.path.strip_prefix(directory) else {
+            continue;
+        };
+        let name = path
+            .file_name()
+            .and_then(|it| it.to_str())
+            .unwrap_or_default();
+        let is_test = name.ends_with("_test.rs") || name.starts_with("test_");
+        if is_test || path == Path::new("lib.rs") || path == Path::new("main.rs") {
+            continue;
+        }
+        let code = source.text.split("#[cfg(test)]\nmod tests {").next();
+        for (index, text) in code.unwrap_or_default().lines().enumerate() {
+            if !text.trim_start().starts_with("//") {
+                let number = index + 1;
+                lines.push(CodeLine {
+                    source,
+                    path,
+                    number,
+                    text,
+                });
+            }
+        }
+    }
     lines
-        .filter(|(_, line)| !line.trim_start().starts_with("//") && goes_up(line))
-        .map(|(number, line)| format!("{}:{}: {line}", source.path.display(), number + 1))
+}
+
+/// Returns the lines that use a module of the same or a higher layer, and the files in no layer.
+fn layer_violations(sources: &[Source], layering: &Layering) -> BTreeSet<String> {
+    let layer_of = |module: &str| layering.layers.iter().position(|it| it.contains(&module));
+    let mut violations = BTreeSet::new();
+    for line in code_lines(sources, layering.directory) {
+        let Some(own) = layer_of(line.module()) else {
+            violations.insert(format!("{} is in no layer", line.source.path.display()));
+            continue;
+        };
+        let is_lower = |module| layer_of(module).is_some_and(|layer| layer < own);
+        if !line.used_modules().into_iter().all(is_lower) {
+            violations.insert(line.describe());
+        }
+    }
+    violations
+}
+
+/// Returns the lines with which a front end uses another front end or anything below `ops`.
+fn front_end_violations(sources: &[Source]) -> BTreeSet<String> {
+    let lines = code_lines(sources, BROKER.directory);
+    let bypasses_ops = |line: &&CodeLine<'_>| {
+        let is_allowed = |module| FRONT_END_MODULES.contains(&module);
+        !line.used_modules().into_iter().all(is_allowed)
+            || BELOW_OPS.iter().any(|name| line.text.contains(name))
+    };
+    let in_front_ends = lines.iter().filter(|it| FRONT_ENDS.contains(&it.module()));
+    in_front_ends
+        .filter(bypasses_ops)
+        .map(CodeLine::describe)
         .collect()
+}
+
+fn assert_none(violations: &BTreeSet<String>) {
+    let lines: Vec<&str> = violations.iter().map(String::as_str).collect();
+    assert!(lines.is_empty(), "\n{}", lines.join("\n"));
+}
+
+#[test]
+fn modules_depend_only_on_lower_layers() {
+    let sources = sources();
+    for layering in [COMMIT_LOG, BROKER, CONTROLLER] {
+        let lines = code_lines(&sources, layering.directory);
+        for module in layering.layers.iter().copied().flatten() {
+            let exists = lines.iter().any(|line| line.module() == *module);
+            assert!(exists, "{} has no module {module}", layering.directory);
+        }
+        assert_none(&layer_violations(&sources, &layering));
+    }
+}
+
+#[test]
+fn front_ends_use_only_ops() {
+    assert_none(&front_end_violations(&sources()));
+}
+
+#[test]
+fn servers_connect_only_through_the_transport_crate() {
+    let sources = sources();
+    let lines = [BROKER, CONTROLLER].map(|it| code_lines(&sources, it.directory));
+    let connects = |line: &&CodeLine<'_>| OTHER_TRANSPORTS.iter().any(|it| line.text.contains(it));
+    assert_none(
+        &lines
+            .iter()
+            .flatten()
+            .filter(connects)
+            .map(CodeLine::describe)
+            .collect(),
+    );
+}
+
+fn broker_file(path: &str, text: &str) -> [Source; 1] {
+    let path = Path::new(BROKER.directory).join(path);
+    let text = text.to_owned();
+    [Source { path, text }]
+}
+
+#[test]
+fn forbidden_imports_of_a_front_end_are_detected() {
+    for (text, is_forbidden) in [
+        ("use crate::ops::Ops;", false),
+        ("use crate::kafka::Context;", false),
+        ("use super::super::Context;", false),
+        ("// See crate::rest.", false),
+        ("use crate::rest::HttpError;", true),
+        ("let router = crate::peer::router();", true),
+        ("use crate::coordinators::groups::Shard;", true),
+        ("use crate::{ops, cluster};", true),
+        ("use super::super::super::peer;", true),
+        ("use trimaran_data_plane::partition;", true),
+        ("use trimaran_metadata::MetadataImage;", true),
+    ] {
+        let violations = front_end_violations(&broker_file("kafka/groups/join.rs", text));
+        assert_eq!(violations.len(), usize::from(is_forbidden), "{text}");
+    }
+}
+
+#[test]
+fn imports_of_higher_layers_are_detected() {
+    for (path, text, is_forbidden) in [
+        ("ops/app.rs", "use crate::peer::routing;", false),
+        ("peer/client.rs", "use crate::ops::Ops;", true),
+        ("peer/mod.rs", "use super::ops::Ops;", true),
+        ("rest/error.rs", "use crate::kafka::Context;", true),
+        ("stray.rs", "fn stray() {}", true),
+    ] {
+        let violations = layer_violations(&broker_file(path, text), &BROKER);
+        assert_eq!(
+            violations.len(),
+            usize::from(is_forbidden),
+            "{path}: {text}"
+        );
+    }
 }

@@ -17,13 +17,13 @@ const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 
 /// The location of the metadata checkpoint.
 #[derive(Debug, Clone)]
-pub struct Checkpoint {
+pub(crate) struct Checkpoint {
     directory: PathBuf,
 }
 
 /// The reason why the checkpoint could not be written or read.
 #[derive(Debug, thiserror::Error)]
-pub enum CheckpointError {
+pub(crate) enum CheckpointError {
     /// A file operation failed.
     #[error("cannot access the metadata checkpoint in {directory}")]
     Io {
@@ -46,7 +46,7 @@ pub enum CheckpointError {
 
 impl Checkpoint {
     /// Returns the checkpoint in the `metadata` subdirectory of a log directory.
-    pub fn in_log_dir(log_dir: &Path) -> Self {
+    pub(crate) fn in_log_dir(log_dir: &Path) -> Self {
         Self {
             directory: log_dir.join("metadata"),
         }
@@ -60,7 +60,10 @@ impl Checkpoint {
     ///
     /// # Errors
     /// Fails if the file exists but is unusable.
-    pub fn load(&self, cluster_id: ClusterId) -> Result<Option<MetadataImage>, CheckpointError> {
+    pub(crate) fn load(
+        &self,
+        cluster_id: ClusterId,
+    ) -> Result<Option<MetadataImage>, CheckpointError> {
         let file = self.file();
         let bytes = match fs::metadata(&file) {
             Ok(metadata) if metadata.len() > FILE_BYTES_MAX => {
@@ -85,7 +88,7 @@ impl Checkpoint {
     ///
     /// # Errors
     /// Fails on an I/O error, which leaves the previous file intact.
-    pub fn save(
+    pub(crate) fn save(
         &self,
         cluster_id: ClusterId,
         image: &MetadataImage,

@@ -30,7 +30,7 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The inputs of a metadata follower.
 #[derive(Debug)]
-pub struct FollowerStart {
+pub(crate) struct FollowerStart {
     /// A client that follows the active controller.
     pub controllers: Arc<ControllerClient>,
     /// The cluster of the log directory. `None` for an empty directory, which joins the cluster of
@@ -44,7 +44,7 @@ pub struct FollowerStart {
 
 /// Follows the metadata log of one cluster.
 #[derive(Debug)]
-pub struct MetadataFollower {
+pub(crate) struct MetadataFollower {
     start: FollowerStart,
     image: watch::Sender<Arc<MetadataImage>>,
     status: watch::Sender<FeedStatus>,
@@ -64,7 +64,7 @@ pub struct MetadataFollower {
 
 impl MetadataFollower {
     /// Loads the checkpoint, if there is one. [`MetadataFollower::run`] then follows the log.
-    pub async fn open(start: FollowerStart) -> Self {
+    pub(crate) async fn open(start: FollowerStart) -> Self {
         let image = match start.cluster_id {
             Some(cluster_id) => load_checkpoint(&start.checkpoint, cluster_id).await,
             None => MetadataImage::default(),
@@ -92,18 +92,18 @@ impl MetadataFollower {
     }
 
     /// Returns a receiver of the latest image.
-    pub fn image(&self) -> watch::Receiver<Arc<MetadataImage>> {
+    pub(crate) fn image(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.image.subscribe()
     }
 
     /// Starts recording the topics that later entries remove. No checkpoint is written until the
     /// caller calls [`RemovedTopics::finish`].
-    pub fn watch_removals(&self) -> RemovedTopics {
+    pub(crate) fn watch_removals(&self) -> RemovedTopics {
         self.removed.recorder()
     }
 
     /// Returns a receiver of the follower's status.
-    pub fn status(&self) -> watch::Receiver<FeedStatus> {
+    pub(crate) fn status(&self) -> watch::Receiver<FeedStatus> {
         self.status.subscribe()
     }
 
@@ -111,7 +111,7 @@ impl MetadataFollower {
     ///
     /// # Errors
     /// Fails if the controllers belong to another cluster.
-    pub async fn run(mut self) -> Result<(), FollowerError> {
+    pub(crate) async fn run(mut self) -> Result<(), FollowerError> {
         let stop = self.start.stop.clone();
         loop {
             tokio::select! {
@@ -449,7 +449,7 @@ async fn load_checkpoint(checkpoint: &Checkpoint, cluster_id: ClusterId) -> Meta
 
 /// The status of the metadata follower.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FeedStatus {
+pub(crate) struct FeedStatus {
     /// The cluster whose log is followed, or `None` before the first response.
     pub cluster_id: Option<ClusterId>,
     /// The first index that the most recently responding controller had not applied.
@@ -467,7 +467,7 @@ pub struct FeedStatus {
 
 impl FeedStatus {
     /// Returns why the broker is not following the metadata log, or `None` if it is.
-    pub fn current_problem(&self) -> Option<&str> {
+    pub(crate) fn current_problem(&self) -> Option<&str> {
         self.diverged_history.as_deref().or(self.problem.as_deref())
     }
 }

@@ -21,9 +21,9 @@ mod follower;
 mod removed_topics;
 mod replay;
 
-pub use checkpoint::{Checkpoint, CheckpointError};
-pub use follower::{FeedStatus, FollowerError, FollowerStart, MetadataFollower};
-pub use removed_topics::RemovedTopics;
+pub(crate) use checkpoint::Checkpoint;
+pub(crate) use follower::{FeedStatus, FollowerError, FollowerStart, MetadataFollower};
+pub(crate) use removed_topics::RemovedTopics;
 
 #[cfg(test)]
 mod follower_test;

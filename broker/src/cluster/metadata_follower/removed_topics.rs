@@ -16,7 +16,7 @@ const TOPICS_MAX: usize = 100_000;
 
 /// Records removed topics between `start_recording` and `finish`. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct RemovedTopics(Arc<Mutex<Option<BTreeSet<TopicId>>>>);
+pub(crate) struct RemovedTopics(Arc<Mutex<Option<BTreeSet<TopicId>>>>);
 
 impl RemovedTopics {
     /// Starts recording and returns a handle to the result.
@@ -49,13 +49,13 @@ impl RemovedTopics {
     }
 
     /// Returns the topics removed so far.
-    pub fn topic_ids(&self) -> BTreeSet<TopicId> {
+    pub(crate) fn topic_ids(&self) -> BTreeSet<TopicId> {
         self.0.lock().clone().unwrap_or_default()
     }
 
     /// Stops recording. Call it once the logs of the removed topics are durably deleted or set
     /// aside.
-    pub fn finish(&self) {
+    pub(crate) fn finish(&self) {
         self.0.lock().take();
     }
 }

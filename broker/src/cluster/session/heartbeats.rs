@@ -51,7 +51,7 @@ type LastProgress = watch::Receiver<Instant>;
 
 /// The inputs of a session, after the broker has registered.
 #[derive(Debug)]
-pub struct SessionStart {
+pub(crate) struct SessionStart {
     /// A client that follows the active controller.
     pub controllers: Arc<ControllerClient>,
     /// The identity that was registered.
@@ -78,7 +78,7 @@ pub struct SessionStart {
 
 /// A registered broker's session with the controllers.
 #[derive(Debug)]
-pub struct Session {
+pub(crate) struct Session {
     start: SessionStart,
     intent: watch::Sender<SessionIntent>,
     state: watch::Sender<SessionState>,
@@ -91,7 +91,7 @@ pub struct Session {
 
 impl Session {
     /// Creates the session of a registered broker. [`Session::run`] keeps it alive.
-    pub fn new(start: SessionStart) -> Self {
+    pub(crate) fn new(start: SessionStart) -> Self {
         let state = watch::Sender::new(start.state);
         start.controllers.mark_joined();
         Self {
@@ -106,17 +106,17 @@ impl Session {
 
     /// Returns the sender for the state that the broker requests. A change triggers an immediate
     /// heartbeat.
-    pub fn intent_sender(&self) -> watch::Sender<SessionIntent> {
+    pub(crate) fn intent_sender(&self) -> watch::Sender<SessionIntent> {
         self.intent.clone()
     }
 
     /// Returns a receiver of the state that the controllers last reported.
-    pub fn state(&self) -> watch::Receiver<SessionState> {
+    pub(crate) fn state(&self) -> watch::Receiver<SessionState> {
         self.state.subscribe()
     }
 
     /// Returns a receiver of the lease that this broker's partition leaders rely on.
-    pub fn lease(&self) -> watch::Receiver<Option<Lease>> {
+    pub(crate) fn lease(&self) -> watch::Receiver<Option<Lease>> {
         self.lease.subscribe()
     }
 
@@ -124,7 +124,7 @@ impl Session {
     ///
     /// # Errors
     /// Fails if the controllers permanently reject the broker.
-    pub async fn run(mut self) -> Result<(), SessionError> {
+    pub(crate) async fn run(mut self) -> Result<(), SessionError> {
         let stop = self.start.stop.clone();
         let connection = connection::maintain(
             Arc::clone(&self.start.controllers),
@@ -153,7 +153,7 @@ impl Session {
     ///
     /// # Errors
     /// Fails like [`Session::run`], and also if the thread cannot be started.
-    pub async fn run_on_own_thread(mut self) -> Result<(), SessionError> {
+    pub(crate) async fn run_on_own_thread(mut self) -> Result<(), SessionError> {
         let last_progress = watch::Sender::new(Instant::now());
         self.progress = Some(last_progress.subscribe());
         let interval = self.start.config.session_timeout / PROGRESS_SIGNALS_PER_SESSION;

@@ -12,11 +12,11 @@ mod heartbeats;
 mod registration;
 mod state;
 
-pub use heartbeats::{Session, SessionConfig, SessionStart};
-pub use registration::{BrokerIdentity, register};
-pub use state::{SessionError, SessionIntent, SessionState};
-pub use trimaran_data_plane::lease::Lease;
-pub use trimaran_data_plane::replicas::DamageReport;
+pub(crate) use heartbeats::{Session, SessionConfig, SessionStart};
+pub(crate) use registration::{BrokerIdentity, register};
+pub(crate) use state::{SessionError, SessionIntent, SessionState};
+pub(crate) use trimaran_data_plane::lease::Lease;
+pub(crate) use trimaran_data_plane::replicas::DamageReport;
 
 #[cfg(test)]
 mod session_test;

@@ -14,7 +14,7 @@ use crate::cluster::ControllerClient;
 
 /// The identity of this broker process.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BrokerIdentity {
+pub(crate) struct BrokerIdentity {
     /// `node.id`.
     pub broker_id: BrokerId,
     /// Generated at process start.
@@ -35,7 +35,7 @@ pub struct BrokerIdentity {
 
 impl BrokerIdentity {
     /// Builds the registration request.
-    pub fn request(&self, cluster_id: Option<ClusterId>) -> RegisterBrokerRequest {
+    pub(crate) fn request(&self, cluster_id: Option<ClusterId>) -> RegisterBrokerRequest {
         RegisterBrokerRequest {
             cluster_id,
             broker_id: self.broker_id,
@@ -63,7 +63,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// Fails if the controllers permanently reject the broker.
-pub async fn register(
+pub(crate) async fn register(
     controllers: &ControllerClient,
     identity: &BrokerIdentity,
     cluster_id: Option<ClusterId>,

@@ -7,7 +7,7 @@ use trimaran_types::BrokerEpoch;
 
 /// The state that the broker requests in its heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SessionIntent {
+pub(crate) struct SessionIntent {
     /// The broker requests to stay fenced, because its logs are not open yet.
     pub fence: bool,
     /// The broker requests a controlled shutdown.
@@ -16,17 +16,17 @@ pub struct SessionIntent {
 
 impl SessionIntent {
     /// The broker is starting.
-    pub const STARTING: Self = Self {
+    pub(crate) const STARTING: Self = Self {
         fence: true,
         shutdown: false,
     };
     /// The broker is ready to serve.
-    pub const SERVING: Self = Self {
+    pub(crate) const SERVING: Self = Self {
         fence: false,
         shutdown: false,
     };
     /// The broker is handing over its leaderships before it stops.
-    pub const STOPPING: Self = Self {
+    pub(crate) const STOPPING: Self = Self {
         fence: false,
         shutdown: true,
     };
@@ -34,7 +34,7 @@ impl SessionIntent {
 
 /// The broker's state according to the latest heartbeat response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SessionState {
+pub(crate) struct SessionState {
     /// The epoch of the current registration.
     pub broker_epoch: BrokerEpoch,
     /// Whether the controllers have fenced the broker.
@@ -50,7 +50,7 @@ pub struct SessionState {
 impl SessionState {
     /// Returns the state of a newly registered broker, which is fenced until its heartbeats report
     /// that it is ready.
-    pub const fn registered(broker_epoch: BrokerEpoch) -> Self {
+    pub(crate) const fn registered(broker_epoch: BrokerEpoch) -> Self {
         Self {
             broker_epoch,
             is_fenced: true,

@@ -57,14 +57,14 @@ impl Waiters {
 /// The response to a JoinGroup or SyncGroup request that the group has accepted. It is complete once
 /// the other members have sent their requests.
 #[derive(Debug)]
-pub struct PendingResponse(oneshot::Receiver<WaiterResult>);
+pub(crate) struct PendingResponse(oneshot::Receiver<WaiterResult>);
 
 impl PendingResponse {
     /// Waits until all members have joined or the rebalance has timed out.
     ///
     /// # Errors
     /// Fails if the group rejects the member or the coordinator moves in the meantime.
-    pub async fn joined(self) -> Result<Join, CoordinationError> {
+    pub(crate) async fn joined(self) -> Result<Join, CoordinationError> {
         match self.0.await {
             Ok(Ok(ClassicResponse::Join(joined))) => Ok(joined),
             Ok(Err(error)) => Err(error),
@@ -76,7 +76,7 @@ impl PendingResponse {
     ///
     /// # Errors
     /// Fails if another rebalance starts or the coordinator moves in the meantime.
-    pub async fn synced(self) -> Result<Sync, CoordinationError> {
+    pub(crate) async fn synced(self) -> Result<Sync, CoordinationError> {
         match self.0.await {
             Ok(Ok(ClassicResponse::Sync(synced))) => Ok(synced),
             Ok(Err(error)) => Err(error),
@@ -122,7 +122,7 @@ impl Request<Shard> for ClassicSync {
 
 /// Renews the session of a classic member. It fails while the group is rebalancing.
 #[derive(Debug)]
-pub struct ClassicHeartbeat(pub ClassicSender);
+pub(crate) struct ClassicHeartbeat(pub ClassicSender);
 
 impl Request<Shard> for ClassicHeartbeat {
     type Response = ();
@@ -134,7 +134,7 @@ impl Request<Shard> for ClassicHeartbeat {
 
 /// Removes the members of a `LeaveGroup` request, and returns a result for each.
 #[derive(Debug)]
-pub struct RemoveMembers {
+pub(crate) struct RemoveMembers {
     /// The group.
     pub group: GroupId,
     /// The members to remove.

@@ -13,7 +13,7 @@ use crate::coordinators::runtime::{CoordinationError, Request};
 
 /// A group's description and committed offsets.
 #[derive(Debug, Clone)]
-pub struct GroupSnapshot {
+pub(crate) struct GroupSnapshot {
     /// The group's state and members.
     pub description: GroupDescription,
     /// Its committed positions; negative offsets are left out.
@@ -22,7 +22,7 @@ pub struct GroupSnapshot {
 
 /// Describes every group of the partition.
 #[derive(Debug, Clone, Copy)]
-pub struct ListGroups;
+pub(crate) struct ListGroups;
 
 impl Request<Shard> for ListGroups {
     type Response = Vec<GroupDescription>;
@@ -34,7 +34,7 @@ impl Request<Shard> for ListGroups {
 
 /// Returns every group of the partition with its committed offsets.
 #[derive(Debug, Clone, Copy)]
-pub struct SnapshotGroups;
+pub(crate) struct SnapshotGroups;
 
 impl Request<Shard> for SnapshotGroups {
     type Response = Vec<GroupSnapshot>;
@@ -47,7 +47,7 @@ impl Request<Shard> for SnapshotGroups {
 
 /// Describes a group. It fails if the group does not exist.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct DescribeGroup {
+pub(crate) struct DescribeGroup {
     /// The group.
     pub group: GroupId,
 }
@@ -62,7 +62,7 @@ impl Request<Shard> for DescribeGroup {
 
 /// Returns a group with its committed offsets. It fails if the group does not exist.
 #[derive(Debug)]
-pub struct SnapshotGroup {
+pub(crate) struct SnapshotGroup {
     /// The group.
     pub group: GroupId,
 }
@@ -77,7 +77,7 @@ impl Request<Shard> for SnapshotGroup {
 
 /// Deletes a group and its offsets. It fails if the group does not exist or has members.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct DeleteGroup {
+pub(crate) struct DeleteGroup {
     /// The group.
     pub group: GroupId,
 }
@@ -124,7 +124,7 @@ impl Shard {
 ///
 /// # Errors
 /// Fails if `rejected` is not empty.
-pub fn ensure_none_rejected(rejected: Vec<RejectedOffset>) -> Result<(), CoordinationError> {
+pub(crate) fn ensure_none_rejected(rejected: Vec<RejectedOffset>) -> Result<(), CoordinationError> {
     match rejected.into_iter().next() {
         None => Ok(()),
         Some(rejected) => Err(CoordinationError::OffsetRejected {

@@ -10,7 +10,7 @@ use crate::coordinators::runtime::{CoordinationError, Request};
 
 /// The subscription fields of a heartbeat. A field that is `None` keeps its previous value.
 #[derive(Debug, Clone, Default)]
-pub struct SubscriptionChange {
+pub(crate) struct SubscriptionChange {
     /// The subscribed topic names.
     pub names: Option<BTreeSet<TopicName>>,
     /// The subscribed pattern. `Some(None)` removes it.
@@ -19,7 +19,7 @@ pub struct SubscriptionChange {
 
 /// The heartbeat of a member that joins or stays in its group.
 #[derive(Debug)]
-pub struct ConsumerHeartbeat {
+pub(crate) struct ConsumerHeartbeat {
     /// The heartbeat, without its subscription.
     pub heartbeat: Heartbeat,
     /// The changes to the member's subscription.

@@ -33,7 +33,7 @@ const STATES: [GroupState; 6] = [
 
 /// Counters of the group coordinators. Clones are cheap and share the same counters.
 #[derive(Debug, Clone)]
-pub struct GroupCounts {
+pub(crate) struct GroupCounts {
     rebalances: Counter,
     commits: Histogram,
 }
@@ -84,7 +84,7 @@ struct PartitionLabels {
 
 /// A group's lag in one partition.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct ConsumerLag {
+pub(crate) struct ConsumerLag {
     /// The number of unconsumed records.
     pub records: i64,
     /// The age of the next unconsumed record, if known.
@@ -93,7 +93,7 @@ pub struct ConsumerLag {
 
 /// The group metrics of one scrape: the current groups and the counters.
 #[derive(Debug)]
-pub struct GroupMetrics {
+pub(crate) struct GroupMetrics {
     counts: GroupCounts,
     states: Family<StateLabels, Gauge>,
     members: Family<GroupLabels, Gauge>,
@@ -105,7 +105,7 @@ pub struct GroupMetrics {
 
 impl GroupMetrics {
     /// Creates metrics without any group.
-    pub fn new(counts: GroupCounts) -> Self {
+    pub(crate) fn new(counts: GroupCounts) -> Self {
         Self {
             counts,
             states: Family::default(),
@@ -118,7 +118,7 @@ impl GroupMetrics {
     }
 
     /// Sets the number of groups in each state.
-    pub fn count_by_state(&self, groups: &[GroupSnapshot]) {
+    pub(crate) fn count_by_state(&self, groups: &[GroupSnapshot]) {
         for state in STATES {
             let in_state = groups.iter().filter(|it| it.description.state == state);
             let labels = StateLabels {
@@ -130,7 +130,7 @@ impl GroupMetrics {
 
     /// Adds the metrics of a group. If `lag` returns `None` for a partition, that partition's lag
     /// and its topic's sum are omitted.
-    pub fn add_group(
+    pub(crate) fn add_group(
         &self,
         group: &GroupSnapshot,
         lag: impl Fn(&TopicPartition, Offset) -> Option<ConsumerLag>,
@@ -170,7 +170,7 @@ impl GroupMetrics {
     }
 
     /// Registers all metrics under their full names.
-    pub fn register(self, registry: &mut Registry) {
+    pub(crate) fn register(self, registry: &mut Registry) {
         let help = "Members of the group";
         registry.register("kafka_consumergroup_members", help, self.members);
         let help = "The group's committed offset, which is the next offset to consume";

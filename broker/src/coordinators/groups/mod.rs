@@ -17,7 +17,7 @@ mod members;
 mod metrics;
 mod offsets;
 mod shard;
-pub mod transactional;
+pub(crate) mod transactional;
 
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::TopicName;
@@ -27,47 +27,46 @@ use crate::coordinators::runtime;
 #[cfg(test)]
 mod instances_test;
 
-pub use classic::{ClassicHeartbeat, PendingResponse, RemoveMembers};
-pub use config::GroupsConfig;
+pub(crate) use classic::{ClassicHeartbeat, RemoveMembers};
+pub(crate) use config::GroupsConfig;
 pub(crate) use http_consumers::HTTP_HOST;
-pub use http_consumers::{
-    AssignmentStatus, CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription,
-    OffsetReset, PositionAdvance, PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat,
+pub(crate) use http_consumers::{
+    CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription, OffsetReset,
+    PositionAdvance, PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat,
 };
-pub use inspection::{
+pub(crate) use inspection::{
     DeleteGroup, DescribeGroup, GroupSnapshot, ListGroups, SnapshotGroup, SnapshotGroups,
     ensure_none_rejected,
 };
-pub use members::{ConsumerHeartbeat, SubscriptionChange};
-pub use metrics::{ConsumerLag, GroupCounts, GroupMetrics};
-pub use offsets::{CommitOffsets, DeleteOffsets, FetchOffsets, StoredOffsets};
-pub use runtime::{CoordinationError, OFFSETS_TOPIC, partition_of_key as partition_of_group};
-pub use shard::{GroupsContext, Shard};
-pub use transactional::TransactionalCommit;
+pub(crate) use members::{ConsumerHeartbeat, SubscriptionChange};
+pub(crate) use metrics::{ConsumerLag, GroupCounts, GroupMetrics};
+pub(crate) use offsets::{CommitOffsets, DeleteOffsets, FetchOffsets, StoredOffsets};
+pub(crate) use runtime::{CoordinationError, OFFSETS_TOPIC};
+pub(crate) use shard::Shard;
 
 /// The coordinators of consumer groups on this broker.
-pub type Coordinators = runtime::Coordinators<Shard>;
+pub(crate) type Coordinators = runtime::Coordinators<Shard>;
 
 /// The location of a group's coordinator.
-pub type Coordinator = runtime::CoordinatorLocation<Shard>;
+pub(crate) type Coordinator = runtime::CoordinatorLocation<Shard>;
 
 /// A handle for sending requests to the task that owns one partition's groups.
-pub type CoordinatorHandle = runtime::Handle<Shard>;
+pub(crate) type CoordinatorHandle = runtime::Handle<Shard>;
 
 impl Coordinators {
     /// Returns the group configuration.
-    pub const fn config(&self) -> &GroupsConfig {
+    pub(crate) const fn config(&self) -> &GroupsConfig {
         &self.shared().config
     }
 
     /// Returns this broker's group counters.
-    pub const fn counts(&self) -> &GroupCounts {
+    pub(crate) const fn counts(&self) -> &GroupCounts {
         &self.shared().counts
     }
 }
 
 /// Returns `__consumer_offsets` from `image`, if the topic exists.
-pub fn offsets_topic(image: &MetadataImage) -> Option<&TopicImage> {
+pub(crate) fn offsets_topic(image: &MetadataImage) -> Option<&TopicImage> {
     let name = TopicName::new(OFFSETS_TOPIC).expect("a valid name");
     image.topics.by_name(&name)
 }

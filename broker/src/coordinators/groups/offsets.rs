@@ -13,7 +13,7 @@ use crate::coordinators::runtime::{CoordinationError, Request};
 /// Commits offsets, and returns those that were rejected individually. It fails as a whole if the
 /// sender is not allowed to commit for the group.
 #[derive(Debug)]
-pub struct CommitOffsets {
+pub(crate) struct CommitOffsets {
     /// The group, the sender and the offsets.
     pub commit: OffsetCommit,
     /// The options of old request versions.
@@ -38,7 +38,7 @@ impl Request<Shard> for CommitOffsets {
 
 /// Returns a group's offsets. An unknown group has none.
 #[derive(Debug)]
-pub struct FetchOffsets {
+pub(crate) struct FetchOffsets {
     /// The group.
     pub group: GroupId,
     /// The member that sent the request, which must be at this epoch.
@@ -51,7 +51,7 @@ pub struct FetchOffsets {
 
 /// The response to [`FetchOffsets`].
 #[derive(Debug)]
-pub struct StoredOffsets {
+pub(crate) struct StoredOffsets {
     /// The offsets exactly as they were committed, including negative ones.
     pub committed: BTreeMap<TopicPartition, CommittedOffset>,
     /// The partitions whose offset an open transaction may change.
@@ -83,7 +83,7 @@ impl Request<Shard> for FetchOffsets {
 /// Deletes offsets, and returns those that are retained because the group subscribes to their
 /// topics. It fails if the group does not exist.
 #[derive(Debug)]
-pub struct DeleteOffsets {
+pub(crate) struct DeleteOffsets {
     /// The group.
     pub group: GroupId,
     /// The partitions, or `None` for all that have an offset.

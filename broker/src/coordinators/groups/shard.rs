@@ -19,7 +19,7 @@ use crate::coordinators::runtime::{
 
 /// The configuration and counters that the shards of all partitions share.
 #[derive(Debug, Clone)]
-pub struct GroupsContext {
+pub(crate) struct GroupsContext {
     /// The group configuration.
     pub config: GroupsConfig,
     /// This broker's group counters.
@@ -35,7 +35,7 @@ impl From<GroupsConfig> for GroupsContext {
 
 /// The groups of one partition of `__consumer_offsets`.
 #[derive(Debug)]
-pub struct Shard {
+pub(crate) struct Shard {
     pub(super) groups: Coordinator,
     pub(super) consumers: HttpConsumers,
     pub(super) image: Arc<MetadataImage>,

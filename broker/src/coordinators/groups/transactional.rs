@@ -46,7 +46,7 @@ impl EndCounters {
 
 /// The result of a transactional offset commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TransactionalCommit {
+pub(crate) enum TransactionalCommit {
     /// The offsets were written, except for these rejected ones.
     Written(Vec<RejectedOffset>),
     /// Nothing was written. The caller must verify with the transaction coordinator that the group
@@ -56,7 +56,7 @@ pub enum TransactionalCommit {
 
 /// Writes offsets that take effect when the transaction of `producer` commits.
 #[derive(Debug)]
-pub struct CommitInTransaction {
+pub(crate) struct CommitInTransaction {
     /// The producer whose transaction includes the offsets.
     pub producer: ProducerIdentity,
     /// The group, the committer and the offsets. All attempts share them.
@@ -121,7 +121,7 @@ impl Request<Shard> for ApplyMarker {
 
 impl Shard {
     /// Returns the group's partitions that have an offset pending in an open transaction.
-    pub fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
+    pub(crate) fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
         self.groups.pending_offsets_of(group)
     }
 }
@@ -210,7 +210,7 @@ mod tests {
     async fn marker_of_a_deposed_coordinator_is_rejected_before_the_append() {
         let broker = TestBroker::coordinating();
         let image = Arc::clone(&broker.images.borrow());
-        let groups = broker.app.ops().unwrap().groups();
+        let groups = &broker.app.ops().unwrap().parts().groups;
         let partition = groups.partition_of(&image, "g").unwrap();
         let marker = |coordinator_epoch| {
             let marker = EndMarker {

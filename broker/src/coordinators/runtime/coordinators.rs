@@ -31,7 +31,7 @@ const MOVED_GRACE: Duration = Duration::from_millis(250);
 
 /// The location of the coordinator for a group or transactional id.
 #[derive(Debug)]
-pub enum CoordinatorLocation<S> {
+pub(crate) enum CoordinatorLocation<S> {
     /// On this broker.
     Local(Handle<S>),
     /// On another broker.
@@ -45,7 +45,7 @@ pub enum CoordinatorLocation<S> {
 
 /// The coordinators of this broker for one internal topic.
 #[derive(Debug)]
-pub struct Coordinators<S: CoordinatedState> {
+pub(crate) struct Coordinators<S: CoordinatedState> {
     broker_id: BrokerId,
     images: watch::Receiver<Arc<MetadataImage>>,
     local: Arc<dyn LocalPartitions>,
@@ -84,7 +84,7 @@ impl<S> Drop for ActiveCoordinator<S> {
 impl<S: CoordinatedState> Coordinators<S> {
     /// Creates the coordinators of a broker over its `local` replicas. None runs until the first
     /// metadata image is applied.
-    pub fn new(
+    pub(crate) fn new(
         broker_id: BrokerId,
         images: watch::Receiver<Arc<MetadataImage>>,
         local: Arc<dyn LocalPartitions>,
@@ -108,7 +108,7 @@ impl<S: CoordinatedState> Coordinators<S> {
     }
 
     /// Starts and stops coordinators as partition leadership changes. Never returns.
-    pub async fn run(self: Arc<Self>) {
+    pub(crate) async fn run(self: Arc<Self>) {
         let mut images = self.images.clone();
         loop {
             images.mark_unchanged();
@@ -120,7 +120,7 @@ impl<S: CoordinatedState> Coordinators<S> {
     }
 
     /// Returns the context that all coordinators share.
-    pub const fn shared(&self) -> &S::Shared {
+    pub(crate) const fn shared(&self) -> &S::Shared {
         &self.shared
     }
 
@@ -130,7 +130,7 @@ impl<S: CoordinatedState> Coordinators<S> {
     }
 
     /// Returns the count of coordinators that are still loading.
-    pub const fn loading(&self) -> &LoadingGauge {
+    pub(crate) const fn loading(&self) -> &LoadingGauge {
         &self.loading
     }
 
@@ -140,7 +140,11 @@ impl<S: CoordinatedState> Coordinators<S> {
 
     /// Returns the partition that stores `key`, a group id or transactional id, or `None` if the
     /// topic does not exist yet.
-    pub fn partition_of(&self, image: &MetadataImage, key: &str) -> Option<TopicIdPartition> {
+    pub(crate) fn partition_of(
+        &self,
+        image: &MetadataImage,
+        key: &str,
+    ) -> Option<TopicIdPartition> {
         let topic = find_topic(image, self.topic().name)?;
         let partition = partition_of_key(key, topic.partition_count())?;
         Some(TopicIdPartition {
@@ -150,13 +154,13 @@ impl<S: CoordinatedState> Coordinators<S> {
     }
 
     /// Returns the coordinator of `key`, if it runs on this broker.
-    pub fn local_for_key(&self, key: &str) -> Option<Handle<S>> {
+    pub(crate) fn local_for_key(&self, key: &str) -> Option<Handle<S>> {
         let partition = self.partition_of(&self.images.borrow(), key);
         self.local_for_partition(partition?)
     }
 
     /// Returns the coordinator of `partition`, if it runs on this broker.
-    pub fn local_for_partition(&self, partition: TopicIdPartition) -> Option<Handle<S>> {
+    pub(crate) fn local_for_partition(&self, partition: TopicIdPartition) -> Option<Handle<S>> {
         let image = Arc::clone(&self.images.borrow());
         match self.locate_coordinator(&image, partition) {
             Ok(CoordinatorLocation::Local(handle)) => Some(handle),
@@ -165,14 +169,14 @@ impl<S: CoordinatedState> Coordinators<S> {
     }
 
     /// Returns whether `partition` belongs to these coordinators' internal topic.
-    pub fn is_state_partition(&self, partition: TopicIdPartition) -> bool {
+    pub(crate) fn is_state_partition(&self, partition: TopicIdPartition) -> bool {
         let image = self.images.borrow();
         find_topic(&image, self.topic().name).is_some_and(|it| it.topic_id == partition.topic_id)
     }
 
     /// Waits until `broker` is no longer the coordinator of `key`, plus a grace period for its
     /// response to arrive.
-    pub async fn wait_until_moved(&self, key: &str, broker: BrokerId) {
+    pub(crate) async fn wait_until_moved(&self, key: &str, broker: BrokerId) {
         let mut images = self.images.clone();
         let moved = images.wait_for(|image| {
             let state = self.partition_of(image, key);
@@ -187,7 +191,7 @@ impl<S: CoordinatedState> Coordinators<S> {
     }
 
     /// Returns the coordinators on this broker, in partition order.
-    pub fn all_local(&self) -> Vec<Handle<S>> {
+    pub(crate) fn all_local(&self) -> Vec<Handle<S>> {
         self.sync_with_image();
         let active = self.active.lock();
         active
@@ -206,7 +210,7 @@ impl<S: CoordinatedState> Coordinators<S> {
     ///
     /// # Errors
     /// Returns the retriable `COORDINATOR_NOT_AVAILABLE` if there is currently no coordinator.
-    pub async fn find(&self, key: &str) -> Result<CoordinatorLocation<S>, ApiError> {
+    pub(crate) async fn find(&self, key: &str) -> Result<CoordinatorLocation<S>, ApiError> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         let mut images = self.images.clone();
         loop {

@@ -19,7 +19,7 @@ pub(super) type Job<S> = Box<dyn FnOnce(&mut S) -> Reply + Send>;
 pub(super) type Reply = Box<dyn FnOnce(Result<(), CoordinationError>) + Send>;
 
 /// A request to the coordinator that owns a state of type `S`.
-pub trait Request<S>: Send + 'static {
+pub(crate) trait Request<S>: Send + 'static {
     /// The result of a successful request.
     type Response: Send + 'static;
 
@@ -34,7 +34,7 @@ pub trait Request<S>: Send + 'static {
 }
 
 /// A handle for sending work to the task that owns one partition's state. Cheap to clone.
-pub struct Handle<S> {
+pub(crate) struct Handle<S> {
     jobs: mpsc::Sender<Job<S>>,
 }
 
@@ -60,46 +60,16 @@ impl<S: 'static> Handle<S> {
     ///
     /// # Errors
     /// Returns the request's error, or fails if the leadership is lost before the commit.
-    pub async fn send<R: Request<S>>(&self, request: R) -> Result<R::Response, CoordinationError> {
-        self.run(|state| request.apply(state), R::IS_CANCELLABLE)
-            .await
-    }
-
-    // TRANSITION: remove with `call_cancellable`.
-    /// Runs `work` on the state, and returns its result once all records written so far are
-    /// committed.
-    ///
-    /// # Errors
-    /// Returns the error of `work`, or fails if the leadership is lost before the commit.
-    pub async fn call<T: Send + 'static>(
+    pub(crate) async fn send<R: Request<S>>(
         &self,
-        work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
-    ) -> Result<T, CoordinationError> {
-        self.run(work, false).await
-    }
-
-    /// Works like [`Self::call`], but skips `work` if the caller has given up before it runs.
-    ///
-    /// # Errors
-    /// See [`Self::call`].
-    pub async fn call_cancellable<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
-    ) -> Result<T, CoordinationError> {
-        self.run(work, true).await
-    }
-
-    async fn run<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut S) -> Result<T, CoordinationError> + Send + 'static,
-        cancellable: bool,
-    ) -> Result<T, CoordinationError> {
+        request: R,
+    ) -> Result<R::Response, CoordinationError> {
         let (reply, receiver) = oneshot::channel();
-        let job: Job<S> = Box::new(move |shard| {
-            if cancellable && reply.is_closed() {
+        let job: Job<S> = Box::new(move |state| {
+            if R::IS_CANCELLABLE && reply.is_closed() {
                 return Box::new(|_| ());
             }
-            let result = work(shard);
+            let result = request.apply(state);
             Box::new(move |committed| {
                 // Sending fails only if the caller has given up.
                 let _ = reply.send(committed.and(result));
@@ -125,16 +95,24 @@ mod tests {
 
     use super::*;
 
+    struct Increment<const IS_CANCELLABLE: bool>;
+
+    impl<const IS_CANCELLABLE: bool> Request<u32> for Increment<IS_CANCELLABLE> {
+        type Response = ();
+        const IS_CANCELLABLE: bool = IS_CANCELLABLE;
+
+        fn apply(self, runs: &mut u32) -> Result<(), CoordinationError> {
+            *runs += 1;
+            Ok(())
+        }
+    }
+
     #[tokio::test]
     async fn cancellable_job_is_skipped_when_its_caller_has_given_up() {
         let (sender, mut jobs) = mpsc::channel(2);
         let handle = Handle::<u32>::new(sender);
-        let add = |runs: &mut u32| {
-            *runs += 1;
-            Ok(())
-        };
-        assert_eq!(handle.call(add).now_or_never(), None);
-        assert_eq!(handle.call_cancellable(add).now_or_never(), None);
+        assert_eq!(handle.send(Increment::<false>).now_or_never(), None);
+        assert_eq!(handle.send(Increment::<true>).now_or_never(), None);
         let mut runs = 0;
         for expected in [1, 1] {
             jobs.try_recv().unwrap()(&mut runs)(Ok(()));

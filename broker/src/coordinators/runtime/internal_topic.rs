@@ -14,13 +14,13 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 use crate::cluster::ControllerClient;
 
 /// The name of the internal topic that stores groups and committed offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The name of the internal topic that stores the transactional ids.
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Returns what an internal topic stores, for use in messages, or `None` for any other topic.
-pub fn internal_topic_kind(topic: &str) -> Option<&'static str> {
+pub(crate) fn internal_topic_kind(topic: &str) -> Option<&'static str> {
     match topic {
         OFFSETS_TOPIC => Some("consumer groups"),
         TRANSACTIONS_TOPIC => Some("transactions"),
@@ -61,7 +61,7 @@ impl InternalTopicConfig {
 
 /// Returns the partition of a group id or transactional id among `count` partitions. Like Kafka, it
 /// uses Java's `hashCode` of the key.
-pub fn partition_of_key(key: &str, count: usize) -> Option<PartitionIndex> {
+pub(crate) fn partition_of_key(key: &str, count: usize) -> Option<PartitionIndex> {
     let hash = key.encode_utf16().fold(0_i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(i32::from(unit))
     });

@@ -16,13 +16,13 @@ mod partition_log;
 mod replica_growth;
 mod state;
 
-pub use coordinators::{CoordinatorLocation, Coordinators};
-pub use error::CoordinationError;
-pub use handle::{Handle, Request};
-pub use internal_topic::{
-    InternalTopicConfig, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, internal_topic_kind, partition_of_key,
+pub(crate) use coordinators::{CoordinatorLocation, Coordinators};
+pub(crate) use error::CoordinationError;
+pub(crate) use handle::{Handle, Request};
+pub(crate) use internal_topic::{
+    InternalTopicConfig, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, internal_topic_kind,
 };
-pub use owner::LoadingGauge;
-pub use partition_log::{LogRecord, PendingWrite};
-pub use replica_growth::ReplicaGrowth;
-pub use state::{CoordinatedState, ShardContext};
+pub(crate) use owner::LoadingGauge;
+pub(crate) use partition_log::{LogRecord, PendingWrite};
+pub(crate) use replica_growth::ReplicaGrowth;
+pub(crate) use state::{CoordinatedState, ShardContext};

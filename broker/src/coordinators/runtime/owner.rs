@@ -201,7 +201,7 @@ fn should_warn(error: &CoordinationError, waited: Duration) -> bool {
 
 /// The start times of the loads in progress. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct LoadingGauge(Arc<Mutex<Vec<Instant>>>);
+pub(crate) struct LoadingGauge(Arc<Mutex<Vec<Instant>>>);
 
 /// One load, which counts until this guard is dropped.
 #[derive(Debug)]
@@ -218,12 +218,12 @@ impl LoadingGauge {
     }
 
     /// The number of coordinators that are loading.
-    pub fn count(&self) -> i64 {
+    pub(crate) fn count(&self) -> i64 {
         i64::try_from(self.0.lock().len()).unwrap_or(i64::MAX)
     }
 
     /// The number of coordinators that have been loading for longer than `duration`.
-    pub fn count_longer_than(&self, duration: Duration) -> usize {
+    pub(crate) fn count_longer_than(&self, duration: Duration) -> usize {
         let starts = self.0.lock();
         starts.iter().filter(|it| it.elapsed() > duration).count()
     }

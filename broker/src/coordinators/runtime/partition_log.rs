@@ -39,7 +39,7 @@ const RECORD_OVERHEAD: usize = 32;
 
 /// A record of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogRecord<'a> {
+pub(crate) struct LogRecord<'a> {
     /// The record's timestamp.
     pub timestamp: Timestamp,
     /// The record's key.
@@ -52,7 +52,7 @@ pub struct LogRecord<'a> {
 
 /// Data that is waiting to be appended, in its own batch or together with adjacent writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PendingWrite {
+pub(crate) enum PendingWrite {
     /// The records of one coordinator state change.
     Records(Vec<EncodedRecord>),
     /// The records of one state change that is part of a producer's transaction.

@@ -31,7 +31,7 @@ const REASSIGNMENTS_MAX: usize = 500;
 
 /// Brings the partitions of one internal topic that this broker leads to their replication factor.
 #[derive(Debug)]
-pub struct ReplicaGrowth {
+pub(crate) struct ReplicaGrowth {
     broker_id: BrokerId,
     config: InternalTopicConfig,
     images: watch::Receiver<Arc<MetadataImage>>,
@@ -42,7 +42,7 @@ pub struct ReplicaGrowth {
 
 impl ReplicaGrowth {
     /// Creates the state; [`ReplicaGrowth::run`] does the work.
-    pub const fn new(
+    pub(crate) const fn new(
         broker_id: BrokerId,
         config: InternalTopicConfig,
         images: watch::Receiver<Arc<MetadataImage>>,
@@ -58,7 +58,7 @@ impl ReplicaGrowth {
     }
 
     /// Follows the metadata and starts reassignments until the future is dropped.
-    pub async fn run(self: Arc<Self>) {
+    pub(crate) async fn run(self: Arc<Self>) {
         let mut images = self.images.clone();
         loop {
             tokio::time::sleep(SETTLE_DELAY).await;
@@ -130,7 +130,7 @@ impl ReplicaGrowth {
 
     /// Reports the partitions that this broker leads and that have too few replicas. This is only a note
     /// while the cluster has no broker that could take another replica.
-    pub fn problem(&self) -> Option<Problem> {
+    pub(crate) fn problem(&self) -> Option<Problem> {
         let image = Arc::clone(&self.images.borrow());
         let (name, factor) = (self.config.name, self.replication_factor(&image));
         let states = self.topic(&image)?.partitions().map(|(_, state)| state);

@@ -15,7 +15,7 @@ use super::partition_log::{LogRecord, PendingWrite};
 
 /// The state that a coordinator stores in one partition of its topic. Its owner replays the log
 /// into it, starts it, and then runs requests and timers on it in rounds.
-pub trait CoordinatedState: Sized + Send + 'static {
+pub(crate) trait CoordinatedState: Sized + Send + 'static {
     /// The settings and counters that all partitions share.
     type Shared: Clone + Debug + Send + Sync + 'static;
 
@@ -66,7 +66,7 @@ pub trait CoordinatedState: Sized + Send + 'static {
 
 /// The inputs for creating a partition's state.
 #[derive(Debug)]
-pub struct ShardContext<'a, S: CoordinatedState> {
+pub(crate) struct ShardContext<'a, S: CoordinatedState> {
     /// The settings and counters that all partitions share.
     pub shared: &'a S::Shared,
     /// The latest metadata image.

@@ -18,7 +18,7 @@ const CONNECTIONS_MAX: usize = 32;
 
 /// Identifies a client connection by the time at which the listener accepted it, so newer ones compare greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ConnectionId(pub Instant);
+pub(crate) struct ConnectionId(pub Instant);
 
 /// The connections in use by each ongoing transaction that may follow another one in the same producer epoch.
 #[derive(Debug, Default)]

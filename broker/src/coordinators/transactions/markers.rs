@@ -24,14 +24,17 @@ const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 
 /// Writes transaction markers. Clones share the same state.
 #[derive(Debug, Clone)]
-pub struct MarkerWriter {
+pub(crate) struct MarkerWriter {
     images: watch::Receiver<Arc<MetadataImage>>,
     router: PartitionRouter,
 }
 
 impl MarkerWriter {
     /// Creates a writer that reaches all partitions of the cluster through `router`.
-    pub const fn new(images: watch::Receiver<Arc<MetadataImage>>, router: PartitionRouter) -> Self {
+    pub(crate) const fn new(
+        images: watch::Receiver<Arc<MetadataImage>>,
+        router: PartitionRouter,
+    ) -> Self {
         Self { images, router }
     }
 

@@ -8,7 +8,7 @@ use trimaran_records::TransactionEnd;
 
 /// Counters of transaction outcomes on this broker. Clones are cheap and share the same counters.
 #[derive(Debug, Clone, Default)]
-pub struct TransactionCounts {
+pub(crate) struct TransactionCounts {
     committed: Counter,
     aborted: Counter,
     timed_out: Counter,
@@ -46,7 +46,7 @@ impl TransactionCounts {
 
 /// The transaction metrics of one scrape: the current states and the counters.
 #[derive(Debug)]
-pub struct TransactionMetrics {
+pub(crate) struct TransactionMetrics {
     counts: TransactionCounts,
     gauges: Option<StateGauges>,
 }
@@ -60,7 +60,7 @@ struct StateGauges {
 impl TransactionMetrics {
     /// Creates the metrics. `states` is `None` if a coordinator did not respond. The gauges are
     /// then omitted, because a partial count would suggest that the other transactions had ended.
-    pub fn new(counts: TransactionCounts, states: Option<&[TransactionState]>) -> Self {
+    pub(crate) fn new(counts: TransactionCounts, states: Option<&[TransactionState]>) -> Self {
         let gauges = states.map(|states| {
             let gauges = StateGauges::default();
             for state in states {
@@ -80,7 +80,7 @@ impl TransactionMetrics {
     }
 
     /// Registers all metrics under their full names.
-    pub fn register(self, registry: &mut Registry) {
+    pub(crate) fn register(self, registry: &mut Registry) {
         let broker_registry = registry.sub_registry_with_prefix("trimaran_broker");
         if let Some(StateGauges { open, ending }) = self.gauges {
             let help = "Open transactions that this broker coordinates; read_committed consumers wait \

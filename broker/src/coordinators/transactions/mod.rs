@@ -17,16 +17,16 @@ mod verification;
 
 use crate::coordinators::runtime;
 
-pub use connection_order::ConnectionId;
-pub use markers::MarkerWriter;
-pub use metrics::{TransactionCounts, TransactionMetrics};
-pub use requests::{
+pub(crate) use connection_order::ConnectionId;
+pub(crate) use markers::MarkerWriter;
+pub(crate) use metrics::TransactionMetrics;
+pub(crate) use requests::{
     AddPartitions, AddedBy, CheckPartition, DescribeTransaction, InitProducer, ListStates,
     ListTransactions, PrepareEnd, TransactionListing,
 };
-pub use runtime::TRANSACTIONS_TOPIC;
-pub use shard::{TransactionShard, TransactionsConfig, TransactionsContext};
+pub(crate) use runtime::TRANSACTIONS_TOPIC;
+pub(crate) use shard::{TransactionShard, TransactionsConfig, TransactionsContext};
 pub(crate) use verification::retry_concurrent_transactions;
 
 /// The transaction coordinators on this broker.
-pub type TransactionCoordinators = runtime::Coordinators<TransactionShard>;
+pub(crate) type TransactionCoordinators = runtime::Coordinators<TransactionShard>;

@@ -14,7 +14,7 @@ use crate::coordinators::runtime::{CoordinationError, Request};
 
 /// Assigns a transactional id to a new producer, and fences the previous one.
 #[derive(Debug)]
-pub struct InitProducer {
+pub(crate) struct InitProducer {
     /// The producer's request.
     pub request: Initialize,
     /// An unused producer id, for the retry after [`TransactionError::NeedsProducerId`].
@@ -33,7 +33,7 @@ impl Request<TransactionShard> for InitProducer {
 
 /// The origin of a request that adds partitions to a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AddedBy {
+pub(crate) enum AddedBy {
     /// A producer that does not bump its epoch with each transaction, on this connection.
     Producer(ConnectionId),
     /// A partition's leader, for a producer that bumps its epoch with each transaction (KIP-890).
@@ -42,7 +42,7 @@ pub enum AddedBy {
 
 /// Adds partitions to a transaction, and begins the transaction if there is none.
 #[derive(Debug, Clone)]
-pub struct AddPartitions {
+pub(crate) struct AddPartitions {
     /// The transactional id.
     pub id: TransactionalId,
     /// The producer's id and epoch.
@@ -83,7 +83,7 @@ impl Request<TransactionShard> for AddPartitions {
 
 /// Checks that a partition is part of the sender's ongoing transaction.
 #[derive(Debug)]
-pub struct CheckPartition {
+pub(crate) struct CheckPartition {
     /// The transactional id.
     pub id: TransactionalId,
     /// The producer's id and epoch.
@@ -104,7 +104,7 @@ impl Request<TransactionShard> for CheckPartition {
 /// Decides the outcome of a transaction. The response is the producer's next id and epoch, and the
 /// markers are written afterwards.
 #[derive(Debug)]
-pub struct PrepareEnd {
+pub(crate) struct PrepareEnd {
     /// The connection on which the producer sent the request.
     pub connection: ConnectionId,
     /// The producer's request.
@@ -154,7 +154,7 @@ impl Request<TransactionShard> for CompleteTransaction {
 
 /// Returns the state of a transactional id, if the coordinator knows the id.
 #[derive(Debug)]
-pub struct DescribeTransaction(pub TransactionalId);
+pub(crate) struct DescribeTransaction(pub TransactionalId);
 
 impl Request<TransactionShard> for DescribeTransaction {
     type Response = Option<Transaction>;
@@ -166,7 +166,7 @@ impl Request<TransactionShard> for DescribeTransaction {
 
 /// Lists the transactional ids that match all filters. An empty list matches every id.
 #[derive(Debug, Clone)]
-pub struct ListTransactions {
+pub(crate) struct ListTransactions {
     /// The names of the states to list.
     pub states: Vec<String>,
     /// The producer ids to list.
@@ -179,7 +179,7 @@ pub struct ListTransactions {
 
 /// One entry of a list of transactional ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TransactionListing {
+pub(crate) struct TransactionListing {
     /// The transactional id.
     pub id: TransactionalId,
     /// Its current producer id.
@@ -218,7 +218,7 @@ impl Request<TransactionShard> for ListTransactions {
 
 /// Returns the state of every transactional id, for the metrics.
 #[derive(Debug)]
-pub struct ListStates;
+pub(crate) struct ListStates;
 
 impl Request<TransactionShard> for ListStates {
     type Response = Vec<TransactionState>;

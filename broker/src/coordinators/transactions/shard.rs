@@ -39,7 +39,7 @@ impl Default for TransactionsConfig {
 
 /// The configuration, marker writer and counters that the shards of all partitions share.
 #[derive(Debug, Clone)]
-pub struct TransactionsContext {
+pub(crate) struct TransactionsContext {
     /// The transaction configuration.
     pub config: TransactionsConfig,
     /// The writer of transaction markers.
@@ -50,7 +50,7 @@ pub struct TransactionsContext {
 
 impl TransactionsContext {
     /// Creates the context with zeroed counters.
-    pub fn new(config: TransactionsConfig, markers: MarkerWriter) -> Self {
+    pub(crate) fn new(config: TransactionsConfig, markers: MarkerWriter) -> Self {
         Self {
             config,
             markers,
@@ -61,7 +61,7 @@ impl TransactionsContext {
 
 /// The transactional ids of one partition.
 #[derive(Debug)]
-pub struct TransactionShard {
+pub(crate) struct TransactionShard {
     pub(super) transactions: Transactions,
     pub(super) connections: ConnectionOrder,
     /// An id greater than that of every connection that was open before this state began to load.

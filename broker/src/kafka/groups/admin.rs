@@ -21,7 +21,7 @@ use trimaran_kafka_wire::groups::list_groups::{
 use trimaran_types::KafkaError;
 
 use crate::kafka::authorized_operations::operations_if;
-use crate::kafka::group_coordinator::admin_error;
+use crate::kafka::error::admin_error;
 use crate::kafka::partitions::wire_partition_index;
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::groups::{

@@ -9,7 +9,7 @@ use trimaran_kafka_wire::groups::leave_group::{
 use trimaran_kafka_wire::groups::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use trimaran_types::KafkaError;
 
-use crate::kafka::group_coordinator::member_error;
+use crate::kafka::error::member_error;
 use crate::kafka::{Context, NoResponse, Request};
 use crate::ops::groups::{
     ClassicLeave, GroupSender, InstanceId, Join, JoinGroup, JoinOutcome, MemberId, SyncGroup,

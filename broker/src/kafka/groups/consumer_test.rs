@@ -161,7 +161,8 @@ async fn http_consumer_releases_partitions_immediately() {
         .app
         .ops()
         .unwrap()
-        .groups()
+        .parts()
+        .groups
         .local_for_key("g")
         .unwrap();
     let name = ConsumerName {

@@ -6,8 +6,8 @@ use trimaran_kafka_wire::groups::offset_delete::{self, OffsetDeleteRequest, Offs
 use trimaran_kafka_wire::groups::offset_fetch::{self, OffsetFetchRequest, OffsetFetchResponse};
 use trimaran_types::KafkaError;
 
-use crate::kafka::group_coordinator::{admin_error, legacy_commit_error, member_error};
-use crate::kafka::group_sender::committer;
+use crate::kafka::error::{admin_error, legacy_commit_error, member_error};
+use crate::kafka::partition_offsets::committer;
 use crate::kafka::partition_offsets::{name_and_id, offset_to_commit, offset_topic};
 use crate::kafka::{Context, Request};
 use crate::ops::groups::{

@@ -246,7 +246,7 @@ async fn end_txn_on_a_connection_from_before_the_coordinator_loaded_must_be_repe
     assert_eq!(add_partition(&mut client, 3, "tx", producer, 0).await, 0);
     // The broker loses the leadership and regains it.
     let image = client.broker.images.send_replace(std::sync::Arc::default());
-    let coordinators = client.broker.app.ops().unwrap().transactions();
+    let coordinators = &client.broker.app.ops().unwrap().parts().transactions;
     assert!(coordinators.all_local().is_empty());
     client.broker.images.send_replace(image);
 

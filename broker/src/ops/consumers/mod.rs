@@ -19,7 +19,7 @@ use super::{OpError, OpResult, Ops, Reason};
 use crate::coordinators::groups::http_consumers::requests::{ConsumerAction, ConsumerRequest};
 use crate::coordinators::groups::{CoordinationError, CoordinatorHandle};
 
-pub use crate::coordinators::groups::{
+pub(crate) use crate::coordinators::groups::{
     CommittedPosition, ConsumerName, ConsumerSettings, OffsetReset, PositionToCommit, RecordFormat,
 };
 pub(crate) use consume::{Consume, ConsumeMode, ConsumeOutcome, ConsumeRejection, PollOptions};
@@ -31,7 +31,7 @@ pub(crate) use positions::{
     CommitConsumer, FetchConsumerOffsets, OffsetsToCommit, SeekConsumer, SeekTarget,
 };
 pub(crate) use stream::{RecordStream, StreamItem};
-pub use trimaran_coordinator::{GroupId, MemberId};
+pub(crate) use trimaran_coordinator::{GroupId, MemberId};
 
 /// The form of a [`ConsumerName`] in a forwarded operation.
 #[derive(Serialize, Deserialize)]

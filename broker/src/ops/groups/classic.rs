@@ -12,7 +12,7 @@ use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// A request to join a classic group.
 #[derive(Debug, Clone)]
-pub struct JoinGroup {
+pub(crate) struct JoinGroup {
     /// The group id.
     pub group: String,
     /// The member id, which is empty for a new member.
@@ -35,7 +35,7 @@ pub struct JoinGroup {
 
 /// The result of a request to join a classic group.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum JoinOutcome {
+pub(crate) enum JoinOutcome {
     /// The member belongs to a new generation.
     Joined(Join),
     /// The member must join again with this id.
@@ -44,7 +44,7 @@ pub enum JoinOutcome {
 
 /// The member of a classic group that sent a request.
 #[derive(Debug, Clone)]
-pub struct GroupSender {
+pub(crate) struct GroupSender {
     /// The group id.
     pub group: String,
     /// The member id.
@@ -69,7 +69,7 @@ impl GroupSender {
 
 /// A request for a member's assignment. The group leader's request supplies all assignments.
 #[derive(Debug, Clone)]
-pub struct SyncGroup {
+pub(crate) struct SyncGroup {
     /// The member.
     pub sender: GroupSender,
     /// The protocol type that the member expects.

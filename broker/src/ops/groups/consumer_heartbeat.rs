@@ -12,7 +12,7 @@ use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// A member's heartbeat. An optional field that is `None` keeps its previous value.
 #[derive(Debug, Clone)]
-pub struct ConsumerGroupHeartbeat {
+pub(crate) struct ConsumerGroupHeartbeat {
     /// The group id.
     pub group: String,
     /// The member id.
@@ -39,7 +39,7 @@ pub struct ConsumerGroupHeartbeat {
 
 /// The response to a heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HeartbeatOutcome {
+pub(crate) struct HeartbeatOutcome {
     /// The member id.
     pub member: MemberId,
     /// The epoch for the member's next requests.

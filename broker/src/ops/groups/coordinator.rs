@@ -13,7 +13,7 @@ const CLIENT_ID_BYTES_MAX: usize = 255;
 
 /// What the key of a coordinator lookup identifies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CoordinatorKind {
+pub(crate) enum CoordinatorKind {
     /// A consumer group.
     Group,
     /// A transactional id.
@@ -22,7 +22,7 @@ pub enum CoordinatorKind {
 
 /// The broker that coordinates a group or a transactional id.
 #[derive(Debug, Clone)]
-pub struct CoordinatorBroker {
+pub(crate) struct CoordinatorBroker {
     /// The broker's id.
     pub broker_id: BrokerId,
     /// The broker's registration, unless it has just been removed.

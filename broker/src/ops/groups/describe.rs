@@ -7,8 +7,8 @@ use trimaran_coordinator::{
     Client, GroupDescription, GroupId, GroupKind, GroupState, InstanceId, MemberDescription,
     MemberEpoch, MemberId,
 };
+use trimaran_kafka_wire::groups::consumer_protocol::ConsumerProtocolAssignment;
 use trimaran_kafka_wire::groups::consumer_protocol::TopicPartitions;
-use trimaran_kafka_wire::{Codec as _, Reader};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{
     BrokerId, PartitionIndex, TopicId, TopicIdPartition, TopicName, TopicPartition,
@@ -24,7 +24,7 @@ const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// A group and its members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DescribedGroup {
+pub(crate) struct DescribedGroup {
     /// The group id.
     pub group_id: GroupId,
     /// The broker that coordinates the group.
@@ -47,7 +47,7 @@ pub struct DescribedGroup {
 
 /// A member of a group. Its assignments omit topics that do not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DescribedMember {
+pub(crate) struct DescribedMember {
     /// The member id.
     pub member: MemberId,
     /// The group instance id of a static member.
@@ -78,7 +78,7 @@ pub struct DescribedMember {
 
 /// The partitions of one topic in an assignment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AssignedTopic {
+pub(crate) struct AssignedTopic {
     /// The topic's id.
     pub topic_id: TopicId,
     /// The topic's name.
@@ -175,7 +175,7 @@ impl DescribedGroup {
     }
 
     /// Summarises the group as the group list does.
-    pub fn overview(&self) -> GroupOverview {
+    pub(crate) fn overview(&self) -> GroupOverview {
         let members = self.members.iter().map(|member| member.is_classic);
         overview(
             &self.group_id,
@@ -245,12 +245,12 @@ impl DescribedMember {
     }
 
     /// Returns whether the member is a consumer instance of the REST API.
-    pub fn is_http_consumer(&self) -> bool {
+    pub(crate) fn is_http_consumer(&self) -> bool {
         self.client.host == HTTP_HOST
     }
 
     /// Returns the member's partitions, sorted by topic name and index.
-    pub fn partitions(&self) -> Vec<TopicPartition> {
+    pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
         let partitions = self.assignment.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| TopicPartition {
                 topic: topic.name.clone(),
@@ -296,16 +296,11 @@ fn resolve_names(image: &MetadataImage, topics: &[TopicPartitions]) -> Vec<Assig
 /// Decodes the partitions in a `ConsumerProtocolAssignment` of any version, and ignores what follows
 /// them. The bytes come from a client and may be arbitrary, so malformed input yields an empty list.
 fn decode_classic_assignment(assignment: Bytes) -> Vec<TopicPartitions> {
-    let mut reader = Reader::new(assignment, false);
-    let version = i16::decode(&mut reader, 0);
-    let topics = version.and_then(|_| Vec::decode(&mut reader, 0));
-    topics.unwrap_or_default()
+    ConsumerProtocolAssignment::partitions_from_bytes(assignment).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
-    use trimaran_kafka_wire::groups::consumer_protocol::ConsumerProtocolAssignment;
-
     use super::*;
 
     #[test]

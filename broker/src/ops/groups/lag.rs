@@ -21,26 +21,26 @@ const QUERY_CONCURRENCY: usize = 32;
 
 /// A group's lag in every partition that has a committed offset or is assigned to a member.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct GroupLag {
+pub(crate) struct GroupLag {
     /// The partitions, sorted by topic name and index.
     pub partitions: Vec<PartitionLag>,
 }
 
 impl GroupLag {
     /// Returns the number of unconsumed records in the partitions whose lag is known.
-    pub fn total_records(&self) -> i64 {
+    pub(crate) fn total_records(&self) -> i64 {
         let lags = self.partitions.iter();
         lags.filter_map(PartitionLag::records).sum()
     }
 
     /// Returns the age of the oldest unconsumed record, in seconds.
-    pub fn max_seconds(&self) -> f64 {
+    pub(crate) fn max_seconds(&self) -> f64 {
         let lags = self.partitions.iter();
         lags.filter_map(|lag| lag.seconds).fold(0.0, f64::max)
     }
 
     /// Returns the partition with the most unconsumed records.
-    pub fn most_lagging(&self) -> Option<&PartitionLag> {
+    pub(crate) fn most_lagging(&self) -> Option<&PartitionLag> {
         self.partitions.iter().max_by_key(|lag| lag.records())
     }
 }
@@ -48,7 +48,7 @@ impl GroupLag {
 /// A group's lag in one partition. The values that need the partition's leader are `None` if it
 /// does not respond.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct PartitionLag {
+pub(crate) struct PartitionLag {
     /// The partition.
     pub partition: TopicPartition,
     /// The committed offset, which is the next record to read.
@@ -63,14 +63,14 @@ pub struct PartitionLag {
 
 impl PartitionLag {
     /// Returns the number of records that remain to be read.
-    pub fn records(&self) -> Option<i64> {
+    pub(crate) fn records(&self) -> Option<i64> {
         Some(lag_in_records(self.high_watermark?, self.committed_offset?))
     }
 }
 
 /// The ids of a group member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberIdentity {
+pub(crate) struct MemberIdentity {
     /// The member id.
     pub member_id: String,
     /// The group instance id of a static member.

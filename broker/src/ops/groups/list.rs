@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A group in the list of the cluster's groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListedGroup {
+pub(crate) struct ListedGroup {
     /// The broker that coordinates the group.
     pub coordinator: BrokerId,
     /// The group's summary.

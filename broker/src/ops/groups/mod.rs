@@ -17,23 +17,22 @@ mod partitions;
 #[cfg(test)]
 mod groups_test;
 
-pub use classic::{GroupSender, JoinGroup, JoinOutcome, SyncGroup};
-pub use consumer_heartbeat::{ConsumerGroupHeartbeat, HeartbeatOutcome};
-pub use coordinator::{CoordinatorBroker, CoordinatorKind};
+pub(crate) use classic::{GroupSender, JoinGroup, JoinOutcome, SyncGroup};
+pub(crate) use consumer_heartbeat::ConsumerGroupHeartbeat;
+pub(crate) use coordinator::CoordinatorKind;
 pub(crate) use coordinator::{parse_group_id, parse_group_id_allowing_empty};
-pub use describe::{AssignedTopic, DescribedGroup, DescribedMember};
+pub(crate) use describe::{AssignedTopic, DescribedGroup, DescribedMember};
 pub(crate) use lag::MeasureLag;
-pub use lag::{GroupLag, MemberIdentity, PartitionLag};
-pub use list::ListedGroup;
+pub(crate) use lag::PartitionLag;
 pub(crate) use metrics::NextRecordTimestamps;
 pub(crate) use offsets::{ClearOffsets, ListOffsets, SetOffsets};
-pub use offsets::{FetchedOffsets, OffsetCommitRequest, OffsetFetchRequest};
+pub(crate) use offsets::{OffsetCommitRequest, OffsetFetchRequest};
 pub(in crate::ops) use partitions::RequestedPartitions;
-pub use partitions::{OffsetTopic, PartitionResults, TopicEntries};
+pub(crate) use partitions::{OffsetTopic, PartitionResults, TopicEntries};
 // These types are part of the operations' signatures.
-pub use trimaran_coordinator::{
+pub(crate) use trimaran_coordinator::{
     ClassicLeave, Client, CommitOptions, CommittedOffset, Committer, GroupDescription, GroupId,
-    GroupKind, GroupState, InstanceId, Join, MemberEpoch, MemberId, OffsetToCommit, Sync,
+    GroupKind, GroupState, InstanceId, Join, MemberEpoch, MemberId, OffsetToCommit,
 };
 
-pub(crate) use crate::coordinators::groups::{DeleteGroup, DescribeGroup, GroupMetrics};
+pub(crate) use crate::coordinators::groups::{DeleteGroup, DescribeGroup};

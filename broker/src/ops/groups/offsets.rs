@@ -25,7 +25,7 @@ use crate::ops::{OpResult, Ops, RequestContext};
 
 /// A consumer's request to commit offsets.
 #[derive(Debug, Clone)]
-pub struct OffsetCommitRequest {
+pub(crate) struct OffsetCommitRequest {
     /// The group id, which may be empty.
     pub group: String,
     /// The sender.
@@ -38,7 +38,7 @@ pub struct OffsetCommitRequest {
 
 /// A consumer's request for committed offsets.
 #[derive(Debug, Clone)]
-pub struct OffsetFetchRequest {
+pub(crate) struct OffsetFetchRequest {
     /// The group id, which may be empty.
     pub group: String,
     /// The member that sent the request, which must be at this epoch.
@@ -53,7 +53,7 @@ pub struct OffsetFetchRequest {
 }
 
 /// The offset of each partition exactly as it was committed, or `None` if it has none.
-pub type FetchedOffsets = Vec<TopicEntries<Result<Option<CommittedOffset>, KafkaError>>>;
+pub(crate) type FetchedOffsets = Vec<TopicEntries<Result<Option<CommittedOffset>, KafkaError>>>;
 
 impl Ops {
     /// Commits a consumer's offsets. An error of the whole group is the result of every partition

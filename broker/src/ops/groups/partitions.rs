@@ -9,7 +9,7 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName, TopicPartit
 
 /// A topic as an offset request identifies it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OffsetTopic {
+pub(crate) enum OffsetTopic {
     /// The topic's name, which may be invalid.
     Name(String),
     /// The topic's id.
@@ -31,7 +31,7 @@ impl OffsetTopic {
 
 /// A topic with a value for each of some partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TopicEntries<T> {
+pub(crate) struct TopicEntries<T> {
     /// The topic.
     pub topic: OffsetTopic,
     /// The partition indexes, which may be invalid, each with its value.
@@ -40,7 +40,7 @@ pub struct TopicEntries<T> {
 
 /// The result for each partition of a request, in the order of the request. Topics without
 /// partitions are left out.
-pub type PartitionResults = Vec<TopicEntries<Result<(), KafkaError>>>;
+pub(crate) type PartitionResults = Vec<TopicEntries<Result<(), KafkaError>>>;
 
 /// The partitions of a request, resolved against the metadata. As in Kafka, an unknown partition
 /// keeps its own error regardless of other errors, and is not passed to the coordinator.

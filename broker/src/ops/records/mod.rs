@@ -7,16 +7,16 @@
 mod delete;
 pub(crate) mod errors;
 pub(crate) mod fetch;
-pub mod json;
+pub(crate) mod json;
 mod leadership;
 mod offsets;
-pub mod produce;
+pub(crate) mod produce;
 mod read;
 mod topic_ref;
 
 pub(crate) use delete::{DeleteBefore, DeleteRecords};
 pub(crate) use leadership::{PartitionLeader, Route};
 pub(crate) use offsets::{ListedOffset, OffsetQuery, OffsetReader, OffsetSpec, ReplicaAddress};
-pub use read::{PartitionRead, ReadPosition, ReadStart, RecordPage};
+pub(crate) use read::{PartitionRead, ReadPosition, ReadStart, RecordPage};
 pub(crate) use topic_ref::TopicRef;
-pub use trimaran_data_plane::partition::Records;
+pub(crate) use trimaran_data_plane::partition::Records;

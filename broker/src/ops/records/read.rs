@@ -20,7 +20,7 @@ const BYTES_PER_RECORD: usize = 1024;
 
 /// The place in a log at which a read starts.
 #[derive(Debug, Clone, Copy)]
-pub enum ReadStart {
+pub(crate) enum ReadStart {
     /// This offset.
     At(Offset),
     /// The log start offset.
@@ -33,7 +33,7 @@ pub enum ReadStart {
 
 /// Where a client without a consumer instance wants to read.
 #[derive(Debug, Clone)]
-pub struct ReadPosition {
+pub(crate) struct ReadPosition {
     /// The topic.
     pub topic: TopicName,
     /// The partition.
@@ -46,7 +46,7 @@ pub struct ReadPosition {
 
 /// A single read from a resolved partition.
 #[derive(Debug, Clone)]
-pub struct PartitionRead {
+pub(crate) struct PartitionRead {
     /// The topic's name.
     pub topic: TopicName,
     /// The partition.
@@ -67,7 +67,7 @@ pub struct PartitionRead {
 
 /// The result of a single read.
 #[derive(Debug)]
-pub struct RecordPage {
+pub(crate) struct RecordPage {
     /// The records as a JSON array.
     pub encoded: Vec<u8>,
     /// The number of records.

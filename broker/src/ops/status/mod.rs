@@ -2,9 +2,9 @@
 //!
 //! These operations are methods of [`App`], because they must work before the broker has started.
 
-pub mod metrics;
-pub mod problems;
-pub mod readiness;
+pub(crate) mod metrics;
+pub(crate) mod problems;
+pub(crate) mod readiness;
 
 use trimaran_api::problems::Problem;
 

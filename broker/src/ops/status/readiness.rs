@@ -3,12 +3,12 @@
 use std::sync::OnceLock;
 
 use tokio::sync::watch;
-pub use trimaran_data_plane::replicas::DataDirStatus;
+pub(crate) use trimaran_data_plane::replicas::DataDirStatus;
 use trimaran_diagnosis::{DiskReport, LogDirReport};
 
 /// The phase of the broker's start-up or shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Phase {
+pub(crate) enum Phase {
     /// The broker is catching up with the metadata log.
     Metadata {
         /// Why the metadata feed is failing, if it is.
@@ -69,7 +69,7 @@ impl ReadinessReport {
 
 /// The broker's readiness, which the lifecycle updates and the listeners read.
 #[derive(Debug)]
-pub struct Readiness {
+pub(crate) struct Readiness {
     phase: watch::Sender<Phase>,
     is_fenced: watch::Sender<bool>,
     failure: OnceLock<String>,
@@ -82,7 +82,7 @@ struct ReplicaStatusProbe(Box<dyn Fn() -> OutOfService + Send + Sync>);
 
 /// Replicas that cannot serve.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct OutOfService {
+pub(crate) struct OutOfService {
     /// The names of their partitions (`topic-n`), sorted.
     pub names: Vec<String>,
     /// The cause and the next step or remedy, for the first hundred replicas of each kind.
@@ -124,24 +124,27 @@ impl Default for Readiness {
 
 impl Readiness {
     /// Sets the current phase.
-    pub fn set_phase(&self, phase: Phase) {
+    pub(crate) fn set_phase(&self, phase: Phase) {
         self.phase.send_replace(phase);
     }
 
     /// Records whether the controllers have fenced the broker.
-    pub fn set_fenced(&self, is_fenced: bool) {
+    pub(crate) fn set_fenced(&self, is_fenced: bool) {
         self.is_fenced.send_replace(is_fenced);
     }
 
     /// Records a permanent failure that does not stop the process. Only the first failure is
     /// retained.
-    pub fn set_failure(&self, failure: String) {
+    pub(crate) fn set_failure(&self, failure: String) {
         // The first failure is the most informative one.
         let _ = self.failure.set(failure);
     }
 
     /// Sets the callback that reports the local replicas that cannot serve.
-    pub fn set_replica_probe(&self, replicas: impl Fn() -> OutOfService + Send + Sync + 'static) {
+    pub(crate) fn set_replica_probe(
+        &self,
+        replicas: impl Fn() -> OutOfService + Send + Sync + 'static,
+    ) {
         // `set` cannot fail, because the data plane is opened only once.
         let _ = self.replicas.set(ReplicaStatusProbe(Box::new(replicas)));
     }
@@ -149,43 +152,48 @@ impl Readiness {
     /// Returns the partitions whose local replica is corrupt or has failed. This alone does not
     /// make the broker unready, because it serves the other partitions and forwards requests for
     /// those that it does not lead.
-    pub fn out_of_service(&self) -> OutOfService {
+    pub(crate) fn out_of_service(&self) -> OutOfService {
         self.replicas
             .get()
             .map_or_else(OutOfService::default, |replicas| (replicas.0)())
     }
 
     /// Sets the callback that reports the status of the log directories.
-    pub fn set_dir_probe(&self, dirs: impl Fn() -> Vec<DataDirStatus> + Send + Sync + 'static) {
+    pub(crate) fn set_dir_probe(
+        &self,
+        dirs: impl Fn() -> Vec<DataDirStatus> + Send + Sync + 'static,
+    ) {
         // `set` cannot fail, because the data plane is opened only once.
         let _ = self.dirs.set(DirStatusProbe(Box::new(dirs)));
     }
 
     /// Returns the status of the log directories, or nothing before they are opened. The broker
     /// serves as long as one is online.
-    pub fn log_dirs(&self) -> Vec<DataDirStatus> {
+    pub(crate) fn log_dirs(&self) -> Vec<DataDirStatus> {
         self.dirs.get().map_or_else(Vec::new, |dirs| (dirs.0)())
     }
 
     /// Returns the current phase.
-    pub fn phase(&self) -> Phase {
+    #[cfg(test)]
+    #[cfg(test)]
+    pub(crate) fn phase(&self) -> Phase {
         self.phase.borrow().clone()
     }
 
     /// Returns whether client requests are accepted, which they are from the first time that the
     /// broker serves until it has stopped.
-    pub fn accepts_requests(&self) -> bool {
+    pub(crate) fn accepts_requests(&self) -> bool {
         matches!(*self.phase.borrow(), Phase::Serving | Phase::Stopping)
     }
 
     /// Returns whether the controllers have fenced the broker.
-    pub fn is_fenced(&self) -> bool {
+    pub(crate) fn is_fenced(&self) -> bool {
         *self.is_fenced.borrow()
     }
 
     /// Returns the reasons why new requests should go to another broker. The list is empty if the
     /// broker is ready.
-    pub fn reasons(&self) -> Vec<String> {
+    pub(crate) fn reasons(&self) -> Vec<String> {
         let mut reasons = self
             .phase_reason()
             .map_or_else(Vec::new, |reason| vec![reason]);

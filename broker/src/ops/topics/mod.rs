@@ -11,4 +11,4 @@ pub(crate) use delete::TopicIdentifier;
 pub(crate) use describe::{
     MetadataQuery, PageCursor, PageRequest, Replica, TopicPage, TopicSelector, is_internal_topic,
 };
-pub(crate) use lookup::{ResolvedTopic, check_writable};
+pub(crate) use lookup::check_writable;

@@ -24,7 +24,7 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Selects the transactional ids to list. An empty list matches all.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TransactionFilter {
+pub(crate) struct TransactionFilter {
     /// The names of the states. An unknown name matches nothing.
     pub states: Vec<String>,
     /// The producer ids.
@@ -43,14 +43,14 @@ struct TopicLabel {
 /// A snapshot of the metrics of this broker's transactions, and of the coordinators that are still
 /// loading their logs.
 #[derive(Debug)]
-pub struct CoordinatorMetrics {
+pub(crate) struct CoordinatorMetrics {
     transactions: TransactionMetrics,
     loading: Family<TopicLabel, Gauge>,
 }
 
 impl CoordinatorMetrics {
     /// Registers all metrics under their full names.
-    pub fn register(self, registry: &mut Registry) {
+    pub(crate) fn register(self, registry: &mut Registry) {
         self.transactions.register(registry);
         let broker_registry = registry.sub_registry_with_prefix("trimaran_broker");
         let help = "Partitions of the topic whose groups or transactions are unavailable because their \

@@ -15,18 +15,19 @@ use super::{OpError, OpResult, Ops};
 use crate::coordinators::runtime::{CoordinationError, Handle};
 use crate::coordinators::transactions::TransactionShard;
 
-pub use inspection::{CoordinatorMetrics, TransactionFilter};
-pub use offsets::TransactionalOffsetCommit;
-pub use partitions::MarkerRequest;
-pub use producer::{AddPartitionsMode, EndTransactionRequest, InitProducerRequest};
+pub(crate) use inspection::TransactionFilter;
+pub(crate) use offsets::TransactionalOffsetCommit;
+pub(crate) use partitions::MarkerRequest;
+pub(crate) use producer::{AddPartitionsMode, EndTransactionRequest, InitProducerRequest};
 // These types are part of the operations' signatures.
-pub use crate::coordinators::transactions::TransactionListing;
-pub use trimaran_commit_log::SnapshotProducer;
-pub use trimaran_coordinator::{ProducerIdentity, Transaction, TransactionState, TransactionalId};
+pub(crate) use trimaran_commit_log::SnapshotProducer;
+pub(crate) use trimaran_coordinator::{
+    ProducerIdentity, Transaction, TransactionState, TransactionalId,
+};
 
 /// The transaction that a producer's request belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProducerTransaction {
+pub(crate) struct ProducerTransaction {
     /// The transactional id, as the client sent it.
     pub transactional_id: String,
     /// The producer's id and epoch.
@@ -35,7 +36,7 @@ pub struct ProducerTransaction {
 
 /// Partitions of one topic, as a client names them. They need not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TopicPartitions {
+pub(crate) struct TopicPartitions {
     /// The topic name.
     pub topic: String,
     /// The partition indexes.
@@ -44,7 +45,7 @@ pub struct TopicPartitions {
 
 /// The results for one [`TopicPartitions`], in the order of the request.
 #[derive(Debug, Clone, PartialEq)]
-pub struct TopicResults<T = ()> {
+pub(crate) struct TopicResults<T = ()> {
     /// The topic name.
     pub topic: String,
     /// Each partition index with its result.

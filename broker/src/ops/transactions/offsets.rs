@@ -17,7 +17,7 @@ use crate::ops::{OpError, OpResult, Ops, Reason, RequestContext};
 
 /// A request to commit a group's offsets in a transaction.
 #[derive(Debug)]
-pub struct TransactionalOffsetCommit {
+pub(crate) struct TransactionalOffsetCommit {
     /// The transaction.
     pub transaction: ProducerTransaction,
     /// The group id, as the client sent it.

@@ -18,7 +18,7 @@ use crate::wall_clock;
 
 /// A request to write one transaction's marker to partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MarkerRequest {
+pub(crate) struct MarkerRequest {
     /// The producer id and epoch of the marker.
     pub producer: ProducerIdentity,
     /// Whether the marker commits or aborts the transaction.

@@ -27,7 +27,7 @@ use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// A request for a producer id and epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InitProducerRequest {
+pub(crate) struct InitProducerRequest {
     /// The transactional id, or `None` for a producer that is only idempotent.
     pub transactional_id: Option<String>,
     /// The time after which the coordinator aborts an open transaction.
@@ -38,7 +38,7 @@ pub struct InitProducerRequest {
 
 /// The purpose of a request that names the partitions of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AddPartitionsMode {
+pub(crate) enum AddPartitionsMode {
     /// A producer adds partitions before it writes to them.
     Producer,
     /// A partition's leader adds partitions for a producer that implements KIP-890.
@@ -49,7 +49,7 @@ pub enum AddPartitionsMode {
 
 /// A request to commit or abort a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EndTransactionRequest {
+pub(crate) struct EndTransactionRequest {
     /// The transaction.
     pub transaction: ProducerTransaction,
     /// Whether to commit or abort.

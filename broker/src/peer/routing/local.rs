@@ -20,7 +20,7 @@ use super::Records;
 
 /// The partition replicas on this broker. Operations that require leadership fail if this broker is
 /// not the leader. The trait exists so that tests can replace [`Replicas`], which documents the errors.
-pub trait LocalPartitions: Send + Sync + std::fmt::Debug + 'static {
+pub(crate) trait LocalPartitions: Send + Sync + std::fmt::Debug + 'static {
     /// Appends batches and waits, for at most `timeout`, until they are as durable as `acks`
     /// requires.
     ///

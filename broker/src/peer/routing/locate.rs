@@ -15,7 +15,7 @@ const RETRY_BACKOFF: Backoff = Backoff::from_millis(2, 200);
 
 /// The location of a partition's leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Location {
+pub(crate) enum Location {
     /// This broker.
     Local,
     /// Another broker.
@@ -32,7 +32,7 @@ pub enum Location {
 /// # Errors
 /// Returns `UNKNOWN_TOPIC_OR_PARTITION` if the image does not contain the partition, and
 /// `LEADER_NOT_AVAILABLE` if it has no leader; the message names the change that caused this.
-pub fn locate(
+pub(crate) fn locate(
     image: &MetadataImage,
     partition: TopicIdPartition,
     local_id: BrokerId,

@@ -15,11 +15,11 @@ mod locate;
 mod remote;
 mod router;
 
-pub use error::RoutingError;
-pub use local::LocalPartitions;
-pub use locate::{Location, locate};
-pub use router::PartitionRouter;
-pub use trimaran_data_plane::partition::Records;
+pub(crate) use error::RoutingError;
+pub(crate) use local::LocalPartitions;
+pub(crate) use locate::{Location, locate};
+pub(crate) use router::PartitionRouter;
+pub(crate) use trimaran_data_plane::partition::Records;
 
 #[cfg(test)]
 pub(crate) mod fake;

@@ -40,7 +40,7 @@ const REPLACED_GRACE: Duration = Duration::from_millis(250);
 
 /// Executes each request on the partition's leader, locally or by forwarding it.
 #[derive(Debug, Clone)]
-pub struct PartitionRouter {
+pub(crate) struct PartitionRouter {
     local_id: BrokerId,
     image: watch::Receiver<Arc<MetadataImage>>,
     local: Arc<dyn LocalPartitions>,
@@ -49,7 +49,7 @@ pub struct PartitionRouter {
 
 impl PartitionRouter {
     /// Creates a router for the broker `local_id`, whose replicas are `local`.
-    pub fn new(
+    pub(crate) fn new(
         local_id: BrokerId,
         image: watch::Receiver<Arc<MetadataImage>>,
         local: Arc<dyn LocalPartitions>,
@@ -64,7 +64,7 @@ impl PartitionRouter {
     }
 
     /// Returns this broker's own partitions.
-    pub fn local(&self) -> &Arc<dyn LocalPartitions> {
+    pub(crate) fn local(&self) -> &Arc<dyn LocalPartitions> {
         &self.local
     }
 
@@ -74,7 +74,7 @@ impl PartitionRouter {
     /// # Errors
     /// Returns the leader's error, or an error if no leader was reachable. Its outcome indicates
     /// whether records may have been written.
-    pub async fn append(
+    pub(crate) async fn append(
         &self,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
@@ -130,7 +130,7 @@ impl PartitionRouter {
     ///
     /// # Errors
     /// Returns the leader's error, or an error if no leader was reachable.
-    pub async fn read(
+    pub(crate) async fn read(
         &self,
         partition: TopicIdPartition,
         query: ReadQuery,
@@ -163,7 +163,7 @@ impl PartitionRouter {
 
     /// Queries the leader for the log's offsets and, if `timestamp_query` is set, the record that
     /// matches it.
-    pub async fn offsets(
+    pub(crate) async fn offsets(
         &self,
         partition: TopicIdPartition,
         timestamp_query: Option<TimestampQuery>,
@@ -177,7 +177,10 @@ impl PartitionRouter {
 
     /// Requests the log start offset from the leader. Unlike [`PartitionRouter::offsets`], this succeeds when
     /// the leader cannot confirm its leadership: a stale log start offset hides no record.
-    pub async fn log_start(&self, partition: TopicIdPartition) -> Result<Offset, RoutingError> {
+    pub(crate) async fn log_start(
+        &self,
+        partition: TopicIdPartition,
+    ) -> Result<Offset, RoutingError> {
         let query = OffsetsQuery {
             timestamp: None,
             log_start_only: true,
@@ -226,7 +229,7 @@ impl PartitionRouter {
     ///
     /// # Errors
     /// Returns the leader's error, or an error if no leader was reachable.
-    pub async fn delete_records(
+    pub(crate) async fn delete_records(
         &self,
         partition: TopicIdPartition,
         before: Offset,

@@ -1,16 +1,13 @@
 //! The v2 REST API (Confluent's REST Proxy API v2), plus the stateless reads of Redpanda's HTTP
 //! Proxy.
 
-mod aborted_batches;
 pub(in crate::rest) mod consumers;
 mod messages;
 mod metadata;
-mod number_text;
 mod offsets;
 mod produce;
 mod produce_body;
 mod produce_response;
-mod record_json;
 mod records;
 mod time_query;
 

@@ -7,5 +7,5 @@ use crate::rest::HttpResult;
 /// Returns the empty list of ACLs.
 pub(in crate::rest) async fn acls(request: ClusterPath) -> HttpResult {
     let none: [(); 0] = [];
-    Ok(list(&request.service, ("KafkaAclList", "/acls"), none)?)
+    Ok(list(&request.caller, ("KafkaAclList", "/acls"), none)?)
 }

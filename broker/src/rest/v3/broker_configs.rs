@@ -20,12 +20,12 @@ const BROKER_LIST_KIND: &str = "KafkaBrokerConfigList";
 /// Lists the settings of one broker.
 pub(in crate::rest) async fn list_for_broker(request: ClusterPath) -> HttpResult {
     let (scope, settings) = describe_broker(&request).await?;
-    list_response(&request.service, BROKER_LIST_KIND, scope, settings)
+    list_response(&request.caller, BROKER_LIST_KIND, scope, settings)
 }
 
-/// Lists the settings of every broker in service.
+/// Lists the settings of every broker in caller.
 pub(in crate::rest) async fn list_for_all_brokers(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let brokers = caller.ops.list_broker_settings(&caller.context).await;
     let data = brokers.into_iter().flat_map(|(id, settings)| {
         let settings = settings.into_iter();
@@ -41,12 +41,12 @@ pub(in crate::rest) async fn list_for_all_brokers(request: ClusterPath) -> HttpR
 /// Returns one setting of one broker.
 pub(in crate::rest) async fn get_for_broker(request: ClusterPath) -> HttpResult {
     let (scope, settings) = describe_broker(&request).await?;
-    single_response(&request.service, scope, settings, request.path.at(2))
+    single_response(&request.caller, scope, settings, request.path.at(2))
 }
 
 /// Lists the cluster-wide settings.
 pub(in crate::rest) async fn list_for_cluster(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let settings = caller.ops.describe_cluster_settings(&caller.context);
     list_response(
         caller,
@@ -58,7 +58,7 @@ pub(in crate::rest) async fn list_for_cluster(request: ClusterPath) -> HttpResul
 
 /// Returns one cluster-wide setting.
 pub(in crate::rest) async fn get_for_cluster(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let settings = caller.ops.describe_cluster_settings(&caller.context);
     single_response(caller, ConfigScope::Cluster, settings, request.path.at(1))
 }
@@ -67,33 +67,33 @@ pub(in crate::rest) async fn get_for_cluster(request: ClusterPath) -> HttpResult
 pub(in crate::rest) async fn set_broker_config(mut request: ClusterRequest) -> HttpResult {
     let broker = target_broker(&request)?;
     let changes = ConfigChanges::read_set(&mut request, 2).await?;
-    apply_changes(&request.service, broker, changes).await
+    apply_changes(&request.caller, broker, changes).await
 }
 
 /// Unsets one setting of one broker.
 pub(in crate::rest) async fn reset_broker_config(request: ClusterRequest) -> HttpResult {
     let broker = target_broker(&request)?;
     let changes = ConfigChanges::reset(&request, 2);
-    apply_changes(&request.service, broker, changes).await
+    apply_changes(&request.caller, broker, changes).await
 }
 
 /// Changes several settings of one broker atomically.
 pub(in crate::rest) async fn batch_alter_broker_configs(mut request: ClusterRequest) -> HttpResult {
     let broker = target_broker(&request)?;
     let changes = ConfigChanges::read_alter(&mut request).await?;
-    apply_changes(&request.service, broker, changes).await
+    apply_changes(&request.caller, broker, changes).await
 }
 
 /// Sets one cluster-wide setting.
 pub(in crate::rest) async fn set_cluster_config(mut request: ClusterRequest) -> HttpResult {
     let changes = ConfigChanges::read_set(&mut request, 1).await?;
-    apply_changes(&request.service, SettingsResource::Cluster, changes).await
+    apply_changes(&request.caller, SettingsResource::Cluster, changes).await
 }
 
 /// Unsets one cluster-wide setting.
 pub(in crate::rest) async fn reset_cluster_config(request: ClusterRequest) -> HttpResult {
     apply_changes(
-        &request.service,
+        &request.caller,
         SettingsResource::Cluster,
         ConfigChanges::reset(&request, 1),
     )
@@ -105,14 +105,14 @@ pub(in crate::rest) async fn batch_alter_cluster_configs(
     mut request: ClusterRequest,
 ) -> HttpResult {
     let changes = ConfigChanges::read_alter(&mut request).await?;
-    apply_changes(&request.service, SettingsResource::Cluster, changes).await
+    apply_changes(&request.caller, SettingsResource::Cluster, changes).await
 }
 
 /// Describes the settings of the broker that the path names.
 async fn describe_broker(
     request: &ClusterPath,
 ) -> Result<(ConfigScope, Vec<SettingData>), ApiError> {
-    let caller = &request.service;
+    let caller = &request.caller;
     let id = resolve_broker(caller, &request.path)?.broker_id;
     let settings = caller.ops.describe_broker_settings(&caller.context, id);
     Ok((ConfigScope::Broker(id), settings.await?))
@@ -120,7 +120,7 @@ async fn describe_broker(
 
 /// Returns the registered broker that the path names.
 fn target_broker(request: &ClusterRequest) -> Result<SettingsResource, ApiError> {
-    let broker = resolve_broker(&request.service, &request.path)?;
+    let broker = resolve_broker(&request.caller, &request.path)?;
     Ok(SettingsResource::Broker(broker.broker_id))
 }
 

@@ -12,19 +12,19 @@ use super::response::{json, list};
 use crate::rest::path_params::PathParams;
 use crate::rest::{Caller, HttpResult};
 
-/// Lists the brokers in service.
+/// Lists the brokers in caller.
 pub(in crate::rest) async fn brokers(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let brokers = caller.ops.list_brokers(&caller.context);
     let active = brokers.iter().filter(|broker| broker.is_active());
     let data = active.map(|broker| to_broker_data(caller, broker));
     Ok(list(caller, ("KafkaBrokerList", "/brokers"), data)?)
 }
 
-/// Returns one broker, even if it is not in service, because replicas on a fenced broker link to
+/// Returns one broker, even if it is not in caller, because replicas on a fenced broker link to
 /// it.
 pub(in crate::rest) async fn broker(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let broker = resolve_broker(caller, &request.path)?;
     Ok(json(StatusCode::OK, &to_broker_data(caller, &broker))?)
 }

@@ -11,14 +11,14 @@ use trimaran_api::ApiError;
 use trimaran_types::TopicName;
 
 use super::strict_body;
-use crate::rest::app::{App, ClientService};
+use crate::ops::App;
 use crate::rest::path_params::{PathParams, check_cluster, topic_name};
 use crate::rest::{Caller, HttpError, request_body};
 
 /// A request under `/v3/clusters/{cluster}` whose cluster id matches this cluster.
 #[derive(Debug)]
 pub(in crate::rest) struct ClusterPath {
-    pub(super) service: Arc<Caller>,
+    pub(super) caller: Caller,
     pub(super) path: PathParams,
 }
 
@@ -26,10 +26,10 @@ impl FromRequestParts<Arc<App>> for ClusterPath {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, HttpError> {
-        let ClientService(service) = ClientService::from_request_parts(parts, app).await?;
+        let caller = Caller::from_request_parts(parts, app).await?;
         let path = PathParams::from_request_parts(parts, app).await?;
-        check_cluster(&service, path.at(0))?;
-        Ok(Self { service, path })
+        check_cluster(&caller.ops, path.at(0))?;
+        Ok(Self { caller, path })
     }
 }
 
@@ -37,7 +37,7 @@ impl FromRequestParts<Arc<App>> for ClusterPath {
 #[derive(Debug)]
 pub(in crate::rest) struct ClusterRequest {
     pub(super) app: Arc<App>,
-    pub(super) service: Arc<Caller>,
+    pub(super) caller: Caller,
     pub(super) path: PathParams,
     pub(super) headers: HeaderMap,
     pub(super) body: Body,
@@ -49,7 +49,7 @@ impl FromRequest<Arc<App>> for ClusterRequest {
     async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
         let (mut parts, body) = request.into_parts();
         let cluster_path = ClusterPath::from_request_parts(&mut parts, app).await;
-        let ClusterPath { service, path } = match cluster_path {
+        let ClusterPath { caller, path } = match cluster_path {
             Ok(cluster_path) => cluster_path,
             Err(error) => {
                 request_body::discard(body);
@@ -58,7 +58,7 @@ impl FromRequest<Arc<App>> for ClusterRequest {
         };
         Ok(Self {
             app: Arc::clone(app),
-            service,
+            caller,
             path,
             headers: parts.headers,
             body,

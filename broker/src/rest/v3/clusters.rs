@@ -23,7 +23,7 @@ pub(in crate::rest) async fn clusters(caller: Caller) -> HttpResult {
 
 /// Returns this broker's cluster, addressed by its id.
 pub(in crate::rest) async fn cluster(request: ClusterPath) -> HttpResult {
-    Ok(json(StatusCode::OK, &to_cluster_data(&request.service))?)
+    Ok(json(StatusCode::OK, &to_cluster_data(&request.caller))?)
 }
 
 fn to_cluster_data(caller: &Caller) -> ClusterData {

@@ -14,7 +14,7 @@ use crate::rest::{Caller, HttpResult};
 pub(in crate::rest) async fn elect(mut request: ClusterRequest) -> HttpResult {
     let (topic, partition) = (request.topic()?, partition_index(request.path.at(2))?);
     let body: ElectionBody = request.read_body().await?;
-    let caller: &Caller = &request.service;
+    let caller: &Caller = &request.caller;
     let election = ElectionRequest {
         topic: &topic,
         partition,

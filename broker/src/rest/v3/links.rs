@@ -12,7 +12,7 @@ impl Links<'_> {
     /// Returns the URL of `subpath` under `/v3/clusters/{cluster}`. An empty `subpath` means the
     /// cluster itself.
     pub(super) fn url(self, subpath: &str) -> String {
-        let cluster_id = self.0.cluster_id();
+        let cluster_id = self.0.ops.cluster_id();
         self.0.url(&format!("/v3/clusters/{cluster_id}{subpath}"))
     }
 
@@ -26,7 +26,7 @@ impl Links<'_> {
     pub(super) fn resource(self, subpath: &str, name: &str) -> Metadata {
         Metadata {
             this: self.url(subpath),
-            resource_name: Some(format!("crn:///kafka={}{name}", self.0.cluster_id())),
+            resource_name: Some(format!("crn:///kafka={}{name}", self.0.ops.cluster_id())),
         }
     }
 

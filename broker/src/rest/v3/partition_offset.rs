@@ -36,7 +36,7 @@ pub(in crate::rest) async fn partition_offset(
         timestamp: None,
         isolation: Isolation::ReadUncommitted,
     };
-    let caller = &request.service;
+    let caller = &request.caller;
     let offsets = caller.ops.query_offsets(&caller.context, query).await?;
     let subpath = format!("/topics/{name}/partitions/{index}/offset");
     let crn = format!("/topic={name}/partition={index}/offset_type={EARLIEST_AND_LATEST}");

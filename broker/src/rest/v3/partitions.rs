@@ -16,7 +16,7 @@ use crate::rest::{Caller, HttpResult};
 
 /// Lists the partitions of a topic.
 pub(in crate::rest) async fn partitions(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let name = topic_name(request.path.at(1))?;
     let topic = caller.ops.describe_topic(&caller.context, &name).await?;
     let partitions = topic.partitions();
@@ -28,13 +28,13 @@ pub(in crate::rest) async fn partitions(request: ClusterPath) -> HttpResult {
 /// Returns one partition.
 pub(in crate::rest) async fn partition(request: ClusterPath) -> HttpResult {
     let (name, index, state) = resolve_partition(&request).await?;
-    let data = to_partition_data(&request.service, &name, index, &state);
+    let data = to_partition_data(&request.caller, &name, index, &state);
     Ok(json(StatusCode::OK, &data)?)
 }
 
 /// Lists the replicas of a partition.
 pub(in crate::rest) async fn replicas(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let (ops, context) = (&caller.ops, &caller.context);
     let (name, index) = parse_partition(&request.path)?;
     let replicas = ops.list_partition_replicas(context, &name, index).await?;
@@ -45,7 +45,7 @@ pub(in crate::rest) async fn replicas(request: ClusterPath) -> HttpResult {
 
 /// Returns one replica of a partition.
 pub(in crate::rest) async fn replica(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let (ops, context) = (&caller.ops, &caller.context);
     let (name, index) = parse_partition(&request.path)?;
     let replicas = ops.list_partition_replicas(context, &name, index).await?;
@@ -60,7 +60,7 @@ pub(in crate::rest) async fn replica(request: ClusterPath) -> HttpResult {
 
 /// Lists all replicas on a broker.
 pub(in crate::rest) async fn broker_replicas(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let broker = resolve_broker(caller, &request.path)?.broker_id;
     let replicas = caller.ops.list_broker_replicas(&caller.context, broker);
     let data = replicas.into_iter().map(|it| to_replica_data(caller, it));
@@ -77,7 +77,7 @@ fn parse_partition(path: &PathParams) -> Result<(TopicName, PartitionIndex), Api
 pub(super) async fn resolve_partition(
     request: &ClusterPath,
 ) -> Result<(TopicName, PartitionIndex, PartitionState), ApiError> {
-    let (ops, context) = (&request.service.ops, &request.service.context);
+    let (ops, context) = (&request.caller.ops, &request.caller.context);
     let (name, index) = parse_partition(&request.path)?;
     let state = ops.describe_partition(context, &name, index).await?;
     Ok((name, index, state))

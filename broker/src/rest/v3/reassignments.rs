@@ -21,7 +21,7 @@ const ALL_REASSIGNMENTS: &str = "/topics/-/partitions/-/reassignment";
 pub(in crate::rest) async fn reassignment(request: ClusterPath) -> HttpResult {
     let partition = partition_index(request.path.at(2))?;
     let topic = topic_name(request.path.at(1))?;
-    let caller: &Caller = &request.service;
+    let caller: &Caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let mut status = ops
         .describe_reassignment(context, &topic, partition)
@@ -34,7 +34,7 @@ pub(in crate::rest) async fn reassignment(request: ClusterPath) -> HttpResult {
 /// Lists the ongoing reassignments of one topic.
 pub(in crate::rest) async fn list_for_topic(request: ClusterPath) -> HttpResult {
     let topic = topic_name(request.path.at(1))?;
-    let caller: &Caller = &request.service;
+    let caller: &Caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let mut ongoing = ops.list_topic_reassignments(context, &topic).await?;
     ops.measure_reassignments(context, &mut ongoing).await;
@@ -44,7 +44,7 @@ pub(in crate::rest) async fn list_for_topic(request: ClusterPath) -> HttpResult 
 
 /// Lists all ongoing reassignments.
 pub(in crate::rest) async fn list_all(request: ClusterPath) -> HttpResult {
-    let caller: &Caller = &request.service;
+    let caller: &Caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let mut ongoing = ops.list_reassignments(context);
     ops.measure_reassignments(context, &mut ongoing).await;
@@ -65,7 +65,7 @@ pub(in crate::rest) async fn start(mut request: ClusterRequest) -> HttpResult {
         planned_for: None,
         validate_only: body.validate_only,
     };
-    let caller: &Caller = &request.service;
+    let caller: &Caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let started = ops.reassign_partitions(context, &change).await?.pop();
     let status = started.ok_or_else(|| {
@@ -88,7 +88,7 @@ pub(in crate::rest) async fn cancel(request: ClusterRequest) -> HttpResult {
         planned_for: None,
         validate_only: false,
     };
-    let caller: &Caller = &request.service;
+    let caller: &Caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     ops.reassign_partitions(context, &change).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -108,7 +108,7 @@ pub(in crate::rest) async fn start_many(mut request: ClusterRequest) -> HttpResu
         planned_for: plan.planned_for,
         validate_only: plan.validate_only,
     };
-    let caller: &Caller = &request.service;
+    let caller: &Caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let started = ops.reassign_partitions(context, &change).await?;
     list_response(caller, ALL_REASSIGNMENTS, started)

@@ -19,13 +19,13 @@ pub(super) fn json<T: Serialize>(status: StatusCode, value: &T) -> Result<Respon
 
 /// Returns a resource list of this `kind`, located at `subpath` under the cluster's URL.
 pub(super) fn list<T: Serialize>(
-    service: &Caller,
+    caller: &Caller,
     (kind, subpath): (&str, &str),
     data: impl IntoIterator<Item = T>,
 ) -> Result<Response, ApiError> {
     let list = ResourceList {
         kind: kind.to_owned(),
-        metadata: Links(service).list(subpath),
+        metadata: Links(caller).list(subpath),
         data: data.into_iter().collect(),
     };
     json(StatusCode::OK, &list)

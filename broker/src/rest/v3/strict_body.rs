@@ -10,7 +10,7 @@ use axum::http::header::CONTENT_TYPE;
 use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
 
-use crate::rest::app::App;
+use crate::ops::App;
 use crate::rest::{HttpError, json_error, request_body};
 
 /// Extracts a JSON request body, subject to the body limits.

@@ -26,7 +26,7 @@ const TOPIC_CONCURRENCY: usize = 16;
 
 /// Lists every setting of a topic with its effective value.
 pub(in crate::rest) async fn configs(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let (name, settings) = describe(&request).await?;
     let settings = settings.into_iter();
     let data = settings.map(|setting| to_config_data(caller, &name, setting));
@@ -36,7 +36,7 @@ pub(in crate::rest) async fn configs(request: ClusterPath) -> HttpResult {
 
 /// Lists the settings of all topics.
 pub(in crate::rest) async fn list_for_all_topics(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let topics = caller.ops.list_topic_settings(&caller.context);
     let data = topics.into_iter().flat_map(|(name, settings)| {
         let settings = settings.into_iter();
@@ -54,7 +54,7 @@ pub(in crate::rest) async fn config(request: ClusterPath) -> HttpResult {
         let message = format!("Config {truncated} cannot be found for TOPIC {name}.");
         return Err(ApiError::new(404, message).into());
     };
-    let data = to_config_data(&request.service, &name, setting);
+    let data = to_config_data(&request.caller, &name, setting);
     Ok(json(StatusCode::OK, &data)?)
 }
 
@@ -63,7 +63,7 @@ pub(in crate::rest) async fn set_topic_config(mut request: ClusterRequest) -> Ht
     let name = request.topic()?;
     let changes = ConfigChanges::read_set(&mut request, 2).await?;
     changes
-        .apply(&request.service, &SettingsResource::Topic(name))
+        .apply(&request.caller, &SettingsResource::Topic(name))
         .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -73,7 +73,7 @@ pub(in crate::rest) async fn reset_topic_config(request: ClusterRequest) -> Http
     let name = request.topic()?;
     let changes = ConfigChanges::reset(&request, 2);
     changes
-        .apply(&request.service, &SettingsResource::Topic(name))
+        .apply(&request.caller, &SettingsResource::Topic(name))
         .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -83,7 +83,7 @@ pub(in crate::rest) async fn batch_alter_topic_configs(mut request: ClusterReque
     let name = request.topic()?;
     let changes = ConfigChanges::read_alter(&mut request).await?;
     changes
-        .apply(&request.service, &SettingsResource::Topic(name))
+        .apply(&request.caller, &SettingsResource::Topic(name))
         .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -93,7 +93,7 @@ pub(in crate::rest) async fn batch_alter_topic_configs(mut request: ClusterReque
 pub(in crate::rest) async fn alter_topics(mut request: ClusterRequest) -> HttpResult {
     let body: AlterTopicsConfigsBody = request.read_body().await?;
     let validate_only = body.validate_only;
-    let caller = &request.service;
+    let caller = &request.caller;
     let outcomes = futures_util::stream::iter(body.data)
         .map(|topic| async move {
             let topic_name = topic.topic_name.clone();
@@ -132,7 +132,7 @@ async fn apply_topic_entry(
 
 /// Describes the settings of the topic that the path names.
 async fn describe(request: &ClusterPath) -> Result<(TopicName, Vec<SettingData>), ApiError> {
-    let (ops, context) = (&request.service.ops, &request.service.context);
+    let (ops, context) = (&request.caller.ops, &request.caller.context);
     let name = topic_name(request.path.at(1))?;
     let settings = ops
         .describe_topic_settings(context, &name, InheritedFrom::Cluster)

@@ -20,7 +20,7 @@ use crate::rest::{Caller, HttpResult};
 
 /// Lists all topics.
 pub(in crate::rest) async fn topics(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let topics = caller.ops.list_topics(&caller.context);
     let data = topics
         .iter()
@@ -30,27 +30,18 @@ pub(in crate::rest) async fn topics(request: ClusterPath) -> HttpResult {
 
 /// Returns one topic.
 pub(in crate::rest) async fn topic(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let name = topic_name(request.path.at(1))?;
     let topic = caller.ops.describe_topic(&caller.context, &name).await?;
     let data = to_topic_data(caller, &name, TopicCounts::from_image(&topic));
     Ok(json(StatusCode::OK, &data)?)
 }
 
-// TRANSITION: remove when no other handler resolves a topic itself.
-pub(super) async fn resolve_path_topic(
-    request: &ClusterPath,
-) -> Result<(TopicName, crate::ops::topics::ResolvedTopic), ApiError> {
-    let name = topic_name(request.path.at(1))?;
-    let resolved = request.service.ops.resolve_topic(&name).await?;
-    Ok((name, resolved))
-}
-
 /// Creates a topic.
 pub(in crate::rest) async fn create(mut request: ClusterRequest) -> HttpResult {
     let new_topic = to_create_request(request.read_body().await?)?;
     let validate_only = new_topic.validate_only;
-    let caller = &request.service;
+    let caller = &request.caller;
     let topic = caller.ops.create_topic(&caller.context, new_topic).await?;
     let data = to_topic_data(caller, &topic.name, TopicCounts::from_status(&topic));
     if validate_only {
@@ -68,7 +59,7 @@ pub(in crate::rest) async fn create(mut request: ClusterRequest) -> HttpResult {
 pub(in crate::rest) async fn add_partitions(mut request: ClusterRequest) -> HttpResult {
     let name = request.topic()?;
     let body: PartitionsCountBody = request.read_body().await?;
-    let caller = &request.service;
+    let caller = &request.caller;
     let change = AddPartitionsRequest {
         partitions: body.partitions_count,
         assignments: None,
@@ -81,7 +72,7 @@ pub(in crate::rest) async fn add_partitions(mut request: ClusterRequest) -> Http
 
 /// Deletes a topic.
 pub(in crate::rest) async fn delete(request: ClusterPath) -> HttpResult {
-    let (ops, context) = (&request.service.ops, &request.service.context);
+    let (ops, context) = (&request.caller.ops, &request.caller.context);
     let name = topic_name(request.path.at(1))?;
     ops.delete_topic(context, &name, None).await?;
     Ok(StatusCode::NO_CONTENT.into_response())

@@ -30,7 +30,7 @@ pub(in crate::rest) async fn truncate(mut request: ClusterRequest) -> HttpResult
     };
     let partition = partition_index(number)?;
     let body = validate_body(request.read_body().await?)?;
-    let caller = request.service;
+    let caller = request.caller;
     let deletion = DeleteRecords {
         partition: TopicPartition {
             topic: name.clone(),

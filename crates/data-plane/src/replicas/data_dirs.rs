@@ -1,7 +1,7 @@
 //! [`DataDirs`]: the broker's log directories. Each has its own lock, health, flusher and checkpoints, so that a failed directory takes only its own replicas offline.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -92,17 +92,6 @@ impl DataDir {
     }
 }
 
-/// Why a path does not name a working log directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum LogDirLookupError {
-    /// Kafka reports this as `LOG_DIR_NOT_FOUND`.
-    #[error("the broker has no such log directory")]
-    NotFound,
-    /// The directory has failed or could not be opened. Kafka reports this as `KAFKA_STORAGE_ERROR`.
-    #[error("the log directory is offline")]
-    Offline,
-}
-
 /// The log directories that the broker has locked, in configuration order. Never empty.
 #[derive(Debug)]
 pub struct DataDirs {
@@ -167,19 +156,6 @@ impl DataDirs {
     /// Returns the directory with this id.
     pub fn get(&self, id: DirectoryId) -> Option<&DataDir> {
         self.all.iter().find(|dir| dir.id() == id)
-    }
-
-    /// Returns the working directory with this path, as DescribeLogDirs reports it.
-    ///
-    /// # Errors
-    /// Fails if no such directory is configured, or if it is offline.
-    pub fn find_online(&self, path: &Path) -> Result<&DataDir, LogDirLookupError> {
-        let is_unusable = self.unusable.iter().any(|(unusable, _)| unusable == path);
-        match self.all.iter().find(|dir| dir.dir.data_dir() == path) {
-            Some(dir) if !dir.has_failed() => Ok(dir),
-            None if !is_unusable => Err(LogDirLookupError::NotFound),
-            _ => Err(LogDirLookupError::Offline),
-        }
     }
 
     /// Returns whether every directory has failed.

@@ -32,7 +32,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
-use trimaran_types::{DirectoryId, TopicIdPartition};
+use trimaran_types::DirectoryId;
 
 use crate::context::BrokerContext;
 use crate::isr_changes::IsrChanges;
@@ -41,7 +41,7 @@ use crate::partition::BrokerShared;
 pub use client::{MarkerWriter, ReplicaState, marker_in};
 pub use create::CreateError;
 pub(crate) use damage::CorruptionOutcome;
-pub use data_dirs::{DataDir, DataDirs, LogDirLookupError};
+pub use data_dirs::{DataDir, DataDirs};
 pub use follower_session::{FetchInterrupt, FollowerSession};
 pub use open_all::{OpenAllError, OpenProgress, OpenReport};
 pub use overview::{DataDirStatus, LogDirContent, ReplicaInDir};
@@ -97,13 +97,6 @@ impl Replicas {
     #[must_use]
     pub const fn dirs(&self) -> &DataDirs {
         &self.dirs
-    }
-
-    /// Returns the directory that holds the replica's log, or `None` if the log does not exist yet
-    /// or is damaged.
-    #[must_use]
-    pub fn log_dir_of(&self, partition: TopicIdPartition) -> Option<&DataDir> {
-        self.dirs.get(self.table.directory_of(partition)?)
     }
 
     /// Returns the queue of ISR proposals.

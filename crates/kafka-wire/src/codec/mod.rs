@@ -7,8 +7,6 @@
 mod field;
 mod frame;
 mod message;
-// TRANSITION: remove when no handler reads or writes fields by position.
-mod positional;
 mod reader;
 mod records;
 #[cfg(test)]

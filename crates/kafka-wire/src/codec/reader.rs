@@ -52,10 +52,9 @@ pub struct Reader {
     elements_left: usize,
 }
 
-// TRANSITION: make these methods `pub(crate)` when no handler reads fields by position.
 impl Reader {
     /// Creates a reader of `remaining`.
-    pub const fn new(remaining: Bytes, is_flexible: bool) -> Self {
+    pub(crate) const fn new(remaining: Bytes, is_flexible: bool) -> Self {
         Self {
             remaining,
             is_flexible,
@@ -77,13 +76,13 @@ impl Reader {
 
     /// Reads a boolean.
     #[inline]
-    pub fn bool(&mut self) -> Result<bool, DecodeError> {
+    pub(crate) fn bool(&mut self) -> Result<bool, DecodeError> {
         Ok(self.i8()? != 0)
     }
 
     /// Reads an 8-bit integer.
     #[inline]
-    pub fn i8(&mut self) -> Result<i8, DecodeError> {
+    pub(crate) fn i8(&mut self) -> Result<i8, DecodeError> {
         self.remaining
             .try_get_i8()
             .map_err(|_| DecodeError::Truncated)
@@ -91,7 +90,7 @@ impl Reader {
 
     /// Reads a 16-bit integer.
     #[inline]
-    pub fn i16(&mut self) -> Result<i16, DecodeError> {
+    pub(crate) fn i16(&mut self) -> Result<i16, DecodeError> {
         self.remaining
             .try_get_i16()
             .map_err(|_| DecodeError::Truncated)
@@ -99,7 +98,7 @@ impl Reader {
 
     /// Reads a 32-bit integer.
     #[inline]
-    pub fn i32(&mut self) -> Result<i32, DecodeError> {
+    pub(crate) fn i32(&mut self) -> Result<i32, DecodeError> {
         self.remaining
             .try_get_i32()
             .map_err(|_| DecodeError::Truncated)
@@ -107,7 +106,7 @@ impl Reader {
 
     /// Reads a 64-bit integer.
     #[inline]
-    pub fn i64(&mut self) -> Result<i64, DecodeError> {
+    pub(crate) fn i64(&mut self) -> Result<i64, DecodeError> {
         self.remaining
             .try_get_i64()
             .map_err(|_| DecodeError::Truncated)
@@ -115,7 +114,7 @@ impl Reader {
 
     /// Reads a UUID.
     #[inline]
-    pub fn uuid(&mut self) -> Result<Uuid, DecodeError> {
+    pub(crate) fn uuid(&mut self) -> Result<Uuid, DecodeError> {
         let number = self.remaining.try_get_u128();
         number
             .map(Uuid::from_u128)
@@ -173,23 +172,23 @@ impl Reader {
     }
 
     /// Reads a nullable string.
-    pub fn nullable_string(&mut self) -> Result<Option<String>, DecodeError> {
+    pub(crate) fn nullable_string(&mut self) -> Result<Option<String>, DecodeError> {
         self.nullable_text()
     }
 
     /// Reads a string.
-    pub fn string(&mut self) -> Result<String, DecodeError> {
+    pub(crate) fn string(&mut self) -> Result<String, DecodeError> {
         self.nullable_string()?.ok_or(DecodeError::UnexpectedNull)
     }
 
     /// Reads a nullable byte array without copying it from the request buffer.
-    pub fn nullable_bytes(&mut self) -> Result<Option<Bytes>, DecodeError> {
+    pub(crate) fn nullable_bytes(&mut self) -> Result<Option<Bytes>, DecodeError> {
         let length = self.read_length32()?;
         length.map(|length| self.take(length)).transpose()
     }
 
     /// Reads a nullable array, decoding each element with `element`.
-    pub fn nullable_array<T>(
+    pub(crate) fn nullable_array<T>(
         &mut self,
         mut element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Option<Vec<T>>, DecodeError> {
@@ -209,7 +208,7 @@ impl Reader {
     }
 
     /// Reads an array, decoding each element with `element`.
-    pub fn array<T>(
+    pub(crate) fn array<T>(
         &mut self,
         element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
@@ -246,7 +245,7 @@ impl Reader {
     }
 
     /// Skips the tagged fields that end a struct in flexible versions.
-    pub fn tags(&mut self) -> Result<(), DecodeError> {
+    pub(crate) fn tags(&mut self) -> Result<(), DecodeError> {
         for _ in 0..self.tag_count()? {
             self.next_tagged()?;
         }

@@ -19,7 +19,6 @@ pub struct Writer {
     is_flexible: bool,
 }
 
-// TRANSITION: make these methods `pub(crate)` when no handler writes fields by position.
 impl Writer {
     /// Creates a writer without a length prefix, for data that is embedded in a message.
     pub(crate) fn new(is_flexible: bool) -> Self {
@@ -45,7 +44,7 @@ impl Writer {
     }
 
     /// Returns the bytes of embedded data as one buffer.
-    pub fn into_bytes(mut self) -> Bytes {
+    pub(crate) fn into_bytes(mut self) -> Bytes {
         if self.completed.is_empty() {
             return self.current.freeze();
         }
@@ -54,44 +53,44 @@ impl Writer {
     }
 
     /// Completes a frame for sending.
-    pub fn finish(mut self) -> Frame {
+    pub(crate) fn finish(mut self) -> Frame {
         self.completed.push(self.current.freeze());
         Frame::new(self.completed)
     }
 
     /// Writes a boolean.
     #[inline]
-    pub fn bool(&mut self, value: bool) {
+    pub(crate) fn bool(&mut self, value: bool) {
         self.current.put_u8(value.into());
     }
 
     /// Writes an 8-bit integer.
     #[inline]
-    pub fn i8(&mut self, value: i8) {
+    pub(crate) fn i8(&mut self, value: i8) {
         self.current.put_i8(value);
     }
 
     /// Writes a 16-bit integer.
     #[inline]
-    pub fn i16(&mut self, value: i16) {
+    pub(crate) fn i16(&mut self, value: i16) {
         self.current.put_i16(value);
     }
 
     /// Writes a 32-bit integer.
     #[inline]
-    pub fn i32(&mut self, value: i32) {
+    pub(crate) fn i32(&mut self, value: i32) {
         self.current.put_i32(value);
     }
 
     /// Writes a 64-bit integer.
     #[inline]
-    pub fn i64(&mut self, value: i64) {
+    pub(crate) fn i64(&mut self, value: i64) {
         self.current.put_i64(value);
     }
 
     /// Writes a UUID.
     #[inline]
-    pub fn uuid(&mut self, value: Uuid) {
+    pub(crate) fn uuid(&mut self, value: Uuid) {
         self.current.put_u128(value.as_u128());
     }
 
@@ -115,7 +114,7 @@ impl Writer {
     }
 
     /// Writes a nullable string.
-    pub fn nullable_string(&mut self, text: Option<&str>) {
+    pub(crate) fn nullable_string(&mut self, text: Option<&str>) {
         let text = text.map(|text| {
             // Only error messages can be long enough to be truncated; names are validated on input.
             let end = text.floor_char_boundary(text.len().min(i16::MAX as usize));
@@ -131,7 +130,7 @@ impl Writer {
     }
 
     /// Writes a string.
-    pub fn string(&mut self, text: &str) {
+    pub(crate) fn string(&mut self, text: &str) {
         self.nullable_string(Some(text));
     }
 

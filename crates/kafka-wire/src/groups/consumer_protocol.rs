@@ -53,6 +53,16 @@ impl ConsumerProtocolSubscription {
 }
 
 impl ConsumerProtocolAssignment {
+    /// Decodes only the partitions of an assignment of any version, and ignores what follows them.
+    ///
+    /// # Errors
+    /// Fails if the bytes do not start with a version and a list of partitions.
+    pub fn partitions_from_bytes(bytes: Bytes) -> Result<Vec<TopicPartitions>, DecodeError> {
+        let mut reader = Reader::new(bytes, false);
+        reader.i16()?;
+        Vec::decode(&mut reader, 0)
+    }
+
     /// Decodes the assignment after its version prefix. Fields of unknown later versions are ignored.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use super::settings::ConsumerSettings;
 
 /// How a consumer selects its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ConsumerSubscription {
+pub(crate) enum ConsumerSubscription {
     /// The consumer has no subscription or assignment.
     Unsubscribed,
     /// The consumer subscribes to topics as a group member.
@@ -24,7 +24,7 @@ pub enum ConsumerSubscription {
 /// Identifies the stream, or the sequence of polls, that may read for a consumer. Each new id differs from all
 /// others, so a superseded request cannot move a position, even after the coordinator has reloaded its state.
 #[derive(Debug, Clone)]
-pub struct ReaderId(Arc<ReaderKind>);
+pub(crate) struct ReaderId(Arc<ReaderKind>);
 
 /// How a client receives records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use crate::coordinators::runtime::CoordinationError;
 
 /// Whether a consumer has reached its target assignment, and a way to wait for it.
 #[derive(Debug)]
-pub struct AssignmentStatus {
+pub(crate) struct AssignmentStatus {
     /// Whether the consumer has reached its target assignment.
     pub is_settled: bool,
     /// Notified when `is_settled` may have changed.
@@ -26,7 +26,7 @@ impl Shard {
     ///
     /// # Errors
     /// Fails if the group already has a consumer of this name, or if a consumer limit is reached.
-    pub fn create_consumer(
+    pub(crate) fn create_consumer(
         &mut self,
         name: &ConsumerName,
         settings: ConsumerSettings,
@@ -50,7 +50,7 @@ impl Shard {
     ///
     /// # Errors
     /// Fails if the consumer does not exist.
-    pub fn delete_consumer(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
+    pub(crate) fn delete_consumer(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
         self.touch_consumer(name)?;
         self.begin_read(name, ReaderKind::Polls, None);
         self.auto_commit(name, &|_| true);
@@ -63,7 +63,7 @@ impl Shard {
     /// # Errors
     /// Fails if the consumer does not exist, would mix topic names, patterns and manual assignment,
     /// or is rejected by the group.
-    pub fn subscribe(
+    pub(crate) fn subscribe(
         &mut self,
         name: &ConsumerName,
         subscription: Subscription,
@@ -93,7 +93,7 @@ impl Shard {
     }
 
     /// Removes a consumer's subscription or manual assignment.
-    pub fn unsubscribe(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
+    pub(crate) fn unsubscribe(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
         self.touch_consumer(name)?;
         self.begin_read(name, ReaderKind::Polls, None);
         self.auto_commit(name, &|_| true);
@@ -107,7 +107,7 @@ impl Shard {
     ///
     /// # Errors
     /// Fails if the consumer does not exist or has a subscription.
-    pub fn assign(
+    pub(crate) fn assign(
         &mut self,
         name: &ConsumerName,
         partitions: BTreeSet<TopicIdPartition>,
@@ -133,7 +133,7 @@ impl Shard {
     }
 
     /// Returns a consumer's subscription or manual assignment.
-    pub fn consumer_subscription(
+    pub(crate) fn consumer_subscription(
         &mut self,
         name: &ConsumerName,
     ) -> Result<ConsumerSubscription, CoordinationError> {
@@ -141,12 +141,15 @@ impl Shard {
     }
 
     /// Returns a consumer's settings.
-    pub fn settings(&mut self, name: &ConsumerName) -> Result<ConsumerSettings, CoordinationError> {
+    pub(crate) fn settings(
+        &mut self,
+        name: &ConsumerName,
+    ) -> Result<ConsumerSettings, CoordinationError> {
         Ok(self.touch_consumer(name)?.settings.clone())
     }
 
     /// Returns the partitions currently assigned to a consumer.
-    pub fn assignment(
+    pub(crate) fn assignment(
         &mut self,
         name: &ConsumerName,
     ) -> Result<Vec<TopicPartition>, CoordinationError> {
@@ -163,7 +166,7 @@ impl Shard {
     }
 
     /// Returns whether a consumer has reached its target assignment.
-    pub fn assignment_status(
+    pub(crate) fn assignment_status(
         &mut self,
         name: &ConsumerName,
     ) -> Result<AssignmentStatus, CoordinationError> {

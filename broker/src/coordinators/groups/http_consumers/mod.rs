@@ -33,12 +33,12 @@ use trimaran_types::MonotonicTime;
 
 use consumer::HttpConsumer;
 
-pub use consumer::{ConsumerSubscription, ReaderId};
-pub use lifecycle::AssignmentStatus;
+pub(crate) use consumer::{ConsumerSubscription, ReaderId};
+pub(crate) use lifecycle::AssignmentStatus;
 pub(crate) use membership::HTTP_HOST;
-pub use offsets::{CommittedPosition, PositionToCommit};
-pub use reading::{PositionAdvance, ReadPlan, ReadPosition};
-pub use settings::{ConsumerSettings, OffsetReset, RecordFormat};
+pub(crate) use offsets::{CommittedPosition, PositionToCommit};
+pub(crate) use reading::{PositionAdvance, ReadPlan, ReadPosition};
+pub(crate) use settings::{ConsumerSettings, OffsetReset, RecordFormat};
 
 /// Maximum number of consumers per partition of `__consumer_offsets`.
 pub(super) const CONSUMERS_MAX: usize = 20_000;
@@ -60,7 +60,7 @@ pub(super) struct HttpConsumers {
 
 /// The name of an HTTP consumer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ConsumerName {
+pub(crate) struct ConsumerName {
     /// The consumer's group.
     pub group: GroupId,
     /// The instance name, unique within the group.

@@ -21,7 +21,7 @@ const PARTITION_REVOKED: &str = "a rebalance revoked the partition, so its uncom
 
 /// An offset that a client requests to commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PositionToCommit {
+pub(crate) struct PositionToCommit {
     /// The partition.
     pub partition: TopicPartition,
     /// The offset of the next record to consume.
@@ -32,7 +32,7 @@ pub struct PositionToCommit {
 
 /// The committed offset of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CommittedPosition {
+pub(crate) struct CommittedPosition {
     /// The partition.
     pub partition: TopicPartition,
     /// The offset of the next record to consume, or `None` if nothing is committed.
@@ -47,7 +47,10 @@ impl Shard {
     /// # Errors
     /// The consumer does not exist, the group rejects the commit, or the commit cannot cover all delivered
     /// records because of a failover or a rebalance.
-    pub fn commit_delivered(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
+    pub(crate) fn commit_delivered(
+        &mut self,
+        name: &ConsumerName,
+    ) -> Result<(), CoordinationError> {
         let consumer = self.touch_consumer(name)?;
         consumer.commits_manually = true;
         let assigned: Vec<_> = consumer
@@ -98,7 +101,7 @@ impl Shard {
     ///
     /// # Errors
     /// The consumer does not exist, a partition is not assigned to it, or the group rejects an offset.
-    pub fn commit_positions(
+    pub(crate) fn commit_positions(
         &mut self,
         name: &ConsumerName,
         positions: &[PositionToCommit],
@@ -127,7 +130,7 @@ impl Shard {
     }
 
     /// Returns the group's committed offsets for `partitions`, or for all if that is `None`.
-    pub fn committed_positions(
+    pub(crate) fn committed_positions(
         &mut self,
         name: &ConsumerName,
         partitions: Option<Vec<TopicPartition>>,
@@ -150,7 +153,7 @@ impl Shard {
     ///
     /// # Errors
     /// Fails if the consumer does not exist or a partition is not assigned to it.
-    pub fn seek(
+    pub(crate) fn seek(
         &mut self,
         name: &ConsumerName,
         positions: &[(TopicPartition, Offset)],

@@ -19,7 +19,7 @@ const PERSIST_INTERVAL_MS: u64 = 5_000;
 
 /// The partitions and positions that a poll or stream reads next.
 #[derive(Debug)]
-pub struct ReadPlan {
+pub(crate) struct ReadPlan {
     /// The consumer's settings.
     pub settings: ConsumerSettings,
     /// The position in each assigned partition.
@@ -34,7 +34,7 @@ pub struct ReadPlan {
 
 /// A partition to read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadPosition {
+pub(crate) struct ReadPosition {
     /// The partition.
     pub id: TopicIdPartition,
     /// The topic name.
@@ -45,7 +45,7 @@ pub struct ReadPosition {
 
 /// The range of offsets that a read delivers from one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PositionAdvance {
+pub(crate) struct PositionAdvance {
     /// The partition.
     pub id: TopicIdPartition,
     /// The position at which the read started.
@@ -60,7 +60,7 @@ impl Shard {
     ///
     /// # Errors
     /// The consumer does not exist, or has neither a subscription nor an assignment.
-    pub fn plan_read(
+    pub(crate) fn plan_read(
         &mut self,
         name: &ConsumerName,
         poll_number: Option<u64>,
@@ -74,7 +74,10 @@ impl Shard {
     ///
     /// # Errors
     /// The consumer does not exist, or has neither a subscription nor an assignment.
-    pub fn open_stream(&mut self, name: &ConsumerName) -> Result<ReadPlan, CoordinationError> {
+    pub(crate) fn open_stream(
+        &mut self,
+        name: &ConsumerName,
+    ) -> Result<ReadPlan, CoordinationError> {
         self.touch_consumer(name)?;
         self.begin_read(name, ReaderKind::Stream, None);
         self.plan(name)
@@ -84,7 +87,7 @@ impl Shard {
     ///
     /// # Errors
     /// The errors of [`Self::plan_read`], or `reader` was superseded.
-    pub fn continue_read(
+    pub(crate) fn continue_read(
         &mut self,
         name: &ConsumerName,
         reader: &ReaderId,
@@ -143,7 +146,7 @@ impl Shard {
     ///
     /// # Errors
     /// The consumer does not exist, or `reader` was superseded.
-    pub fn abandon_read(
+    pub(crate) fn abandon_read(
         &mut self,
         name: &ConsumerName,
         reader: &ReaderId,
@@ -221,7 +224,7 @@ impl Shard {
     }
 
     /// Returns the consumer's settings and the partitions whose start offset is not resolved yet.
-    pub fn partitions_without_start(
+    pub(crate) fn partitions_without_start(
         &mut self,
         name: &ConsumerName,
     ) -> Result<(ConsumerSettings, Vec<TopicIdPartition>), CoordinationError> {
@@ -236,7 +239,7 @@ impl Shard {
 
     /// Sets the positions that `auto.offset.reset` has resolved, and checkpoints them. A member that starts at the
     /// end also commits them: otherwise the next owner would skip the records that arrive in between.
-    pub fn set_start_offsets(
+    pub(crate) fn set_start_offsets(
         &mut self,
         name: &ConsumerName,
         starts: &[(TopicIdPartition, Offset)],
@@ -267,7 +270,7 @@ impl Shard {
     }
 
     /// Clears a position that the log no longer contains, so that `auto.offset.reset` applies again.
-    pub fn reset_out_of_range_position(
+    pub(crate) fn reset_out_of_range_position(
         &mut self,
         name: &ConsumerName,
         id: TopicIdPartition,
@@ -286,7 +289,7 @@ impl Shard {
     ///
     /// # Errors
     /// The consumer does not exist, or `reader` was superseded.
-    pub fn advance(
+    pub(crate) fn advance(
         &mut self,
         name: &ConsumerName,
         reader: &ReaderId,
@@ -311,7 +314,7 @@ impl Shard {
     }
 
     /// Restarts the consumer's idle time while or after a client waits for records.
-    pub fn keep_alive(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
+    pub(crate) fn keep_alive(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
         self.touch_consumer(name).map(drop)
     }
 }

@@ -5,7 +5,7 @@ use trimaran_api::replica::Isolation;
 
 /// The settings of an HTTP consumer, which are fixed at its creation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConsumerSettings {
+pub(crate) struct ConsumerSettings {
     /// How keys and values are encoded in JSON.
     pub format: RecordFormat,
     /// Where to start in a partition that has no committed offset.
@@ -26,7 +26,7 @@ pub struct ConsumerSettings {
 /// How keys and values are encoded in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum RecordFormat {
+pub(crate) enum RecordFormat {
     /// As base64 strings.
     Binary,
     /// As embedded JSON values.
@@ -37,10 +37,10 @@ pub enum RecordFormat {
 
 impl RecordFormat {
     /// All formats.
-    pub const ALL: [Self; 3] = [Self::Binary, Self::Json, Self::Text];
+    pub(crate) const ALL: [Self; 3] = [Self::Binary, Self::Json, Self::Text];
 
     /// Returns the name of the format.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Binary => "binary",
             Self::Json => "json",
@@ -52,7 +52,7 @@ impl RecordFormat {
 /// Where to start in a partition that has no committed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum OffsetReset {
+pub(crate) enum OffsetReset {
     /// At the log start offset.
     Earliest,
     /// After the last record.

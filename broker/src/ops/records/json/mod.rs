@@ -24,21 +24,9 @@ use crate::ops::{OpError, OpResult, Reason};
 /// compressed batch that holds millions of empty records.
 const ARRAY_BYTES_MAX: usize = 3 * READ_BYTES_MAX;
 
-// TRANSITION: replace these two by variants of `Reason`.
-/// A key or value cannot be represented in the requested format.
-const FORMAT_MISMATCH: Reason = Reason::Relayed {
-    error_code: 42203,
-    has_kafka_error: false,
-};
-/// The bytes of the log are corrupt.
-const CORRUPT_LOG: Reason = Reason::Relayed {
-    error_code: 50002,
-    has_kafka_error: true,
-};
-
 /// How a key or value is represented in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum EmbeddedFormat {
+pub(crate) enum EmbeddedFormat {
     /// The stored bytes, which must be a JSON value.
     Json,
     /// The stored bytes in base64.
@@ -49,7 +37,7 @@ pub enum EmbeddedFormat {
 
 /// The form in which a read returns its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JsonEncoder {
+pub(crate) struct JsonEncoder {
     /// The representation of keys and values.
     pub format: EmbeddedFormat,
     /// Whether to omit the topic, the timestamp and the headers, as the v1 API does.
@@ -329,7 +317,7 @@ impl ArrayWriter<'_> {
              application/vnd.kafka.binary.v2+json, or continue at the next offset"
         );
         OpError::new(KafkaError::InvalidRequest, message)
-            .with_reason(FORMAT_MISMATCH)
+            .with_reason(Reason::FormatMismatch)
             .with_details(serde_json::json!({ "offset": offset }))
     }
 
@@ -367,7 +355,7 @@ impl ArrayWriter<'_> {
             "a partition has damaged records: check the disk of its leader"
         );
         let message = format!("{topic}-{partition} holds damaged records: {error}");
-        OpError::new(KafkaError::CorruptMessage, message).with_reason(CORRUPT_LOG)
+        OpError::new(KafkaError::CorruptMessage, message).with_reason(Reason::CorruptLog)
     }
 }
 

@@ -10,7 +10,7 @@ use super::RecordError;
 /// A record that has not been assigned to a partition or batch. It borrows from the request where
 /// possible.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Draft<'a> {
+pub(crate) struct Draft<'a> {
     /// The requested partition. If `None`, the key's hash or the sticky partitioner chooses one.
     pub partition: Option<PartitionIndex>,
     /// The key.
@@ -25,7 +25,7 @@ pub struct Draft<'a> {
 
 /// A record header.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DraftHeader<'a> {
+pub(crate) struct DraftHeader<'a> {
     /// The header name.
     pub name: Cow<'a, str>,
     /// The header value.
@@ -34,7 +34,7 @@ pub struct DraftHeader<'a> {
 
 impl Draft<'_> {
     /// Returns the total size of the key, value and headers.
-    pub fn payload_bytes(&self) -> usize {
+    pub(crate) fn payload_bytes(&self) -> usize {
         let part = |part: &Option<Cow<'_, [u8]>>| part.as_ref().map_or(0, |bytes| bytes.len());
         let headers: usize = self
             .headers
@@ -48,7 +48,7 @@ impl Draft<'_> {
     ///
     /// # Errors
     /// The record has too many headers.
-    pub fn check(&self) -> Result<(), RecordError> {
+    pub(crate) fn check(&self) -> Result<(), RecordError> {
         if self.headers.len() > RECORD_HEADERS_MAX {
             return Err(RecordError::TooManyHeaders {
                 headers: self.headers.len(),

@@ -6,7 +6,7 @@ use trimaran_types::{PartitionIndex, TopicName};
 
 /// The reason why a record was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RecordError {
+pub(crate) enum RecordError {
     /// A field does not match its declared format.
     #[error("{what} is not usable: {cause}")]
     Malformed {

@@ -17,14 +17,12 @@ mod topic_rules;
 mod transaction;
 
 pub(crate) use batches::{BatchResult, PartitionBatch, ProduceBatches};
-pub use draft::{Draft, DraftHeader};
-pub use error::RecordError;
+pub(crate) use draft::{Draft, DraftHeader};
+pub(crate) use error::RecordError;
 pub(crate) use records::{
     PreparedRecords, ProduceRecords, ProduceRecordsError, ProduceTopic, RecordChunk, RecordDecoder,
 };
-pub use request_key::RequestKey;
-pub use send::{RecordResult, are_all_duplicates};
-pub use sticky::{LocalBroker, Sticky};
-// TRANSITION: remove with `rest::request_body::produce_limit`.
-pub(crate) use topic_rules::produce_body_bytes_max;
+pub(crate) use request_key::RequestKey;
+pub(crate) use send::{RecordResult, are_all_duplicates};
+pub(crate) use sticky::{LocalBroker, Sticky};
 pub(crate) use transaction::Transaction;

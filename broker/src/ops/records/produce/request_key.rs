@@ -11,7 +11,7 @@ use trimaran_types::{ProducerEpoch, ProducerId};
 
 /// The identity of a request that has an idempotency key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RequestKey {
+pub(crate) struct RequestKey {
     /// The SHA-256 of the key. Collision resistance prevents another key's records from being
     /// treated as duplicates.
     digest: [u8; 32],
@@ -20,7 +20,7 @@ pub struct RequestKey {
 
 impl RequestKey {
     /// Derives the identity from the idempotency key and the request body.
-    pub fn new(key: &[u8], body: &[u8]) -> Self {
+    pub(crate) fn new(key: &[u8], body: &[u8]) -> Self {
         Self {
             digest: Sha256::digest(key).into(),
             sequence: (crc32c::crc32c(body) >> 1).cast_signed(),
@@ -29,13 +29,13 @@ impl RequestKey {
 
     /// Returns a deterministic hash that selects the partition for records with neither a partition
     /// nor a key.
-    pub fn partition_hash(&self) -> u32 {
+    pub(crate) fn partition_hash(&self) -> u32 {
         let [.., a, b, c, d] = self.digest;
         u32::from_be_bytes([a, b, c, d])
     }
 
     /// Returns the producer for the request's `number`-th batch in a partition.
-    pub fn producer(&self, number: u32) -> BatchProducer {
+    pub(crate) fn producer(&self, number: u32) -> BatchProducer {
         let hash = Sha256::new()
             .chain_update(self.digest)
             .chain_update(number.to_be_bytes());

@@ -33,7 +33,7 @@ pub(super) struct ProduceTarget<'a> {
 
 /// The result of producing one record.
 #[derive(Debug, Clone, PartialEq)]
-pub struct RecordResult {
+pub(crate) struct RecordResult {
     /// The record's partition.
     pub partition: PartitionIndex,
     /// The record's offset (`None` with `acks=none`), or an error that states whether the record may
@@ -46,7 +46,7 @@ pub struct RecordResult {
 }
 
 /// Returns whether an earlier request had already stored every record.
-pub fn are_all_duplicates(results: &[Option<RecordResult>]) -> bool {
+pub(crate) fn are_all_duplicates(results: &[Option<RecordResult>]) -> bool {
     let is_duplicate = |result: &RecordResult| result.is_duplicate;
     !results.is_empty()
         && results

@@ -36,7 +36,7 @@ const TOPICS_MAX: usize = 1_000;
 
 /// A sticky partitioner that all requests on a broker share.
 #[derive(Debug, Default)]
-pub struct Sticky(Mutex<Shared>);
+pub(crate) struct Sticky(Mutex<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
@@ -64,7 +64,7 @@ struct TopicChoice {
 }
 
 /// The local broker's view of the candidate partitions.
-pub struct LocalBroker<'a> {
+pub(crate) struct LocalBroker<'a> {
     /// This broker's id.
     pub broker_id: BrokerId,
     /// Returns the log end offset of the local replica of a partition, if there is one.
@@ -80,7 +80,7 @@ impl std::fmt::Debug for LocalBroker<'_> {
 impl Sticky {
     /// Returns the partition for a request of `bytes` bytes, preferring partitions that have a
     /// leader.
-    pub fn partition(
+    pub(crate) fn partition(
         &self,
         topic: &TopicImage,
         bytes: usize,

@@ -18,7 +18,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Metric, Registry};
 
-pub use sync_times::SyncTimes;
+pub(crate) use sync_times::SyncTimes;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabels {
@@ -55,12 +55,12 @@ fn register_gauge(registry: &mut Registry, name: &str, help: &str, gauge: impl M
 }
 
 /// A gauge sample of the broker's state, as `(name, help, value)`.
-pub type Observation = (&'static str, &'static str, u64);
+pub(crate) type Observation = (&'static str, &'static str, u64);
 
 type Observer = Box<dyn Fn() -> Vec<Observation> + Send + Sync>;
 
 /// A gauge sample of a log directory, as `(name, help, directory path, value)`.
-pub type DirObservation = (&'static str, &'static str, String, u64);
+pub(crate) type DirObservation = (&'static str, &'static str, String, u64);
 
 type DirObserver = Box<dyn Fn() -> Vec<DirObservation> + Send + Sync>;
 
@@ -71,7 +71,7 @@ struct DirLabels {
 
 /// The broker's counters and metric observers.
 #[derive(Default)]
-pub struct Metrics {
+pub(crate) struct Metrics {
     requests: Family<RequestLabels, Counter>,
     produced_records: Counter,
     produced_bytes: Counter,
@@ -90,7 +90,7 @@ impl std::fmt::Debug for Metrics {
 
 impl Metrics {
     /// Counts a completed HTTP request.
-    pub fn count_request(&self, route: &str, status: StatusCode) {
+    pub(crate) fn count_request(&self, route: &str, status: StatusCode) {
         let labels = RequestLabels {
             route: route.to_owned(),
             status: status.as_u16(),
@@ -99,25 +99,25 @@ impl Metrics {
     }
 
     /// Counts records that were sent to their leaders, and the `bytes` of their batches.
-    pub fn produced(&self, records: usize, bytes: usize) {
+    pub(crate) fn produced(&self, records: usize, bytes: usize) {
         self.produced_records.inc_by(records as u64);
         self.produced_bytes.inc_by(bytes as u64);
     }
 
     /// Counts records that were read for clients, and the `bytes` of their batches.
-    pub fn fetched(&self, records: usize, bytes: usize) {
+    pub(crate) fn fetched(&self, records: usize, bytes: usize) {
         self.fetched_records.inc_by(records as u64);
         self.fetched_bytes.inc_by(bytes as u64);
     }
 
     /// Returns the histograms of sync durations.
-    pub const fn sync_times(&self) -> &SyncTimes {
+    pub(crate) const fn sync_times(&self) -> &SyncTimes {
         &self.sync_times
     }
 
     /// Sets the observer that reports the broker's state on each scrape. Only the first call has an
     /// effect.
-    pub fn observe(&self, observer: impl Fn() -> Vec<Observation> + Send + Sync + 'static) {
+    pub(crate) fn observe(&self, observer: impl Fn() -> Vec<Observation> + Send + Sync + 'static) {
         if self.observer.set(Box::new(observer)).is_err() {
             tracing::error!("a metrics observer is already registered; ignoring the new one");
         }
@@ -125,7 +125,10 @@ impl Metrics {
 
     /// Sets the observer that reports the state of the log directories on each scrape. Only the
     /// first call has an effect.
-    pub fn observe_dirs(&self, observer: impl Fn() -> Vec<DirObservation> + Send + Sync + 'static) {
+    pub(crate) fn observe_dirs(
+        &self,
+        observer: impl Fn() -> Vec<DirObservation> + Send + Sync + 'static,
+    ) {
         if self.dir_observer.set(Box::new(observer)).is_err() {
             tracing::error!("a log directory observer is already registered; ignoring the new one");
         }
@@ -145,7 +148,7 @@ impl Metrics {
 
     /// Renders the current metrics as OpenMetrics text. `register_extra` adds metrics that the
     /// caller has collected, under their full names.
-    pub fn text(&self, register_extra: impl FnOnce(&mut Registry)) -> String {
+    pub(crate) fn text(&self, register_extra: impl FnOnce(&mut Registry)) -> String {
         let mut root_registry = Registry::default();
         register_extra(&mut root_registry);
         let registry = root_registry.sub_registry_with_prefix("trimaran_broker");

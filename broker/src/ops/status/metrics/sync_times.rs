@@ -20,7 +20,7 @@ struct SyncLabels {
 
 /// Sync durations by directory and kind of sync. Clones are cheap and share the same histograms.
 #[derive(Debug, Clone)]
-pub struct SyncTimes(Family<SyncLabels, Histogram, fn() -> Histogram>);
+pub(crate) struct SyncTimes(Family<SyncLabels, Histogram, fn() -> Histogram>);
 
 impl Default for SyncTimes {
     fn default() -> Self {
@@ -32,7 +32,7 @@ impl Default for SyncTimes {
 
 impl SyncTimes {
     /// Creates the histograms of `dir`, so that they are exported before its first sync.
-    pub fn add_directory(&self, dir: &str) {
+    pub(crate) fn add_directory(&self, dir: &str) {
         for what in SyncEvent::KINDS {
             let dir = dir.to_owned();
             drop(self.0.get_or_create(&SyncLabels { dir, what }));
@@ -40,7 +40,7 @@ impl SyncTimes {
     }
 
     /// Records a completed sync in `dir`.
-    pub fn observe(&self, dir: &str, synced: SyncEvent) {
+    pub(crate) fn observe(&self, dir: &str, synced: SyncEvent) {
         let (dir, what) = (dir.to_owned(), synced.kind);
         let times = self.0.get_or_create(&SyncLabels { dir, what });
         times.observe(synced.duration.as_secs_f64());

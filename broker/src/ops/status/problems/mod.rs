@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_data_plane::replicas::Replicas;
 
-pub use recurring_logs::observe_log_event;
+pub(crate) use recurring_logs::observe_log_event;
 
 use crate::cluster::metadata_follower::FeedStatus;
 use crate::coordinators::runtime::LoadingGauge;
@@ -32,7 +32,7 @@ const LOADING_MAX: Duration = Duration::from_secs(15);
 type Source = Box<dyn Fn() -> Vec<Problem> + Send + Sync>;
 
 /// The sources of this broker's problems.
-pub struct Problems {
+pub(crate) struct Problems {
     sources: RwLock<Vec<Source>>,
 }
 
@@ -57,17 +57,17 @@ impl Default for Problems {
 
 impl Problems {
     /// Adds a source. It runs for every report and must not block.
-    pub fn add_source(&self, source: impl Fn() -> Vec<Problem> + Send + Sync + 'static) {
+    pub(crate) fn add_source(&self, source: impl Fn() -> Vec<Problem> + Send + Sync + 'static) {
         self.sources.write().push(Box::new(source));
     }
 
     /// Reports the problems of log directories, replicas, writes, replication and compaction.
-    pub fn watch_replicas(&self, replicas: Arc<Replicas>) {
+    pub(crate) fn watch_replicas(&self, replicas: Arc<Replicas>) {
         self.add_source(move || storage::problems(&replicas));
     }
 
     /// Reports a metadata follower that makes no progress.
-    pub fn watch_metadata_feed(&self, feed: watch::Receiver<FeedStatus>) {
+    pub(crate) fn watch_metadata_feed(&self, feed: watch::Receiver<FeedStatus>) {
         self.add_source(move || {
             let problem = feed.borrow().current_problem().map(|cause| Problem {
                 kind: kinds::METADATA_FEED.to_owned(),
@@ -83,7 +83,7 @@ impl Problems {
     }
 
     /// Reports coordinators of the internal topic `topic` that do not finish loading.
-    pub fn watch_coordinators(&self, topic: &'static str, loading: LoadingGauge) {
+    pub(crate) fn watch_coordinators(&self, topic: &'static str, loading: LoadingGauge) {
         self.add_source(move || {
             let partitions = loading.count_longer_than(LOADING_MAX);
             let problem = (partitions > 0).then(|| Problem {
@@ -107,7 +107,7 @@ impl Problems {
     }
 
     /// The current problems, the most severe first.
-    pub fn current(&self) -> Vec<Problem> {
+    pub(crate) fn current(&self) -> Vec<Problem> {
         let sources = self.sources.read();
         let mut problems: Vec<Problem> = sources.iter().flat_map(|source| source()).collect();
         problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));

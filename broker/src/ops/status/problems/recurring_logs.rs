@@ -118,7 +118,7 @@ impl Visit for Line {
 }
 
 /// Counts a log event. The subscriber calls this before it applies the rate limit.
-pub fn observe_log_event(event: &Event<'_>) {
+pub(crate) fn observe_log_event(event: &Event<'_>) {
     if !matches!(*event.metadata().level(), Level::ERROR | Level::WARN) {
         return;
     }

@@ -13,7 +13,7 @@ use crate::rest::{Caller, HttpResult};
 
 /// Lists the groups of the cluster, sorted by id.
 pub(in crate::rest) async fn groups(request: ClusterPath) -> HttpResult {
-    let caller = &request.service;
+    let caller = &request.caller;
     let groups = caller.ops.list_groups(&caller.context).await?.into_iter();
     let data = groups.map(|group| to_group_data(caller, group.overview, group.coordinator));
     let kind_and_path = ("KafkaConsumerGroupList", "/consumer-groups");

@@ -25,7 +25,7 @@ pub(in crate::rest) use offsets::{delete_offsets, offsets, set_offsets};
 /// Extracts a request under the path of a single group.
 #[derive(Debug)]
 pub(in crate::rest) struct GroupPath {
-    caller: Arc<Caller>,
+    caller: Caller,
     path: PathParams,
     group: GroupId,
 }
@@ -34,9 +34,9 @@ impl FromRequestParts<Arc<App>> for GroupPath {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, HttpError> {
-        let ClusterPath { service, path } = ClusterPath::from_request_parts(parts, app).await?;
+        let ClusterPath { caller, path } = ClusterPath::from_request_parts(parts, app).await?;
         Ok(Self {
-            caller: service,
+            caller,
             group: group_id(path.at(1))?,
             path,
         })

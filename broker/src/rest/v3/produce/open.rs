@@ -32,7 +32,7 @@ pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
     let name = request.topic();
     let ClusterRequest {
         app,
-        service: caller,
+        caller,
         headers,
         body,
         ..
@@ -54,7 +54,7 @@ pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
     let (receipts, receipt_receiver) = mpsc::channel(UNREAD_MAX);
     let stream = ProduceStream {
         app,
-        caller,
+        caller: Arc::new(caller),
         context: Arc::new(context),
         receipts,
     };

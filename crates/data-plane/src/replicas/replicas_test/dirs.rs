@@ -10,7 +10,7 @@ use trimaran_types::{KafkaError, Offset};
 
 use super::pair::{ONE, Pair, TWO, directory, read_all};
 use crate::partition::PartitionRole;
-use crate::replicas::{DataDirStatus, LogDirLookupError, OpenAllError, Replicas};
+use crate::replicas::{DataDirStatus, OpenAllError, Replicas};
 
 const LONG: Duration = Duration::from_secs(20);
 
@@ -150,24 +150,4 @@ async fn log_in_the_wrong_directory_is_set_aside_as_a_stray() {
     let report = pair.restart(ONE).await;
     assert_eq!((report.opened, report.strays), (0, 1));
     assert_eq!(pair.stray_directories(ONE), 1);
-}
-
-#[tokio::test]
-async fn directories_are_found_by_replica_and_by_path() {
-    let pair = Pair::start_with_dirs(1).await;
-    let mut id = pair.create_in("second", 1).await;
-    pair.append(ONE, id, "a").await.unwrap();
-    let replicas = &pair.broker(ONE).replicas;
-    let dir = replicas.log_dir_of(id).unwrap();
-    assert_eq!(dir.id(), directory(ONE, 1));
-    id.partition.0 += 1;
-    assert!(replicas.log_dir_of(id).is_none());
-
-    let find = |path: &std::path::Path| replicas.dirs().find_online(path).map(|dir| dir.id());
-    let path = dir.dir().data_dir();
-    assert_eq!(find(path), Ok(dir.id()));
-    assert_eq!(find(&path.join("logs")), Err(LogDirLookupError::NotFound));
-    let error = io::Error::from_raw_os_error(5);
-    dir.dir().context().health.fail("sync", path, &error);
-    assert_eq!(find(path), Err(LogDirLookupError::Offline));
 }

@@ -1,3 +1,0 @@
-//! REMOVED
-
-pub(in crate::rest) use super::topics::add_partitions;
