@@ -8,8 +8,8 @@ use axum::http::HeaderMap;
 use bytes::Bytes;
 use hyper::body::Frame;
 use trimaran_api::ApiError;
+use trimaran_rest_body::TextDecoder;
 
-use super::charset::TextDecoder;
 use super::request_body::discard;
 
 /// A body and the decoder that converts it to UTF-8.

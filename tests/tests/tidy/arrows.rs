@@ -108,6 +108,19 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::Only(&["serde", "schemars", "thiserror"]),
     },
     Rule {
+        name: "rest-body",
+        internal: &["types", "records", "api"],
+        external: ExternalCrates::Only(&[
+            "base64",
+            "bytes",
+            "encoding_rs",
+            "http",
+            "serde",
+            "serde_json",
+            "thiserror",
+        ]),
+    },
+    Rule {
         name: "config",
         internal: &[],
         external: ExternalCrates::Only(&[
@@ -154,6 +167,7 @@ const RULES: &[Rule] = &[
             "commit-log",
             "data-plane",
             "api",
+            "rest-body",
             "diagnosis",
             "config",
             "transport",

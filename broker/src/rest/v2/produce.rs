@@ -10,10 +10,12 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::IntoResponse;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::{ApiError, headers};
+use trimaran_rest_body::DataKind;
+use trimaran_rest_body::v2::parse_records;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
-use super::{produce_body, produce_response};
+use super::produce_response;
 use crate::ops::App;
 use crate::ops::records::produce::{
     Draft, ProduceRecords, ProduceRecordsError, RecordDecoder, RecordResult, RequestKey,
@@ -136,7 +138,12 @@ impl RecordDecoder for BodyDecoder {
     type Error = ApiError;
 
     fn decode<'a>(&self, body: &'a [u8]) -> Result<Vec<Draft<'a>>, ApiError> {
-        let mut drafts = produce_body::parse(body, self.format)?;
+        let format = match self.format {
+            EmbeddedFormat::Json => DataKind::Json,
+            EmbeddedFormat::Binary => DataKind::Binary,
+            EmbeddedFormat::Text => DataKind::String,
+        };
+        let mut drafts = parse_records(body, format)?;
         apply_path_partition(&mut drafts, self.partition)?;
         Ok(drafts)
     }

@@ -7,8 +7,6 @@
 mod assign;
 mod batches;
 mod compression;
-mod draft;
-mod error;
 mod records;
 mod request_key;
 mod send;
@@ -17,8 +15,6 @@ mod topic_rules;
 mod transaction;
 
 pub(crate) use batches::{BatchResult, PartitionBatch, ProduceBatches};
-pub(crate) use draft::{Draft, DraftHeader};
-pub(crate) use error::RecordError;
 pub(crate) use records::{
     PreparedRecords, ProduceRecords, ProduceRecordsError, ProduceTopic, RecordChunk, RecordDecoder,
 };
@@ -26,3 +22,4 @@ pub(crate) use request_key::RequestKey;
 pub(crate) use send::{RecordResult, are_all_duplicates};
 pub(crate) use sticky::{LocalBroker, Sticky};
 pub(crate) use transaction::Transaction;
+pub(crate) use trimaran_rest_body::{Draft, RecordError};

@@ -10,9 +10,9 @@ use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::{BatchFailure, BatchResults, BatchSuccess};
+use trimaran_rest_body::v3::{Entries, parse_batch};
 use trimaran_types::TopicName;
 
-use super::batch_body::{self, Entries};
 use super::chunk::{Chunk, ChunkContext};
 use crate::ops::App;
 use crate::ops::records::produce::RequestKey;
@@ -46,7 +46,7 @@ pub(in crate::rest) async fn batch(
         key: key.map(|key| RequestKey::new(key, &body.bytes)),
         ..ChunkContext::open(&caller, topic, acks).await?
     };
-    let Entries { ids, records } = batch_body::parse(&body.bytes)?;
+    let Entries { ids, records } = parse_batch(&body.bytes)?;
     let chunk = Chunk::prepare(&caller, &context, records)?;
     let mut results = BatchResults::default();
     let (receipts, is_replayed) = chunk.send_each(&app, &caller, &context).await;

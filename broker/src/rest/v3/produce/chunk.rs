@@ -8,10 +8,10 @@ use bytes::Bytes;
 use trimaran_api::ApiError;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::ProducedRecord;
+use trimaran_rest_body::v3::{BadRecord, ParsedRecord, parse_record};
 use trimaran_types::TopicName;
 
 use super::receipt::{ReceiptBuilder, RecordSummary, push, rejected_record_error};
-use super::record::{self, BadRecord, ParsedRecord};
 use crate::ops::records::produce::{
     PreparedRecords, ProduceTopic, RecordChunk, RecordError, RequestKey, are_all_duplicates,
 };
@@ -66,7 +66,7 @@ pub(super) fn parse_objects(
 ) -> (Vec<Result<ParsedRecord<'_>, RecordError>>, Option<ApiError>) {
     let mut records = Vec::with_capacity(objects.len());
     for object in objects {
-        match record::parse(object) {
+        match parse_record(object) {
             Ok(parsed) => records.push(Ok(parsed)),
             Err(BadRecord::Record(error)) => records.push(Err(error)),
             Err(BadRecord::Stream(message)) => return (records, Some(ApiError::new(400, message))),

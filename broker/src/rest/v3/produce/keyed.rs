@@ -7,10 +7,10 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use trimaran_api::ApiError;
+use trimaran_rest_body::v3::Splitter;
 use trimaran_types::limits::REQUEST_RECORDS_MAX;
 
 use super::chunk::{Chunk, ChunkContext, parse_objects};
-use super::splitter::Splitter;
 use super::stream::{empty_body, split_error_to_api_error};
 use crate::ops::App;
 use crate::ops::records::produce::RequestKey;
@@ -49,7 +49,7 @@ fn split_objects(body: &[u8]) -> Result<Vec<Bytes>, ApiError> {
     let mut splitter = Splitter::new(body.len());
     splitter.push(body);
     let mut objects = Vec::new();
-    while let Some(object) = splitter.next().map_err(split_error_to_api_error)? {
+    while let Some(object) = splitter.next_object().map_err(split_error_to_api_error)? {
         if objects.len() == REQUEST_RECORDS_MAX {
             let message = format!(
                 "a request with an Idempotency-Key may have at most {REQUEST_RECORDS_MAX} records"

@@ -4,17 +4,11 @@
 //! complete request and response instead.
 
 mod batch;
-mod batch_body;
 mod chunk;
 mod keyed;
 mod open;
 mod receipt;
-mod record;
-mod splitter;
 mod stream;
 
 pub(in crate::rest) use batch::batch;
 pub(in crate::rest) use open::open;
-
-#[cfg(test)]
-mod splitter_test;

@@ -3,9 +3,10 @@
 
 use trimaran_api::ApiError;
 use trimaran_api::rest::{ProducedData, ProducedRecord};
+use trimaran_rest_body::DataKind;
+use trimaran_rest_body::v3::ParsedRecord;
 use trimaran_types::{ClusterId, Timestamp, TopicName};
 
-use super::record::{DataKind, ParsedRecord};
 use crate::ops::records::produce::{RecordError, RecordResult};
 use crate::wall_clock;
 

@@ -15,10 +15,10 @@ use futures_util::future::BoxFuture;
 use http_body_util::BodyExt as _;
 use tokio::sync::mpsc;
 use trimaran_api::ApiError;
+use trimaran_rest_body::v3::{SplitError, Splitter};
 
 use super::chunk::{Chunk, ChunkContext, parse_objects};
 use super::receipt::push_error;
-use super::splitter::{SplitError, Splitter};
 use crate::ops::{App, ByteShare};
 use crate::rest::{Caller, text_body};
 
@@ -187,7 +187,7 @@ impl StreamInput {
     /// Splits records off the buffer until `count` of them are queued or more input is needed.
     fn split_records(&mut self, count: usize) {
         while !self.is_ended && self.objects.len() < count {
-            match self.splitter.next() {
+            match self.splitter.next_object() {
                 Ok(Some(object)) => {
                     self.saw_records = true;
                     self.objects.push_back(object);

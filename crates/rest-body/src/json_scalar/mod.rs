@@ -10,12 +10,12 @@ use serde_json::value::RawValue;
 use trimaran_api::time_text;
 use trimaran_types::{PartitionIndex, Timestamp};
 
-use crate::ops::records::produce::RecordError;
-pub(super) use base64_text::decode as decode_base64;
-pub(super) use json_key::canonical as canonical_json_key;
+use crate::RecordError;
+pub(crate) use base64_text::decode as decode_base64;
+pub use json_key::canonical as canonical_json_key;
 
 /// Creates the error for a malformed field of a record.
-pub(super) fn malformed(what: &'static str, cause: impl Into<String>) -> RecordError {
+pub(crate) fn malformed(what: &'static str, cause: impl Into<String>) -> RecordError {
     RecordError::Malformed {
         what,
         cause: cause.into(),
@@ -24,7 +24,7 @@ pub(super) fn malformed(what: &'static str, cause: impl Into<String>) -> RecordE
 
 /// Returns the contents of a JSON string, or `None` for any other value. Borrows the text if it has
 /// no escapes.
-pub(super) fn string(raw: &RawValue) -> Option<Cow<'_, str>> {
+pub(crate) fn string(raw: &RawValue) -> Option<Cow<'_, str>> {
     let inner = raw.get().strip_prefix('"')?.strip_suffix('"')?;
     if inner.as_bytes().contains(&b'\\') {
         return serde_json::from_str(raw.get()).ok().map(Cow::Owned);
@@ -33,7 +33,7 @@ pub(super) fn string(raw: &RawValue) -> Option<Cow<'_, str>> {
 }
 
 /// Returns the UTF-8 bytes of a JSON string.
-pub(super) fn string_bytes(raw: &RawValue) -> Option<Cow<'_, [u8]>> {
+pub(crate) fn string_bytes(raw: &RawValue) -> Option<Cow<'_, [u8]>> {
     Some(match string(raw)? {
         Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
         Cow::Owned(text) => Cow::Owned(text.into_bytes()),
@@ -47,7 +47,7 @@ fn lenient_text(raw: &RawValue) -> Cow<'_, str> {
 }
 
 /// Parses a partition index. `what` is the field name for error messages.
-pub(super) fn partition(what: &'static str, raw: &RawValue) -> Result<PartitionIndex, RecordError> {
+pub(crate) fn partition(what: &'static str, raw: &RawValue) -> Result<PartitionIndex, RecordError> {
     let number: i64 = lenient_text(raw)
         .parse()
         .map_err(|_| malformed(what, "expected a non-negative integer"))?;
@@ -57,6 +57,6 @@ pub(super) fn partition(what: &'static str, raw: &RawValue) -> Result<PartitionI
 }
 
 /// Parses a record timestamp.
-pub(super) fn timestamp(raw: &RawValue) -> Result<Timestamp, RecordError> {
+pub(crate) fn timestamp(raw: &RawValue) -> Result<Timestamp, RecordError> {
     time_text::parse(&lenient_text(raw)).map_err(|error| malformed("timestamp", error.to_string()))
 }

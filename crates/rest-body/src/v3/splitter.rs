@@ -9,7 +9,7 @@ const RETAINED_BYTES_MAX: usize = 1024 * 1024;
 
 /// Splits a byte stream into JSON objects.
 #[derive(Debug)]
-pub(super) struct Splitter {
+pub struct Splitter {
     /// Maximum size of one JSON object, in bytes.
     object_bytes_max: usize,
     buffer: BytesMut,
@@ -22,7 +22,7 @@ pub(super) struct Splitter {
 
 /// An error after which the stream cannot be split any further.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum SplitError {
+pub enum SplitError {
     /// The next value is not a JSON object.
     #[error("expected a JSON object for the next record, but found the byte {byte:#04x}")]
     NoObject {
@@ -43,7 +43,8 @@ pub(super) enum SplitError {
 }
 
 impl Splitter {
-    pub(super) fn new(object_bytes_max: usize) -> Self {
+    /// Creates a splitter that rejects objects of more than `object_bytes_max` bytes.
+    pub fn new(object_bytes_max: usize) -> Self {
         Self {
             object_bytes_max,
             buffer: BytesMut::new(),
@@ -55,17 +56,20 @@ impl Splitter {
     }
 
     /// Appends the next chunk of the stream.
-    pub(super) fn push(&mut self, chunk: &[u8]) {
+    pub fn push(&mut self, chunk: &[u8]) {
         self.buffer.extend_from_slice(chunk);
     }
 
     /// Returns the number of buffered bytes.
-    pub(super) fn buffered_bytes(&self) -> usize {
+    pub fn buffered_bytes(&self) -> usize {
         self.buffer.len()
     }
 
     /// Returns the next complete object, or `None` if more input is needed.
-    pub(super) fn next(&mut self) -> Result<Option<Bytes>, SplitError> {
+    ///
+    /// # Errors
+    /// Fails if the next value is not an object, or is too long.
+    pub fn next_object(&mut self) -> Result<Option<Bytes>, SplitError> {
         if self.scanned == 0 && !self.skip_to_object()? {
             return Ok(None);
         }
@@ -117,7 +121,10 @@ impl Splitter {
     }
 
     /// Checks, at the end of the stream, that only white space is left.
-    pub(super) fn finish(&mut self) -> Result<(), SplitError> {
+    ///
+    /// # Errors
+    /// Fails if the stream ends with anything else.
+    pub fn finish(&mut self) -> Result<(), SplitError> {
         if self.scanned == 0 && !self.skip_to_object()? {
             return Ok(());
         }

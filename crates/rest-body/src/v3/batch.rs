@@ -7,9 +7,9 @@ use serde_json::value::RawValue;
 use trimaran_api::ApiError;
 
 use super::record::{Entry, ParsedRecord, parse_entry};
-use crate::ops::records::produce::RecordError;
-use crate::rest::bounded_list::BoundedList;
-use crate::rest::json_error;
+use crate::RecordError;
+use crate::bounded_list::BoundedList;
+use crate::json_error;
 
 /// Maximum number of entries in a batch. Confluent's REST Proxy allows 10.
 const ENTRIES_MAX: usize = 1_000;
@@ -27,9 +27,11 @@ struct BatchJson<'a> {
 
 /// The ids of a batch's entries, and each entry's record or validation error.
 #[derive(Debug)]
-pub(super) struct Entries<'a> {
-    pub(super) ids: Vec<String>,
-    pub(super) records: Vec<Result<ParsedRecord<'a>, RecordError>>,
+pub struct Entries<'a> {
+    /// The ids, which are distinct.
+    pub ids: Vec<String>,
+    /// The record or the validation error for each id.
+    pub records: Vec<Result<ParsedRecord<'a>, RecordError>>,
 }
 
 /// Parses a batch.
@@ -38,7 +40,7 @@ pub(super) struct Entries<'a> {
 /// Returns 400 for malformed JSON or a malformed entry. Returns 422 for an unknown field, no
 /// entries, too many entries, or invalid or duplicate ids. In all of these cases, no record of the
 /// batch is sent.
-pub(super) fn parse(body: &[u8]) -> Result<Entries<'_>, ApiError> {
+pub fn parse_batch(body: &[u8]) -> Result<Entries<'_>, ApiError> {
     let batch: BatchJson<'_> = serde_json::from_slice(body).map_err(|error| {
         RecordError::from_unknown_field(&error).map_or_else(
             || json_error::invalid_json(&error),
@@ -101,7 +103,7 @@ mod tests {
             {"id":"a-1","value":{"type":"STRING","data":"x"}},
             {"id":"b_2","value":{"type":"BINARY","data":"!!"}},
             {"id":"3"}]}"#;
-        let Entries { ids, records } = parse(body).unwrap();
+        let Entries { ids, records } = parse_batch(body).unwrap();
         assert_eq!(ids, ["a-1", "b_2", "3"]);
         assert_eq!(
             records[0].as_ref().unwrap().draft.value.as_deref(),
@@ -143,7 +145,7 @@ mod tests {
             ),
         ] {
             let truncated: String = body.chars().take(80).collect();
-            let error = parse(body.as_bytes()).expect_err(&truncated);
+            let error = parse_batch(body.as_bytes()).expect_err(&truncated);
             assert_eq!(error.body.error_code, code, "{truncated}: {error}");
             assert!(
                 error.body.message.contains(fragment),

@@ -5,12 +5,12 @@ use std::borrow::Cow;
 use trimaran_types::limits::RECORD_HEADERS_MAX;
 use trimaran_types::{PartitionIndex, Timestamp};
 
-use super::RecordError;
+use crate::RecordError;
 
 /// A record that has not been assigned to a partition or batch. It borrows from the request where
 /// possible.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Draft<'a> {
+pub struct Draft<'a> {
     /// The requested partition. If `None`, the key's hash or the sticky partitioner chooses one.
     pub partition: Option<PartitionIndex>,
     /// The key.
@@ -25,7 +25,7 @@ pub(crate) struct Draft<'a> {
 
 /// A record header.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct DraftHeader<'a> {
+pub struct DraftHeader<'a> {
     /// The header name.
     pub name: Cow<'a, str>,
     /// The header value.
@@ -34,7 +34,7 @@ pub(crate) struct DraftHeader<'a> {
 
 impl Draft<'_> {
     /// Returns the total size of the key, value and headers.
-    pub(crate) fn payload_bytes(&self) -> usize {
+    pub fn payload_bytes(&self) -> usize {
         let part = |part: &Option<Cow<'_, [u8]>>| part.as_ref().map_or(0, |bytes| bytes.len());
         let headers: usize = self
             .headers
@@ -48,12 +48,34 @@ impl Draft<'_> {
     ///
     /// # Errors
     /// The record has too many headers.
-    pub(crate) fn check(&self) -> Result<(), RecordError> {
+    pub fn check(&self) -> Result<(), RecordError> {
         if self.headers.len() > RECORD_HEADERS_MAX {
             return Err(RecordError::TooManyHeaders {
                 headers: self.headers.len(),
             });
         }
         Ok(())
+    }
+}
+
+/// How a key or value is encoded in JSON.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataKind {
+    /// Bytes encoded as base64.
+    Binary,
+    /// Any JSON value. A value is stored as it was sent, and a key in its canonical form.
+    Json,
+    /// A JSON string, whose UTF-8 bytes are stored.
+    String,
+}
+
+impl DataKind {
+    /// Returns the name of the encoding in the v3 API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Binary => "BINARY",
+            Self::Json => "JSON",
+            Self::String => "STRING",
+        }
     }
 }

@@ -12,7 +12,7 @@ fn split(chunks: &[&[u8]]) -> (Vec<String>, Result<(), SplitError>) {
     for chunk in chunks {
         splitter.push(chunk);
         loop {
-            match splitter.next() {
+            match splitter.next_object() {
                 Ok(Some(object)) => objects.push(String::from_utf8_lossy(&object).into_owned()),
                 Ok(None) => break,
                 Err(error) => return (objects, Err(error)),
@@ -59,7 +59,7 @@ fn oversized_object_fails_before_it_is_complete() {
     loop {
         splitter.push(&chunk);
         pushed += chunk.len();
-        match splitter.next() {
+        match splitter.next_object() {
             Ok(None) => assert!(pushed <= TEXT_BYTES_MAX, "{pushed}"),
             Err(error) => {
                 let bytes_max = TEXT_BYTES_MAX;

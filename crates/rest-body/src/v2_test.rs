@@ -5,12 +5,12 @@ use trimaran_types::PartitionIndex;
 
 use super::*;
 
-const JSON: EmbeddedFormat = EmbeddedFormat::Json;
-const BINARY: EmbeddedFormat = EmbeddedFormat::Binary;
-const TEXT: EmbeddedFormat = EmbeddedFormat::Text;
+const JSON: DataKind = DataKind::Json;
+const BINARY: DataKind = DataKind::Binary;
+const TEXT: DataKind = DataKind::String;
 
-fn values(body: &str, format: EmbeddedFormat) -> Vec<Option<String>> {
-    let drafts = parse(body.as_bytes(), format).unwrap();
+fn values(body: &str, format: DataKind) -> Vec<Option<String>> {
+    let drafts = parse_records(body.as_bytes(), format).unwrap();
     let text = |bytes: Cow<'_, [u8]>| String::from_utf8(bytes.into_owned()).unwrap();
     drafts
         .into_iter()
@@ -66,7 +66,7 @@ fn text_and_base64_are_decoded_and_numbers_may_be_text() {
     );
     let body = br#"{"records":[{"partition":"3","timestamp":"5","value":1},
         {"partition":4,"timestamp":"1970-01-01T00:00:01Z","value":1}]}"#;
-    let drafts = parse(body, JSON).unwrap();
+    let drafts = parse_records(body, JSON).unwrap();
     let parsed: Vec<_> = drafts
         .iter()
         .map(|draft| (draft.partition, draft.timestamp))
@@ -84,7 +84,7 @@ fn text_and_base64_are_decoded_and_numbers_may_be_text() {
 fn headers_accept_key_or_name_and_keep_order_and_duplicates() {
     let body = br#"{"records":[{"value":1,"headers":[{"key":"a","value":"aGk="},
         {"name":"a","value":null},{"name":"b"}]}]}"#;
-    let drafts = parse(body, JSON).unwrap();
+    let drafts = parse_records(body, JSON).unwrap();
     let headers: Vec<_> = drafts[0]
         .headers
         .iter()
@@ -116,16 +116,16 @@ fn unknown_field_is_rejected_by_name_and_never_makes_a_tombstone() {
         (r#"{"value":1}"#, "Unrecognized field: value"),
         (r#"{"records":[{"\u0056alue":1}]}"#, "field: Value"),
     ] {
-        let error = parse(body.as_bytes(), JSON).expect_err(body);
+        let error = parse_records(body.as_bytes(), JSON).expect_err(body);
         assert_eq!(error.body.error_code, 422, "{body}: {error}");
         assert!(error.body.message.contains(fragment), "{body}: {error}");
     }
     for format in [BINARY, TEXT] {
-        let error = parse(br#"{"records":[{"Value":"aGk="}]}"#, format).unwrap_err();
+        let error = parse_records(br#"{"records":[{"Value":"aGk="}]}"#, format).unwrap_err();
         assert_eq!(error.body.error_code, 422, "{error}");
     }
     let long = format!(r#"{{"records":[{{"{}":1}}]}}"#, "x".repeat(100_000));
-    let error = parse(long.as_bytes(), JSON).unwrap_err();
+    let error = parse_records(long.as_bytes(), JSON).unwrap_err();
     assert!(error.body.message.len() < 300, "{error}");
 }
 
@@ -140,7 +140,7 @@ fn schema_fields_are_ignored_for_schemaless_formats() {
 fn json_keys_are_canonicalised_and_values_are_not() {
     let key = |text: &str, format| {
         let body = format!(r#"{{"records":[{{"key":{text},"value":{text}}}]}}"#);
-        let drafts = parse(body.as_bytes(), format).unwrap();
+        let drafts = parse_records(body.as_bytes(), format).unwrap();
         let stored = |part: &Option<Cow<'_, [u8]>>| {
             String::from_utf8(part.as_deref().unwrap().to_vec()).unwrap()
         };
@@ -213,7 +213,7 @@ fn each_invalid_body_has_its_error_code_and_message() {
         (r#"{"records":[{"headers":3}]}"#, JSON, 400, "headers"),
     ] {
         let truncated: String = body.chars().take(80).collect();
-        let error = parse(body.as_bytes(), format).expect_err(&truncated);
+        let error = parse_records(body.as_bytes(), format).expect_err(&truncated);
         assert_eq!(error.body.error_code, code, "{truncated}: {error}");
         assert!(
             error.body.message.contains(fragment),
@@ -233,7 +233,7 @@ proptest! {
     #[test]
     fn parse_never_panics_on_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         for format in [JSON, BINARY, TEXT] {
-            let _ = parse(&bytes, format);
+            let _ = parse_records(&bytes, format);
         }
     }
 
@@ -244,7 +244,7 @@ proptest! {
             *slot = byte;
         }
         for format in [JSON, BINARY, TEXT] {
-            let _ = parse(&body, format);
+            let _ = parse_records(&body, format);
         }
     }
 }

@@ -27,7 +27,7 @@ const JSON_KEY_BYTES_MAX: usize = 1024 * 1024;
 ///
 /// # Errors
 /// Fails if the key needs normalising and is longer than 1 MiB.
-pub(in crate::rest) fn canonical(key: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
+pub fn canonical(key: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
     let text = key.get().as_bytes();
     if is_canonical_scalar(text) {
         return Ok(Cow::Borrowed(text));

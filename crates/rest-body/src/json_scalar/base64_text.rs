@@ -10,7 +10,7 @@ const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIEN
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
 /// Decodes `text`, or returns `None` if it is not valid base64.
-pub(in crate::rest) fn decode(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
     // Most input uses the standard alphabet, so try that first.
     STANDARD
         .decode(text)

@@ -5,15 +5,15 @@ use std::borrow::Cow;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::ops::records::produce::{Draft, DraftHeader, RecordError};
-use crate::rest::json_error;
-use crate::rest::json_scalar::{
+use crate::json_error;
+use crate::json_scalar::{
     canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
 };
+use crate::{DataKind, Draft, DraftHeader, RecordError};
 
 /// The reason why an object is not a valid record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum BadRecord {
+pub enum BadRecord {
     /// Only this record is invalid; the stream continues.
     Record(RecordError),
     /// The object is not valid JSON, so the start of the next record is unknown and the stream
@@ -21,30 +21,15 @@ pub(super) enum BadRecord {
     Stream(String),
 }
 
-/// The encoding in which a key or value was sent, which its receipt reports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DataKind {
-    Binary,
-    Json,
-    String,
-}
-
-impl DataKind {
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Binary => "BINARY",
-            Self::Json => "JSON",
-            Self::String => "STRING",
-        }
-    }
-}
-
 /// A parsed record and the encodings of its key and value.
 #[derive(Debug)]
-pub(super) struct ParsedRecord<'a> {
-    pub(super) draft: Draft<'a>,
-    pub(super) key_kind: Option<DataKind>,
-    pub(super) value_kind: Option<DataKind>,
+pub struct ParsedRecord<'a> {
+    /// The record.
+    pub draft: Draft<'a>,
+    /// The key's encoding, or `None` if the record has no `key` field.
+    pub key_kind: Option<DataKind>,
+    /// The value's encoding, or `None` if the record has no `value` field.
+    pub value_kind: Option<DataKind>,
 }
 
 #[derive(Deserialize)]
@@ -161,7 +146,10 @@ pub(super) fn parse_entry(entry: &RawValue) -> Result<Entry<'_>, RecordError> {
 }
 
 /// Parses one object of the stream.
-pub(super) fn parse(object: &[u8]) -> Result<ParsedRecord<'_>, BadRecord> {
+///
+/// # Errors
+/// Fails if the object is not valid JSON, or not a valid record.
+pub fn parse_record(object: &[u8]) -> Result<ParsedRecord<'_>, BadRecord> {
     let record: RecordJson<'_> =
         serde_json::from_slice(object).map_err(|error| classify_parse_error(object, &error))?;
     Ok(record.into_parsed()?)
@@ -288,7 +276,7 @@ mod tests {
 
     #[test]
     fn each_data_type_is_decoded_to_the_expected_bytes() {
-        let parsed = parse(
+        let parsed = parse_record(
             br#"{"partition_id":3,"headers":[{"name":"h","value":"aGk="},{"name":"h"}],
                 "key":{"type":"STRING","data":"k\n"},"value":{"type":"JSON","data":{"a": 1.0}},
                 "timestamp":"1970-01-01T00:00:01.000Z"}"#,
@@ -302,12 +290,12 @@ mod tests {
         assert_eq!(draft.timestamp.map(|at| at.0), Some(1_000));
         assert_eq!(parsed.key_kind, Some(DataKind::String));
         assert_eq!(parsed.value_kind, Some(DataKind::Json));
-        let empty = parse(b"{}").unwrap();
+        let empty = parse_record(b"{}").unwrap();
         assert_eq!(empty.draft, Draft::default());
         let tombstone =
-            parse(br#"{"value":{"type":"BINARY","data":null,"schema_id":null}}"#).unwrap();
+            parse_record(br#"{"value":{"type":"BINARY","data":null,"schema_id":null}}"#).unwrap();
         assert_eq!(tombstone.draft.value, None);
-        let json = parse(
+        let json = parse_record(
             br#"{"key":{"type":"JSON","data":{"id": 1}},"value":{"type":"JSON","data":{"id": 1}}}"#,
         )
         .unwrap();
@@ -335,7 +323,7 @@ mod tests {
             (r#"{"timestamp":"soon"}"#, 400),
             (r#"{"headers":[{"name":"h","value":"%"}]}"#, 400),
         ] {
-            match parse(object.as_bytes()) {
+            match parse_record(object.as_bytes()) {
                 Err(BadRecord::Record(error)) => {
                     assert_eq!(error.error_code(), code, "{object}: {error}");
                 }
@@ -344,7 +332,7 @@ mod tests {
         }
         for object in [r#"{"a":]}"#, "{7}", r#"{"value":01}"#] {
             assert!(
-                matches!(parse(object.as_bytes()), Err(BadRecord::Stream(_))),
+                matches!(parse_record(object.as_bytes()), Err(BadRecord::Stream(_))),
                 "{object}"
             );
         }

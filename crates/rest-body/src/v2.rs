@@ -1,0 +1,285 @@
+//! Parses the body of a v2 produce request without copying. JSON values keep their original bytes,
+//! and base64 is decoded directly from the body.
+//!
+//! The whole body is validated before any record is sent, so one invalid record fails the request.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::Deserialize;
+use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
+use serde_json::value::RawValue;
+use trimaran_api::ApiError;
+use trimaran_types::limits::{RECORD_HEADERS_MAX, REQUEST_RECORDS_MAX};
+
+use crate::bounded_list::BoundedList;
+use crate::json_error;
+use crate::json_scalar::{
+    canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
+};
+use crate::{DataKind, Draft, DraftHeader, RecordError};
+
+/// Parses the records of a request body.
+///
+/// # Errors
+/// Returns 400 for malformed JSON, an unexpected structure, or a key or value that is invalid in
+/// its format. Returns 413 for an oversized record. Returns 422 for an empty body, no records, too
+/// many records, or an unknown field.
+pub fn parse_records(body: &[u8], format: DataKind) -> Result<Vec<Draft<'_>>, ApiError> {
+    json_error::require_non_empty(body)?;
+    let body: Body<'_> = serde_json::from_slice(body).map_err(|error| {
+        RecordError::from_unknown_field(&error).map_or_else(
+            || json_error::invalid_json(&error),
+            |record_error| record_error.to_api_error(None),
+        )
+    })?;
+    let BoundedList {
+        items: records,
+        count,
+    } = body.records;
+    if count == 0 {
+        return Err(ApiError::new(
+            422,
+            "'records' is empty or missing: there is nothing to produce",
+        ));
+    }
+    if count > REQUEST_RECORDS_MAX {
+        return Err(ApiError::new(
+            422,
+            format!("the request has {count} records, the limit is {REQUEST_RECORDS_MAX}"),
+        ));
+    }
+    records
+        .into_iter()
+        .enumerate()
+        .map(|(index, record)| {
+            record
+                .into_draft(format)
+                .map_err(|error| error.to_api_error(Some(index)))
+        })
+        .collect()
+}
+
+#[derive(Default)]
+struct Body<'a> {
+    records: Records<'a>,
+}
+
+type Records<'a> = BoundedList<RecordJson<'a>, REQUEST_RECORDS_MAX>;
+
+#[derive(Default)]
+struct RecordJson<'a> {
+    key: Option<&'a RawValue>,
+    value: Option<&'a RawValue>,
+    partition: Option<&'a RawValue>,
+    timestamp: Option<&'a RawValue>,
+    headers: Option<&'a RawValue>,
+    /// The first unknown field of the record.
+    unknown_field: Option<String>,
+}
+
+/// The allowed fields of a record. The last two are not in Confluent's API, but other REST proxies
+/// support them.
+const RECORD_FIELDS: &str = "one of `key`, `value`, `partition`, `headers`, `timestamp`";
+
+/// The fields of the body. As in Confluent's API, the schema fields are ignored for formats without
+/// a schema; many clients always send them.
+#[derive(Deserialize)]
+#[serde(field_identifier, rename_all = "snake_case")]
+enum BodyField {
+    Records,
+    KeySchema,
+    KeySchemaId,
+    ValueSchema,
+    ValueSchemaId,
+}
+
+#[derive(Deserialize)]
+#[serde(field_identifier, rename_all = "snake_case")]
+enum RecordField {
+    Key,
+    Value,
+    Partition,
+    Timestamp,
+    Headers,
+    Other(String),
+}
+
+impl<'de> Deserialize<'de> for Body<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct BodyVisitor;
+        impl<'de> Visitor<'de> for BodyVisitor {
+            type Value = Body<'de>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("an object with 'records'")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Body<'de>, A::Error> {
+                let mut records: Option<Records<'de>> = None;
+                while let Some(field) = map.next_key()? {
+                    match field {
+                        BodyField::Records if records.is_some() => {
+                            return Err(de::Error::duplicate_field("records"));
+                        }
+                        BodyField::Records => {
+                            records = Some(map.next_value::<Option<_>>()?.unwrap_or_default());
+                        }
+                        BodyField::KeySchema
+                        | BodyField::KeySchemaId
+                        | BodyField::ValueSchema
+                        | BodyField::ValueSchemaId => {
+                            map.next_value::<IgnoredAny>()?;
+                        }
+                    }
+                }
+                Ok(Body {
+                    records: records.unwrap_or_default(),
+                })
+            }
+        }
+        deserializer.deserialize_map(BodyVisitor)
+    }
+}
+
+impl<'de> Deserialize<'de> for RecordJson<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct RecordVisitor;
+        impl<'de> Visitor<'de> for RecordVisitor {
+            type Value = RecordJson<'de>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a record: an object with 'value' and optionally 'key'")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<RecordJson<'de>, A::Error> {
+                let mut record = RecordJson::default();
+                let mut seen = [false; 5];
+                while let Some(field) = map.next_key()? {
+                    let (slot, index, name) = match field {
+                        RecordField::Key => (&mut record.key, 0, "key"),
+                        RecordField::Value => (&mut record.value, 1, "value"),
+                        RecordField::Partition => (&mut record.partition, 2, "partition"),
+                        RecordField::Timestamp => (&mut record.timestamp, 3, "timestamp"),
+                        RecordField::Headers => (&mut record.headers, 4, "headers"),
+                        RecordField::Other(name) => {
+                            map.next_value::<IgnoredAny>()?;
+                            record.unknown_field.get_or_insert(name);
+                            continue;
+                        }
+                    };
+                    if std::mem::replace(&mut seen[index], true) {
+                        return Err(de::Error::duplicate_field(name));
+                    }
+                    *slot = map.next_value()?;
+                }
+                Ok(record)
+            }
+        }
+        deserializer.deserialize_map(RecordVisitor)
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct HeaderJson<'a> {
+    #[serde(borrow, alias = "name")]
+    key: Cow<'a, str>,
+    #[serde(borrow, default)]
+    value: Option<Cow<'a, str>>,
+}
+
+impl<'a> RecordJson<'a> {
+    fn into_draft(self, format: DataKind) -> Result<Draft<'a>, RecordError> {
+        if let Some(name) = self.unknown_field {
+            return Err(RecordError::unknown_field(&name, RECORD_FIELDS));
+        }
+        let draft = Draft {
+            partition: self
+                .partition
+                .map(|raw| partition("partition", raw))
+                .transpose()?,
+            key: decode_key(self.key, format)?,
+            value: decode_embedded("value", self.value, format)?,
+            headers: self
+                .headers
+                .map(parse_headers)
+                .transpose()?
+                .unwrap_or_default(),
+            timestamp: self.timestamp.map(timestamp).transpose()?,
+        };
+        draft.check()?;
+        Ok(draft)
+    }
+}
+
+/// Returns the bytes to store for a key. A JSON key is canonicalised.
+fn decode_key(
+    raw: Option<&RawValue>,
+    format: DataKind,
+) -> Result<Option<Cow<'_, [u8]>>, RecordError> {
+    match (format, raw) {
+        (DataKind::Json, Some(raw)) => canonical_json_key(raw).map(Some),
+        _ => decode_embedded("key", raw, format),
+    }
+}
+
+/// Returns the bytes to store for a key or value. JSON is stored exactly as it was sent.
+fn decode_embedded<'a>(
+    field_name: &'static str,
+    raw: Option<&'a RawValue>,
+    format: DataKind,
+) -> Result<Option<Cow<'a, [u8]>>, RecordError> {
+    let Some(raw) = raw else { return Ok(None) };
+    let bytes = match format {
+        DataKind::Json => Cow::Borrowed(raw.get().as_bytes()),
+        DataKind::String => {
+            string_bytes(raw).ok_or_else(|| malformed(field_name, "expected a JSON string"))?
+        }
+        DataKind::Binary => {
+            let decoded = string(raw).and_then(|text| decode_base64(&text));
+            Cow::Owned(decoded.ok_or_else(|| {
+                malformed(
+                    field_name,
+                    "it is not a base64 string; for JSON values send \
+                     Content-Type: application/vnd.kafka.json.v2+json",
+                )
+            })?)
+        }
+    };
+    Ok(Some(bytes))
+}
+
+fn parse_headers(raw: &RawValue) -> Result<Vec<DraftHeader<'_>>, RecordError> {
+    let headers: Vec<HeaderJson<'_>> = serde_json::from_str(raw.get()).map_err(|error| {
+        RecordError::from_unknown_field(&error).unwrap_or_else(|| {
+            let cause = "expected an array of objects with 'key' and 'value'";
+            malformed(
+                "headers",
+                format!("{cause}: {}", trimaran_api::describe_json_error(&error)),
+            )
+        })
+    })?;
+    if headers.len() > RECORD_HEADERS_MAX {
+        return Err(RecordError::TooManyHeaders {
+            headers: headers.len(),
+        });
+    }
+    headers
+        .into_iter()
+        .map(|header| {
+            let value = header.value.map(|text| {
+                decode_base64(&text)
+                    .ok_or_else(|| malformed("a header's value", "it is not a base64 string"))
+            });
+            Ok(DraftHeader {
+                name: header.key,
+                value: value.transpose()?,
+            })
+        })
+        .collect()
+}
+
+#[cfg(test)]
+#[path = "v2_test.rs"]
+mod tests;
