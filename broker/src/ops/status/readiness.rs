@@ -173,13 +173,6 @@ impl Readiness {
         self.dirs.get().map_or_else(Vec::new, |dirs| (dirs.0)())
     }
 
-    /// Returns the current phase.
-    #[cfg(test)]
-    #[cfg(test)]
-    pub(crate) fn phase(&self) -> Phase {
-        self.phase.borrow().clone()
-    }
-
     /// Returns whether client requests are accepted, which they are from the first time that the
     /// broker serves until it has stopped.
     pub(crate) fn accepts_requests(&self) -> bool {
