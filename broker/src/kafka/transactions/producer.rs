@@ -97,7 +97,11 @@ async fn add_for_leader(
         true => AddPartitionsMode::LeaderVerifies,
         false => AddPartitionsMode::LeaderAdds,
     };
-    let topics = to_topics(entry.topics);
+    let mut topics = to_topics(entry.topics);
+    if entry.verify_only {
+        // Kafka builds this response from the partitions, so a topic without any has no entry.
+        topics.retain(|topic| !topic.partitions.is_empty());
+    }
     let results = ops.add_partitions_to_transaction(caller, &transaction, &topics, mode);
     ResponseTransaction {
         topic_results: to_response_topics(results.await, true),
