@@ -15,7 +15,7 @@ from pathlib import Path
 
 from .cases import Case, load_cases
 from .clusters import Cluster, run_kafka, run_trimaran
-from .compare import Difference, Mismatch, load_differences, mismatches, undocumented
+from .compare import Difference, Mismatch, documented_apis, load_differences, mismatches, undocumented
 from .session import Session, Step
 
 PARALLEL_CASES = 4
@@ -41,7 +41,7 @@ class Runner:
         self.clusters = (kafka, trimaran)
         self.differences = differences
         self.options = options
-        theirs = kafka.api_versions()
+        self.kafka_versions = theirs = kafka.api_versions()
         self.served = {
             api: range(max(ours.start, theirs[api].start), min(ours.stop, theirs[api].stop))
             for api, ours in trimaran.api_versions().items()
@@ -107,12 +107,16 @@ def _describe(outcome: Outcome, verbose: bool) -> list[str]:
 
 
 def _suite_problems(runner: Runner, outcomes: list[Outcome], short: bool) -> list[str]:
-    """Checks the suite as a whole: it covers every API version, and differences.toml is current and documented."""
+    """Checks the suite as a whole: it covers every API version, and differences.toml and the docs are current."""
     covered = {(step.api, step.version) for outcome in outcomes for step in outcome.steps}
     problems = []
     for api, versions in runner.served.items():
         if missing := [version for version in versions if (api, version) not in covered]:
             problems.append(f"no case compares {api} in the versions {missing}")
+        if missing := [version for version in runner.kafka_versions[api] if version not in versions]:
+            problems.append(f"only Kafka serves {api} in the versions {missing}")
+    if unequal := documented_apis() ^ set(runner.served):
+        problems.append(f"docs/clients.md and Trimaran disagree on whether these APIs are served: {sorted(unequal)}")
     problems += [f"docs/clients.md lacks the row: {row}" for row in undocumented(runner.differences)]
     if not short:
         seen = {behaviour for outcome in outcomes for behaviour in outcome.deliberate}

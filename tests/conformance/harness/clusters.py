@@ -25,7 +25,7 @@ START_SECONDS = 240
 KAFKA_PROPERTIES = """process.roles=broker,controller
 node.id={id}
 log.dirs={data}
-controller.quorum.voters={voters}
+controller.quorum.bootstrap.servers={controllers}
 controller.listener.names=CONTROLLER
 listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}
 advertised.listeners=PLAINTEXT://127.0.0.1:{port}
@@ -88,22 +88,27 @@ def _free_ports(count: int) -> list[int]:
     return list(ports)
 
 
+def _random_id() -> str:
+    """A UUID in Kafka's notation. The first byte is zero, so that a command line cannot mistake it for an option."""
+    return base64.urlsafe_b64encode(b"\0" + uuid.uuid4().bytes[1:]).decode().rstrip("=")
+
+
 @contextlib.contextmanager
 def run_kafka(folder: Path) -> Iterator[str]:
-    """Runs three combined broker and controller nodes, and yields a bootstrap address."""
+    """Runs three combined broker and controller nodes with a dynamic quorum (KIP-853), and yields a bootstrap address."""
     folder.mkdir(parents=True)
     java = ["java", *JVM_OPTIONS, "-cp", os.environ["KAFKA_JARS"] + "/*"]
-    cluster_id = base64.urlsafe_b64encode(b"\0" + uuid.uuid4().bytes[1:]).decode().rstrip("=")
     ports = _free_ports(2 * len(BROKER_IDS))
-    voters = ",".join(f"{node}@127.0.0.1:{ports[-node]}" for node in BROKER_IDS)
+    controllers = ",".join(f"127.0.0.1:{ports[-node]}" for node in BROKER_IDS)
+    voters = ",".join(f"{node}@127.0.0.1:{ports[-node]}:{_random_id()}" for node in BROKER_IDS)
+    format_storage = [*java, "kafka.tools.StorageTool", "format", "-t", _random_id(), "--initial-controllers", voters]
     with contextlib.ExitStack() as stack:
         for node in BROKER_IDS:
             file = folder / f"{node}.properties"
-            addresses = {"voters": voters, "port": ports[node - 1], "controller_port": ports[-node]}
+            addresses = {"controllers": controllers, "port": ports[node - 1], "controller_port": ports[-node]}
             file.write_text(KAFKA_PROPERTIES.format(id=node, data=folder / str(node), **addresses))
             log = stack.enter_context((folder / f"{node}.log").open("w"))
-            format_storage = [*java, "kafka.tools.StorageTool", "format", "-t", cluster_id, "-c", str(file)]
-            subprocess.run(format_storage, stdout=log, stderr=log, check=True)
+            subprocess.run([*format_storage, "-c", str(file)], stdout=log, stderr=log, check=True)
             process = stack.enter_context(subprocess.Popen([*java, "kafka.Kafka", str(file)], stdout=log, stderr=log))
             stack.callback(process.kill)
         yield f"127.0.0.1:{ports[0]}"

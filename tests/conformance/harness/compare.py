@@ -1,5 +1,6 @@
 """Finds the mismatches between two recordings, and matches them with the deliberate differences."""
 
+import re
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -8,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from .session import Step
+from .wire import api_keys
 
 DIFFERENCES = Path(__file__).parent.parent / "differences.toml"
 CLIENT_DOCS = Path(__file__).parents[3] / "docs" / "clients.md"
@@ -57,6 +59,12 @@ def undocumented(differences: list[Difference]) -> list[str]:
     """The table rows that docs/clients.md lacks."""
     lines = CLIENT_DOCS.read_text().splitlines()
     return [difference.docs_row() for difference in differences if difference.docs_row() not in lines]
+
+
+def documented_apis() -> set[str]:
+    """The APIs that docs/clients.md lists as served."""
+    table = next(block for block in CLIENT_DOCS.read_text().split("\n\n") if block.startswith("| subject | APIs |"))
+    return set(re.findall(r"\w+", table)) & set(api_keys())
 
 
 def mismatches(case: str, kafka: list[Step], trimaran: list[Step]) -> Iterator[Mismatch]:

@@ -60,10 +60,15 @@ class Session:
         self._normaliser = Normaliser(prefix)
         self._shared: dict[int, Connection] = {}
         self._connections: list[Connection] = []
+        self._topic_ids: dict[str, uuid.UUID] = {}
 
     def name(self, suffix: str) -> str:
         """A topic, group or transactional id that no other case uses. Topics with such names are deleted afterwards."""
         return f"{self.prefix}-{suffix}"
+
+    def topic_id(self, name: str) -> uuid.UUID:
+        """The id of the topic that `create_topic` last created with this name, or else an id that no topic has."""
+        return self._topic_ids.get(name, uuid.uuid5(uuid.NAMESPACE_OID, name))
 
     def versions(self, api: str) -> range:
         """The versions of an API that both clusters serve."""
@@ -149,6 +154,7 @@ class Session:
         if created.ErrorCode:
             raise RuntimeError(f"CreateTopics failed: {created}")
         topic = Topic(created.Name, created.TopicId, replicas)
+        self._topic_ids[topic.name] = topic.id
         self.wait_for_topic(topic)
         return topic
 

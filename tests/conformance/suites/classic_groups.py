@@ -68,7 +68,9 @@ def wrong_coordinator_and_unknown_group(s: Session) -> None:
         group.send("LeaveGroup", Members=[], **target)
         member.heartbeat(**target)
     for broker in (group.broker, group.other_broker):
-        s.send("DescribeGroups", to=broker, Groups=[group.id] * 2, IncludeAuthorizedOperations=True)
+        # Version 6 reports an unknown group as an error.
+        for version in (5, 6):
+            s.send("DescribeGroups", version, to=broker, Groups=[group.id] * 2, IncludeAuthorizedOperations=True)
         s.send("DeleteGroups", to=broker, GroupsNames=[group.id] * 2)
     s.send("DescribeGroups", Groups=[])
     s.send("DeleteGroups", GroupsNames=[])

@@ -1,5 +1,6 @@
-"""Requests that describe or administer the cluster and its partitions. No case changes a broker or a feature level."""
+"""Requests that describe or administer the cluster and its partitions. No case changes a broker, a voter or a feature level."""
 
+import socket
 import uuid
 from functools import partial
 from typing import Any
@@ -111,6 +112,34 @@ def describe_log_dirs(s: Session) -> None:
 
 
 @case()
+def alter_replica_log_dirs(s: Session) -> None:
+    topic = s.create_topic(replicas=[(1, 2), (2, 1), (2, 3)])
+    own = s.call("DescribeLogDirs", Topics=None).Results[0].LogDir
+
+    def directory(path: str, *partitions: int, name: str = topic.name) -> dict[str, Any]:
+        return {"Path": path, "Topics": [{"Name": name, "Partitions": partitions}]}
+
+    for version in s.versions("AlterReplicaLogDirs"):
+        for label, directories in {
+            "current directory": [directory(own, 0, 1)],
+            "replica on another broker": [directory(own, 2)],
+            "unknown partitions": [directory(own, 9, -1)],
+            "unknown topic": [directory(own, 0, name=s.name("unknown"))],
+            "illegal topic name": [directory(own, 0, name="a b")],
+            "unknown directory": [directory(own + "-unknown", 0, 2, 9)],
+            "trailing slash": [directory(own + "/", 0)],
+            "relative path": [directory("any", 0)],
+            "empty path": [directory("", 0)],
+            "repeated partition": [directory(own, 0, 0)],
+            "partition in two directories": [directory(own + "-unknown", 0, 1), directory(own, 0)],
+            "no partitions": [directory(own)],
+            "no directories": [],
+        }.items():
+            s.send("AlterReplicaLogDirs", version, Dirs=directories, label=label)
+    s.send("DescribeLogDirs", Topics=None, view=lambda response: own_topics(s, response.Results[0]))
+
+
+@case()
 def describe_quorum(s: Session) -> None:
     def view(response: Message) -> dict[str, Any]:
         """The clusters have different controllers, so this compares only whether the fields are consistent."""
@@ -132,6 +161,57 @@ def describe_quorum(s: Session) -> None:
         s.send("DescribeQuorum", version, Topics=[topic(log, 0)], view=view)
         for topics in ([], [topic(log)], [topic(log, 1)], [topic(log, 0, 1)], [topic("other", 0)], [topic(log, 0)] * 2):
             s.send("DescribeQuorum", version, Topics=topics, label="not the metadata partition")
+
+
+def quorum_voters(s: Session) -> dict[int, uuid.UUID]:
+    """The directory id of each voter."""
+    response = s.call("DescribeQuorum", Topics=[{"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}])
+    return {voter.ReplicaId: voter.ReplicaDirectoryId for voter in response.Topics[0].Partitions[0].CurrentVoters}
+
+
+# A controller accepts only one change of the voters at a time, so the next two cases are exclusive.
+@case(exclusive=True)
+def rejected_add_raft_voter(s: Session) -> None:
+    voters, cluster_id = quorum_voters(s), s.call("DescribeCluster").ClusterId
+    voter = min(voters)
+    # The socket is bound but does not listen, so connections to the new voter are refused.
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        listener = {"Name": "CONTROLLER", "Host": "127.0.0.1", "Port": reserved.getsockname()[1]}
+        new = {"ClusterId": cluster_id, "VoterId": UNKNOWN_BROKER, "VoterDirectoryId": UNKNOWN_ID, "Listeners": [listener]}
+        existing = {"VoterId": voter, "VoterDirectoryId": voters[voter]}
+        for version in s.versions("AddRaftVoter"):
+            for label, change in {
+                "existing voter": existing,
+                "existing voter, no cluster id": {**existing, "ClusterId": None},
+                "existing voter, no wait for the commit": {**existing, "AckWhenCommitted": False},
+                "existing voter, other directory": {"VoterId": voter},
+                "other cluster": {"ClusterId": "other"},
+                "other cluster and negative id": {"ClusterId": "other", "VoterId": -1},
+                "negative id": {"VoterId": -1},
+                "zero directory id": {"VoterDirectoryId": ZERO_UUID},
+                "no listeners": {"Listeners": []},
+            }.items():
+                s.send("AddRaftVoter", version, TimeoutMs=30_000, label=label, **{**new, **change})
+        s.send("AddRaftVoter", TimeoutMs=500, label="unreachable controller", **new)
+    s.observe("the voters are unchanged", quorum_voters(s) == voters)
+
+
+@case(exclusive=True)
+def rejected_remove_raft_voter(s: Session) -> None:
+    voters, cluster_id = quorum_voters(s), s.call("DescribeCluster").ClusterId
+    voter = min(voters)
+    unknown = {"ClusterId": cluster_id, "VoterId": UNKNOWN_BROKER, "VoterDirectoryId": UNKNOWN_ID}
+    for label, change in {
+        "unknown voter": {},
+        "unknown voter, no cluster id": {"ClusterId": None},
+        "other cluster": {"ClusterId": "other", "VoterId": voter, "VoterDirectoryId": voters[voter]},
+        "negative id": {"VoterId": -1},
+        "zero directory id": {"VoterDirectoryId": ZERO_UUID},
+        "existing voter, other directory": {"VoterId": voter},
+    }.items():
+        s.send("RemoveRaftVoter", label=label, **{**unknown, **change})
+    s.observe("the voters are unchanged", quorum_voters(s) == voters)
 
 
 @case()

@@ -139,7 +139,10 @@ def static_member_restarts(s: Session) -> None:
 def requests_of_the_other_protocol(s: Session) -> None:
     topic, group = create_topic(s, 1), Group(s)
     consumer = ConsumerMember(group, "a").join(topic.name)
-    group.describe_classic(label="consumer group", view=lambda response: response.Groups[0].GroupState)
+    for version in (5, 6):
+        group.describe_classic(
+            version, label="consumer group", view=lambda it: {key: it.Groups[0][key] for key in ("ErrorCode", "GroupState")}
+        )
     classic = ClassicMember(group, subscription(topic.name))
     for change in ({"ProtocolType": "connect"}, {"Protocols": []}):
         group.send("JoinGroup", **{**classic.join_fields(), **change})

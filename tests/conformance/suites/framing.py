@@ -56,6 +56,16 @@ def api_versions(s: Session) -> None:
 
 
 @case()
+def api_versions_checks_the_cluster_and_node(s: Session) -> None:
+    own = s.call("DescribeCluster").ClusterId
+    for label, cluster_id in {"no": None, "own": own, "other": "other", "empty": ""}.items():
+        for node_id in (-2, -1, 1, 2):
+            fields = {"ClusterId": cluster_id, "NodeId": node_id, **SOFTWARE}
+            s.send("ApiVersions", to=1, view=summary, label=f"{label} cluster id, node {node_id}", **fields)
+    s.send("ApiVersions", view=summary, label="other cluster and no software name", ClusterId="other", NodeId=1)
+
+
+@case()
 def sasl_handshake(s: Session) -> None:
     for version in s.versions("SaslHandshake"):
         for mechanism in ("PLAIN", "SCRAM-SHA-512", ""):

@@ -34,6 +34,11 @@ def offsets(topic: str, partitions: Sequence[int] = (0,), offset: int = 1, **fie
     return {"Name": topic, "Partitions": [{"PartitionIndex": p, "CommittedOffset": offset, **fields} for p in partitions]}
 
 
+def with_topic_ids(s: Session, topics: Sequence[Fields]) -> list[Fields]:
+    """Adds the id to each topic that has only a name, so that the same request works in every version."""
+    return [{"TopicId": s.topic_id(topic["Name"]), **topic} for topic in topics]
+
+
 class Group:
     """A group id with its coordinator, and the requests that need no membership."""
 
@@ -49,7 +54,9 @@ class Group:
         return self.s.send(api, version, **{"to": self.broker, "GroupId": self.id, **fields})
 
     def commit(self, *topics: Fields, version: int | None = None, epoch: int = -1, **fields: Any) -> Message:
-        return self.send("OffsetCommit", version, GenerationIdOrMemberEpoch=epoch, Topics=list(topics), **fields)
+        return self.send(
+            "OffsetCommit", version, GenerationIdOrMemberEpoch=epoch, Topics=with_topic_ids(self.s, topics), **fields
+        )
 
     def fetch(self, **fields: Any) -> Message:
         """Fetches all offsets of the group."""

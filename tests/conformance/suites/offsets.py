@@ -3,9 +3,13 @@
 from itertools import product
 from typing import Any
 
-from harness import RETRY_COORDINATOR, Error, Session, case
+from harness import RETRY_COORDINATOR, ZERO_UUID, Error, Session, case
 
-from .group_clients import ClassicMember, ConsumerMember, Fields, Group, create_topic, offsets, subscription
+from .group_clients import ClassicMember, ConsumerMember, Fields, Group, create_topic, offsets, subscription, with_topic_ids
+
+# A version with topic names and one with topic ids: of OffsetCommit and OffsetFetch, and of TxnOffsetCommit.
+BY_NAME_AND_ID = (9, 10)
+TRANSACTIONAL_BY_NAME_AND_ID = (4, 6)
 
 
 class Producer:
@@ -24,7 +28,12 @@ class Producer:
         s.call("AddOffsetsToTxn", 3, **self.call, **self.identity, GroupId=group.id)
 
     def commit(self, *topics: Fields, version: int = 4, epoch: int = -1, **fields: Any) -> None:
-        request = {**self.identity, "GenerationIdOrMemberEpoch": epoch, "Topics": list(topics), **fields}
+        request = {
+            **self.identity,
+            "GenerationIdOrMemberEpoch": epoch,
+            "Topics": with_topic_ids(self.group.s, topics),
+            **fields,
+        }
         self.group.send("TxnOffsetCommit", version, retry=RETRY_COORDINATOR, **request)
 
     def end(self, *, committed: bool) -> None:
@@ -33,7 +42,7 @@ class Producer:
 
 def fetch(group: Group, version: int, topics: list[Fields] | None, **fields: Any) -> None:
     """Fetches in the layout of either the old or the batched versions."""
-    groups = [{"GroupId": group.id, "Topics": topics}]
+    groups = [{"GroupId": group.id, "Topics": topics and with_topic_ids(group.s, topics)}]
     group.send("OffsetFetch", version, Topics=topics, Groups=groups, **fields)
 
 
@@ -80,15 +89,47 @@ def boundary_values(s: Session) -> None:
 
 @case()
 def unknown_partitions(s: Session) -> None:
-    topic, group = create_topic(s, 1), Group(s)
+    topic = create_topic(s, 1)
     unknown = [offsets(s.name("missing")), offsets("no#topic"), offsets("")]
-    group.commit()
-    group.commit(offsets(topic.name, []))
-    group.commit(*unknown, offsets(topic.name, [-1, 1]))
-    group.describe_classic()
-    group.commit(*unknown, offsets(topic.name, [0, 1]), epoch=3, MemberId="stranger")
-    group.commit(*unknown, offsets(topic.name, [0, 1]))
-    group.fetch()
+    for version in BY_NAME_AND_ID:
+        group = Group(s, f"g{version}")
+        group.commit(version=version)
+        group.commit(offsets(topic.name, []), version=version)
+        group.commit(*unknown, offsets(topic.name, [-1, 1]), version=version)
+        group.describe_classic()
+        group.commit(*unknown, offsets(topic.name, [0, 1]), version=version, epoch=3, MemberId="stranger")
+        group.commit(*unknown, offsets(topic.name, [0, 1]), version=version)
+        group.fetch()
+
+
+@case()
+def topic_ids(s: Session) -> None:
+    topic, group = create_topic(s, 2), Group(s)
+    producer = Producer(group)
+    for label, topic_id in {"zero id": ZERO_UUID, "unknown id": s.topic_id("unknown"), "repeated id": topic.id}.items():
+        topics = [{**offsets(topic.name, [0], 5), "TopicId": topic_id}, offsets(topic.name, [1], 6)]
+        requested = [{"Name": "", "TopicId": topic_id, "PartitionIndexes": [0]}, {"Name": topic.name, "PartitionIndexes": [1]}]
+        for broker in (group.broker, group.other_broker):
+            group.commit(*topics, to=broker, label=label)
+            fetch(group, 10, requested, to=broker, label=label)
+        producer.commit(*topics, version=6, label=label)
+    producer.end(committed=False)
+
+
+@case()
+def recreated_topic(s: Session) -> None:
+    old, group = create_topic(s, 2), Group(s)
+    group.commit(offsets(old.name, [0, 1], 5))
+    s.call("DeleteTopics", 5, TopicNames=[old.name], TimeoutMs=30_000)
+    everything = [{"GroupId": group.id, "Topics": None}]
+    s.until(
+        "the offsets to be deleted", lambda: not s.call("OffsetFetch", 9, to=group.broker, Groups=everything).Groups[0].Topics
+    )
+    new = create_topic(s, 2)
+    for topic, label in ((old, "old id"), (new, "new id")):
+        group.commit({**offsets(topic.name, [0], 6), "TopicId": topic.id}, label=label)
+        fetch(group, 10, [{"Name": topic.name, "TopicId": topic.id, "PartitionIndexes": [0, 1]}], label=label)
+        fetch(group, 10, None, label=label)
 
 
 @case()
@@ -113,9 +154,10 @@ def commit_as_everyone(group: Group, topic: str, member: str, epoch: int) -> Non
     ):
         label = f"{'member' if member_id == member else repr(member_id)}, epoch {sent_epoch}, instance {instance}"
         fields = {"epoch": sent_epoch, "MemberId": member_id, "GroupInstanceId": instance, "label": label}
-        for version in (8, 9):
+        for version in (8, *BY_NAME_AND_ID):
             group.commit(offsets(topic), version=version, **fields)
-        producer.commit(offsets(topic), **fields)
+        for version in TRANSACTIONAL_BY_NAME_AND_ID:
+            producer.commit(offsets(topic), version=version, **fields)
     for member_id, sent_epoch in product((None, "", "stranger", member), (-1, epoch - 1, epoch)):
         group.fetch(MemberId=member_id, MemberEpoch=sent_epoch)
     producer.end(committed=False)
@@ -172,7 +214,8 @@ def earlier_epoch(s: Session) -> None:
         step()
         for epoch, partitions in product(range(first, a.epoch + 1), ([0], [1], [0, 1])):
             group.commit(offsets(topic.name, partitions, epoch), epoch=epoch, MemberId="a")
-            producer.commit(offsets(topic.name, partitions), epoch=epoch, MemberId="a")
+            for version in TRANSACTIONAL_BY_NAME_AND_ID:
+                producer.commit(offsets(topic.name, partitions), version=version, epoch=epoch, MemberId="a")
         group.fetch()
     group.commit(offsets(topic.name, [1], CommittedMetadata="x" * 5000), epoch=first, MemberId="a")
     producer.end(committed=False)
@@ -183,12 +226,13 @@ def pending_transactional_offsets(s: Session) -> None:
     topic, group = create_topic(s, 3), Group(s)
     requested = [{"Name": topic.name, "PartitionIndexes": [0, 1, 2]}]
     producer = Producer(group)
-    producer.commit(offsets(topic.name, [0, 1, 2, 3], -2), offsets(s.name("missing")))
-    producer.commit(offsets(topic.name, CommittedMetadata="x" * 4097))
+    for version in TRANSACTIONAL_BY_NAME_AND_ID:
+        producer.commit(offsets(topic.name, [0, 1, 2, 3], -2), offsets(s.name("missing")), version=version)
+        producer.commit(offsets(topic.name, CommittedMetadata="x" * 4097), version=version)
     group.describe_classic()
     group.commit(offsets(topic.name, [1], 9))
-    for stable, topics in product((False, True), (requested, None)):
-        fetch(group, 9, topics, RequireStable=stable)
+    for version, stable, topics in product(BY_NAME_AND_ID, (False, True), (requested, None)):
+        fetch(group, version, topics, RequireStable=stable)
     group.delete_offsets((topic.name, [2]))
     producer.end(committed=True)
     fetch(group, 9, requested, RequireStable=True, retry={Error.UNSTABLE_OFFSET_COMMIT})

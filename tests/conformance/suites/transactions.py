@@ -8,6 +8,9 @@ from harness import RETRY_COORDINATOR, Connection, Error, Message, Record, Sessi
 
 # Kafka reports a coordinator that is loading or writing markers as NOT_ENOUGH_REPLICAS in a produce response.
 RETRY_PRODUCE = {Error.NOT_ENOUGH_REPLICAS, Error.CONCURRENT_TRANSACTIONS}
+# Only Kafka's brokers send the later versions of AddPartitionsToTxn.
+LAST_CLIENT_ADD_PARTITIONS = 3
+INTERNAL_TOPICS = ("__consumer_offsets", "__transaction_state")
 
 
 class Identity(NamedTuple):
@@ -64,21 +67,22 @@ class Producer:
         self.add_topics(identity, [(self.topic.name, partitions)], version)
 
     def add_topics(self, identity: Identity, topics: Sequence[tuple[str, Sequence[int]]], version: int | None = None) -> None:
-        self.send(
-            "AddPartitionsToTxn",
-            version,
-            "",
-            V3AndBelowTransactionalId=self.id,
-            V3AndBelowProducerId=identity.id,
-            V3AndBelowProducerEpoch=identity.epoch,
-            V3AndBelowTopics=[{"Name": name, "Partitions": list(partitions)} for name, partitions in topics],
-        )
+        transaction = self.transaction(identity, topics)
+        version = LAST_CLIENT_ADD_PARTITIONS if version is None else version
+        unbatched = {f"V3AndBelow{name}": value for name, value in transaction.items()}
+        self.send("AddPartitionsToTxn", version, "", Transactions=[transaction], **unbatched)
+
+    def transaction(self, identity: Identity, topics: Sequence[tuple[str, Sequence[int]]]) -> dict[str, Any]:
+        """One element of `Transactions` in AddPartitionsToTxn."""
+        partitions = [{"Name": name, "Partitions": list(indexes)} for name, indexes in topics]
+        return {"TransactionalId": self.id, **identity.fields(), "Topics": partitions}
 
     def add_group(self, identity: Identity, version: int | None = None) -> None:
         self.s.coordinator(self.group)
         self.send("AddOffsetsToTxn", version, "", TransactionalId=self.id, GroupId=self.group, **identity.fields())
 
     def commit_offset(self, identity: Identity, offset: int, version: int | None = None) -> None:
+        partitions = [{"PartitionIndex": 0, "CommittedOffset": offset}]
         self.s.send(
             "TxnOffsetCommit",
             self.protocol.commit_offsets if version is None else version,
@@ -86,7 +90,7 @@ class Producer:
             retry=RETRY_COORDINATOR,
             TransactionalId=self.id,
             GroupId=self.group,
-            Topics=[{"Name": self.topic.name, "Partitions": [{"PartitionIndex": 0, "CommittedOffset": offset}]}],
+            Topics=[{"Name": self.topic.name, "TopicId": self.topic.id, "Partitions": partitions}],
             **identity.fields(),
         )
 
@@ -183,8 +187,10 @@ def requests_to_another_broker(s: Session) -> None:
     s.send("AddOffsetsToTxn", to=other, GroupId=producer.group, **fields)
     s.send("EndTxn", to=other, **fields)
     s.send("DescribeTransactions", to=other, TransactionalIds=[producer.id])
-    topics = [{"Name": producer.topic.name, "Partitions": [0]}]
-    s.send("AddPartitionsToTxn", to=other, V3AndBelowTopics=topics, **{f"V3AndBelow{k}": v for k, v in fields.items()})
+    transaction = producer.transaction(identity, [(producer.topic.name, [0])])
+    unbatched = {f"V3AndBelow{name}": value for name, value in transaction.items()}
+    for version in s.versions("AddPartitionsToTxn"):
+        s.send("AddPartitionsToTxn", version, to=other, Transactions=[transaction], **unbatched)
 
 
 @case()
@@ -213,7 +219,9 @@ def add_partitions_and_offsets(s: Session) -> None:
         for invalid in invalid_identities:
             producer.add(invalid, version=version)
         producer.add(identity, [0, 2, -1], version)
-        for name in (s.name("unknown"), "illegal name", "", "__consumer_offsets", "__transaction_state"):
+        # The versions for brokers accept internal topics. `batched_add_partitions` covers that without writing markers there.
+        internal = INTERNAL_TOPICS if version <= LAST_CLIENT_ADD_PARTITIONS else ()
+        for name in (s.name("unknown"), "illegal name", "", *internal):
             producer.add_topics(identity, [(topic.name, [0]), (name, [0])], version)
     producer.describe()
     producer.add_topics(identity, [])
@@ -228,6 +236,44 @@ def add_partitions_and_offsets(s: Session) -> None:
     producer.send("AddOffsetsToTxn", None, "empty group", TransactionalId=producer.id, GroupId="", **identity.fields())
     producer.describe()
     producer.end(identity, commit=False)
+
+
+@case()
+def batched_add_partitions(s: Session) -> None:
+    topic = s.create_topic(replicas=[(1, 2, 3), (2, 3, 1)])
+
+    def run(version: int) -> None:
+        producer, unknown = Producer(s, topic, f"v{version}"), Producer(s, topic, "unknown")
+        zombie, identity = producer.init(), producer.init()
+
+        def send(label: str, *transactions: dict[str, Any]) -> None:
+            s.send("AddPartitionsToTxn", version, to=producer.coordinator, Transactions=transactions, label=label)
+
+        def verify(label: str, sender: Identity = identity, partitions: Sequence[int] = (0, 1)) -> None:
+            send(f"verify {label}", {**producer.transaction(sender, [(topic.name, partitions)]), "VerifyOnly": True})
+
+        # Kafka never responds to a request without transactions, so the case sends none.
+        verify("without a transaction")
+        producer.describe()
+        producer.add(identity, [0], version)
+        verify("one of two partitions")
+        verify("an added partition", partitions=[0])
+        verify("an unknown partition", partitions=[0, 2])
+        verify("no partitions", partitions=[])
+        for invalid in (zombie, identity.plus(1), Identity(identity.id + 10**9, identity.epoch)):
+            verify("an invalid identity", invalid)
+        for name in INTERNAL_TOPICS:
+            send(f"verify {name}", {**producer.transaction(identity, [(name, [0])]), "VerifyOnly": True})
+        valid = producer.transaction(identity, [(topic.name, [1])])
+        send("two transactions", unknown.transaction(identity, [(s.name("unknown"), [0])]), valid)
+        for verify_only in (False, True):
+            send("empty id", {**valid, "TransactionalId": "", "VerifyOnly": verify_only})
+        producer.describe()
+        producer.end(identity, commit=True)
+        verify("after the commit")
+
+    for version in s.versions("AddPartitionsToTxn")[LAST_CLIENT_ADD_PARTITIONS + 1 :]:
+        run(version)
 
 
 @case()
@@ -429,6 +475,21 @@ def write_txn_markers(s: Session) -> None:
             s.send("WriteTxnMarkers", version, to=1, Markers=markers)
     s.send("DescribeProducers", to=1, Topics=[{"Name": topic.name, "PartitionIndexes": [0]}])
     producer.observe_results()
+
+
+@case()
+def marker_epochs_by_transaction_version(s: Session) -> None:
+    topic = s.create_topic(replicas=[(1, 2)])
+    for transaction_version in (0, 1, 2, 3):
+        producer = Producer(s, topic, f"v{transaction_version}")
+        producer.init()
+        identity = producer.init()
+        producer.begin(identity)
+        for label, epochs in (("lower epoch", -1), ("same epoch", 0), ("higher epoch", 1), ("retry", 1)):
+            marker = {"Topics": [{"Name": topic.name, "PartitionIndexes": [0]}], **identity.plus(epochs).fields()}
+            markers = [{**marker, "CoordinatorEpoch": 5, "TransactionVersion": transaction_version}]
+            s.send("WriteTxnMarkers", to=1, Markers=markers, label=f"transaction version {transaction_version}, {label}")
+    describe_producers(s, 1, topic.name, [0])
 
 
 @case()
