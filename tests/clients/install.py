@@ -220,7 +220,7 @@ CLIENTS = {
     "kafka-clients 3.9": Java("3.9.1", "Client"),
     "kafka-clients 4.4": Java("4.4.0", "Client"),
     "Kafka Streams 4.4": Java("4.4.0", "WordCount"),
-    "Kafka's own tools 4.1": Tools("4.1.0", "kafka_tools"),
+    "Kafka's own tools 4.4": Tools("4.4.0", "kafka_tools"),
     "kaskade 5.1": Python("kaskade", "5.1.0", "kaskade_app.py", slowness=2),
 }
 
