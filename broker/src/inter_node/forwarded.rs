@@ -21,6 +21,9 @@ use crate::ops::consumers::{
     DescribeConsumer, FetchConsumerOffsets, RecordStream, SeekConsumer,
 };
 use crate::ops::forwarding::{Forwarded, GroupOperation};
+use crate::ops::groups::{
+    ClearOffsets, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
+};
 use crate::ops::{App, ByteShare, Ops, RequestContext};
 
 /// Maximum size of a forwarded request, which may be larger than the client's body.
@@ -28,6 +31,12 @@ const BODY_BYTES_MAX: usize = 4 * REQUEST_BODY_BYTES_MAX;
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
+        .merge(route::<DescribeGroup>())
+        .merge(route::<DeleteGroup>())
+        .merge(route::<MeasureLag>())
+        .merge(route::<ListOffsets>())
+        .merge(route::<SetOffsets>())
+        .merge(route::<ClearOffsets>())
         .merge(route::<CreateConsumer>())
         .merge(route::<DeleteConsumer>())
         .merge(route::<DescribeConsumer>())
@@ -39,7 +48,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
 }
 
 /// Returns the route on which other brokers forward the operation `O`.
-pub(super) fn route<O: GroupOperation>() -> Router<Arc<App>> {
+fn route<O: GroupOperation>() -> Router<Arc<App>> {
     Router::new().route(&group_operation_path(O::NAME), post(run::<O>))
 }
 

@@ -1,15 +1,14 @@
-//! The front end for other brokers' requests that need the operations, with one module for each
-//! subject.
+//! The front end for the requests of other nodes that need the operations.
+//!
+//! - `forwarded` runs the operations on groups and consumers that another broker forwards to their
+//!   coordinator.
+//! - `queries` reports the state that only this broker has, such as its settings and its groups.
 //!
 //! The requests for this broker's partitions are served by `peer::server` instead, on the same
 //! listener. Requests are never forwarded from here.
 
-mod cluster;
-mod diagnosis;
 mod forwarded;
-mod groups;
-mod settings;
-mod transactions;
+mod queries;
 
 use std::sync::Arc;
 
@@ -22,21 +21,11 @@ use serde::Serialize;
 use trimaran_api::{ApiError, body, headers};
 
 use crate::ops::{App, Ops};
+pub(crate) use queries::open_routes;
 
 /// Returns the routes that only the nodes of this cluster may call.
 pub(crate) fn routes() -> Router<Arc<App>> {
-    Router::new()
-        .merge(cluster::routes())
-        .merge(diagnosis::routes())
-        .merge(forwarded::routes())
-        .merge(groups::routes())
-        .merge(settings::routes())
-        .merge(transactions::routes())
-}
-
-/// Returns the routes whose caller need not know the cluster id.
-pub(crate) fn open_routes() -> Router<Arc<App>> {
-    cluster::open_routes()
+    forwarded::routes().merge(queries::routes())
 }
 
 /// Extracts the operations. It fails until the logs are open, but not while the broker is fenced.

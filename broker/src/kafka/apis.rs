@@ -15,8 +15,8 @@ use trimaran_kafka_wire::security::describe_client_quotas::DescribeClientQuotasR
 use super::request::EncodedRequest;
 use super::response::Response;
 use super::{
-    Context, NoResponse, acls, api_versions, cluster, describe_client_quotas, groups, records,
-    sasl_handshake, settings, topics, transactions,
+    Context, NoResponse, api_versions, cluster, groups, records, security, settings, topics,
+    transactions,
 };
 
 /// A function that decodes a request, calls its API's handler and encodes the result.
@@ -71,11 +71,14 @@ pub(super) use api;
 /// The APIs that set up a connection, and those of features that Trimaran does not have.
 static GENERAL_APIS: &[Api] = &[
     api!(ApiVersionsRequest, api_versions::handle),
-    api!(SaslHandshakeRequest, sasl_handshake::handle),
-    api!(DescribeAclsRequest, acls::describe),
-    api!(CreateAclsRequest, acls::create),
-    api!(DeleteAclsRequest, acls::delete),
-    api!(DescribeClientQuotasRequest, describe_client_quotas::handle),
+    api!(SaslHandshakeRequest, security::sasl_handshake),
+    api!(DescribeAclsRequest, security::describe_acls),
+    api!(CreateAclsRequest, security::create_acls),
+    api!(DeleteAclsRequest, security::delete_acls),
+    api!(
+        DescribeClientQuotasRequest,
+        security::describe_client_quotas
+    ),
 ];
 
 /// All supported APIs, sorted by key.

@@ -1,4 +1,5 @@
-//! Handles one client connection. As in Kafka, responses are sent in the order of the requests.
+//! Accepts client connections and handles their requests. As in Kafka, a connection's responses are
+//! sent in the order of its requests.
 //!
 //! A request starts after the previous one has completed. Produce requests are the exception:
 //! several may await acknowledgement at once, so that they are written, flushed and replicated
@@ -13,26 +14,32 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
 use trimaran_kafka_wire::{ApiKey, DecodeError};
-use trimaran_transport::ClientStream;
+use trimaran_transport::{ClientStream, Limits, Listener, serve_streams};
 
 use super::apis::find_api;
-use super::context::Context;
 use super::frame_reader::{FrameError, FrameReader};
 use super::request::{ParsedRequest, parse};
 use super::response::Response;
-use super::{NoResponse, api_versions};
+use super::{Context, NoResponse, api_versions};
 use crate::ops::{App, AppendOrder, AppendsQueued};
+
+/// Serves Kafka clients on `listener` until `stop` is cancelled.
+pub(crate) async fn serve(
+    listener: Listener,
+    app: Arc<App>,
+    limits: Limits,
+    stop: CancellationToken,
+) {
+    let on_connection = move |stream, stop| handle_connection(stream, Arc::clone(&app), stop);
+    serve_streams(listener, limits, stop, on_connection).await;
+}
 
 /// The most produce requests that may await acknowledgement on one connection. Idempotent producers
 /// send up to five.
 const IN_FLIGHT_PRODUCES_MAX: usize = 8;
 
 /// Handles requests until the client disconnects, a request is invalid, or `stop` is cancelled.
-pub(super) async fn handle_connection(
-    mut stream: ClientStream,
-    app: Arc<App>,
-    stop: CancellationToken,
-) {
+async fn handle_connection(mut stream: ClientStream, app: Arc<App>, stop: CancellationToken) {
     let address = stream.address();
     // Close connections until the broker is ready, so that clients try another broker.
     let Some(ops) = app.ops().cloned() else {

@@ -1,9 +1,12 @@
 //! The Kafka protocol front end, which lets Kafka clients work unchanged.
 //!
-//! `listener` accepts connections, `connection` processes the requests of one connection in order,
-//! and `apis` maps each API key to its handler. The handlers are in one folder for each subject,
-//! whose `mod.rs` lists the APIs that it serves. A handler receives a decoded `Request` and returns
-//! the response message; the `trimaran-kafka-wire` crate declares the messages and their codecs.
+//! `connection` accepts connections and processes the requests of each in order, as `frame_reader`
+//! delivers them. `apis` maps each API key to its handler, which receives what `request` defines
+//! and returns what `response` encodes. The `trimaran-kafka-wire` crate declares the messages and
+//! their codecs.
+//!
+//! The handlers are in one folder for each subject, whose `mod.rs` lists the APIs that it serves.
+//! `apis` itself lists those of `api_versions` and `security`.
 //!
 //! Kafka clients connect to a partition's leader themselves, so this module forwards no partition
 //! requests: a broker that cannot serve a partition returns `NOT_LEADER_OR_FOLLOWER`. Any broker
@@ -12,20 +15,16 @@
 // Connections and dispatch.
 mod apis;
 mod connection;
-mod context;
 mod frame_reader;
-mod listener;
 mod request;
 mod response;
 
 // Handlers.
-mod acls;
 mod api_versions;
 mod cluster;
-mod describe_client_quotas;
 mod groups;
 mod records;
-mod sasl_handshake;
+mod security;
 mod settings;
 mod topics;
 mod transactions;
@@ -38,16 +37,15 @@ mod partition_offsets;
 mod partitions;
 mod setting_fields;
 
-pub(crate) use listener::serve;
+pub(crate) use connection::serve;
 
-use context::Context;
 use error::ResponseError;
-use request::Request;
+use request::{Context, Request};
 use response::{NoResponse, WithMemoryShare};
 
 #[cfg(test)]
 mod api_versions_test;
 #[cfg(test)]
-mod test_client;
+mod security_test;
 #[cfg(test)]
-mod unsupported_features_test;
+mod test_client;

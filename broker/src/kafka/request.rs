@@ -1,11 +1,31 @@
-//! [`Request`]: what a handler receives, and the parsing that precedes it.
+//! [`Context`] and [`Request`]: what a handler receives, and the parsing that precedes it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use trimaran_kafka_wire::{ApiRequest, DecodeError, Reader, RequestHeader};
+use trimaran_transport::Peer;
 
-use super::Context;
 use super::apis::{Api, find_api};
-use crate::ops::{AppendOrder, ClientListener, RequestContext};
+use super::records::FetchSession;
+use crate::ops::{App, AppendOrder, ClientListener, Ops, RequestContext};
+
+/// The state that is available to every handler on one connection.
+#[derive(Debug)]
+pub(super) struct Context {
+    /// The broker's shared state, memory budgets and metrics.
+    pub(super) app: Arc<App>,
+    /// The broker's operations.
+    pub(super) ops: Arc<Ops>,
+    /// The client's end of the connection. Long polls end when the client disconnects.
+    pub(super) peer: Peer,
+    /// The client's address.
+    pub(super) address: SocketAddr,
+    /// The connection's fetch session. A running fetch takes it out and puts it back afterwards.
+    pub(super) fetch_session: Mutex<Option<FetchSession>>,
+}
 
 /// A decoded request.
 #[derive(Debug)]

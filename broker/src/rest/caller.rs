@@ -1,13 +1,15 @@
-//! [`Caller`]: the client of a REST request, and the operations that its handler may call.
+//! [`Caller`]: the client of a REST request, the operations that its handler may call, and the
+//! address under which the client knows this broker.
 
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, header};
 use trimaran_transport::Peer;
 
 use super::HttpError;
-use super::origin::origin;
 use crate::ops::{App, ClientListener, Ops, RequestContext};
 
 /// The client of a request. Extracting it fails until the broker accepts requests.
@@ -48,5 +50,114 @@ impl FromRequestParts<Arc<App>> for Caller {
         let mut caller = Self::without_links(request, app)?;
         caller.origin = origin(request);
         Ok(caller)
+    }
+}
+
+/// Returns the `scheme://host:port` that the client used, or `None` if the request names no host.
+///
+/// A client may connect through a forwarded port, a name local to its network or a proxy, so the
+/// broker's own address may be unreachable for it. A proxy's `Forwarded` (RFC 7239) or
+/// `X-Forwarded-*` headers take precedence over `Host`, as in Confluent's REST Proxy. The value is
+/// only echoed to the client that sent it and is used for nothing else.
+fn origin(request: &Parts) -> Option<String> {
+    let headers = &request.headers;
+    let host = forwarded_param(headers, "host")
+        .or_else(|| first_header_item(headers, "x-forwarded-host"))
+        .filter(|host| is_host(host))
+        .or_else(|| request.uri.authority().map(Authority::as_str))
+        .or_else(|| headers.get(header::HOST)?.to_str().ok())
+        .filter(|host| is_host(host))?;
+    let scheme = forwarded_param(headers, "proto")
+        .or_else(|| first_header_item(headers, "x-forwarded-proto"));
+    let is_secure = scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("https"));
+    let scheme = if is_secure { "https" } else { "http" };
+    Some(format!("{scheme}://{host}"))
+}
+
+fn is_host(text: &str) -> bool {
+    !text.contains('@') && text.parse::<Authority>().is_ok()
+}
+
+/// Returns a `Forwarded` parameter of the first hop, which is the one the client connected to.
+fn forwarded_param<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let hop = first_header_item(headers, header::FORWARDED.as_str())?;
+    hop.split(';').find_map(|pair| {
+        let (key, value) = pair.split_once('=')?;
+        let is_match = key.trim().eq_ignore_ascii_case(name);
+        is_match.then_some(value.trim().trim_matches('"'))
+    })
+}
+
+/// Returns the first item of a comma-separated header.
+fn first_header_item<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let list = headers.get(name)?.to_str().ok()?;
+    let item = list.split(',').next()?.trim();
+    (!item.is_empty()).then_some(item)
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::Request;
+
+    use super::*;
+
+    fn origin_of(uri: &str, headers: &[(&str, &str)]) -> Option<String> {
+        let mut request = Request::get(uri);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        origin(&request.body(()).unwrap().into_parts().0)
+    }
+
+    #[test]
+    fn origin_prefers_forwarded_headers_over_host() {
+        let host = ("host", "a.example:8082");
+        for (headers, expected) in [
+            (&[host][..], "http://a.example:8082"),
+            (&[("host", "[::1]:8082")], "http://[::1]:8082"),
+            (
+                &[host, ("x-forwarded-proto", "https")],
+                "https://a.example:8082",
+            ),
+            (
+                &[
+                    host,
+                    ("x-forwarded-host", "b.example, c"),
+                    ("x-forwarded-proto", "HTTPS, http"),
+                ],
+                "https://b.example",
+            ),
+            (
+                &[
+                    host,
+                    (
+                        "forwarded",
+                        r#"for=1.2.3.4;Proto=https;host="d.example:1", host=e"#,
+                    ),
+                    ("x-forwarded-host", "b.example"),
+                ],
+                "https://d.example:1",
+            ),
+            (
+                &[
+                    host,
+                    ("x-forwarded-host", "a b"),
+                    ("x-forwarded-proto", "file"),
+                ],
+                "http://a.example:8082",
+            ),
+        ] {
+            assert_eq!(
+                origin_of("/", headers).as_deref(),
+                Some(expected),
+                "{headers:?}"
+            );
+        }
+        assert_eq!(
+            origin_of("http://f:1/", &[host]).as_deref(),
+            Some("http://f:1")
+        );
+        assert_eq!(origin_of("/", &[]), None);
+        assert_eq!(origin_of("/", &[("host", "")]), None);
     }
 }

@@ -2,18 +2,24 @@
 
 use std::sync::Arc;
 
+use axum::extract::Request;
+use axum::http::Uri;
+use axum::http::uri::PathAndQuery;
 use axum::middleware::{from_fn, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::{delete, get, post};
+use axum::{Json, Router};
+use serde_json::json;
+use tower::ServiceExt as _;
 use trimaran_api::paths;
 
-use super::client_routes::{ClientRoutes, TOPIC};
 use super::common_routes::{self, with_common_routes};
 use super::compat::with_default_compat;
 use super::content_type::{require_supported_accept, with_v2_middleware};
+use super::fast_path::{ClientRoutes, TOPIC};
 use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
-use super::trailing_slash::allow_trailing_slash;
-use super::{App, RestCompat, cluster_changes, diagnosis, health, route_errors, v2, v3, views};
+use super::{App, RestCompat, cluster_changes, diagnosis, v2, v3, views};
 
 /// Builds the router of the client listener. Every route is documented in `openapi/describe`.
 pub(crate) fn client_router(app: Arc<App>, compat: RestCompat) -> ClientRoutes {
@@ -61,15 +67,15 @@ fn routes(forward_to_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Ro
         .nest("/kafka/v3", v3())
         .merge(view_routes())
         .merge(diagnosis::routes())
-        .route("/", get(health::root))
+        .route("/", get(root))
         .route("/openapi.json", get(openapi::description))
         .route("/docs", get(openapi::page))
-        .map_router(|router| router.fallback(route_errors::unknown_path))
+        .map_router(|router| router.fallback(common_routes::unknown_path))
 }
 
 fn with_v2_conventions(routes: Routes) -> Routes {
     routes.map_router(|router| {
-        with_v2_middleware(router.method_not_allowed_fallback(route_errors::unknown_method))
+        with_v2_middleware(router.method_not_allowed_fallback(common_routes::unknown_method))
     })
 }
 
@@ -312,4 +318,58 @@ fn view_routes() -> Routes {
         .route(paths::METADATA_SNAPSHOT, get(views::view))
         .route(paths::METADATA_TREE, get(views::view))
         .route(paths::METADATA_GET, get(views::subtree))
+}
+
+/// Handles `GET /` with an empty object, as Confluent's REST Proxy does.
+async fn root() -> Response {
+    Json(json!({})).into_response()
+}
+
+/// Makes every route of `router` reachable with a trailing slash, because some clients end every
+/// path with one.
+///
+/// A request that matches no route is routed a second time with its trailing slashes removed.
+fn allow_trailing_slash(router: Router) -> Router {
+    let fallback = router.clone().map_request(without_slash);
+    router.fallback_service(fallback)
+}
+
+fn without_slash(mut request: Request) -> Request {
+    let path = request.uri().path();
+    if path.len() > 1
+        && path.ends_with('/')
+        && let Some(uri) = trimmed(request.uri())
+    {
+        *request.uri_mut() = uri;
+    }
+    request
+}
+
+fn trimmed(uri: &Uri) -> Option<Uri> {
+    let path = uri.path().trim_end_matches('/');
+    let path = if path.is_empty() { "/" } else { path };
+    let path_and_query = match uri.query() {
+        Some(query) => format!("{path}?{query}"),
+        None => path.to_owned(),
+    };
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = Some(PathAndQuery::try_from(path_and_query).ok()?);
+    Uri::from_parts(parts).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_trailing_slashes_of_the_path_are_removed() {
+        for (input, expected) in [
+            ("/topics/", "/topics"),
+            ("/topics//?a=b/", "/topics?a=b/"),
+            ("//", "/"),
+        ] {
+            let uri: Uri = input.parse().unwrap();
+            assert_eq!(trimmed(&uri).unwrap().to_string(), expected);
+        }
+    }
 }

@@ -1,22 +1,32 @@
-//! What both listeners have in common: health checks, the metrics page, the 405 fallback and
-//! request counting.
+//! What both HTTP listeners serve as soon as they are open: health checks, the metrics page, and
+//! the errors for unknown paths and methods. It also counts all responses.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
-use axum::Router;
-use axum::routing::get;
-use trimaran_api::paths;
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{Route, get};
+use axum::{Json, Router};
+use serde_json::json;
+use tower::layer::layer_fn;
+use tower::{Service as _, service_fn};
+use trimaran_api::{ApiError, exposition, paths};
 
 use super::openapi::Routes;
-use super::{App, diagnosis, health, measure, metrics_page, route_errors};
+use super::{HttpError, diagnosis};
+use crate::ops::App;
+use crate::ops::status::readiness::DataDirStatus;
 
 /// Returns the routes that both listeners serve.
 pub(super) fn routes() -> Routes {
     Routes::new()
-        .route(paths::HEALTHZ, get(health::healthz))
-        .route(paths::READYZ, get(health::readyz))
+        .route(paths::HEALTHZ, get(healthz))
+        .route(paths::READYZ, get(readyz))
         .route(paths::PROBLEMS, get(diagnosis::local_problems))
-        .route(paths::METRICS, get(metrics_page::metrics))
+        .route(paths::METRICS, get(metrics))
 }
 
 /// Adds the common routes and request counting to a listener's own routes and fallback. Routes
@@ -24,6 +34,106 @@ pub(super) fn routes() -> Routes {
 pub(crate) fn with_common_routes(listener_routes: Router<Arc<App>>, app: Arc<App>) -> Router {
     let router = listener_routes
         .merge(routes().into_router())
-        .method_not_allowed_fallback(route_errors::unknown_method);
-    measure::with_response_metrics(router, Arc::clone(&app)).with_state(app)
+        .method_not_allowed_fallback(unknown_method);
+    with_response_metrics(router, Arc::clone(&app)).with_state(app)
+}
+
+/// Reports that the process is alive.
+async fn healthz() -> Response {
+    Json(json!({ "status": "ok" })).into_response()
+}
+
+/// Reports whether the broker is ready for requests and, if it is not, all the reasons.
+async fn readyz(State(app): State<Arc<App>>) -> Response {
+    let report = app.readiness_report();
+    let status = if report.is_ready() {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    let out_of_service = &report.out_of_service;
+    let body = json!({
+        "ready": report.is_ready(),
+        "reasons": report.reasons,
+        "warnings": report.warnings(),
+        "replicas_out_of_service": out_of_service.names,
+        "replicas_out_of_service_reasons": out_of_service.reasons,
+        "replicas_out_of_space": out_of_service.out_of_space,
+        "stray_logs": out_of_service.retained_strays,
+        "log_dirs": report.log_dirs.iter().map(log_dir_json).collect::<Vec<_>>(),
+        // Deprecated names, which programs written for earlier releases read.
+        "replicas_lacking_room": out_of_service.out_of_space,
+        "stray_logs_kept": out_of_service.retained_strays,
+    });
+    (status, Json(body)).into_response()
+}
+
+fn log_dir_json(dir: &DataDirStatus) -> serde_json::Value {
+    json!({
+        "path": dir.path.display().to_string(),
+        "directory_id": dir.id,
+        "state": dir.state(),
+        "failure": dir.failure,
+        "replicas": dir.replicas,
+        "replicas_out_of_space": dir.lacking_space,
+        "replicas_failed_to_open": dir.unopened,
+        // Deprecated names, which programs written for earlier releases read.
+        "replicas_lacking_room": dir.lacking_space,
+        "replicas_not_made": dir.unopened,
+    })
+}
+
+/// Returns the current metrics in the format that the `Accept` header requests.
+async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
+    let (content_type, text) = exposition(&headers, app.metrics_page().await);
+    ([(CONTENT_TYPE, content_type)], text).into_response()
+}
+
+/// Responds with 404 on the client listener.
+pub(super) async fn unknown_path(request: Request) -> HttpError {
+    let path: String = request.uri().path().chars().take(256).collect();
+    ApiError::new(404, format!("no resource exists at {path}")).into()
+}
+
+/// Responds with 404 on the inter-node listener, and points the caller to the client listener.
+pub(crate) async fn unknown_inter_node_path(request: Request) -> HttpError {
+    let path: String = request.uri().path().chars().take(256).collect();
+    let message = format!(
+        "no resource exists at {path}: this port is for other brokers; clients must use the port \
+         of listeners.client"
+    );
+    ApiError::new(404, message).into()
+}
+
+/// Responds with 405.
+pub(super) async fn unknown_method(request: Request) -> HttpError {
+    let path: String = request.uri().path().chars().take(256).collect();
+    ApiError::new(
+        405,
+        format!("{} is not allowed on {path}", request.method()),
+    )
+    .into()
+}
+
+/// Wraps `router` so that every response of its handlers is counted by route and status. axum's
+/// `from_fn` is avoided because it clones the inner service for each request.
+fn with_response_metrics<S: Clone + Send + Sync + 'static>(
+    router: Router<S>,
+    app: Arc<App>,
+) -> Router<S> {
+    router.layer(layer_fn(move |mut route: Route| {
+        let app = Arc::clone(&app);
+        service_fn(move |request: Request| {
+            let path = request.extensions().get::<MatchedPath>().cloned();
+            let (pending, app) = (route.call(request), Arc::clone(&app));
+            async move {
+                let response = pending.await?;
+                // Unmatched paths share one label, so that clients cannot increase the metric's
+                // cardinality.
+                let path = path.as_ref().map_or("unknown", MatchedPath::as_str);
+                app.metrics.count_request(path, response.status());
+                Ok::<_, Infallible>(response)
+            }
+        })
+    }))
 }

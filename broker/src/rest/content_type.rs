@@ -1,4 +1,5 @@
-//! [`EmbeddedFormat`]: how keys and values are encoded in v2 JSON, as selected by the media types of Confluent's REST Proxy API v2, and content negotiation for those types.
+//! [`EmbeddedFormat`]: how keys and values are encoded in v2 JSON, as selected by the media types
+//! of Confluent's REST Proxy API v2, and content negotiation for those types.
 
 use std::borrow::Cow;
 use std::convert::Infallible;

@@ -3,34 +3,25 @@
 //! Each resource has its own file, and `v2` and `v3` are named after the REST API versions that they
 //! implement. Start reading at `client_router`.
 
-mod bounded_list;
 mod caller;
-mod charset;
-pub(crate) mod client_router;
-mod client_routes;
+mod client_router;
 mod cluster_changes;
 pub(crate) mod common_routes;
 mod compat;
 mod content_type;
 mod diagnosis;
 mod error;
+mod fast_path;
 pub(crate) mod group_forwarding;
-mod health;
 mod idempotency_key;
 mod json_error;
-mod json_scalar;
-mod measure;
-mod metrics_page;
 mod openapi;
-mod origin;
 mod path_params;
 mod query;
 mod record_errors;
 mod record_stream;
 mod request_body;
-pub(crate) mod route_errors;
 mod text_body;
-mod trailing_slash;
 mod v2;
 mod v3;
 mod views;

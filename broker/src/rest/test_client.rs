@@ -17,7 +17,7 @@ use trimaran_coordinator::CoordinatorSettings;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, ClusterId};
 
-use super::client_routes::ClientRoutes;
+use super::fast_path::ClientRoutes;
 use super::{RestCompat, client_router};
 use crate::cluster::ControllerClient;
 use crate::coordinators::groups::{Coordinators, GroupsConfig, OFFSETS_TOPIC};
@@ -33,7 +33,7 @@ use crate::ops::{OpsParts, RequestsConfig, TopicDefaults};
 use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;
 use crate::peer::routing::fake::{FakePartitions, image, uuid, with_topic};
-use crate::server::inter_node_listener;
+use crate::server::listeners;
 
 const TOPIC_DEFAULTS: TopicDefaults = TopicDefaults {
     partitions: 1,
@@ -199,11 +199,11 @@ impl TestBroker {
         partitions: Arc<FakePartitions>,
         images: watch::Sender<Arc<MetadataImage>>,
     ) -> Self {
-        let peer_server = inter_node_listener::peer_server(&app);
-        inter_node_listener::start_serving(&app, &peer_server, ops);
+        let peer_server = listeners::peer_server(&app);
+        listeners::start_serving(&app, &peer_server, ops);
         Self {
             client_routes: client_router(Arc::clone(&app), RestCompat::default()),
-            inter_node_routes: inter_node_listener::router(&app, &peer_server),
+            inter_node_routes: listeners::inter_node_router(&app, &peer_server),
             app,
             partitions,
             images,

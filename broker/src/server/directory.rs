@@ -12,7 +12,7 @@ use trimaran_commit_log::{
 use trimaran_types::{BrokerId, ClusterId, DirectoryId};
 use uuid::Uuid;
 
-use super::{Fatal, memory};
+use super::{Fatal, process};
 
 /// The usable log directories, and the unusable ones with their errors.
 #[derive(Debug, Default)]
@@ -95,7 +95,7 @@ fn lock_all(
         let disk = Arc::new(RealDisk);
         let opened = LogDir::open(disk, log_dir, cluster_id, broker_id, directory_id);
         let opened = opened.and_then(|mut dir| {
-            if let Some(bytes) = memory::available_bytes() {
+            if let Some(bytes) = process::available_memory_bytes() {
                 dir.limit_unsynced(UnsyncedLimits::for_memory(bytes));
             }
             if let Some(limits) = journal {

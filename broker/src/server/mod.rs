@@ -6,23 +6,30 @@
 //!
 //! At shutdown it hands over its leaderships, closes the listeners and the logs, and finally writes
 //! the clean-shutdown marker. An unrecoverable failure ends the process with a [`Fatal`] error.
+//!
+//! Start reading at `run.rs`, which calls the steps in order:
+//!
+//! - `listeners` opens the ports, and `advertised` determines their advertised addresses.
+//! - `membership` joins the cluster, and `directory` locks the log directories.
+//! - `data_plane` opens the logs and starts replication.
+//! - `observations` connects the running components to the metrics.
+//! - `controlled_shutdown` hands over the leaderships.
+//!
+//! `config` reads the settings, `logging` and `process` set up the process, and `tasks` turns the
+//! failure of a background task into one of the errors in `fatal`.
 
 mod advertised;
 pub mod config;
 mod controlled_shutdown;
-mod coordinators;
 mod data_plane;
-mod descriptors;
 mod directory;
 mod fatal;
-pub(crate) mod inter_node_listener;
-mod listeners;
+pub(crate) mod listeners;
 pub mod logging;
 mod membership;
-mod memory;
 mod observations;
+mod process;
 mod run;
-mod signals;
 mod tasks;
 
 pub use fatal::Fatal;

@@ -6,18 +6,22 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+use trimaran_metadata::MetadataImage;
 
 use super::data_plane::{self, DataPlane};
-use super::listeners::Addresses;
-use super::observations::MetricSources;
-use super::signals::StopSignals;
+use super::listeners::{self, Addresses};
+use super::observations::{self, MetricSources};
+use super::process::{self, StopSignals};
 use super::tasks::Tasks;
-use super::{
-    Fatal, controlled_shutdown, coordinators, descriptors, inter_node_listener, listeners,
-    membership, observations,
-};
+use super::{Fatal, controlled_shutdown, membership};
 use crate::cluster::session::{SessionIntent, SessionState};
+use crate::coordinators::groups::Coordinators;
+use crate::coordinators::runtime::ReplicaGrowth;
+use crate::coordinators::transactions::{
+    MarkerWriter, TransactionCoordinators, TransactionsContext,
+};
 use crate::ops::status::metrics::Metrics;
+use crate::ops::status::problems::Problems;
 use crate::ops::status::readiness::{Phase, Readiness};
 use crate::ops::{App, Ops, OpsParts};
 use crate::peer::routing::PartitionRouter;
@@ -48,7 +52,7 @@ pub fn run(runtime: &Runtime, config: BrokerConfig) -> Result<(), Fatal> {
 
 async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
     let mut signals = StopSignals::listen()?;
-    descriptors::raise_limit(config.listeners.connections_max);
+    process::raise_open_file_limit(config.listeners.connections_max);
     let (tasks, mut failures) = Tasks::new();
     let readiness = Arc::new(Readiness::default());
     let app = Arc::new(App::new(
@@ -57,11 +61,11 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
         &config.requests,
     ));
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
-    let peer_server = inter_node_listener::peer_server(&app);
+    let peer_server = listeners::peer_server(&app);
     let addresses = listeners::open(
         &config,
         &app,
-        inter_node_listener::router(&app, &peer_server),
+        listeners::inter_node_router(&app, &peer_server),
         &tasks,
         &stop_listening,
     )
@@ -146,7 +150,7 @@ async fn start(
     let peers = data_plane.peers.clone();
     let router = PartitionRouter::new(config.broker_id, images.clone(), local, peers.clone());
     let (groups, transactions) =
-        coordinators::start(config, &images, &data_plane, &router, problems, tasks);
+        start_coordinators(config, &images, &data_plane, &router, problems, tasks);
     let ops = Ops::new(OpsParts {
         broker_id: config.broker_id,
         cluster_id,
@@ -162,7 +166,7 @@ async fn start(
         default_settings: config.defaults.clone(),
         client_address,
     });
-    inter_node_listener::start_serving(app, peer_server, ops);
+    listeners::start_serving(app, peer_server, ops);
     readiness.set_phase(Phase::WaitingToServe);
     intent.send_replace(SessionIntent::SERVING);
     let mut unfenced = state.clone();
@@ -177,6 +181,56 @@ async fn start(
         state,
         intent,
     })
+}
+
+/// Starts the group and transaction coordinators.
+fn start_coordinators(
+    config: &BrokerConfig,
+    images: &watch::Receiver<Arc<MetadataImage>>,
+    data_plane: &DataPlane,
+    router: &PartitionRouter,
+    problems: &Problems,
+    tasks: &Tasks,
+) -> (Arc<Coordinators>, Arc<TransactionCoordinators>) {
+    let replicas = &data_plane.replicas;
+    let groups = Arc::new(Coordinators::new(
+        config.broker_id,
+        images.clone(),
+        Arc::clone(replicas) as _,
+        Arc::clone(&data_plane.controllers),
+        config.groups.clone(),
+    ));
+    let running = Arc::clone(&groups).run();
+    tasks.run_forever("group coordinators", &data_plane.stop, running);
+    replicas.set_marker_writer(Arc::clone(&groups) as _);
+    let transactions = Arc::new(TransactionCoordinators::new(
+        config.broker_id,
+        images.clone(),
+        Arc::clone(replicas) as _,
+        Arc::clone(&data_plane.controllers),
+        TransactionsContext::new(
+            config.transactions.clone(),
+            MarkerWriter::new(images.clone(), router.clone()),
+        ),
+    ));
+    let running = Arc::clone(&transactions).run();
+    tasks.run_forever("transaction coordinators", &data_plane.stop, running);
+    for (topic, loading) in [
+        (&config.groups.topic, groups.loading()),
+        (&config.transactions.topic, transactions.loading()),
+    ] {
+        problems.watch_coordinators(topic.name, loading.clone());
+        let growth = Arc::new(ReplicaGrowth::new(
+            config.broker_id,
+            topic.clone(),
+            images.clone(),
+            Arc::clone(&data_plane.controllers),
+        ));
+        let running = Arc::clone(&growth).run();
+        tasks.run_forever("internal topic replicas", &data_plane.stop, running);
+        problems.add_source(move || growth.problem().into_iter().collect());
+    }
+    (groups, transactions)
 }
 
 fn observe_metrics(app: &App, sources: MetricSources) {

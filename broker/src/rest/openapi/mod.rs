@@ -3,6 +3,10 @@
 //!
 //! Each route is described in a file under `describe`; a test fails if a route has no description
 //! or a description has no route. Schemas are generated from the request and response types.
+//!
+//! `operation` is the builder that the descriptions use, `path_params` and `produce_bodies`
+//! describe what several routes share, and `document` assembles the result. `routes` records the
+//! paths of the router for the comparison.
 
 mod describe;
 mod document;

@@ -1,4 +1,5 @@
-//! [`Routes`]: a router that records its paths, so that a test can check that every route is documented.
+//! [`Routes`]: a router that records its paths, so that a test can check that every route is
+//! documented.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! [`ListenersConfig`]: the broker's listeners and advertised addresses, and the controller addresses. Host names are not resolved until they are used.
+//! [`ListenersConfig`]: the broker's listeners and advertised addresses, and the controller
+//! addresses. Host names are not resolved until they are used.
 
 use trimaran_config::{Address, ConfigError, InvalidAddress, Settings};
 use trimaran_transport::{AllowedHost, AllowedOrigin};

@@ -1,4 +1,5 @@
-//! [`LogsConfig`]: the log directories and their maintenance.
+//! Reads the settings of the log directories and their maintenance: retention, compaction and
+//! scrubbing.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,8 +8,10 @@ use trimaran_commit_log::{
     JOURNAL_BYTES_DEFAULT, JOURNAL_BYTES_MAX, JOURNAL_BYTES_MIN, JournalLimits, LogConfig,
 };
 use trimaran_config::{ConfigError, Settings};
+use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig};
+use trimaran_metadata::settings::CLEANER_RATE;
 
-use super::{DAY_MS, NEVER_MS, duration_setting};
+use super::{DAY_MS, MIB, NEVER_MS, duration_setting};
 
 /// The log directories and their maintenance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -141,8 +144,64 @@ fn dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {
     Ok(dirs)
 }
 
+/// Reads the settings of log compaction, with Kafka's defaults.
+pub(super) fn cleaner_config(settings: &Settings) -> Result<LogCleanerConfig, ConfigError> {
+    Ok(LogCleanerConfig {
+        is_enabled: settings.or("log.cleaner.enable", true)?,
+        threads: settings.bounded("log.cleaner.threads", 1, 1, 16)?,
+        dedupe_bytes_max: settings.limit(
+            "log.cleaner.dedupe.buffer.size",
+            128 * MIB,
+            MIB,
+            64 * 1024 * MIB,
+        )?,
+        io_bytes: settings.bounded("log.cleaner.io.buffer.size", 512 * 1024, 4096, 64 * MIB)?,
+        io_bytes_per_second_max: io_rate(settings)?,
+        backoff: duration_setting(settings, "log.cleaner.backoff.ms", 15_000, 10, NEVER_MS)?,
+    })
+}
+
+/// Kafka's default for the cleaner's I/O limit: Java's `Double.MAX_VALUE`, which means unlimited.
+const UNLIMITED_RATE: &str = "1.7976931348623157E308";
+
+/// The I/O limit in bytes per second, or `None` if it is unlimited.
+fn io_rate(settings: &Settings) -> Result<Option<u64>, ConfigError> {
+    let key = CLEANER_RATE.name;
+    settings.record_default(key, &UNLIMITED_RATE);
+    // Kafka's type is `double`, so the value may have a fraction or an exponent.
+    let double = settings
+        .peek(key)
+        .map(|text| CLEANER_RATE.values.normalise(text));
+    let rate = match double {
+        Some(Ok(rate)) => settings.optional::<String>(key)?.and(rate.parse().ok()),
+        _ => settings.optional_bounded(key, 1024, u64::MAX)?,
+    };
+    Ok(rate.filter(|rate| *rate < i64::MAX.unsigned_abs()))
+}
+
+/// Reads the settings of the background check for corruption.
+pub(super) fn scrub_config(settings: &Settings) -> Result<LogScrubConfig, ConfigError> {
+    Ok(LogScrubConfig {
+        bytes_per_second_max: settings.bounded(
+            "log.scrub.io.max.bytes.per.second",
+            8 * 1024 * 1024,
+            0,
+            u64::MAX,
+        )?,
+        interval: duration_setting(
+            settings,
+            "log.scrub.interval.ms",
+            7 * DAY_MS,
+            100,
+            365 * DAY_MS,
+        )?,
+    })
+}
+
 #[cfg(test)]
 mod tests {
+    use trimaran_commit_log::CleanerSettings;
+
     use super::*;
 
     fn read(text: &str) -> Result<LogsConfig, String> {
@@ -178,5 +237,56 @@ mod tests {
                 assert!(error.contains(part), "{wrong}: {error}");
             }
         }
+    }
+
+    fn read_cleaner(text: &str) -> Result<LogCleanerConfig, String> {
+        let settings = Settings::parse(text, &[]).map_err(|error| error.to_string())?;
+        cleaner_config(&settings).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn cleaner_defaults_match_kafka_and_errors_name_the_setting() {
+        let config = read_cleaner("").unwrap();
+        assert!(config.is_enabled);
+        assert_eq!(config.per_thread_settings(), CleanerSettings::default());
+        assert_eq!(config.backoff, Duration::from_secs(15));
+        assert_eq!(config.io_bytes_per_second_max, None);
+        let two = read_cleaner("log.cleaner.threads = 2").unwrap();
+        assert_eq!(two.per_thread_settings().map_bytes_max, 64 * MIB);
+        for (text, expected) in [
+            (UNLIMITED_RATE, None),
+            ("9223372036854775807", None),
+            ("1.5E6", Some(1_500_000)),
+            ("1MiB", Some(1_048_576)),
+        ] {
+            let config =
+                read_cleaner(&format!("log.cleaner.io.max.bytes.per.second={text}")).unwrap();
+            assert_eq!(config.io_bytes_per_second_max, expected, "{text}");
+        }
+        for wrong in [
+            "log.cleaner.threads = 0",
+            "log.cleaner.dedupe.buffer.size = 1000",
+            "log.cleaner.io.max.bytes.per.second = 3",
+            "log.cleaner.backoff.ms = 0",
+        ] {
+            let key = wrong.split(' ').next().unwrap();
+            assert!(read_cleaner(wrong).unwrap_err().contains(key), "{wrong}");
+        }
+    }
+
+    fn read_scrub(text: &str) -> Result<LogScrubConfig, String> {
+        let settings = Settings::parse(text, &[]).map_err(|error| error.to_string())?;
+        scrub_config(&settings).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn scrub_is_weekly_by_default_and_a_zero_rate_disables_it() {
+        let config = read_scrub("").unwrap();
+        assert_eq!(config.bytes_per_second_max, 8 << 20);
+        assert_eq!(config.interval, Duration::from_secs(7 * 24 * 3600));
+        let off = read_scrub("log.scrub.io.max.bytes.per.second = 0").unwrap();
+        assert_eq!(off.bytes_per_second_max, 0);
+        let wrong = read_scrub("log.scrub.interval.ms = 1").unwrap_err();
+        assert!(wrong.contains("log.scrub.interval.ms"), "{wrong}");
     }
 }

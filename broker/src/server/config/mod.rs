@@ -2,15 +2,15 @@
 //!
 //! Unknown keys and out-of-range values are rejected. Times are in milliseconds in the file and are
 //! a [`Duration`] here.
+//!
+//! `kafka` first translates the Kafka settings that have another name or form in Trimaran.
+//! `addresses`, `logs` and `coordinators` then read the settings of their subject, and this file
+//! reads the rest.
 
 mod addresses;
-mod checked;
-mod groups;
+mod coordinators;
 mod kafka;
-mod log_cleaner;
-mod log_scrub;
 mod logs;
-mod transactions;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,15 +19,17 @@ use std::time::Duration;
 use trimaran_config::{ConfigError, Settings};
 use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig, ReplicationConfig};
 use trimaran_types::BrokerId;
+use trimaran_types::limits::REPLICATION_FACTOR_MAX;
 
 pub use addresses::ListenersConfig;
+pub use logs::LogsConfig;
 
 use crate::cluster::session::SessionConfig;
 use crate::coordinators::groups::GroupsConfig;
 use crate::coordinators::transactions::TransactionsConfig;
 use crate::ops::{RequestsConfig, TopicDefaults};
 use crate::rest::RestCompat;
-pub use logs::LogsConfig;
+use crate::server::logging;
 
 /// The configuration of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,19 +159,16 @@ impl BrokerConfig {
             )?,
             topics: TopicDefaults {
                 partitions: settings.bounded("num.partitions", 1, 1, 10_000)?,
-                replication_factor: checked::replication_factor(
-                    &settings,
-                    "default.replication.factor",
-                )?,
+                replication_factor: replication_factor(&settings, "default.replication.factor")?,
                 auto_create: settings.or("auto.create.topics.enable", true)?,
                 delete_enabled: settings.or("delete.topic.enable", true)?,
             },
-            groups: groups::from_settings(&settings, request_timeout)?,
-            transactions: transactions::from_settings(&settings, request_timeout)?,
-            log_cleaner: log_cleaner::from_settings(&settings)?,
-            log_scrub: log_scrub::from_settings(&settings)?,
+            groups: coordinators::groups_config(&settings, request_timeout)?,
+            transactions: coordinators::transactions_config(&settings, request_timeout)?,
+            log_cleaner: logs::cleaner_config(&settings)?,
+            log_scrub: logs::scrub_config(&settings)?,
             logging: LoggingConfig {
-                level: checked::log_level(&settings)?,
+                level: log_level(&settings)?,
                 format: settings.or("logging.format", LogFormat::Text)?,
             },
             explicit_settings: BTreeMap::new(),
@@ -221,6 +220,25 @@ fn duration_setting(
     settings
         .limit(key, default, min, max)
         .map(Duration::from_millis)
+}
+
+/// Reads an optional replication factor and checks its range.
+fn replication_factor(settings: &Settings, key: &str) -> Result<Option<i64>, ConfigError> {
+    settings.optional_bounded(key, 1, i64::from(REPLICATION_FACTOR_MAX))
+}
+
+/// Reads `logging.level`, and rejects a value that would silence the log by mistake.
+fn log_level(settings: &Settings) -> Result<String, ConfigError> {
+    let key = "logging.level";
+    let level = settings.or(key, "info".to_owned())?;
+    match logging::check_level(&level) {
+        Ok(()) => Ok(level),
+        Err(cause) => Err(ConfigError::Value {
+            key: key.to_owned(),
+            value: level,
+            cause,
+        }),
+    }
 }
 
 fn replication_config(settings: &Settings) -> Result<ReplicationConfig, ConfigError> {

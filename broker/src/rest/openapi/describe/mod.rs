@@ -1,19 +1,9 @@
-//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API, or add a
-//! new file and list it in `operations`.
+//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `v2`, `v3`
+//! or `admin`.
 
-mod diagnosis;
-mod this_broker;
-mod v1_messages;
+mod admin;
 mod v2;
-mod v2_consumers;
-mod v2_records;
-mod v3_clusters;
-mod v3_groups;
-mod v3_partitions;
-mod v3_records;
-mod v3_settings;
-mod v3_topics;
-mod views;
+mod v3;
 
 use serde_json::{Value, json};
 
@@ -22,27 +12,10 @@ use crate::rest::content_type::V2 as V2_JSON;
 
 /// Returns all operations of the client listener, in document order.
 pub(super) fn operations() -> Vec<Operation> {
-    [
-        v2::operations(),
-        v2_records::operations(),
-        v2_consumers::operations(),
-        v1_messages::operations(),
-        v3_clusters::operations(),
-        v3_groups::operations(),
-        v3_topics::operations(),
-        v3_records::operations(),
-        v3_settings::operations(),
-        v3_partitions::operations(),
-        v3_partitions::elections(),
-        v3_partitions::reassignments(),
-        views::operations(),
-        views::changes(),
-        diagnosis::operations(),
-        this_broker::operations(),
-    ]
-    .into_iter()
-    .flatten()
-    .collect()
+    [v2::operations(), v3::operations(), admin::operations()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 const JSON: &str = "application/json";

@@ -118,7 +118,7 @@ pub(crate) struct Ops {
 }
 
 impl Ops {
-    /// Creates the service from its components.
+    /// Creates the operations from their components.
     pub(crate) fn new(parts: OpsParts) -> Self {
         Self {
             parts: Arc::new(parts),

@@ -1,4 +1,5 @@
-//! Describes the controllers' views and the cluster-level changes, which any broker proxies.
+//! Describes Trimaran's own routes for operators: views, cluster changes, diagnosis and health
+//! checks.
 
 use axum::http::Method;
 use serde_json::{Value, json};
@@ -8,10 +9,23 @@ use trimaran_api::controller::{
     RemoveControllerRequest, TopicStatus, TopicsResponse, TransferLeadershipRequest,
     UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
+use trimaran_api::problems::{ClusterProblemsResponse, ProblemsResponse};
 use trimaran_api::{headers, paths};
+use trimaran_diagnosis::{Diagnosis, Explanation, LagReport, ProcessManager, Verdict};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
 use super::{ApiGroup, JSON, Operation, integer_schema};
+
+/// Returns the operations, in document order.
+pub(super) fn operations() -> Vec<Operation> {
+    let sections = [
+        view_operations(),
+        changes(),
+        diagnosis_operations(),
+        broker_operations(),
+    ];
+    sections.into_iter().flatten().collect()
+}
 
 static VIEWS: ApiGroup = ApiGroup {
     name: "cluster",
@@ -22,7 +36,8 @@ static VIEWS: ApiGroup = ApiGroup {
     error_statuses: &[500, 503],
 };
 
-pub(super) fn operations() -> Vec<Operation> {
+/// Describes the controllers' views, which any broker relays.
+fn view_operations() -> Vec<Operation> {
     let get = |path, summary| Operation::new(&VIEWS, Method::GET, path, summary);
     [
         get(paths::CLUSTER, "The identity of this node and its cluster")
@@ -110,7 +125,7 @@ fn metadata_operations() -> Vec<Operation> {
 }
 
 /// Returns the operations for cluster-level changes.
-pub(super) fn changes() -> Vec<Operation> {
+fn changes() -> Vec<Operation> {
     let post = |path, summary| Operation::new(&VIEWS, Method::POST, path, summary);
     vec![
         post(
@@ -145,5 +160,107 @@ pub(super) fn changes() -> Vec<Operation> {
             .body::<RemoveBrokerRequest>(json!({ "broker_id": 4 }))
             .response_as::<RemoveBrokerResponse>(200, &[JSON])
             .errors(&[409]),
+    ]
+}
+
+static DIAGNOSIS: ApiGroup = ApiGroup {
+    name: "diagnosis",
+    description: "The results of `trimaran health`, `trimaran explain` and `trimaran group lag`.",
+    media: &[JSON],
+    error_media: &[JSON],
+    error_statuses: &[500, 503],
+};
+
+/// Describes the routes for the cluster's health, explanations and group lag.
+fn diagnosis_operations() -> Vec<Operation> {
+    let get = |path, summary| Operation::new(&DIAGNOSIS, Method::GET, path, summary);
+    let diagnose = |path, summary| {
+        get(path, summary).query(
+            ProcessManager::PARAMETER,
+            json!({ "enum": ProcessManager::ALL.map(ProcessManager::name) }),
+            "The program that runs the nodes, for the suggested commands. Defaults to `systemd`.",
+        )
+    };
+    let explain = |path, summary| diagnose(path, summary).response::<Diagnosis<Explanation>>(200);
+    vec![
+        diagnose(
+            paths::HEALTH,
+            "The health of the cluster, with the cause and remedy of each problem",
+        )
+        .text(
+            "The status is 200 whatever the `state` is. Without a quorum, the broker reports what \
+                 it knows and sets `is_partial`.",
+        )
+        .response::<Diagnosis<Verdict>>(200),
+        explain(
+            paths::EXPLAIN_QUORUM,
+            "Whether the controllers have a quorum, and how many more may fail",
+        ),
+        explain(
+            paths::EXPLAIN_BROKER,
+            "Why a broker is or is not in service",
+        ),
+        explain(
+            paths::EXPLAIN_PARTITION,
+            "Why a partition is leaderless or under-replicated",
+        ),
+        explain(
+            paths::EXPLAIN_REASSIGNMENT,
+            "The progress of a reassignment, and what delays it",
+        ),
+        get(
+            paths::GROUP_LAG,
+            "The lag of a group, in records and in seconds",
+        )
+        .query(
+            "topic",
+            json!({ "type": "string", "pattern": "^[a-zA-Z0-9._-]{1,249}$" }),
+            "Reports only the partitions of this topic.",
+        )
+        .query(
+            "partition",
+            integer_schema(u64::from(u32::MAX)),
+            "Reports only the partitions with this index.",
+        )
+        .response::<LagReport>(200),
+    ]
+}
+
+static BROKER: ApiGroup = ApiGroup {
+    name: "broker",
+    description: "Health, metrics and documentation of this broker, available as soon as it starts.",
+    media: &[JSON],
+    error_media: &[JSON],
+    error_statuses: &[],
+};
+
+/// Describes the broker's own endpoints, which are available even before it is ready.
+fn broker_operations() -> Vec<Operation> {
+    let get = |path, summary| Operation::new(&BROKER, Method::GET, path, summary);
+    vec![
+        get("/", "An empty object").response::<Value>(200),
+        get(paths::HEALTHZ, "Liveness check").response::<Value>(200),
+        get(
+            paths::READYZ,
+            "Readiness check, with the reasons if the broker is not ready",
+        )
+        .response::<Value>(200)
+        .response::<Value>(503),
+        get(
+            paths::PROBLEMS,
+            "The current problems of this broker, with causes and remedies",
+        )
+        .response::<ProblemsResponse>(200),
+        get(
+            paths::BROKER_PROBLEMS,
+            "The current problems of all brokers in service",
+        )
+        .response::<ClusterProblemsResponse>(200)
+        .response::<Value>(503),
+        get(paths::METRICS, "Prometheus metrics")
+            .response_as::<String>(200, &["text/plain", "application/openmetrics-text"]),
+        get("/openapi.json", "This OpenAPI document").response::<Value>(200),
+        get("/docs", "A page for browsing this OpenAPI document")
+            .response_as::<String>(200, &["text/html"]),
     ]
 }

@@ -1,13 +1,14 @@
-//! Reads [`GroupsConfig`] from the broker's settings.
+//! Reads the settings of the group and transaction coordinators.
 
 use std::time::Duration;
 
 use trimaran_config::{ConfigError, Settings};
-use trimaran_coordinator::CoordinatorSettings;
+use trimaran_coordinator::{CoordinatorSettings, TransactionSettings};
 
-use super::{DAY_MS, MIB, NEVER_MS, checked, duration_setting};
+use super::{DAY_MS, MIB, NEVER_MS, duration_setting, replication_factor};
 use crate::coordinators::groups::{GroupsConfig, OFFSETS_TOPIC};
 use crate::coordinators::runtime::InternalTopicConfig;
+use crate::coordinators::transactions::{TRANSACTIONS_TOPIC, TransactionsConfig};
 
 /// The maximum offset retention in minutes, as in Kafka.
 const RETENTION_MINUTES_MAX: u64 = i32::MAX as u64;
@@ -22,11 +23,11 @@ const MEMBERS_MAX: usize = 10_000;
 const METADATA_BYTES_MAX: usize = 32_767;
 
 /// The maximum time to wait for the creation of an internal topic.
-pub(super) const CREATION_TIMEOUT: Duration = Duration::from_secs(10);
+const CREATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reads the group settings. `request_timeout` limits how long the first request waits for the
 /// topic's creation.
-pub(super) fn from_settings(
+pub(super) fn groups_config(
     settings: &Settings,
     request_timeout: Duration,
 ) -> Result<GroupsConfig, ConfigError> {
@@ -43,10 +44,7 @@ pub(super) fn from_settings(
             name: OFFSETS_TOPIC,
             creation_timeout: request_timeout.min(CREATION_TIMEOUT),
             partitions: settings.bounded("offsets.topic.num.partitions", 50, 1, 10_000)?,
-            replication_factor: checked::replication_factor(
-                settings,
-                "offsets.topic.replication.factor",
-            )?,
+            replication_factor: replication_factor(settings, "offsets.topic.replication.factor")?,
             segment_bytes: settings.limit(
                 "offsets.topic.segment.bytes",
                 100 * MIB as u64,
@@ -117,5 +115,47 @@ fn coordinator_settings(settings: &Settings) -> Result<CoordinatorSettings, Conf
             u64::from(HOUR_MS),
         )?,
         ..defaults
+    })
+}
+
+/// Reads the transaction settings. `request_timeout` limits how long the first request waits for
+/// the topic's creation.
+pub(super) fn transactions_config(
+    settings: &Settings,
+    request_timeout: Duration,
+) -> Result<TransactionsConfig, ConfigError> {
+    let defaults = TransactionSettings::default();
+    // Kafka defines these settings as ints.
+    let ms_max = i32::MAX.unsigned_abs();
+    Ok(TransactionsConfig {
+        topic: InternalTopicConfig {
+            name: TRANSACTIONS_TOPIC,
+            partitions: settings.bounded("transaction.state.log.num.partitions", 50, 1, 10_000)?,
+            replication_factor: replication_factor(
+                settings,
+                "transaction.state.log.replication.factor",
+            )?,
+            segment_bytes: settings.limit(
+                "transaction.state.log.segment.bytes",
+                100 * MIB as u64,
+                MIB as u64,
+                i32::MAX.unsigned_abs().into(),
+            )?,
+            creation_timeout: request_timeout.min(CREATION_TIMEOUT),
+        },
+        transactions: TransactionSettings {
+            timeout_max_ms: settings.limit(
+                "transaction.max.timeout.ms",
+                defaults.timeout_max_ms,
+                1,
+                ms_max,
+            )?,
+            id_expiration_ms: settings.limit(
+                "transactional.id.expiration.ms",
+                defaults.id_expiration_ms,
+                1,
+                ms_max.into(),
+            )?,
+        },
     })
 }

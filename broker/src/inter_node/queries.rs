@@ -1,0 +1,98 @@
+//! Answers other nodes' queries about the state that only this broker has.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use trimaran_api::controller::{ClusterStatus, PartitionSize};
+use trimaran_api::replica::{ReplicaSize, TransactionPartition};
+use trimaran_api::{ApiError, paths};
+use trimaran_transport::Peer;
+use trimaran_types::KafkaError;
+
+use super::{NodeResult, StartedOps, msgpack_response};
+use crate::ops::{App, ForwardedContext};
+
+pub(super) fn routes() -> Router<Arc<App>> {
+    Router::new()
+        .route(paths::MOVING_REPLICAS, get(reassigning_replicas))
+        .route(paths::LARGE_REPLICAS, get(largest_replicas))
+        .route(paths::FILE_SETTINGS, get(file_settings))
+        .route(paths::COORDINATED_GROUPS, get(coordinated_groups))
+        .route(paths::TRANSACTION_PARTITION, post(verify_partition))
+        .route(paths::DIAGNOSIS_QUORUM, post(reaches_quorum))
+        .route(paths::DIAGNOSIS_VIEWS, post(controller_views))
+}
+
+/// Returns the routes whose caller need not know the cluster id.
+pub(crate) fn open_routes() -> Router<Arc<App>> {
+    Router::new().route(paths::CLUSTER, get(identity))
+}
+
+/// Returns the identity of this broker and its cluster.
+async fn identity(State(app): State<Arc<App>>) -> NodeResult<Json<ClusterStatus>> {
+    Ok(Json(app.ready_ops()?.describe_node()))
+}
+
+/// Returns the sizes of the local replicas of partitions that are being reassigned.
+async fn reassigning_replicas(StartedOps(ops): StartedOps) -> Json<Vec<ReplicaSize>> {
+    Json(ops.reassigning_local_replicas())
+}
+
+/// Returns this broker's largest replicas, for a rebalance plan.
+async fn largest_replicas(StartedOps(ops): StartedOps) -> Json<Vec<PartitionSize>> {
+    Json(ops.largest_local_replicas())
+}
+
+/// Returns this broker's static settings by name, as written in its configuration file.
+async fn file_settings(StartedOps(ops): StartedOps) -> Json<BTreeMap<String, String>> {
+    Json(ops.local_file_settings())
+}
+
+/// Lists the consumer groups that this broker coordinates.
+async fn coordinated_groups(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.coordinated_groups().await?)
+}
+
+/// Returns whether this broker reaches a quorum of the controllers.
+async fn reaches_quorum(
+    StartedOps(ops): StartedOps,
+    peer: Peer,
+    body: JsonBody<ForwardedContext>,
+) -> NodeResult<Json<bool>> {
+    let context = parse_body(body)?.into_context(peer);
+    Ok(Json(ops.reaches_quorum(&context).await))
+}
+
+/// Relays the controllers' views to a broker that cannot reach a quorum for its diagnosis.
+async fn controller_views(
+    StartedOps(ops): StartedOps,
+    peer: Peer,
+    body: JsonBody<ForwardedContext>,
+) -> NodeResult {
+    let context = parse_body(body)?.into_context(peer);
+    msgpack_response(&ops.relay_controller_views(&context).await?)
+}
+
+/// Verifies for a partition's leader that the partition is part of a transaction that this broker
+/// coordinates.
+async fn verify_partition(
+    StartedOps(ops): StartedOps,
+    body: JsonBody<TransactionPartition>,
+) -> NodeResult<Json<()>> {
+    let request = parse_body(body)?;
+    ops.verify_transaction_as_coordinator(request).await?;
+    Ok(Json(()))
+}
+
+/// A JSON request body, or the reason why it cannot be parsed.
+type JsonBody<T> = Result<Json<T>, JsonRejection>;
+
+fn parse_body<T>(body: JsonBody<T>) -> NodeResult<T> {
+    let Json(value) =
+        body.map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.body_text()))?;
+    Ok(value)
+}
