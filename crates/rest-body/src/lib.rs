@@ -9,6 +9,7 @@
 mod bounded_list;
 mod charset;
 mod draft;
+mod header_list;
 pub mod json_error;
 mod json_scalar;
 mod record_error;

@@ -10,9 +10,10 @@ use serde::Deserialize;
 use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use trimaran_api::ApiError;
-use trimaran_types::limits::{RECORD_HEADERS_MAX, REQUEST_RECORDS_MAX};
+use trimaran_types::limits::REQUEST_RECORDS_MAX;
 
 use crate::bounded_list::BoundedList;
+use crate::header_list::{HeaderList, JsonHeader};
 use crate::json_error;
 use crate::json_scalar::{
     canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
@@ -189,12 +190,18 @@ struct HeaderJson<'a> {
     value: Option<Cow<'a, str>>,
 }
 
+impl<'a> JsonHeader<'a> for HeaderJson<'a> {
+    fn into_parts(self) -> (Cow<'a, str>, Option<Cow<'a, str>>) {
+        (self.key, self.value)
+    }
+}
+
 impl<'a> RecordJson<'a> {
     fn into_draft(self, format: DataKind) -> Result<Draft<'a>, RecordError> {
         if let Some(name) = self.unknown_field {
             return Err(RecordError::unknown_field(&name, RECORD_FIELDS));
         }
-        let draft = Draft {
+        Ok(Draft {
             partition: self
                 .partition
                 .map(|raw| partition("partition", raw))
@@ -207,9 +214,7 @@ impl<'a> RecordJson<'a> {
                 .transpose()?
                 .unwrap_or_default(),
             timestamp: self.timestamp.map(timestamp).transpose()?,
-        };
-        draft.check()?;
-        Ok(draft)
+        })
     }
 }
 
@@ -251,7 +256,8 @@ fn decode_embedded<'a>(
 }
 
 fn parse_headers(raw: &RawValue) -> Result<Vec<DraftHeader<'_>>, RecordError> {
-    let headers: Vec<HeaderJson<'_>> = serde_json::from_str(raw.get()).map_err(|error| {
+    let parsed = serde_json::from_str::<HeaderList<'_, HeaderJson<'_>>>(raw.get());
+    let headers = parsed.map_err(|error| {
         RecordError::from_unknown_field(&error).unwrap_or_else(|| {
             let cause = "expected an array of objects with 'key' and 'value'";
             malformed(
@@ -260,24 +266,7 @@ fn parse_headers(raw: &RawValue) -> Result<Vec<DraftHeader<'_>>, RecordError> {
             )
         })
     })?;
-    if headers.len() > RECORD_HEADERS_MAX {
-        return Err(RecordError::TooManyHeaders {
-            headers: headers.len(),
-        });
-    }
-    headers
-        .into_iter()
-        .map(|header| {
-            let value = header.value.map(|text| {
-                decode_base64(&text)
-                    .ok_or_else(|| malformed("a header's value", "it is not a base64 string"))
-            });
-            Ok(DraftHeader {
-                name: header.key,
-                value: value.transpose()?,
-            })
-        })
-        .collect()
+    headers.into_headers()
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use trimaran_types::PartitionIndex;
+use trimaran_types::limits::RECORD_HEADERS_MAX;
 
 use super::*;
 

@@ -5,11 +5,12 @@ use std::borrow::Cow;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use crate::header_list::{HeaderList, JsonHeader};
 use crate::json_error;
 use crate::json_scalar::{
     canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
 };
-use crate::{DataKind, Draft, DraftHeader, RecordError};
+use crate::{DataKind, Draft, RecordError};
 
 /// The reason why an object is not a valid record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +39,7 @@ struct RecordJson<'a> {
     #[serde(borrow, default)]
     partition_id: Option<&'a RawValue>,
     #[serde(borrow, default)]
-    headers: Option<Vec<HeaderJson<'a>>>,
+    headers: Option<HeaderList<'a, HeaderJson<'a>>>,
     #[serde(borrow, default)]
     key: Option<DataJson<'a>>,
     #[serde(borrow, default)]
@@ -54,6 +55,12 @@ struct HeaderJson<'a> {
     name: Cow<'a, str>,
     #[serde(borrow, default)]
     value: Option<Cow<'a, str>>,
+}
+
+impl<'a> JsonHeader<'a> for HeaderJson<'a> {
+    fn into_parts(self) -> (Cow<'a, str>, Option<Cow<'a, str>>) {
+        (self.name, self.value)
+    }
 }
 
 /// A key or value. All fields except `type` and `data` apply only to schema formats.
@@ -107,7 +114,7 @@ struct EntryJson<'a> {
     #[serde(borrow, default)]
     partition_id: Option<&'a RawValue>,
     #[serde(borrow, default)]
-    headers: Option<Vec<HeaderJson<'a>>>,
+    headers: Option<HeaderList<'a, HeaderJson<'a>>>,
     #[serde(borrow, default)]
     key: Option<DataJson<'a>>,
     #[serde(borrow, default)]
@@ -159,17 +166,18 @@ impl<'a> RecordJson<'a> {
     fn into_parsed(self) -> Result<ParsedRecord<'a>, RecordError> {
         let (key, key_kind) = decode_datum("key", self.key, canonical_json_key)?;
         let (value, value_kind) = decode_datum("value", self.value, as_sent)?;
+        let partition = self.partition_id.map(|raw| partition("partition_id", raw));
+        let partition = partition.transpose()?;
+        let headers = self.headers.unwrap_or_default();
+        headers.check_values()?;
+        let timestamp = self.timestamp.map(timestamp).transpose()?;
         let draft = Draft {
-            partition: self
-                .partition_id
-                .map(|raw| partition("partition_id", raw))
-                .transpose()?,
+            partition,
             key,
             value,
-            headers: decode_headers(self.headers.unwrap_or_default())?,
-            timestamp: self.timestamp.map(timestamp).transpose()?,
+            headers: headers.into_headers()?,
+            timestamp,
         };
-        draft.check()?;
         Ok(ParsedRecord {
             draft,
             key_kind,
@@ -252,21 +260,6 @@ fn decode_datum<'a>(
             .ok_or_else(|| malformed(what, "it is not a base64 string"))?,
     };
     Ok((Some(bytes), Some(kind)))
-}
-
-fn decode_headers(raw: Vec<HeaderJson<'_>>) -> Result<Vec<DraftHeader<'_>>, RecordError> {
-    raw.into_iter()
-        .map(|header| {
-            let value = header.value.map(|text| {
-                decode_base64(&text)
-                    .ok_or_else(|| malformed("a header's value", "it is not a base64 string"))
-            });
-            Ok(DraftHeader {
-                name: header.name,
-                value: value.transpose()?,
-            })
-        })
-        .collect()
 }
 
 #[cfg(test)]
