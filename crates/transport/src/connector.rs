@@ -238,6 +238,43 @@ mod tests {
         );
     }
 
+    /// Completes one request, and returns the server's end of the connection that is now pooled.
+    async fn pool_connection(listener: &TcpListener, connector: &Connector) -> TcpStream {
+        let address = listener.local_addr().unwrap().to_string();
+        let response = connector.send(&address, request(), Some(LONG));
+        let empty = "HTTP/1.1 204 No Content\r\n\r\n";
+        let (response, stream) = tokio::join!(response, accept_and_respond(listener, empty));
+        assert_eq!(response.unwrap().status(), 204);
+        tokio::task::yield_now().await;
+        stream
+    }
+
+    #[tokio::test]
+    async fn request_received_on_a_pooled_connection_is_not_unreachable() {
+        let (listener, address, connector) = listen().await;
+        let mut stream = pool_connection(&listener, &connector).await;
+        // The server dies after it has read the request, so a second attempt would be refused.
+        let die = async move {
+            respond(&mut stream, "").await;
+            drop((listener, stream));
+        };
+        let (result, ()) = tokio::join!(connector.send(&address, request(), Some(LONG)), die);
+        assert!(
+            matches!(result, Err(TransportError::Broken(_))),
+            "{result:?}"
+        );
+    }
+
+    #[tokio::test]
+    async fn pooled_connection_that_the_server_closed_is_replaced() {
+        let (listener, _, connector) = listen().await;
+        let mut stream = pool_connection(&listener, &connector).await;
+        stream.shutdown().await.unwrap();
+        // The client closes its end when it notices.
+        assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
+        pool_connection(&listener, &connector).await;
+    }
+
     #[tokio::test]
     async fn body_fails_if_it_is_late_or_truncated() {
         let (listener, address, connector) = listen().await;
