@@ -65,6 +65,10 @@ pub(super) async fn wait_for_image(
     ops: &Ops,
     condition: impl Fn(&MetadataImage) -> bool,
 ) -> Arc<MetadataImage> {
+    let image = ops.image();
+    if condition(&image) {
+        return image;
+    }
     let mut images = ops.images();
     // The caller detects a timeout by examining the image.
     let _ = tokio::time::timeout(METADATA_TIMEOUT, images.wait_for(|image| condition(image))).await;

@@ -28,13 +28,7 @@ impl TopicRef {
         image: &MetadataImage,
         index: i32,
     ) -> Result<TopicIdPartition, KafkaError> {
-        let topic = self.find(image)?;
-        let partition = u32::try_from(index).map(PartitionIndex).ok();
-        let partition = partition.filter(|partition| topic.partition(*partition).is_some());
-        Ok(TopicIdPartition {
-            topic_id: topic.topic_id,
-            partition: partition.ok_or(KafkaError::UnknownTopicOrPartition)?,
-        })
+        partition_id(self.find(image)?, index)
     }
 
     /// Returns whether the topic and all of these partitions exist. Negative indexes are ignored,
@@ -51,4 +45,14 @@ impl TopicRef {
         let topic = self.find(image);
         topic.is_ok_and(|topic| indexes.all(|index| exists(topic, index)))
     }
+}
+
+/// Resolves a client's partition index, which may be invalid, within `topic`.
+pub(super) fn partition_id(topic: &TopicImage, index: i32) -> Result<TopicIdPartition, KafkaError> {
+    let partition = u32::try_from(index).map(PartitionIndex).ok();
+    let partition = partition.filter(|partition| topic.partition(*partition).is_some());
+    Ok(TopicIdPartition {
+        topic_id: topic.topic_id,
+        partition: partition.ok_or(KafkaError::UnknownTopicOrPartition)?,
+    })
 }

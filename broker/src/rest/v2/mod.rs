@@ -6,7 +6,6 @@ mod messages;
 mod metadata;
 mod offsets;
 mod produce;
-mod produce_body;
 mod produce_response;
 mod records;
 mod time_query;

@@ -22,6 +22,12 @@ use crate::{body, headers};
 #[derive(Clone)]
 #[must_use]
 pub struct Request {
+    // Boxed, because every async function that passes a request on reserves room for it in its future.
+    parts: Box<Parts>,
+}
+
+#[derive(Clone)]
+struct Parts {
     method: Method,
     /// The path and the query.
     target: String,
@@ -34,14 +40,15 @@ pub struct Request {
 impl Request {
     /// Creates a request without a timeout. `path` is percent-encoded, and may include a query.
     pub fn new(method: Method, path: impl Into<String>) -> Self {
-        Self {
+        let parts = Box::new(Parts {
             method,
             target: path.into(),
             headers: HeaderMap::new(),
             body: Bytes::new(),
             timeout: None,
             encoding_error: None,
-        }
+        });
+        Self { parts }
     }
 
     /// Creates a `GET` request.
@@ -64,9 +71,13 @@ impl Request {
         match serde_urlencoded::to_string(query) {
             Ok(query) if query.is_empty() => self,
             Ok(query) => {
-                let separator = if self.target.contains('?') { '&' } else { '?' };
-                self.target.push(separator);
-                self.target.push_str(&query);
+                let separator = if self.parts.target.contains('?') {
+                    '&'
+                } else {
+                    '?'
+                };
+                self.parts.target.push(separator);
+                self.parts.target.push_str(&query);
                 self
             }
             Err(error) => self.fail(&error),
@@ -80,7 +91,7 @@ impl Request {
     {
         match value.try_into() {
             Ok(value) => {
-                self.headers.append(name, value);
+                self.parts.headers.append(name, value);
                 self
             }
             Err(error) => self.fail(&error),
@@ -89,13 +100,13 @@ impl Request {
 
     /// Adds headers, which replace earlier values of the same names.
     pub fn headers(mut self, headers: HeaderMap) -> Self {
-        self.headers.extend(headers);
+        self.parts.headers.extend(headers);
         self
     }
 
     /// Sets the body, without a content type.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
-        self.body = body.into();
+        self.parts.body = body.into();
         self
     }
 
@@ -116,8 +127,8 @@ impl Request {
     }
 
     /// Sets the time allowed for everything from connecting to the end of the response body.
-    pub const fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = Some(timeout);
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.parts.timeout = Some(timeout);
         self
     }
 
@@ -131,7 +142,7 @@ impl Request {
     }
 
     fn fail(mut self, error: &dyn Display) -> Self {
-        self.encoding_error = Some(error.to_string());
+        self.parts.encoding_error = Some(error.to_string());
         self
     }
 
@@ -166,7 +177,7 @@ impl Request {
         connector: &Connector,
         address: &str,
     ) -> Result<Response, CallError> {
-        let body = Body::from(std::mem::take(&mut self.body));
+        let body = Body::from(std::mem::take(&mut self.parts.body));
         self.exchange_body(connector, address, body).await
     }
 
@@ -209,8 +220,9 @@ impl Request {
         address: &str,
         body: Body,
     ) -> Result<Response, CallError> {
-        let timeout = self.timeout;
+        let timeout = self.parts.timeout;
         let request = self
+            .parts
             .into_http(body)
             .map_err(|cause| CallError::Unreachable {
                 address: address.to_owned(),
@@ -221,7 +233,9 @@ impl Request {
             Err(error) => Err(CallError::from_transport(error, address)),
         }
     }
+}
 
+impl Parts {
     fn into_http(mut self, body: Body) -> Result<http::Request<Body>, String> {
         if let Some(error) = self.encoding_error {
             return Err(error);
@@ -239,7 +253,7 @@ impl Request {
 /// Omits the headers and the body, which may hold a client's data.
 impl fmt::Debug for Request {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} {}", self.method, self.target)
+        write!(formatter, "{} {}", self.parts.method, self.parts.target)
     }
 }
 
@@ -248,7 +262,7 @@ mod tests {
     use super::*;
 
     fn encode(request: Request) -> Result<http::Request<Body>, String> {
-        request.into_http(Body::empty())
+        request.parts.into_http(Body::empty())
     }
 
     #[test]

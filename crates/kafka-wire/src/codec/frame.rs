@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, Bytes, BytesMut};
 
 /// A complete request or response, including its length prefix.
 #[derive(Debug)]
@@ -14,19 +14,16 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Builds a frame from `buffers`, the first of which must start with a four-byte placeholder
-    /// for the length.
-    pub(super) fn new(mut buffers: Vec<Bytes>) -> Self {
-        let remaining_bytes: usize = buffers.iter().map(Bytes::len).sum();
-        let length = u32::try_from(remaining_bytes.saturating_sub(4)).unwrap_or(u32::MAX);
-        let mut framed = VecDeque::with_capacity(buffers.len() + 1);
-        framed.push_back(Bytes::copy_from_slice(&length.to_be_bytes()));
-        if let Some(first) = buffers.first_mut() {
-            first.advance(4.min(first.len()));
-        }
-        framed.extend(buffers);
+    /// Builds a frame from its buffers. `first` must start with a four-byte placeholder for the
+    /// length.
+    pub(super) fn new(mut first: BytesMut, rest: Vec<Bytes>) -> Self {
+        let remaining_bytes = first.len() + rest.iter().map(Bytes::len).sum::<usize>();
+        let length = u32::try_from(remaining_bytes - 4).unwrap_or(u32::MAX);
+        first[..4].copy_from_slice(&length.to_be_bytes());
+        let mut buffers = VecDeque::from(rest);
+        buffers.push_front(first.freeze());
         Self {
-            buffers: framed,
+            buffers,
             remaining_bytes,
         }
     }

@@ -13,7 +13,9 @@ const FRAME_BYTES_INITIAL: usize = 256;
 /// Encodes the fields of a message in order.
 #[derive(Debug)]
 pub struct Writer {
-    /// The completed buffers that precede `current`.
+    /// The first completed buffer. It stays mutable, because a frame's length is known only at the end.
+    first: Option<BytesMut>,
+    /// The other completed buffers that precede `current`.
     completed: Vec<Bytes>,
     current: BytesMut,
     is_flexible: bool,
@@ -23,6 +25,7 @@ impl Writer {
     /// Creates a writer without a length prefix, for data that is embedded in a message.
     pub(crate) fn new(is_flexible: bool) -> Self {
         Self {
+            first: None,
             completed: Vec::new(),
             current: BytesMut::new(),
             is_flexible,
@@ -44,18 +47,27 @@ impl Writer {
     }
 
     /// Returns the bytes of embedded data as one buffer.
-    pub(crate) fn into_bytes(mut self) -> Bytes {
-        if self.completed.is_empty() {
-            return self.current.freeze();
+    pub(crate) fn into_bytes(self) -> Bytes {
+        let (mut bytes, rest) = self.into_buffers();
+        for buffer in &rest {
+            bytes.put_slice(buffer);
         }
-        self.completed.push(self.current.freeze());
-        self.completed.concat().into()
+        bytes.freeze()
     }
 
     /// Completes a frame for sending.
-    pub(crate) fn finish(mut self) -> Frame {
+    pub(crate) fn finish(self) -> Frame {
+        let (first, rest) = self.into_buffers();
+        Frame::new(first, rest)
+    }
+
+    /// Returns the first buffer, and those that follow it.
+    fn into_buffers(mut self) -> (BytesMut, Vec<Bytes>) {
+        let Some(first) = self.first else {
+            return (self.current, self.completed);
+        };
         self.completed.push(self.current.freeze());
-        Frame::new(self.completed)
+        (first, self.completed)
     }
 
     /// Writes a boolean.
@@ -142,7 +154,11 @@ impl Writer {
                 self.current.put_slice(buffer);
             } else {
                 let before = self.current.split();
-                self.completed.extend([before.freeze(), buffer.clone()]);
+                match self.first {
+                    None => self.first = Some(before),
+                    Some(_) => self.completed.push(before.freeze()),
+                }
+                self.completed.push(buffer.clone());
             }
         }
     }

@@ -15,11 +15,12 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_data_plane::byte_budget::ByteShare;
-use trimaran_metadata::MetadataImage;
+use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::leadership::check_epoch;
+use super::topic_ref::partition_id;
 use super::{PartitionLeader, TopicRef};
 use crate::ops::{App, Ops, RequestContext};
 use admission::{DivergingEpoch, admit_all, out_of_range_error};
@@ -259,26 +260,26 @@ fn resolve_partitions(
     topics: Vec<(TopicRef, Vec<FetchPosition>)>,
 ) -> Vec<(TopicRef, Vec<PartitionFetch>)> {
     let resolve = |(topic, positions): (TopicRef, Vec<FetchPosition>)| {
-        let resolve = |position| new_partition_fetch(image, &topic, position);
-        let partition_fetches = positions.iter().map(resolve).collect();
+        let found = topic.find(image);
+        let resolve = |position| new_partition_fetch(found, position);
+        let partition_fetches = positions.into_iter().map(resolve).collect();
         (topic, partition_fetches)
     };
     topics.into_iter().map(resolve).collect()
 }
 
 fn new_partition_fetch(
-    image: &MetadataImage,
-    topic: &TopicRef,
-    position: &FetchPosition,
+    topic: Result<&TopicImage, KafkaError>,
+    position: FetchPosition,
 ) -> PartitionFetch {
-    let id = topic.partition(image, position.partition);
+    let id = topic.and_then(|topic| partition_id(topic, position.partition));
     PartitionFetch {
         id,
-        position: position.clone(),
         result: id.map(|_| FetchedPartition::EMPTY),
         diverging: None,
         leader: None,
         next_offset: position.offset,
+        position,
         is_stalled: false,
     }
 }

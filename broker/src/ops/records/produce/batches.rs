@@ -15,15 +15,14 @@ use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{
     Attributes, Compression, ProducedBatch, RecordBatch, RejectedRecord, ValidationError,
 };
-use trimaran_types::{
-    KafkaError, Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicPartition,
-};
+use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition, TopicPartition};
 
 use super::Transaction;
 use super::compression::compress;
 use super::topic_rules::TopicRules;
 use crate::ops::records::errors::local_error;
 use crate::ops::records::leadership::{wait_for_image, wait_for_leadership};
+use crate::ops::records::topic_ref::partition_id;
 use crate::ops::records::{PartitionLeader, TopicRef};
 use crate::ops::topics::check_writable;
 use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
@@ -180,7 +179,8 @@ impl Ops {
             record_errors_left: AtomicUsize::new(RECORD_ERRORS_MAX),
         };
         let mut topics = Vec::with_capacity(requested.len());
-        let mut results = Vec::new();
+        // The futures are large, so the vector gets its exact size.
+        let mut results = Vec::with_capacity(requested.iter().map(|it| it.1.len()).sum());
         for (topic_ref, batches) in requested.into_iter().filter(|it| !it.1.is_empty()) {
             let topic = request_check.clone().and_then(|()| {
                 let topic = topic_ref.find(&image).map_err(|code| {
@@ -241,11 +241,9 @@ fn prepare(
     acks: &OpResult<RequiredAcks>,
 ) -> OpResult<PendingAppend> {
     let index = requested.partition;
-    let partition = u32::try_from(index).map(PartitionIndex).ok();
-    let partition = partition.filter(|partition| topic.partition(*partition).is_some());
-    let partition = partition.ok_or_else(|| {
+    let id = partition_id(topic, index).map_err(|code| {
         let message = format!("topic {} has no partition {index}", topic.name);
-        OpError::new(KafkaError::UnknownTopicOrPartition, message)
+        OpError::new(code, message)
     })?;
     let batch = requested.batch;
     let batch = batch.map_err(|error| OpError::new(error.kafka_error(), error.to_string()))?;
@@ -257,13 +255,10 @@ fn prepare(
     let acks = acks.clone()?;
     check_writable(topic.name.as_str())?;
     Ok(PendingAppend {
-        id: TopicIdPartition {
-            topic_id: topic.topic_id,
-            partition,
-        },
+        id,
         name: TopicPartition {
             topic: topic.name.clone(),
-            partition,
+            partition: id.partition,
         },
         batch,
         rules,

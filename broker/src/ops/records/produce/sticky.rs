@@ -73,7 +73,7 @@ pub(crate) struct LocalBroker<'a> {
 
 impl std::fmt::Debug for LocalBroker<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Own").field(&self.broker_id).finish()
+        f.debug_tuple("LocalBroker").field(&self.broker_id).finish()
     }
 }
 

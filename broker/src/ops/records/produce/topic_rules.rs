@@ -32,7 +32,7 @@ pub(super) fn batch_bytes_max(image: &MetadataImage, topic: &TopicName) -> usize
 
 /// The largest body of an HTTP produce request, and the largest JSON text of one streamed record. It leaves room for
 /// the topic's largest record in base64.
-pub(crate) fn produce_body_bytes_max(image: &MetadataImage, topic: &TopicName) -> usize {
+pub(super) fn produce_body_bytes_max(image: &MetadataImage, topic: &TopicName) -> usize {
     let batch_bytes = batch_bytes_max(image, topic);
     (batch_bytes + batch_bytes / 2 + ENVELOPE_BYTES).max(REQUEST_BODY_BYTES_MAX)
 }
