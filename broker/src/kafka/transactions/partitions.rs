@@ -15,6 +15,7 @@ use trimaran_kafka_wire::transactions::write_txn_markers::{
 
 use super::{error_code, producer_identity, transaction_end};
 use crate::kafka::{Context, Request};
+use crate::ops::OpResult;
 use crate::ops::transactions::{MarkerRequest, SnapshotProducer, TopicPartitions, TopicResults};
 
 /// The first `transaction.version` in which every transaction bumps the producer epoch (KIP-890).
@@ -47,7 +48,7 @@ pub(super) async fn describe_producers(
 }
 
 fn to_described_topic(
-    topic: TopicResults<Vec<SnapshotProducer>>,
+    topic: TopicResults<OpResult<Vec<SnapshotProducer>>>,
 ) -> describe_producers::ResponseTopic {
     let partitions = topic.partitions.into_iter();
     let partitions = partitions.map(|(index, result)| describe_producers::ResponsePartition {
@@ -90,7 +91,7 @@ pub(super) async fn write_markers(
             let codes = topic
                 .partitions
                 .iter()
-                .map(|(index, result)| (*index, error_code(result)));
+                .map(|(index, result)| (*index, ErrorCode::from(result)));
             let of_producer = errors.entry(marker.producer.producer.0).or_default();
             of_producer.entry(topic.topic).or_default().extend(codes);
         }

@@ -11,7 +11,10 @@ use trimaran_kafka_wire::transactions::init_producer_id::{
 };
 use trimaran_types::KafkaError;
 
-use super::{producer_error_code, producer_identity, producer_transaction, transaction_end};
+use super::{
+    downgrade_fenced_error, producer_error_code, producer_identity, producer_transaction,
+    transaction_end,
+};
 use crate::kafka::{Context, Request};
 use crate::ops::transactions::{
     AddPartitionsMode, EndTransactionRequest, InitProducerRequest, ProducerIdentity,
@@ -118,13 +121,14 @@ fn to_topics(topics: Vec<RequestTopic>) -> Vec<TopicPartitions> {
 }
 
 fn to_response_topics(results: Vec<TopicResults>, supports_fenced: bool) -> Vec<ResponseTopic> {
+    let downgrade = |error| downgrade_fenced_error(error, supports_fenced);
     let topics = results.into_iter().map(|topic| {
         let partitions = topic
             .partitions
             .iter()
             .map(|(index, result)| ResponsePartition {
                 partition_index: *index,
-                partition_error_code: producer_error_code(result, supports_fenced),
+                partition_error_code: result.err().map(downgrade).into(),
             });
         ResponseTopic {
             results_by_partition: partitions.collect(),

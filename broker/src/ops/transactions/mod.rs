@@ -44,12 +44,15 @@ pub(crate) struct TopicPartitions {
 }
 
 /// The results for one [`TopicPartitions`], in the order of the request.
+///
+/// By default an error is only a code. A message may quote a long name from the request, and one
+/// copy for each partition could take gigabytes.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct TopicResults<T = ()> {
+pub(crate) struct TopicResults<R = Result<(), KafkaError>> {
     /// The topic name.
     pub topic: String,
     /// Each partition index with its result.
-    pub partitions: Vec<(i32, OpResult<T>)>,
+    pub partitions: Vec<(i32, R)>,
 }
 
 /// Returns the topic name and index of every partition, in the order of the request.
@@ -63,10 +66,7 @@ fn flatten(topics: &[TopicPartitions]) -> Vec<(&str, i32)> {
 }
 
 /// Groups `results`, which are in the order of [`flatten`], by topic.
-fn group_by_topic<T>(
-    topics: &[TopicPartitions],
-    results: Vec<OpResult<T>>,
-) -> Vec<TopicResults<T>> {
+fn group_by_topic<R>(topics: &[TopicPartitions], results: Vec<R>) -> Vec<TopicResults<R>> {
     let mut results = results.into_iter();
     let grouped = topics.iter().map(|topic| TopicResults {
         topic: topic.topic.clone(),
@@ -81,11 +81,6 @@ fn parse_partition(topic: &str, index: i32) -> Option<TopicPartition> {
         topic: TopicName::new(topic).ok()?,
         partition: PartitionIndex(u32::try_from(index).ok()?),
     })
-}
-
-fn unknown_partition(topic: &str, index: i32) -> OpError {
-    let message = format!("there is no partition {topic}-{index}");
-    OpError::new(KafkaError::UnknownTopicOrPartition, message)
 }
 
 /// Converts a coordinator's error to one from which a transactional producer can recover.

@@ -10,9 +10,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_records::{EndMarker, RecordBatch, TransactionEnd};
 use trimaran_types::{KafkaError, TopicIdPartition, TopicName};
 
-use super::{
-    TopicPartitions, TopicResults, flatten, group_by_topic, parse_partition, unknown_partition,
-};
+use super::{TopicPartitions, TopicResults, flatten, group_by_topic, parse_partition};
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 use crate::wall_clock;
 
@@ -49,7 +47,7 @@ impl Ops {
         &self,
         _context: &RequestContext,
         topics: &[TopicPartitions],
-    ) -> Vec<TopicResults<Vec<SnapshotProducer>>> {
+    ) -> Vec<TopicResults<OpResult<Vec<SnapshotProducer>>>> {
         let mut lookups = Vec::new();
         for (topic, index) in flatten(topics) {
             lookups.push(self.replica_producers(topic, index));
@@ -60,9 +58,10 @@ impl Ops {
     async fn replica_producers(&self, topic: &str, index: i32) -> OpResult<Vec<SnapshotProducer>> {
         TopicName::new(topic)
             .map_err(|error| OpError::new(KafkaError::InvalidTopicException, error.to_string()))?;
-        let id = resolve_partition(&self.image(), topic, index)?;
+        let id = resolve_partition(&self.image(), topic, index)
+            .map_err(|code| OpError::new(code, format!("there is no partition {topic}-{index}")))?;
         let producers = self.router().local().producers(id).await;
-        producers.map_err(|error| replica_error(&error))
+        producers.map_err(|error| OpError::new(replica_error(&error), error.to_string()))
     }
 
     /// Writes a transaction marker to partitions that this broker leads. Coordinators write their
@@ -91,49 +90,47 @@ impl Ops {
         request: &MarkerRequest,
         (topic, index): (&str, i32),
         batch: RecordBatch,
-    ) -> OpResult<()> {
+    ) -> Result<(), KafkaError> {
         let image = self.image();
         let id = resolve_partition(&image, topic, index)?;
         let replicas = image.partition(id).map(|state| &state.replicas);
         let is_replica = replicas.is_some_and(|replicas| replicas.contains(&self.broker_id()));
-        let to_op_error = |error: PartitionError| match error {
-            PartitionError::NoReplica { .. } if !is_replica => {
-                OpError::new(KafkaError::UnknownTopicOrPartition, error.to_string())
-            }
+        let to_code = |error: PartitionError| match error {
+            PartitionError::NoReplica { .. } if !is_replica => KafkaError::UnknownTopicOrPartition,
             error => replica_error(&error),
         };
         let local = self.router().local();
         // This check is not atomic with the append: it misses a transaction that begins in between.
         if request.has_bumped_epoch && local.leads(id) {
-            let producers = local.producers(id).await.map_err(to_op_error)?;
+            let producers = local.producers(id).await.map_err(to_code)?;
             if producers
                 .iter()
                 .any(|state| request.precedes_open_transaction(state))
             {
-                let message = format!(
-                    "the marker belongs to an earlier transaction than the open one in {topic}-{index}"
-                );
-                return Err(OpError::new(KafkaError::InvalidProducerEpoch, message));
+                return Err(KafkaError::InvalidProducerEpoch);
             }
         }
         let appended = local.append(id, vec![batch], RequiredAcks::All, context.remaining());
-        appended.await.map(drop).map_err(to_op_error)
+        appended.await.map(drop).map_err(to_code)
     }
 }
 
-fn resolve_partition(image: &MetadataImage, topic: &str, index: i32) -> OpResult<TopicIdPartition> {
+fn resolve_partition(
+    image: &MetadataImage,
+    topic: &str,
+    index: i32,
+) -> Result<TopicIdPartition, KafkaError> {
     parse_partition(topic, index)
         .and_then(|partition| image.resolve_partition_id(&partition))
-        .ok_or_else(|| unknown_partition(topic, index))
+        .ok_or(KafkaError::UnknownTopicOrPartition)
 }
 
-fn replica_error(error: &PartitionError) -> OpError {
-    let code = match error.kafka_error() {
+fn replica_error(error: &PartitionError) -> KafkaError {
+    match error.kafka_error() {
         // Clients expect this error only from requests to the controllers.
         KafkaError::ThrottlingQuotaExceeded => KafkaError::RequestTimedOut,
         code => code,
-    };
-    OpError::new(code, error.to_string())
+    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use trimaran_types::{KafkaError, ProducerEpoch, ProducerId, TopicPartition};
 
 use super::{
     ProducerTransaction, TopicPartitions, TopicResults, flatten, group_by_topic, parse_partition,
-    producer_error, unknown_partition,
+    producer_error,
 };
 use crate::coordinators::runtime::{
     CoordinationError, Handle, OFFSETS_TOPIC, Request, internal_topic_kind,
@@ -110,24 +110,24 @@ impl Ops {
         mode: AddPartitionsMode,
     ) -> Vec<TopicResults> {
         let resolved = resolve_partitions(&self.image(), topics, mode);
-        let all_valid: OpResult<Vec<_>> = resolved.iter().cloned().collect();
+        let all_valid: Result<Vec<_>, _> = resolved.iter().cloned().collect();
         let Ok(partitions) = all_valid else {
-            let message = "another partition of the request is invalid";
-            let skipped = Err(OpError::new(KafkaError::OperationNotAttempted, message));
-            let results = resolved.into_iter().map(|it| it.and(skipped.clone()));
+            let skipped = Err(KafkaError::OperationNotAttempted);
+            let results = resolved.into_iter().map(|it| it.and(skipped));
             return group_by_topic(topics, results.collect());
         };
         let added_by = match mode {
             AddPartitionsMode::Producer => AddedBy::Producer(connection_id(context)),
             AddPartitionsMode::LeaderAdds => AddedBy::PartitionLeader,
             AddPartitionsMode::LeaderVerifies => {
-                let check = |partition| self.check_transaction_partition(transaction, partition);
-                return group_by_topic(topics, join_all(partitions.into_iter().map(check)).await);
+                let results = self.check_transaction_partitions(transaction, partitions);
+                return group_by_topic(topics, results.await);
             }
         };
         let partitions = BTreeSet::from_iter(partitions);
         let added = self.add_to_transaction(transaction, partitions, added_by);
-        group_by_topic(topics, vec![added.await; resolved.len()])
+        let added = added.await.map_err(|error| error.code);
+        group_by_topic(topics, vec![added; resolved.len()])
     }
 
     /// Adds partitions to a transaction that this broker coordinates.
@@ -149,20 +149,28 @@ impl Ops {
         added.await.map_err(|error| producer_error(&error))
     }
 
-    async fn check_transaction_partition(
+    /// Returns, for each partition, whether it is part of the producer's ongoing transaction.
+    async fn check_transaction_partitions(
         &self,
         transaction: &ProducerTransaction,
-        partition: TopicPartition,
-    ) -> OpResult<()> {
+        partitions: Vec<TopicPartition>,
+    ) -> Vec<Result<(), KafkaError>> {
         let (id, coordinator) =
-            self.local_transaction_coordinator(&transaction.transactional_id)?;
-        let request = CheckPartition {
-            id,
-            sender: transaction.producer,
-            partition,
+            match self.local_transaction_coordinator(&transaction.transactional_id) {
+                Ok(found) => found,
+                Err(error) => return vec![Err(error.code); partitions.len()],
+            };
+        let (id, coordinator) = (&id, &coordinator);
+        let check = |partition| async move {
+            let request = CheckPartition {
+                id: id.clone(),
+                sender: transaction.producer,
+                partition,
+            };
+            let checked = coordinator.send(request).await;
+            checked.map_err(|error| producer_error(&error).code)
         };
-        let checked = coordinator.send(request).await;
-        checked.map_err(|error| producer_error(&error))
+        join_all(partitions.into_iter().map(check)).await
     }
 
     /// Commits or aborts a transaction, and returns the producer's next id and epoch. It returns
@@ -235,17 +243,17 @@ fn resolve_partitions(
     image: &MetadataImage,
     topics: &[TopicPartitions],
     mode: AddPartitionsMode,
-) -> Vec<OpResult<TopicPartition>> {
+) -> Vec<Result<TopicPartition, KafkaError>> {
     let resolve = |(topic, index): (&str, i32)| {
         // A group coordinator names its partition when it stores a transaction's offsets.
         let is_group_coordinator = mode != AddPartitionsMode::Producer && topic == OFFSETS_TOPIC;
         if internal_topic_kind(topic).is_some() && !is_group_coordinator {
-            let message = format!("only coordinators may write to the internal topic {topic}");
-            return Err(OpError::new(KafkaError::TopicAuthorizationFailed, message));
+            // Only coordinators write to internal topics.
+            return Err(KafkaError::TopicAuthorizationFailed);
         }
         parse_partition(topic, index)
             .filter(|partition| image.resolve_partition_id(partition).is_some())
-            .ok_or_else(|| unknown_partition(topic, index))
+            .ok_or(KafkaError::UnknownTopicOrPartition)
     };
     flatten(topics).into_iter().map(resolve).collect()
 }
