@@ -2,12 +2,14 @@
 //! this broker or fail, and are never forwarded again.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::{FromRequest, Request, State};
 use axum::response::IntoResponse as _;
 use axum::routing::post;
+use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use trimaran_api::forwarding::group_operation_path;
 use trimaran_api::{ApiError, body, headers};
@@ -28,6 +30,8 @@ use crate::ops::{App, ByteShare, Ops, RequestContext};
 
 /// Maximum size of a forwarded request, which may be larger than the client's body.
 const BODY_BYTES_MAX: usize = 4 * REQUEST_BODY_BYTES_MAX;
+/// How long a body may take to arrive. It holds its share of the budget in the meantime.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
@@ -101,16 +105,11 @@ impl<T: DeserializeOwned> FromRequest<Arc<App>> for ForwardedRequest<T> {
             return Err(ApiError::new(413, message).into());
         };
         let mut share = app.body_budget.share();
-        if !share.grow(length) {
+        if !share.grow_within_or_alone(length) {
             let message = "request bodies fill queued.max.request.bytes; try again in a moment";
             return Err(ApiError::throttled(message).into());
         }
-        let bytes = to_bytes(request.into_body(), length)
-            .await
-            .map_err(|error| {
-                let message = format!("failed to read the forwarded request: {error}");
-                ApiError::kafka(KafkaError::NetworkException, message)
-            })?;
+        let bytes = read_body(request.into_body(), length).await?;
         let Forwarded { context, operation } = body::from_msgpack(&bytes)
             .map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.to_string()))?;
         Ok(Self {
@@ -119,5 +118,27 @@ impl<T: DeserializeOwned> FromRequest<Arc<App>> for ForwardedRequest<T> {
             operation,
             _share: share,
         })
+    }
+}
+
+async fn read_body(body: Body, length: usize) -> Result<Bytes, ApiError> {
+    let cause = match tokio::time::timeout(READ_TIMEOUT, to_bytes(body, length)).await {
+        Ok(Ok(bytes)) => return Ok(bytes),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("it did not arrive within {} s", READ_TIMEOUT.as_secs()),
+    };
+    let message = format!("failed to read the forwarded request: {cause}");
+    Err(ApiError::kafka(KafkaError::NetworkException, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_body_times_out() {
+        let stalled = futures_util::stream::pending::<std::io::Result<Bytes>>();
+        let error = read_body(Body::from_stream(stalled), 1).await.unwrap_err();
+        assert_eq!(error.body.kafka_error, Some(KafkaError::NetworkException));
     }
 }

@@ -3,9 +3,8 @@
 use trimaran_types::{Offset, TopicId};
 use uuid::Uuid;
 
-use crate::ops::groups::{
-    Committer, InstanceId, MemberEpoch, MemberId, OffsetToCommit, OffsetTopic,
-};
+use crate::ops::groups::{Committer, InstanceId, MemberEpoch, MemberId, OffsetToCommit};
+use crate::ops::records::TopicRef;
 
 /// Converts the fields of one partition's offset. A `leader_epoch` of -1 means unknown.
 pub(super) fn offset_to_commit(
@@ -21,19 +20,19 @@ pub(super) fn offset_to_commit(
 }
 
 /// Returns the topic of a request, whose version has either the name or the id.
-pub(super) fn offset_topic(is_by_id: bool, name: String, topic_id: Uuid) -> OffsetTopic {
+pub(super) fn offset_topic(is_by_id: bool, name: String, topic_id: Uuid) -> TopicRef {
     if is_by_id {
-        OffsetTopic::Id(TopicId::from_uuid(topic_id))
+        TopicRef::Id(TopicId::from_uuid(topic_id))
     } else {
-        OffsetTopic::Name(name)
+        TopicRef::Name(name)
     }
 }
 
 /// Returns the fields of a topic in a response. The version encodes only the one that is set.
-pub(super) fn name_and_id(topic: OffsetTopic) -> (String, Uuid) {
+pub(super) fn name_and_id(topic: TopicRef) -> (String, Uuid) {
     match topic {
-        OffsetTopic::Name(name) => (name, Uuid::nil()),
-        OffsetTopic::Id(id) => (String::new(), id.as_uuid()),
+        TopicRef::Name(name) => (name, Uuid::nil()),
+        TopicRef::Id(id) => (String::new(), id.as_uuid()),
     }
 }
 

@@ -112,7 +112,8 @@ impl Ops {
     /// Returns the coordinator of `group`, or `NOT_COORDINATOR` unless it runs on this broker.
     pub(super) fn local_coordinator(&self, group: &GroupId) -> OpResult<CoordinatorHandle> {
         let coordinator = self.groups().local_for_key(group.as_str());
-        coordinator.ok_or_else(|| CoordinationError::NotCoordinator.into())
+        let message = "this broker does not coordinate the group";
+        coordinator.ok_or_else(|| OpError::new(KafkaError::NotCoordinator, message))
     }
 
     /// Sends a forwarded request, and returns the response with its body unread.
@@ -170,20 +171,5 @@ impl From<CoordinationError> for OpError {
             reason,
             ..Self::new(error.kafka_error(), error.to_string())
         }
-    }
-}
-
-/// Serialises a [`GroupId`] as a string, for `#[serde(with)]`.
-pub(crate) mod group_id {
-    use serde::de::Error as _;
-    use serde::{Deserialize as _, Deserializer, Serializer};
-    use trimaran_coordinator::GroupId;
-
-    pub(crate) fn serialize<S: Serializer>(id: &GroupId, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(id.as_str())
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<GroupId, D::Error> {
-        GroupId::new(&String::deserialize(input)?).map_err(D::Error::custom)
     }
 }

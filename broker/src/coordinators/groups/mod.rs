@@ -29,10 +29,9 @@ mod instances_test;
 
 pub(crate) use classic::{ClassicHeartbeat, RemoveMembers};
 pub(crate) use config::GroupsConfig;
-pub(crate) use http_consumers::HTTP_HOST;
 pub(crate) use http_consumers::{
-    CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription, OffsetReset,
-    PositionAdvance, PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat,
+    CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription, HTTP_HOST,
+    OffsetReset, PositionAdvance, PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat,
 };
 pub(crate) use inspection::{
     DeleteGroup, DescribeGroup, GroupSnapshot, ListGroups, SnapshotGroup, SnapshotGroups,

@@ -72,7 +72,7 @@ impl Request<Shard> for FetchOffsets {
             .map(|(partition, offset)| (partition.clone(), offset.clone()))
             .collect();
         let pending = if self.reports_pending {
-            shard.pending_offsets_of(&self.group)
+            shard.groups.pending_offsets_of(&self.group)
         } else {
             BTreeSet::new()
         };

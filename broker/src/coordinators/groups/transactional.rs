@@ -5,18 +5,17 @@
 //! with the transaction coordinator, and is written only if no transaction of the producer has
 //! ended in the meantime.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use trimaran_api::replica::AppendResponse;
-use trimaran_coordinator::{GroupId, OffsetCommit, ProducerIdentity, RejectedOffset};
+use trimaran_coordinator::{OffsetCommit, ProducerIdentity, RejectedOffset};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_data_plane::replicas::MarkerWriter;
 use trimaran_records::{BatchProducer, EndMarker};
 use trimaran_replication::leader::Outcome;
-use trimaran_types::{KafkaError, LeaderEpoch, ProducerId, TopicIdPartition, TopicPartition};
+use trimaran_types::{KafkaError, LeaderEpoch, ProducerId, TopicIdPartition};
 
 use super::{Coordinators, Shard};
 use crate::coordinators::runtime::{CoordinationError, PendingWrite, Request};
@@ -119,13 +118,6 @@ impl Request<Shard> for ApplyMarker {
     }
 }
 
-impl Shard {
-    /// Returns the group's partitions that have an offset pending in an open transaction.
-    pub(crate) fn pending_offsets_of(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
-        self.groups.pending_offsets_of(group)
-    }
-}
-
 impl MarkerWriter for Coordinators {
     fn handles(&self, partition: TopicIdPartition) -> bool {
         self.is_state_partition(partition)
@@ -195,7 +187,7 @@ fn marker_error(partition: TopicIdPartition, error: &CoordinationError) -> Parti
 mod tests {
     use std::time::Duration;
 
-    use trimaran_coordinator::Committer;
+    use trimaran_coordinator::{Committer, GroupId};
     use trimaran_data_plane::partition::AppendOrigin;
     use trimaran_records::TransactionEnd;
     use trimaran_types::replica::RequiredAcks;

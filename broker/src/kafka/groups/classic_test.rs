@@ -373,7 +373,7 @@ async fn find_coordinator_resolves_groups_and_transactional_ids() {
 }
 
 #[tokio::test]
-async fn groups_can_be_described_listed_and_deleted() {
+async fn groups_can_be_described_and_listed() {
     let mut client = Client::with_broker(TestBroker::coordinating()).await;
     let member = Member::join_group(&mut client, 9, "g").await;
     client.call(5, &member.sync(&[(&member.id, b"all")])).await;
@@ -404,6 +404,14 @@ async fn groups_can_be_described_listed_and_deleted() {
             assert!(client.call(version, &empty).await.groups.is_empty());
         }
     }
+}
+
+#[tokio::test]
+async fn group_and_its_offsets_cannot_be_deleted_until_its_members_leave() {
+    let mut client = Client::with_broker(TestBroker::coordinating()).await;
+    let member = Member::join_group(&mut client, 9, "g").await;
+    client.call(5, &member.sync(&[(&member.id, b"all")])).await;
+    client.call(9, &member.commit(0, 7)).await;
     let partitions =
         [0, 9].map(|it| OffsetDeleteRequestPartition::default().with_partition_index(it));
     let topics = OffsetDeleteRequestTopic::default()

@@ -7,12 +7,12 @@ use trimaran_kafka_wire::groups::offset_fetch::{self, OffsetFetchRequest, Offset
 use trimaran_types::KafkaError;
 
 use crate::kafka::error::{admin_error, legacy_commit_error, member_error};
-use crate::kafka::partition_offsets::committer;
-use crate::kafka::partition_offsets::{name_and_id, offset_to_commit, offset_topic};
+use crate::kafka::partition_offsets::{committer, name_and_id, offset_to_commit, offset_topic};
 use crate::kafka::{Context, Request};
 use crate::ops::groups::{
-    self, CommitOptions, CommittedOffset, MemberEpoch, MemberId, OffsetTopic, TopicEntries,
+    self, CommitOptions, CommittedOffset, MemberEpoch, MemberId, TopicEntries,
 };
+use crate::ops::records::TopicRef;
 
 /// The first version of `OffsetCommit` that knows `STALE_MEMBER_EPOCH` and `GROUP_ID_NOT_FOUND`
 /// (KIP-848).
@@ -187,7 +187,7 @@ pub(super) async fn delete(
     let topics = body.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter();
         TopicEntries {
-            topic: OffsetTopic::Name(topic.name),
+            topic: TopicRef::Name(topic.name),
             partitions: partitions.map(|it| (it.partition_index, ())).collect(),
         }
     });

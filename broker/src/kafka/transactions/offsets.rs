@@ -10,8 +10,7 @@ use trimaran_kafka_wire::transactions::txn_offset_commit::{
 use trimaran_types::KafkaError;
 
 use super::{downgrade_fenced_error, producer_error_code, producer_transaction};
-use crate::kafka::partition_offsets::committer;
-use crate::kafka::partition_offsets::{name_and_id, offset_to_commit, offset_topic};
+use crate::kafka::partition_offsets::{committer, name_and_id, offset_to_commit, offset_topic};
 use crate::kafka::{Context, Request};
 use crate::ops::groups::{OffsetToCommit, TopicEntries};
 use crate::ops::transactions::TransactionalOffsetCommit;

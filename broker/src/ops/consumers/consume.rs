@@ -16,7 +16,7 @@ use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
 use super::poll::ConsumerPoll;
 use super::stream::RecordStream;
-use super::{ConsumerName, ForwardedName, LocalConsumer, RecordFormat};
+use super::{ConsumerName, LocalConsumer, RecordFormat};
 use crate::coordinators::groups::CoordinatorHandle;
 use crate::coordinators::groups::http_consumers::requests::PlanRead;
 use crate::ops::forwarding::{RESPONSE_TIMEOUT, STREAM_TIMEOUT, forwarded_request, may_forward};
@@ -27,7 +27,6 @@ use crate::response_body::budgeted_body;
 /// A request for a consumer's next records.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Consume {
-    #[serde(with = "ForwardedName")]
     pub(crate) name: ConsumerName,
     /// The only topic that the consumer may read. A consumer without a subscription is subscribed
     /// to it first, and the records of a poll omit their topic, timestamp and headers.
@@ -118,7 +117,7 @@ impl Ops {
             |coordinator| Box::pin(start_read(self, context, app, coordinator, request));
         let forward = |coordinator| async move {
             let forwarded = forwarded_request(Consume::NAME, context, request).timeout(timeout);
-            decode_outcome(context, self.forward(coordinator, forwarded).await?).await
+            decode_outcome(context, app, self.forward(coordinator, forwarded).await?).await
         };
         self.retry_at_coordinator(request.name.group.as_str(), None, run_locally, forward)
             .await
@@ -194,6 +193,7 @@ async fn start_read(
 /// Decodes the coordinator's response, but leaves a body that holds records unread.
 async fn decode_outcome(
     context: &RequestContext,
+    app: &App,
     response: Response,
 ) -> Result<OpResult<ConsumeOutcome>, CallError> {
     let Some(kind) = response.headers().get(headers::CONSUMED_RECORDS) else {
@@ -201,7 +201,8 @@ async fn decode_outcome(
         return Ok(result.map(ConsumeOutcome::Rejected));
     };
     if kind == RecordStream::NAME {
-        let stream = RecordStream::from_frames(response.into_body(), context.connection.clone());
+        let (client, budget) = (context.connection.clone(), Arc::clone(&app.response_budget));
+        let stream = RecordStream::from_frames(response.into_body(), client, budget);
         return Ok(Ok(ConsumeOutcome::Stream(stream)));
     }
     let format = RecordFormat::ALL.into_iter().find(|it| kind == it.name());

@@ -8,10 +8,10 @@ use tokio::time::Instant;
 use trimaran_coordinator::{Subscription, TopicPattern};
 use trimaran_types::{KafkaError, TopicName, TopicPartition};
 
-use super::{ConsumerName, ConsumerSettings, ForwardedName, GroupId, LocalConsumer};
+use super::{ConsumerName, ConsumerSettings, GroupId, LocalConsumer};
 use crate::coordinators::groups::http_consumers::requests::{GetSubscription, Join, Update};
 use crate::coordinators::groups::{ConsumerSubscription, CoordinatorHandle};
-use crate::ops::forwarding::{GroupOperation, group_id};
+use crate::ops::forwarding::GroupOperation;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// How long a subscription waits for non-HTTP members to revoke partitions before it responds
@@ -21,7 +21,6 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// A request to create a consumer without a subscription.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct CreateConsumer {
-    #[serde(with = "group_id")]
     pub(crate) group: GroupId,
     /// The consumer's name within the group. By default, the coordinator generates one.
     pub(crate) instance: Option<String>,
@@ -147,7 +146,6 @@ impl GroupOperation for CreateConsumer {
 /// The forwarded form of [`Ops::delete_consumer`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct DeleteConsumer {
-    #[serde(with = "ForwardedName")]
     name: ConsumerName,
 }
 
@@ -173,7 +171,6 @@ impl GroupOperation for DeleteConsumer {
 /// The forwarded form of [`Ops::change_consumer_subscription`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ChangeSubscription {
-    #[serde(with = "ForwardedName")]
     name: ConsumerName,
     change: SubscriptionChange,
 }
@@ -218,7 +215,6 @@ impl GroupOperation for ChangeSubscription {
 /// The forwarded form of [`Ops::describe_consumer`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct DescribeConsumer {
-    #[serde(with = "ForwardedName")]
     name: ConsumerName,
 }
 

@@ -11,10 +11,8 @@ mod poll;
 mod positions;
 mod stream;
 
-use serde::{Deserialize, Serialize};
 use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
 
-use super::forwarding::group_id;
 use super::{OpError, OpResult, Ops, Reason};
 use crate::coordinators::groups::http_consumers::requests::{ConsumerAction, ConsumerRequest};
 use crate::coordinators::groups::{CoordinationError, CoordinatorHandle};
@@ -32,15 +30,6 @@ pub(crate) use positions::{
 };
 pub(crate) use stream::{RecordStream, StreamItem};
 pub(crate) use trimaran_coordinator::{GroupId, MemberId};
-
-/// The form of a [`ConsumerName`] in a forwarded operation.
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "ConsumerName")]
-struct ForwardedName {
-    #[serde(with = "group_id")]
-    group: GroupId,
-    instance: String,
-}
 
 /// A consumer whose group this broker coordinates.
 #[derive(Debug, Clone, Copy)]

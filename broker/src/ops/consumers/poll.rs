@@ -3,6 +3,9 @@
 //! A poll first reads the available records, partition by partition. If there are not enough, it
 //! waits on all partitions concurrently. The consumer's position never advances past a visible
 //! record that was not delivered.
+//!
+//! A poll does not end when its client disconnects, because a client that has only closed its write
+//! half still expects the records. A client that gives up must repeat the poll under the same number.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,8 +6,7 @@ use trimaran_api::replica::{Isolation, TimestampQuery};
 use trimaran_types::{Offset, Timestamp, TopicIdPartition, TopicPartition};
 
 use super::{
-    CommittedPosition, ConsumerName, ForwardedName, GroupId, LocalConsumer, OffsetReset,
-    PositionToCommit,
+    CommittedPosition, ConsumerName, GroupId, LocalConsumer, OffsetReset, PositionToCommit,
 };
 use crate::coordinators::groups::CoordinatorHandle;
 use crate::coordinators::groups::http_consumers::requests::{
@@ -89,7 +88,6 @@ impl Ops {
 /// The forwarded form of [`Ops::seek_consumer`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SeekConsumer {
-    #[serde(with = "ForwardedName")]
     name: ConsumerName,
     targets: Vec<(TopicPartition, SeekTarget)>,
 }
@@ -140,7 +138,6 @@ async fn resolve_target(
 /// The forwarded form of [`Ops::commit_consumer`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct CommitConsumer {
-    #[serde(with = "ForwardedName")]
     name: ConsumerName,
     offsets: OffsetsToCommit,
 }
@@ -171,7 +168,6 @@ impl GroupOperation for CommitConsumer {
 /// The forwarded form of [`Ops::fetch_consumer_offsets`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FetchConsumerOffsets {
-    #[serde(with = "ForwardedName")]
     name: ConsumerName,
     partitions: Option<Vec<TopicPartition>>,
 }

@@ -26,12 +26,15 @@ use super::{ConsumerName, LocalConsumer};
 use crate::coordinators::groups::{CoordinatorHandle, ReadPlan, ReaderId};
 use crate::ops::forwarding::STREAM_IDLE_TIMEOUT;
 use crate::ops::records::json::JsonEncoder;
-use crate::ops::{App, ByteShare, OpError, OpResult, Ops, RequestContext};
+use crate::ops::{App, ByteBudget, ByteShare, OpError, OpResult, Ops, RequestContext};
+use crate::response_body::reserve_response;
 
 /// Maximum time between two items of a stream.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// Soft limit on the size of the records in one item, in bytes.
 const CHUNK_BYTES: usize = 256 * 1024;
+/// Delay between attempts to reserve memory for a frame.
+const BUDGET_BACKOFF: Duration = Duration::from_millis(50);
 
 const FRAME_HEADER_BYTES: usize = 9;
 const RECORDS_FRAME: u8 = 0;
@@ -104,14 +107,18 @@ impl RecordStream {
         }
     }
 
-    /// Decodes the frames from the coordinator's broker while `client` stays connected.
+    /// Decodes the frames from the coordinator's broker while `client` stays connected. Each frame
+    /// of records counts against `budget` until the next item is requested.
     pub(super) fn from_frames(
         chunks: impl Stream<Item = Result<Bytes, TransportError>> + Send + 'static,
         client: Peer,
+        budget: Arc<ByteBudget>,
     ) -> Self {
         let reader = FrameReader {
             chunks: chunks.boxed(),
             buffer: BytesMut::new(),
+            budget,
+            share: None,
         };
         let items = stream::unfold((reader, client), |(mut reader, client)| async move {
             let item = client.while_open(reader.next_item()).await?.transpose()?;
@@ -204,12 +211,22 @@ fn encode_frame(item: StreamItem) -> io::Result<[Bytes; 2]> {
 struct FrameReader {
     chunks: BoxStream<'static, Result<Bytes, TransportError>>,
     buffer: BytesMut,
+    budget: Arc<ByteBudget>,
+    /// The budget share of the current frame, held until the connection has accepted its records.
+    share: Option<ByteShare>,
 }
 
 impl FrameReader {
     /// Returns the next item, or `None` if the response ends between two frames.
     async fn next_item(&mut self) -> io::Result<Option<StreamItem>> {
+        self.share = None;
         loop {
+            if self.share.is_none()
+                && let Some((RECORDS_FRAME, length)) = self.header()
+            {
+                let share = wait_for_share(&self.budget, length);
+                self.share = Some(tokio::time::timeout(STREAM_IDLE_TIMEOUT, share).await?);
+            }
             if let Some((kind, payload)) = self.take_frame() {
                 return Ok(Some(match kind {
                     RECORDS_FRAME => StreamItem::Records(payload),
@@ -228,15 +245,36 @@ impl FrameReader {
         }
     }
 
+    /// Returns the kind and the payload length of the first frame, once its header has arrived.
+    fn header(&self) -> Option<(u8, usize)> {
+        let mut header = self.buffer.get(..FRAME_HEADER_BYTES)?;
+        Some((header.get_u8(), usize::try_from(header.get_u64()).ok()?))
+    }
+
     /// Removes the first frame from the buffer, if it is complete.
     fn take_frame(&mut self) -> Option<(u8, Bytes)> {
-        let (mut header, rest) = self.buffer.split_at_checked(FRAME_HEADER_BYTES)?;
-        let (kind, length) = (header.get_u8(), usize::try_from(header.get_u64()).ok()?);
-        if rest.len() < length {
+        let (kind, length) = self.header()?;
+        if self.buffer.len() - FRAME_HEADER_BYTES < length {
             return None;
         }
         self.buffer.advance(FRAME_HEADER_BYTES);
-        Some((kind, self.buffer.split_to(length).freeze()))
+        let payload = self.buffer.split_to(length);
+        if length > CHUNK_BYTES {
+            // The buffer would otherwise keep the allocation of a large frame until the stream ends.
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+        Some((kind, payload.freeze()))
+    }
+}
+
+/// Reserves memory for a frame. It waits instead of failing, because the consumer's positions have
+/// already advanced over the frame's records.
+async fn wait_for_share(budget: &Arc<ByteBudget>, bytes: usize) -> ByteShare {
+    loop {
+        if let Ok(share) = reserve_response(budget, bytes) {
+            return share;
+        }
+        tokio::time::sleep(BUDGET_BACKOFF).await;
     }
 }
 
@@ -263,7 +301,8 @@ mod tests {
     async fn decode(frames: &[u8], chunk_bytes: usize) -> io::Result<Vec<StreamItem>> {
         let chunks = frames.chunks(chunk_bytes).map(Bytes::copy_from_slice);
         let chunks: Vec<_> = chunks.map(Ok).collect();
-        let stream = RecordStream::from_frames(stream::iter(chunks), Peer::default());
+        let stream =
+            RecordStream::from_frames(stream::iter(chunks), Peer::default(), ByteBudget::new(100));
         stream.into_items().try_collect().await
     }
 
@@ -286,8 +325,27 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn forwarded_records_wait_for_the_response_budget_and_count_against_it() {
+        let budget = ByteBudget::new(100);
+        let mut other_responses = budget.share();
+        assert!(other_responses.grow(100));
+        let chunks = stream::iter([Ok(Bytes::from(frames()))]);
+        let stream = RecordStream::from_frames(chunks, Peer::default(), Arc::clone(&budget));
+        let (mut received, expected) = (stream.into_items(), items());
+        assert_eq!(received.next().await.unwrap().unwrap(), expected[0]);
+        let blocked = tokio::time::timeout(Duration::from_secs(1), received.next()).await;
+        assert!(blocked.is_err());
+        drop(other_responses);
+        assert_eq!(received.next().await.unwrap().unwrap(), expected[1]);
+        assert_eq!(budget.used_bytes(), b"[1,2]".len());
+        assert_eq!(received.next().await.unwrap().unwrap(), expected[2]);
+        assert_eq!(budget.used_bytes(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn silent_coordinator_times_out() {
-        let stream = RecordStream::from_frames(stream::pending(), Peer::default());
+        let stream =
+            RecordStream::from_frames(stream::pending(), Peer::default(), ByteBudget::new(100));
         let error = stream.into_items().next().await.unwrap().unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }

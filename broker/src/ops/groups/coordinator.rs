@@ -60,18 +60,8 @@ impl Ops {
         &self,
         group: &str,
     ) -> OpResult<(GroupId, CoordinatorHandle)> {
-        self.with_local_coordinator(parse_group_id(group)?)
-    }
-
-    /// Returns `group` with its coordinator, or fails if that does not run on this broker.
-    pub(super) fn with_local_coordinator(
-        &self,
-        group: GroupId,
-    ) -> OpResult<(GroupId, CoordinatorHandle)> {
-        let Some(coordinator) = self.groups().local_for_key(group.as_str()) else {
-            let message = "this broker does not coordinate the group";
-            return Err(OpError::new(KafkaError::NotCoordinator, message));
-        };
+        let group = parse_group_id(group)?;
+        let coordinator = self.local_coordinator(&group)?;
         Ok((group, coordinator))
     }
 }

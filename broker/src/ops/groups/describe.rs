@@ -7,8 +7,7 @@ use trimaran_coordinator::{
     Client, GroupDescription, GroupId, GroupKind, GroupState, InstanceId, MemberDescription,
     MemberEpoch, MemberId,
 };
-use trimaran_kafka_wire::groups::consumer_protocol::ConsumerProtocolAssignment;
-use trimaran_kafka_wire::groups::consumer_protocol::TopicPartitions;
+use trimaran_kafka_wire::groups::consumer_protocol::{ConsumerProtocolAssignment, TopicPartitions};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{
     BrokerId, PartitionIndex, TopicId, TopicIdPartition, TopicName, TopicPartition,

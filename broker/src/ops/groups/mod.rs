@@ -19,16 +19,15 @@ mod groups_test;
 
 pub(crate) use classic::{GroupSender, JoinGroup, JoinOutcome, SyncGroup};
 pub(crate) use consumer_heartbeat::ConsumerGroupHeartbeat;
-pub(crate) use coordinator::CoordinatorKind;
-pub(crate) use coordinator::{parse_group_id, parse_group_id_allowing_empty};
+pub(crate) use coordinator::{CoordinatorKind, parse_group_id, parse_group_id_allowing_empty};
 pub(crate) use describe::{AssignedTopic, DescribedGroup, DescribedMember};
-pub(crate) use lag::MeasureLag;
-pub(crate) use lag::PartitionLag;
+pub(crate) use lag::{MeasureLag, PartitionLag};
 pub(crate) use metrics::NextRecordTimestamps;
-pub(crate) use offsets::{ClearOffsets, ListOffsets, SetOffsets};
-pub(crate) use offsets::{OffsetCommitRequest, OffsetFetchRequest};
+pub(crate) use offsets::{
+    ClearOffsets, ListOffsets, OffsetCommitRequest, OffsetFetchRequest, SetOffsets,
+};
 pub(in crate::ops) use partitions::RequestedPartitions;
-pub(crate) use partitions::{OffsetTopic, PartitionResults, TopicEntries};
+pub(crate) use partitions::{PartitionResults, TopicEntries};
 // These types are part of the operations' signatures.
 pub(crate) use trimaran_coordinator::{
     ClassicLeave, Client, CommitOptions, CommittedOffset, Committer, GroupDescription, GroupId,

@@ -15,12 +15,13 @@ use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
 
 use super::coordinator::parse_group_id_allowing_empty;
-use super::partitions::{OffsetTopic, PartitionResults, RequestedPartitions, TopicEntries};
+use super::partitions::{PartitionResults, RequestedPartitions, TopicEntries};
 use crate::coordinators::groups::{
     CommitOffsets, CoordinatorHandle, DeleteOffsets, FetchOffsets, SnapshotGroup, StoredOffsets,
     ensure_none_rejected,
 };
 use crate::ops::forwarding::GroupOperation;
+use crate::ops::records::TopicRef;
 use crate::ops::{OpResult, Ops, RequestContext};
 
 /// A consumer's request to commit offsets.
@@ -81,7 +82,7 @@ impl Ops {
             return Ok(Vec::new());
         }
         let group = parse_group_id_allowing_empty(group)?;
-        let (group, coordinator) = self.with_local_coordinator(group)?;
+        let coordinator = self.local_coordinator(&group)?;
         let request = CommitOffsets {
             commit: OffsetCommit {
                 group,
@@ -105,7 +106,7 @@ impl Ops {
         request: OffsetFetchRequest,
     ) -> OpResult<FetchedOffsets> {
         let group = parse_group_id_allowing_empty(&request.group)?;
-        let (group, coordinator) = self.with_local_coordinator(group)?;
+        let coordinator = self.local_coordinator(&group)?;
         let image = self.image();
         let topics = request.topics.map(|topics| resolve_fetch(&image, topics));
         let partitions = topics.as_ref().map(|topics| {
@@ -200,8 +201,8 @@ fn resolve_fetch(image: &MetadataImage, topics: Vec<TopicEntries<()>>) -> Vec<Pa
         .map(|TopicEntries { topic, partitions }| {
             // A name need not be in the metadata, which may lag behind the coordinator's log.
             let name = match &topic {
-                OffsetTopic::Name(name) => Ok(TopicName::new(name).ok()),
-                OffsetTopic::Id(_) => topic.find(image).map(|topic| Some(topic.name.clone())),
+                TopicRef::Name(name) => Ok(TopicName::new(name).ok()),
+                TopicRef::Id(_) => topic.find(image).map(|topic| Some(topic.name.clone())),
             };
             let partitions = partitions.into_iter().map(|(index, ())| {
                 let partition = name.clone().map(|name| {
@@ -230,9 +231,9 @@ fn all_topics(
     let topics = topics.filter_map(|partitions| {
         let name = &partitions[0].topic;
         let topic = if by_id {
-            OffsetTopic::Id(image.topics.by_name(name)?.topic_id)
+            TopicRef::Id(image.topics.by_name(name)?.topic_id)
         } else {
-            OffsetTopic::Name(name.to_string())
+            TopicRef::Name(name.to_string())
         };
         let partitions = partitions.iter().map(|&partition| {
             let index = i32::try_from(partition.partition.0).unwrap_or(i32::MAX);

@@ -5,35 +5,15 @@ use std::collections::BTreeMap;
 
 use trimaran_coordinator::RejectedOffset;
 use trimaran_metadata::{MetadataImage, TopicImage};
-use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName, TopicPartition};
+use trimaran_types::{KafkaError, PartitionIndex, TopicPartition};
 
-/// A topic as an offset request identifies it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum OffsetTopic {
-    /// The topic's name, which may be invalid.
-    Name(String),
-    /// The topic's id.
-    Id(TopicId),
-}
-
-impl OffsetTopic {
-    pub(super) fn find<'a>(&self, image: &'a MetadataImage) -> Result<&'a TopicImage, KafkaError> {
-        match self {
-            Self::Name(name) => {
-                let name = TopicName::new(name).ok();
-                let topic = name.and_then(|name| image.topics.by_name(&name));
-                topic.ok_or(KafkaError::UnknownTopicOrPartition)
-            }
-            Self::Id(id) => image.topics.get(*id).ok_or(KafkaError::UnknownTopicId),
-        }
-    }
-}
+use crate::ops::records::TopicRef;
 
 /// A topic with a value for each of some partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TopicEntries<T> {
     /// The topic.
-    pub topic: OffsetTopic,
+    pub topic: TopicRef,
     /// The partition indexes, which may be invalid, each with its value.
     pub partitions: Vec<(i32, T)>,
 }

@@ -11,7 +11,10 @@ pub(crate) enum TopicRef {
 }
 
 impl TopicRef {
-    pub(super) fn find<'a>(&self, image: &'a MetadataImage) -> Result<&'a TopicImage, KafkaError> {
+    pub(in crate::ops) fn find<'a>(
+        &self,
+        image: &'a MetadataImage,
+    ) -> Result<&'a TopicImage, KafkaError> {
         match self {
             Self::Name(name) => {
                 let name = TopicName::new(name);

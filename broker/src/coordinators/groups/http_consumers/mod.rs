@@ -28,6 +28,7 @@ pub(super) mod stored;
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use trimaran_coordinator::GroupId;
 use trimaran_types::MonotonicTime;
 
@@ -59,7 +60,7 @@ pub(super) struct HttpConsumers {
 }
 
 /// The name of an HTTP consumer.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct ConsumerName {
     /// The consumer's group.
     pub group: GroupId,

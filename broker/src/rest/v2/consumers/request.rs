@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
 use trimaran_api::rest::ConsumerPartitions;
+use trimaran_rest_body::json_error;
 use trimaran_types::{KafkaError, TopicPartition};
 
 use crate::ops::App;
@@ -20,7 +21,7 @@ use crate::ops::consumers::{ConsumerName, GroupId, MemberId};
 use crate::rest::content_type::V2;
 use crate::rest::error::json_bytes;
 use crate::rest::path_params::PathParams;
-use crate::rest::{HttpError, json_error, request_body};
+use crate::rest::{HttpError, request_body};
 
 /// Parses a group id from a path.
 pub(in crate::rest) fn group_id(text: &str) -> Result<GroupId, ApiError> {
