@@ -3,7 +3,8 @@
 //! A broker normally makes the diagnosis. The command gathers the facts and applies the same rules
 //! itself in two cases: the server is a controller or a broker of an earlier release, which lack the
 //! routes; or the broker's diagnosis is partial. The broker may then be on the wrong side of a
-//! network partition, and the command may reach nodes that the broker cannot.
+//! network partition, and the command may reach nodes that the broker cannot. If the command
+//! cannot gather the facts either, it fails, and shows the partial diagnosis after the error.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -33,13 +34,19 @@ const FEATURES_TIMEOUT: Duration = Duration::from_secs(2);
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout is short, because an unresponsive broker is diagnosed from its missing heartbeats.
 const DISK_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The note for a failure in which no server responded.
+const CONTROLLER_NOTE: &str =
+    "If no broker is running, a controller can report why: --server http://CONTROLLER:PORT";
 
 /// Returns the health of the cluster.
 pub(crate) async fn health(connection: &Connection) -> Result<Verdict> {
     let manager = process_manager(connection);
     match request_diagnosis(connection, paths::HEALTH, manager).await? {
-        Some(verdict) => Ok(verdict),
-        None => Ok(Verdict::from_facts(&gather(connection, manager).await?)),
+        Some(diagnosis) if !diagnosis.is_partial => Ok(diagnosis.report),
+        partial => match gather(connection, manager).await {
+            Ok(facts) => Ok(Verdict::from_facts(&facts)),
+            Err(failure) => Err(with_partial_diagnosis(failure, partial, Verdict::text)),
+        },
     }
 }
 
@@ -55,8 +62,11 @@ pub(crate) async fn explain(connection: &Connection, subject: &Subject) -> Resul
     };
     let manager = process_manager(connection);
     match request_diagnosis(connection, &path, manager).await? {
-        Some(explanation) => Ok(explanation),
-        None => explain_locally(connection, &gather(connection, manager).await?, subject).await,
+        Some(diagnosis) if !diagnosis.is_partial => Ok(diagnosis.report),
+        partial => match gather(connection, manager).await {
+            Ok(facts) => explain_locally(connection, &facts, subject).await,
+            Err(failure) => Err(with_partial_diagnosis(failure, partial, Explanation::text)),
+        },
     }
 }
 
@@ -78,16 +88,32 @@ fn process_manager(connection: &Connection) -> ProcessManager {
     }
 }
 
-/// Returns a broker's report, or `None` if it is partial or the server responds with 404.
+/// Returns a broker's diagnosis, or `None` if the server responds with 404.
 async fn request_diagnosis<T: DeserializeOwned>(
     connection: &Connection,
     path: &str,
     manager: ProcessManager,
-) -> Result<Option<T>> {
+) -> Result<Option<Diagnosis<T>>> {
     let query = [(ProcessManager::PARAMETER, manager.name().to_owned())];
-    let diagnosis: Option<Diagnosis<T>> = connection.get_optional(path, &query).await?;
-    let complete = diagnosis.filter(|diagnosis| !diagnosis.is_partial);
-    Ok(complete.map(|diagnosis| diagnosis.report))
+    match connection.get_optional(path, &query).await {
+        Err(failure) if !failure.is_api_error() => Err(failure.with_note(CONTROLLER_NOTE)),
+        response => response,
+    }
+}
+
+/// Adds what the broker knows to the failure of the command's own attempt.
+fn with_partial_diagnosis<T>(
+    failure: Failure,
+    partial: Option<Diagnosis<T>>,
+    to_text: fn(&T) -> String,
+) -> Failure {
+    match partial {
+        Some(diagnosis) => failure.with_note(format!(
+            "The broker's partial diagnosis, from metadata that may be stale:\n\n{}",
+            to_text(&diagnosis.report)
+        )),
+        None => failure,
+    }
 }
 
 async fn explain_locally(
@@ -265,6 +291,27 @@ mod tests {
             let explanation = explain(&server(responses).await, &Subject::Quorum).await;
             assert_eq!(explanation.unwrap().state, expected);
         }
+    }
+
+    #[tokio::test]
+    async fn partial_diagnosis_follows_the_error_if_the_views_are_unavailable() {
+        let diagnosis = json!({
+            "state": "from the broker", "causes": [], "effects": [], "try": [], "is_partial": true,
+        });
+        let connection = server(vec![(paths::EXPLAIN_QUORUM, diagnosis)]).await;
+        let failure = explain(&connection, &Subject::Quorum).await.unwrap_err();
+        let text = failure.text();
+        assert!(text.contains("may be stale:\n\nfrom the broker"), "{text}");
+        assert!(!text.contains(CONTROLLER_NOTE), "{text}");
+    }
+
+    #[tokio::test]
+    async fn unreachable_broker_suggests_a_controller() {
+        let free = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let connection = Connection::open(vec![free.local_addr().unwrap().to_string()]).unwrap();
+        drop(free);
+        let text = health(&connection).await.unwrap_err().text();
+        assert!(text.ends_with(CONTROLLER_NOTE), "{text}");
     }
 
     #[tokio::test]

@@ -22,6 +22,8 @@ struct Inner {
     message: String,
     try_next: Option<String>,
     body: Option<ErrorBody>,
+    /// Further paragraphs for a person. The JSON form omits them.
+    note: Option<String>,
     /// Overrides the default exit code of `kind`.
     exit_code: Option<u8>,
 }
@@ -75,6 +77,7 @@ impl Failure {
             message,
             try_next: None,
             body: None,
+            note: None,
             exit_code: None,
         }))
     }
@@ -82,6 +85,12 @@ impl Failure {
     /// Adds a suggested command for the user to try next.
     pub(crate) fn try_next(mut self, command: impl Into<String>) -> Self {
         self.0.try_next = Some(command.into());
+        self
+    }
+
+    /// Adds paragraphs that follow the error in its text form.
+    pub(crate) fn with_note(mut self, note: impl Into<String>) -> Self {
+        self.0.note = Some(note.into());
         self
     }
 
@@ -169,7 +178,8 @@ impl Failure {
         let _ = writeln!(std::io::stderr(), "{text}");
     }
 
-    fn text(&self) -> String {
+    /// Returns the text form of the failure.
+    pub(crate) fn text(&self) -> String {
         let mut text = format!("error: {}", self.0.message);
         if let Some(body) = &self.0.body {
             let name = body
@@ -180,6 +190,9 @@ impl Failure {
         }
         if let Some(command) = &self.0.try_next {
             text.push_str(&format!("\n  try: {command}"));
+        }
+        if let Some(note) = &self.0.note {
+            text.push_str(&format!("\n\n{note}"));
         }
         text
     }
@@ -278,6 +291,14 @@ mod tests {
         );
         let read = Failure::from_read_error(&error).text();
         assert!(!read.contains("applied") && read.contains("h:1"), "{read}");
+    }
+
+    #[test]
+    fn note_appears_only_in_the_text_form() {
+        let plain = Failure::failed("x");
+        let noted = plain.clone().with_note("more");
+        assert_eq!(noted.text(), "error: x\n\nmore");
+        assert_eq!(noted.json(), plain.json());
     }
 
     #[test]

@@ -22,7 +22,7 @@ const EXIT_CODE_UNKNOWN: u8 = 3;
 #[derive(Debug, Args)]
 #[command(
     after_help = "Exit codes: 0 healthy, 1 degraded (fully available, with reduced redundancy), 2 \
-         critical (partly or fully unavailable), 3 unknown (no broker responds)."
+         critical (partly or fully unavailable), 3 unknown (no broker or no controller responds)."
 )]
 pub(crate) struct HealthArguments {
     /// Wait up to this long for the cluster to become healthy [default: 60s].
