@@ -1,9 +1,7 @@
 //! How messages identify brokers and give their addresses.
 
 use trimaran_metadata::{BrokerRegistration, BrokersImage, PartitionState};
-use trimaran_types::{BrokerId, KafkaError};
-
-use super::ResponseError;
+use trimaran_types::BrokerId;
 
 /// Converts a broker id to its wire type. Every valid `node.id` fits.
 pub(super) fn wire_broker_id(id: BrokerId) -> i32 {
@@ -42,15 +40,4 @@ pub(super) fn offline_replicas(brokers: &BrokersImage, state: &PartitionState) -
     };
     let offline = state.replicas.iter().copied().filter(|id| !is_online(*id));
     offline.map(wire_broker_id).collect()
-}
-
-/// Converts the broker ids from a request, rejecting negative ones.
-pub(super) fn parse_broker_ids(ids: &[i32]) -> Result<Vec<BrokerId>, ResponseError> {
-    let broker = |id: &i32| {
-        u32::try_from(*id).map(BrokerId).map_err(|_| {
-            let message = format!("{id} is not a broker id");
-            ResponseError::new(KafkaError::InvalidReplicaAssignment, message)
-        })
-    };
-    ids.iter().map(broker).collect()
 }

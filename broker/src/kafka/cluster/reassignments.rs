@@ -11,9 +11,8 @@ use trimaran_kafka_wire::cluster::list_partition_reassignments::{
     self as list_reassignments, ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsResponse,
 };
-use trimaran_types::BrokerId;
 
-use crate::kafka::brokers::wire_broker_id;
+use crate::kafka::brokers::wire_broker_ids;
 use crate::kafka::error::error_fields;
 use crate::kafka::partitions::wire_partition_index;
 use crate::kafka::{Context, Request, ResponseError};
@@ -106,11 +105,10 @@ fn select_requested(
 }
 
 fn to_partition(status: &ReassignmentStatus) -> list_reassignments::ResponsePartition {
-    let wire_ids = |ids: &[BrokerId]| ids.iter().copied().map(wire_broker_id).collect();
     list_reassignments::ResponsePartition {
         partition_index: wire_partition_index(status.partition.partition),
-        replicas: wire_ids(&status.replicas),
-        adding_replicas: wire_ids(&status.adding_replicas),
-        removing_replicas: wire_ids(&status.removing_replicas),
+        replicas: wire_broker_ids(&status.replicas),
+        adding_replicas: wire_broker_ids(&status.adding_replicas),
+        removing_replicas: wire_broker_ids(&status.removing_replicas),
     }
 }

@@ -8,9 +8,9 @@ use trimaran_kafka_wire::topics::create_partitions::{
 use trimaran_types::{KafkaError, TopicName};
 
 use super::distinct_topics;
-use crate::kafka::brokers::parse_broker_ids;
 use crate::kafka::error::error_fields;
 use crate::kafka::{Context, Request, ResponseError};
+use crate::ops::cluster::parse_broker_ids;
 use crate::ops::{Ops, RequestContext};
 
 /// The most partitions that one request may add, over all of its topics. Kafka has the same limit.

@@ -12,7 +12,8 @@ use crate::kafka::authorized_operations::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS, 
 use crate::kafka::brokers::{is_reachable, offline_replicas, registered_address, wire_broker_id};
 use crate::kafka::partitions::wire_partition_index;
 use crate::kafka::{Context, Request};
-use crate::ops::topics::{MetadataQuery, TopicSelector, is_internal_topic};
+use crate::ops::records::TopicRef;
+use crate::ops::topics::{MetadataQuery, is_internal_topic};
 use crate::wall_clock;
 
 /// The first version that may select topics by id.
@@ -62,11 +63,11 @@ pub(super) async fn handle(
 
 /// Returns the distinct topics of a request, in its order. As in Kafka, names are ignored if any
 /// topic has an id.
-fn select(topics: &[RequestTopic], version: i16) -> Result<Vec<TopicSelector>, KafkaError> {
+fn select(topics: &[RequestTopic], version: i16) -> Result<Vec<TopicRef>, KafkaError> {
     let ids = topics.iter().map(|topic| topic.topic_id);
-    let mut selected: Vec<TopicSelector> = ids
+    let mut selected: Vec<TopicRef> = ids
         .filter(|id| !id.is_nil())
-        .map(|id| TopicSelector::Id(TopicId::from_uuid(id)))
+        .map(|id| TopicRef::Id(TopicId::from_uuid(id)))
         .collect();
     let lacks_name = topics.iter().any(|topic| topic.name.is_none());
     if version < TOPIC_IDS_FROM && (lacks_name || !selected.is_empty()) {
@@ -77,7 +78,7 @@ fn select(topics: &[RequestTopic], version: i16) -> Result<Vec<TopicSelector>, K
             return Err(KafkaError::UnknownServerError);
         }
         let names = topics.iter().filter_map(|topic| topic.name.clone());
-        selected.extend(names.map(TopicSelector::Name));
+        selected.extend(names.map(TopicRef::Name));
     }
     let mut seen = BTreeSet::new();
     selected.retain(|topic| seen.insert(topic.clone()));
@@ -87,7 +88,7 @@ fn select(topics: &[RequestTopic], version: i16) -> Result<Vec<TopicSelector>, K
 /// Rejects the whole request. Before version 13, only the topics can carry the error.
 fn rejection(topics: Vec<RequestTopic>, error: KafkaError) -> MetadataResponse {
     let topics = topics.into_iter().map(|topic| {
-        let name = TopicSelector::Name(topic.name.unwrap_or_default());
+        let name = TopicRef::Name(topic.name.unwrap_or_default());
         ResponseTopic {
             topic_id: topic.topic_id,
             ..unresolved_topic(Some(name), error)
@@ -131,17 +132,17 @@ fn listed_brokers(brokers: &BrokersImage) -> Vec<Broker> {
 }
 
 /// Reports an error for a topic, which the response identifies as the request did.
-fn unresolved_topic(selector: Option<TopicSelector>, error: KafkaError) -> ResponseTopic {
+fn unresolved_topic(selector: Option<TopicRef>, error: KafkaError) -> ResponseTopic {
     let mut topic = ResponseTopic {
         error_code: error.into(),
         ..Default::default()
     };
     match selector {
-        Some(TopicSelector::Name(name)) => {
+        Some(TopicRef::Name(name)) => {
             topic.is_internal = is_internal_topic(&name);
             topic.name = Some(name);
         }
-        Some(TopicSelector::Id(id)) => topic.topic_id = id.as_uuid(),
+        Some(TopicRef::Id(id)) => topic.topic_id = id.as_uuid(),
         None => {}
     }
     topic

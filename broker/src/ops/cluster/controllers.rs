@@ -20,7 +20,7 @@ impl Ops {
     /// # Errors
     /// Returns the controllers' rejection, or an error whose outcome states whether the change may
     /// have been made.
-    pub(crate) async fn send_change<T: DeserializeOwned>(
+    pub(in crate::ops) async fn send_change<T: DeserializeOwned>(
         &self,
         context: &RequestContext,
         request: Request,
@@ -34,7 +34,7 @@ impl Ops {
     ///
     /// # Errors
     /// Fails as [`Ops::send_change`] does.
-    pub(crate) async fn post_change<T: DeserializeOwned>(
+    pub(in crate::ops) async fn post_change<T: DeserializeOwned>(
         &self,
         context: &RequestContext,
         path: &str,
@@ -49,7 +49,7 @@ impl Ops {
     ///
     /// # Errors
     /// Returns a controller's rejection, or `BROKER_NOT_AVAILABLE` if none responds.
-    pub(crate) async fn controller_view(
+    pub(in crate::ops) async fn controller_view(
         &self,
         context: &RequestContext,
         request: Request,
@@ -62,7 +62,7 @@ impl Ops {
     ///
     /// # Errors
     /// Fails as [`Ops::controller_view`] does.
-    pub(crate) async fn active_controller_view(
+    pub(super) async fn active_controller_view(
         &self,
         context: &RequestContext,
         request: Request,
@@ -79,7 +79,7 @@ impl Ops {
 ///
 /// # Errors
 /// Returns `NETWORK_EXCEPTION` if the body is truncated or malformed.
-pub(crate) async fn decode_view<T: DeserializeOwned>(view: Response) -> OpResult<T> {
+pub(super) async fn decode_view<T: DeserializeOwned>(view: Response) -> OpResult<T> {
     view.decode().await.map_err(|error| {
         let message = format!("failed to read the controller's response: {error}");
         OpError::new(KafkaError::NetworkException, message)

@@ -1,4 +1,4 @@
-//! Describes the quorum, and changes which controllers and brokers belong to the cluster.
+//! Describes and changes which controllers and brokers belong to the cluster.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use trimaran_api::controller::{
 };
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
-use trimaran_metadata::{ImagePosition, MetadataVersion};
+use trimaran_metadata::{BrokerRegistration, ImagePosition, MetadataVersion};
 use trimaran_types::{BrokerId, ControllerId, DirectoryId, KafkaError, MetadataOffset};
 
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
@@ -36,7 +36,8 @@ pub(crate) struct ObserverStatus {
 }
 
 impl Ops {
-    /// Returns the identity and the version of this broker.
+    /// Returns the identity and the version of this broker. It takes no context, because other nodes
+    /// request it too, and it describes no resource.
     pub(crate) fn describe_node(&self) -> ClusterStatus {
         ClusterStatus {
             cluster_id: Some(self.cluster_id()),
@@ -44,6 +45,20 @@ impl Ops {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             metadata_version_max: MetadataVersion::LATEST,
         }
+    }
+
+    /// Lists all registered brokers in id order, including the fenced ones.
+    pub(crate) fn list_brokers(&self, _context: &RequestContext) -> Vec<BrokerRegistration> {
+        self.image().brokers.iter().cloned().collect()
+    }
+
+    /// Returns a broker's registration, even if the broker is fenced.
+    pub(crate) fn describe_broker(
+        &self,
+        _context: &RequestContext,
+        broker: BrokerId,
+    ) -> Option<BrokerRegistration> {
+        self.image().brokers.get(broker).cloned()
     }
 
     /// Describes the position of each controller and broker in the metadata log (KIP-595).

@@ -1,7 +1,7 @@
-//! Operations on the cluster: the quorum, features, elections, reassignments, log directories and
+//! Operations on the cluster: its members, features, elections, reassignments, log directories and
 //! the controllers' views.
 
-pub(crate) mod controllers;
+mod controllers;
 mod elections;
 mod features;
 mod log_dirs;
@@ -15,6 +15,6 @@ pub(crate) use elections::ElectionRequest;
 pub(crate) use features::FeatureUpdate;
 pub(crate) use log_dirs::{LogDirStatus, ReplicaUsage};
 pub(crate) use membership::{ObserverStatus, QuorumDescription};
-pub(crate) use reassignments::{ReassignmentStatus, RequestedReassignment};
+pub(crate) use reassignments::{ReassignmentStatus, RequestedReassignment, parse_broker_ids};
 pub(crate) use requested_partition::RequestedPartition;
 pub(crate) use views::{ControllerView, ViewRequest};

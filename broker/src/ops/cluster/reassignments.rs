@@ -167,7 +167,7 @@ fn validate_reassignment(
     allows_factor_change: bool,
 ) -> OpResult<Reassignment> {
     let resolved = requested.partition.resolve(image)?;
-    let to = requested.replicas.map(parse_replicas).transpose()?;
+    let to = requested.replicas.map(parse_broker_ids).transpose()?;
     let current_factor = resolved.state.target_replicas().count();
     if let Some(to) = &to
         && !allows_factor_change
@@ -195,7 +195,8 @@ fn validate_reassignment(
     })
 }
 
-fn parse_replicas(ids: &[i32]) -> OpResult<Vec<BrokerId>> {
+/// Converts the broker ids of a manual replica assignment, and rejects negative ones.
+pub(crate) fn parse_broker_ids(ids: &[i32]) -> OpResult<Vec<BrokerId>> {
     let parse = |id: &i32| {
         u32::try_from(*id).map(BrokerId).map_err(|_| {
             let message = format!("{id} is not a broker id");

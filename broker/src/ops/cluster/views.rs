@@ -149,7 +149,7 @@ impl Ops {
     ///
     /// # Errors
     /// Fails as [`Ops::stream_view`] does, or if the body is malformed.
-    pub(crate) async fn read_view<T: DeserializeOwned>(
+    pub(in crate::ops) async fn read_view<T: DeserializeOwned>(
         &self,
         context: &RequestContext,
         request: impl Into<ViewRequest>,
@@ -161,7 +161,10 @@ impl Ops {
     ///
     /// # Errors
     /// Fails as [`Ops::read_view`] does.
-    pub(crate) async fn quorum_status(&self, context: &RequestContext) -> OpResult<QuorumStatus> {
+    pub(in crate::ops) async fn quorum_status(
+        &self,
+        context: &RequestContext,
+    ) -> OpResult<QuorumStatus> {
         self.read_view(context, ControllerView::Quorum).await
     }
 
@@ -169,7 +172,7 @@ impl Ops {
     ///
     /// # Errors
     /// Fails as [`Ops::read_view`] does.
-    pub(crate) async fn broker_statuses(
+    pub(in crate::ops) async fn broker_statuses(
         &self,
         context: &RequestContext,
     ) -> OpResult<BrokersResponse> {

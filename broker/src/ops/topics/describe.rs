@@ -8,26 +8,20 @@ use std::ops::Range;
 
 use futures_util::future::join_all;
 use trimaran_metadata::{BrokersImage, MetadataImage, PartitionState, TopicImage};
-use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicId, TopicName};
+use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
 use crate::coordinators::runtime::internal_topic_kind;
+use crate::ops::records::TopicRef;
 use crate::ops::{OpResult, Ops, RequestContext};
 
 /// The maximum number of partitions in one page (`max.request.partition.size.limit`).
 const PAGE_PARTITIONS_MAX: usize = 2_000;
 
-/// A topic's name or id as a client sent it. The name may be illegal.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum TopicSelector {
-    Name(String),
-    Id(TopicId),
-}
-
 /// A request for the metadata with which a client routes its requests.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct MetadataQuery<'a> {
     /// The topics to describe. `None` selects all topics.
-    pub(crate) topics: Option<&'a [TopicSelector]>,
+    pub(crate) topics: Option<&'a [TopicRef]>,
     /// Whether to create the named topics that do not exist, if `auto.create.topics.enable` is set.
     pub(crate) create_missing: bool,
 }
@@ -183,7 +177,7 @@ impl Ops {
     ) -> ClusterMetadata {
         let mut lookups = Vec::new();
         for selector in query.topics.unwrap_or_default() {
-            if let TopicSelector::Name(name) = selector
+            if let TopicRef::Name(name) = selector
                 && let Ok(name) = TopicName::new(name)
             {
                 lookups.push(async move {
@@ -196,9 +190,9 @@ impl Ops {
         join_all(lookups).await;
         // The lookups wait for new topics to reach the metadata, so the image is taken afterwards.
         let image = self.image();
-        let find = |selector: &TopicSelector| match selector {
-            TopicSelector::Name(name) => find_by_name(&image, name).cloned(),
-            TopicSelector::Id(id) => {
+        let find = |selector: &TopicRef| match selector {
+            TopicRef::Name(name) => find_by_name(&image, name).cloned(),
+            TopicRef::Id(id) => {
                 let topic = image.topics.get(*id).cloned();
                 topic.ok_or(KafkaError::UnknownTopicId)
             }

@@ -23,7 +23,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A topic and the metadata image in which it was resolved.
 #[derive(Debug, Clone)]
-pub(crate) struct ResolvedTopic {
+pub(in crate::ops) struct ResolvedTopic {
     image: Arc<MetadataImage>,
     topic_id: TopicId,
 }
@@ -34,11 +34,11 @@ impl ResolvedTopic {
         Some(Self { image, topic_id })
     }
 
-    pub(crate) fn image(&self) -> &MetadataImage {
+    pub(in crate::ops) fn image(&self) -> &MetadataImage {
         &self.image
     }
 
-    pub(crate) fn topic(&self) -> &TopicImage {
+    pub(in crate::ops) fn topic(&self) -> &TopicImage {
         self.image
             .topics
             .get(self.topic_id)
@@ -46,7 +46,10 @@ impl ResolvedTopic {
     }
 
     /// Returns the partition's id, or an error if the topic has no such partition.
-    pub(crate) fn partition(&self, partition: PartitionIndex) -> OpResult<TopicIdPartition> {
+    pub(in crate::ops) fn partition(
+        &self,
+        partition: PartitionIndex,
+    ) -> OpResult<TopicIdPartition> {
         let topic = self.topic();
         if topic.partition(partition).is_some() {
             return Ok(TopicIdPartition {
@@ -64,7 +67,7 @@ impl Ops {
     ///
     /// # Errors
     /// Fails if the topic is unknown. The error is retriable unless a controller confirmed it.
-    pub(crate) async fn resolve_topic(&self, name: &TopicName) -> OpResult<ResolvedTopic> {
+    pub(in crate::ops) async fn resolve_topic(&self, name: &TopicName) -> OpResult<ResolvedTopic> {
         if let Some(resolved) = ResolvedTopic::from_image(self.image(), name) {
             return Ok(resolved);
         }
@@ -88,14 +91,17 @@ impl Ops {
     ///
     /// # Errors
     /// Fails if the topic is internal or unknown.
-    pub(crate) async fn resolve_writable_topic(&self, name: &TopicName) -> OpResult<ResolvedTopic> {
+    pub(in crate::ops) async fn resolve_writable_topic(
+        &self,
+        name: &TopicName,
+    ) -> OpResult<ResolvedTopic> {
         check_writable(name.as_str())?;
         self.resolve_topic(name).await
     }
 }
 
 /// Rejects a client's write to an internal topic. Clients may read such a topic.
-pub(crate) fn check_writable(topic: &str) -> OpResult<()> {
+pub(in crate::ops) fn check_writable(topic: &str) -> OpResult<()> {
     let Some(content) = internal_topic_kind(topic) else {
         return Ok(());
     };

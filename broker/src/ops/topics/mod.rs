@@ -1,7 +1,5 @@
-//! Operations on topics and their partitions: look up, describe, create, grow and delete. The
-//! brokers that host the partitions are listed here too.
+//! Operations on topics and their partitions: look up, describe, create, grow and delete.
 
-mod brokers;
 mod create;
 mod delete;
 mod describe;
@@ -9,6 +7,6 @@ mod lookup;
 
 pub(crate) use delete::TopicIdentifier;
 pub(crate) use describe::{
-    MetadataQuery, PageCursor, PageRequest, Replica, TopicPage, TopicSelector, is_internal_topic,
+    MetadataQuery, PageCursor, PageRequest, Replica, TopicPage, is_internal_topic,
 };
-pub(crate) use lookup::check_writable;
+pub(super) use lookup::check_writable;

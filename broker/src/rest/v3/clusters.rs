@@ -1,11 +1,15 @@
-//! `/v3/clusters` and `/v3/clusters/{cluster}`.
+//! Reads the cluster, its brokers and its ACLs.
 
 use axum::http::StatusCode;
-use trimaran_api::rest::{ClusterData, ListMetadata, ResourceList};
+use trimaran_api::ApiError;
+use trimaran_api::rest::{BrokerData, ClusterData, ListMetadata, ResourceList};
+use trimaran_metadata::BrokerRegistration;
+use trimaran_types::BrokerId;
 
 use super::cluster_request::ClusterPath;
 use super::links::Links;
-use super::response::json;
+use super::response::{json, list};
+use crate::rest::path_params::PathParams;
 use crate::rest::{Caller, HttpResult};
 
 /// Lists the clusters, which is only the one that this broker belongs to.
@@ -40,4 +44,59 @@ fn to_cluster_data(caller: &Caller) -> ClusterData {
         topics: links.related("/topics"),
         partition_reassignments: links.related("/topics/-/partitions/-/reassignment"),
     }
+}
+
+/// Lists the brokers in service.
+pub(in crate::rest) async fn brokers(request: ClusterPath) -> HttpResult {
+    let caller = &request.caller;
+    let brokers = caller.ops.list_brokers(&caller.context);
+    let active = brokers.iter().filter(|broker| broker.is_active());
+    let data = active.map(|broker| to_broker_data(caller, broker));
+    Ok(list(caller, ("KafkaBrokerList", "/brokers"), data)?)
+}
+
+/// Returns one broker, even if it is not in service, because replicas on a fenced broker link to it.
+pub(in crate::rest) async fn broker(request: ClusterPath) -> HttpResult {
+    let caller = &request.caller;
+    let broker = resolve_broker(caller, &request.path)?;
+    Ok(json(StatusCode::OK, &to_broker_data(caller, &broker))?)
+}
+
+/// Returns the registered broker that the path names.
+pub(super) fn resolve_broker(
+    caller: &Caller,
+    path: &PathParams,
+) -> Result<BrokerRegistration, ApiError> {
+    let id = path.at(1).parse().ok().map(BrokerId);
+    let broker = id.and_then(|id| caller.ops.describe_broker(&caller.context, id));
+    broker.ok_or_else(|| {
+        let truncated: String = path.at(1).chars().take(64).collect();
+        ApiError::new(404, format!("Broker {truncated} cannot be found."))
+    })
+}
+
+fn to_broker_data(caller: &Caller, broker: &BrokerRegistration) -> BrokerData {
+    let links = Links(caller);
+    let subpath = format!("/brokers/{}", broker.broker_id);
+    let (host, port) = match broker.client_address.rsplit_once(':') {
+        Some((host, port)) => (Some(host.to_owned()), port.parse().ok()),
+        None => (None, None),
+    };
+    BrokerData {
+        kind: "KafkaBroker".to_owned(),
+        metadata: links.resource(&subpath, &format!("/broker={}", broker.broker_id)),
+        cluster_id: caller.ops.cluster_id(),
+        broker_id: broker.broker_id,
+        host,
+        port,
+        rack: broker.rack.clone(),
+        configs: links.related(&format!("{subpath}/configs")),
+        partition_replicas: links.related(&format!("{subpath}/partition-replicas")),
+    }
+}
+
+/// Lists the ACLs. Trimaran has none, so the list is always empty.
+pub(in crate::rest) async fn acls(request: ClusterPath) -> HttpResult {
+    let none: [(); 0] = [];
+    Ok(list(&request.caller, ("KafkaAclList", "/acls"), none)?)
 }

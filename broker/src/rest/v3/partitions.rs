@@ -1,18 +1,35 @@
-//! Reads the partitions of a topic, and the replicas of a partition or of a broker.
+//! `…/topics/{topic}/partitions`: reads partitions with their replicas and offsets, elects their
+//! leaders, and deletes their oldest records.
+
+use std::time::Duration;
 
 use axum::http::StatusCode;
+use axum::http::header::ALLOW;
+use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
-use trimaran_api::rest::{PartitionData, ReplicaData};
+use trimaran_api::replica::Isolation;
+use trimaran_api::rest::{
+    ElectionBody, ElectionData, PartitionData, PartitionOffsetsData, ReplicaData, TruncateBody,
+    TruncationData,
+};
 use trimaran_metadata::PartitionState;
-use trimaran_types::{BrokerId, PartitionIndex, TopicName};
+use trimaran_types::{BrokerId, KafkaError, Offset, PartitionIndex, TopicName, TopicPartition};
 
-use super::brokers::resolve_broker;
-use super::cluster_request::ClusterPath;
+use super::cluster_request::{ClusterPath, ClusterRequest};
+use super::clusters::resolve_broker;
 use super::links::Links;
 use super::response::{json, list};
+use crate::ops::cluster::ElectionRequest;
+use crate::ops::records::{DeleteBefore, DeleteRecords, OffsetQuery, Route};
 use crate::ops::topics::Replica;
 use crate::rest::path_params::{PathParams, partition_index, topic_name};
-use crate::rest::{Caller, HttpResult};
+use crate::rest::query::QueryArgs;
+use crate::rest::{Caller, HttpError, HttpResult};
+
+/// The only supported `offset_type`.
+const EARLIEST_AND_LATEST: &str = "earliest_and_latest";
+/// The `before_offset` value that means the high watermark, as in Kafka's DeleteRecords.
+const HIGH_WATERMARK: i64 = -1;
 
 /// Lists the partitions of a topic.
 pub(in crate::rest) async fn partitions(request: ClusterPath) -> HttpResult {
@@ -27,7 +44,9 @@ pub(in crate::rest) async fn partitions(request: ClusterPath) -> HttpResult {
 
 /// Returns one partition.
 pub(in crate::rest) async fn partition(request: ClusterPath) -> HttpResult {
-    let (name, index, state) = resolve_partition(&request).await?;
+    let (ops, context) = (&request.caller.ops, &request.caller.context);
+    let (name, index) = parse_partition(&request.path)?;
+    let state = ops.describe_partition(context, &name, index).await?;
     let data = to_partition_data(&request.caller, &name, index, &state);
     Ok(json(StatusCode::OK, &data)?)
 }
@@ -68,19 +87,121 @@ pub(in crate::rest) async fn broker_replicas(request: ClusterPath) -> HttpResult
     Ok(list(caller, ("KafkaReplicaList", &subpath), data)?)
 }
 
+/// Returns the leader's log start offset and high watermark.
+pub(in crate::rest) async fn partition_offset(
+    request: ClusterPath,
+    query: QueryArgs,
+) -> HttpResult {
+    let offset_type = query.text("offset_type").unwrap_or(EARLIEST_AND_LATEST);
+    if offset_type != EARLIEST_AND_LATEST {
+        let truncated: String = offset_type.chars().take(64).collect();
+        let message =
+            format!("offset_type '{truncated}' is not supported, expected '{EARLIEST_AND_LATEST}'");
+        return Err(ApiError::new(400, message).into());
+    }
+    let (name, index) = parse_partition(&request.path)?;
+    let query = OffsetQuery {
+        topic: name.clone(),
+        partition: index,
+        timestamp: None,
+        isolation: Isolation::ReadUncommitted,
+    };
+    let caller = &request.caller;
+    let offsets = caller.ops.query_offsets(&caller.context, query).await?;
+    let subpath = format!("/topics/{name}/partitions/{index}/offset");
+    let crn = format!("/topic={name}/partition={index}/offset_type={EARLIEST_AND_LATEST}");
+    let data = PartitionOffsetsData {
+        kind: "KafkaPartitionWithOffsets".to_owned(),
+        metadata: Links(caller).resource(&subpath, &crn),
+        cluster_id: caller.ops.cluster_id(),
+        topic_name: name,
+        partition_id: index,
+        earliest_offset: offsets.log_start,
+        latest_offset: offsets.end,
+    };
+    Ok(json(StatusCode::OK, &data)?)
+}
+
+/// Runs a leader election (Kafka's ElectLeaders), and responds once the result is committed.
+pub(in crate::rest) async fn elect(mut request: ClusterRequest) -> HttpResult {
+    let (topic, partition) = (request.topic()?, partition_index(request.path.at(2))?);
+    let body: ElectionBody = request.read_body().await?;
+    let caller = &request.caller;
+    let election = ElectionRequest {
+        topic: &topic,
+        partition,
+        election_type: body.election_type,
+        validate_only: body.validate_only,
+    };
+    let elected = caller.ops.elect_leader(&caller.context, election).await?;
+    let subpath = format!("/topics/{topic}/partitions/{partition}/election");
+    let crn = format!("/topic={topic}/partition={partition}/election");
+    let data = ElectionData {
+        kind: "KafkaLeaderElection".to_owned(),
+        metadata: Links(caller).resource(&subpath, &crn),
+        cluster_id: caller.ops.cluster_id(),
+        topic_name: topic,
+        partition_id: partition,
+        leader_id: elected.leader,
+        possible_loss: elected.possible_loss,
+    };
+    Ok(json(StatusCode::OK, &data)?)
+}
+
+/// Deletes the records before an offset (Kafka's DeleteRecords, KIP-107), and responds once all
+/// in-sync replicas have deleted them.
+pub(in crate::rest) async fn truncate(mut request: ClusterRequest) -> HttpResult {
+    let name = request.topic()?;
+    let Some(number) = request.path.at(2).strip_suffix(":truncate") else {
+        let message = "POST on a partition supports only ':truncate', as in partitions/0:truncate";
+        let error = HttpError(ApiError::new(405, message));
+        return Ok(([(ALLOW, "GET,HEAD")], error).into_response());
+    };
+    let partition = partition_index(number)?;
+    let body = validate_truncation(request.read_body().await?)?;
+    let caller = request.caller;
+    let deletion = DeleteRecords {
+        partition: TopicPartition {
+            topic: name.clone(),
+            partition,
+        },
+        before: match body.before_offset {
+            HIGH_WATERMARK => DeleteBefore::HighWatermark,
+            offset => DeleteBefore::Offset(Offset(offset)),
+        },
+        timeout: body.timeout_ms.map(Duration::from_millis),
+        route: Route::AnyLeader,
+    };
+    let log_start_offset = caller.ops.delete_records(&caller.context, deletion).await?;
+    let subpath = format!("/topics/{name}/partitions/{partition}");
+    let data = TruncationData {
+        kind: "KafkaPartitionTruncation".to_owned(),
+        metadata: Links(&caller).resource(
+            &format!("{subpath}:truncate"),
+            &format!("/topic={name}/partition={partition}"),
+        ),
+        cluster_id: caller.ops.cluster_id(),
+        topic_name: name,
+        partition_id: partition,
+        log_start_offset,
+    };
+    Ok(json(StatusCode::OK, &data)?)
+}
+
+fn validate_truncation(body: TruncateBody) -> Result<TruncateBody, ApiError> {
+    if body.before_offset < HIGH_WATERMARK {
+        let message = format!(
+            "'before_offset' is {}: expected the first offset to keep, or -1 for the high watermark",
+            body.before_offset
+        );
+        return Err(ApiError::kafka(KafkaError::InvalidRequest, message));
+    }
+    Ok(body)
+}
+
 fn parse_partition(path: &PathParams) -> Result<(TopicName, PartitionIndex), ApiError> {
     let index = partition_index(path.at(2))?;
     Ok((topic_name(path.at(1))?, index))
-}
-
-/// Describes the partition that the path names.
-pub(super) async fn resolve_partition(
-    request: &ClusterPath,
-) -> Result<(TopicName, PartitionIndex, PartitionState), ApiError> {
-    let (ops, context) = (&request.caller.ops, &request.caller.context);
-    let (name, index) = parse_partition(&request.path)?;
-    let state = ops.describe_partition(context, &name, index).await?;
-    Ok((name, index, state))
 }
 
 fn to_partition_data(
@@ -120,5 +241,33 @@ fn to_replica_data(caller: &Caller, replica: Replica) -> ReplicaData {
         is_leader: replica.is_leader,
         is_in_sync: replica.is_in_sync,
         broker: links.related(&format!("/brokers/{id}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rest::v3::strict_body;
+
+    #[test]
+    fn truncate_body_requires_a_valid_before_offset() {
+        let table: [(&str, Result<i64, u16>); 9] = [
+            (r#"{"before_offset":7}"#, Ok(7)),
+            (r#"{"before_offset":"7","timeout_ms":"5"}"#, Ok(7)),
+            (r#"{"before_offset":-1,"timeout_ms":5}"#, Ok(-1)),
+            (r#"{"before_offset":-2}"#, Err(400)),
+            (r#"{}"#, Err(400)),
+            (r#"{"before_offset":"all"}"#, Err(400)),
+            (r#"{"before_offset":1,"before":1}"#, Err(422)),
+            ("[7, 5]", Err(400)),
+            ("", Err(422)),
+        ];
+        for (text, expected) in table {
+            let parsed = strict_body::parse(text.as_bytes()).and_then(validate_truncation);
+            let actual = parsed
+                .map(|body| body.before_offset)
+                .map_err(|error| error.status.as_u16());
+            assert_eq!(actual, expected, "{text}");
+        }
     }
 }

@@ -21,7 +21,7 @@ const ALL_REASSIGNMENTS: &str = "/topics/-/partitions/-/reassignment";
 pub(in crate::rest) async fn reassignment(request: ClusterPath) -> HttpResult {
     let partition = partition_index(request.path.at(2))?;
     let topic = topic_name(request.path.at(1))?;
-    let caller: &Caller = &request.caller;
+    let caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let mut status = ops
         .describe_reassignment(context, &topic, partition)
@@ -32,9 +32,9 @@ pub(in crate::rest) async fn reassignment(request: ClusterPath) -> HttpResult {
 }
 
 /// Lists the ongoing reassignments of one topic.
-pub(in crate::rest) async fn list_for_topic(request: ClusterPath) -> HttpResult {
+pub(in crate::rest) async fn topic_reassignments(request: ClusterPath) -> HttpResult {
     let topic = topic_name(request.path.at(1))?;
-    let caller: &Caller = &request.caller;
+    let caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let mut ongoing = ops.list_topic_reassignments(context, &topic).await?;
     ops.measure_reassignments(context, &mut ongoing).await;
@@ -43,8 +43,8 @@ pub(in crate::rest) async fn list_for_topic(request: ClusterPath) -> HttpResult 
 }
 
 /// Lists all ongoing reassignments.
-pub(in crate::rest) async fn list_all(request: ClusterPath) -> HttpResult {
-    let caller: &Caller = &request.caller;
+pub(in crate::rest) async fn reassignments(request: ClusterPath) -> HttpResult {
+    let caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let mut ongoing = ops.list_reassignments(context);
     ops.measure_reassignments(context, &mut ongoing).await;
@@ -52,7 +52,7 @@ pub(in crate::rest) async fn list_all(request: ClusterPath) -> HttpResult {
 }
 
 /// Reassigns one partition, and responds once the reassignment has started.
-pub(in crate::rest) async fn start(mut request: ClusterRequest) -> HttpResult {
+pub(in crate::rest) async fn begin_reassignment(mut request: ClusterRequest) -> HttpResult {
     let (topic, partition) = (request.topic()?, partition_index(request.path.at(2))?);
     let body: ReassignBody = request.read_body().await?;
     let change = ReassignRequest {
@@ -65,7 +65,7 @@ pub(in crate::rest) async fn start(mut request: ClusterRequest) -> HttpResult {
         planned_for: None,
         validate_only: body.validate_only,
     };
-    let caller: &Caller = &request.caller;
+    let caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let started = ops.reassign_partitions(context, &change).await?.pop();
     let status = started.ok_or_else(|| {
@@ -77,7 +77,7 @@ pub(in crate::rest) async fn start(mut request: ClusterRequest) -> HttpResult {
 }
 
 /// Cancels the reassignment of one partition, and responds once the change is committed.
-pub(in crate::rest) async fn cancel(request: ClusterRequest) -> HttpResult {
+pub(in crate::rest) async fn cancel_reassignment(request: ClusterRequest) -> HttpResult {
     let change = ReassignRequest {
         reassignments: vec![Reassignment {
             topic: request.topic()?,
@@ -88,14 +88,14 @@ pub(in crate::rest) async fn cancel(request: ClusterRequest) -> HttpResult {
         planned_for: None,
         validate_only: false,
     };
-    let caller: &Caller = &request.caller;
+    let caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     ops.reassign_partitions(context, &change).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Reassigns several partitions atomically.
-pub(in crate::rest) async fn start_many(mut request: ClusterRequest) -> HttpResult {
+pub(in crate::rest) async fn begin_reassignments(mut request: ClusterRequest) -> HttpResult {
     let plan: ReassignmentPlan = request.read_body().await?;
     let reassignments = plan.data.into_iter().map(|entry| Reassignment {
         topic: entry.topic_name,
@@ -108,7 +108,7 @@ pub(in crate::rest) async fn start_many(mut request: ClusterRequest) -> HttpResu
         planned_for: plan.planned_for,
         validate_only: plan.validate_only,
     };
-    let caller: &Caller = &request.caller;
+    let caller = &request.caller;
     let Caller { ops, context, .. } = caller;
     let started = ops.reassign_partitions(context, &change).await?;
     list_response(caller, ALL_REASSIGNMENTS, started)

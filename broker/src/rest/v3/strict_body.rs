@@ -9,9 +9,10 @@ use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use serde::de::DeserializeOwned;
 use trimaran_api::ApiError;
+use trimaran_rest_body::json_error;
 
 use crate::ops::App;
-use crate::rest::{HttpError, json_error, request_body};
+use crate::rest::{HttpError, request_body};
 
 /// Extracts a JSON request body, subject to the body limits.
 ///
@@ -54,12 +55,10 @@ pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
             "invalid request body: expected an object, not an array",
         ));
     }
-    let message =
-        serde_json::from_slice(bytes).map_err(|error| match json_error::unknown_field(&error) {
-            Some(field) => ApiError::new(422, format!("Unrecognized field: {field}")),
-            None => json_error::invalid_json(&error),
-        })?;
-    Ok(message)
+    serde_json::from_slice(bytes).map_err(|error| match json_error::unknown_field(&error) {
+        Some(field) => ApiError::new(422, format!("Unrecognized field: {field}")),
+        None => json_error::invalid_json(&error),
+    })
 }
 
 /// Rejects any content type other than JSON. A missing content type is accepted.
