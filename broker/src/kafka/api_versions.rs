@@ -8,8 +8,8 @@ use trimaran_kafka_wire::{ApiKey, ResponseHeader, encode_response};
 use trimaran_types::KafkaError;
 
 use super::apis::{APIS, Api, find_api};
-use super::brokers::wire_broker_id;
 use super::cluster::advertised_features;
+use super::fields::wire_broker_id;
 use super::response::Response;
 use super::{Context, Request};
 

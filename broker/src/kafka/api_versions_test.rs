@@ -7,7 +7,7 @@ use tokio::io::AsyncWriteExt as _;
 use trimaran_kafka_wire::connection::api_versions;
 use trimaran_types::KafkaError;
 
-use crate::kafka::brokers::wire_broker_id;
+use crate::kafka::fields::wire_broker_id;
 use crate::kafka::test_client::{Client, versions};
 
 #[tokio::test]

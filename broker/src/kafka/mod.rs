@@ -30,12 +30,9 @@ mod topics;
 mod transactions;
 
 // Conversions that several folders of handlers share.
-mod authorized_operations;
-mod brokers;
 mod error;
+mod fields;
 mod partition_offsets;
-mod partitions;
-mod setting_fields;
 
 pub(crate) use connection::serve;
 

@@ -11,7 +11,7 @@ use trimaran_api::controller::{
 use trimaran_types::BrokerId;
 
 use super::error::json_bytes;
-use super::query::{QueryArgs, bad_request};
+use super::params::{QueryArgs, bad_request};
 use super::v3::strict_body::StrictBody;
 use super::{Caller, HttpResult};
 

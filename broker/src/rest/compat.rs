@@ -15,7 +15,7 @@ use axum::response::Response;
 use tower::ServiceExt as _;
 use trimaran_api::{ApiError, ErrorBody, headers};
 
-use super::query::bad_request;
+use super::params::bad_request;
 use crate::ops::consumers::OffsetReset;
 
 /// Maximum size of an error body whose code is rewritten. All of the broker's error bodies are

@@ -13,8 +13,7 @@ use trimaran_diagnosis::{
 use trimaran_types::{BrokerId, PartitionIndex, TopicPartition};
 
 use super::openapi::Routes;
-use super::path_params::{PathParams, partition_index, topic_name};
-use super::query::{QueryArgs, bad_request};
+use super::params::{PathParams, QueryArgs, bad_request, partition_index, topic_name};
 use super::v3::consumer_groups::to_lag_data;
 use super::{Caller, HttpError};
 use crate::ops::App;

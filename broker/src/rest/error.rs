@@ -73,3 +73,14 @@ impl IntoResponse for HttpError {
 pub(super) fn json_bytes<T: Serialize>(value: &T) -> Result<Vec<u8>, ApiError> {
     serde_json::to_vec(value).map_err(|error| ApiError::new(500, error.to_string()))
 }
+
+/// Confluent's error code for an unknown topic in a produce request.
+const UNKNOWN_TOPIC_ON_PRODUCE: u32 = 40401;
+
+/// Converts the error with which a produce request fails before any record is sent.
+pub(super) fn produce_error(error: OpError) -> ApiError {
+    match error.reason {
+        Some(Reason::UnknownTopic) => ApiError::from(error).with_code(UNKNOWN_TOPIC_ON_PRODUCE),
+        _ => error.into(),
+    }
+}

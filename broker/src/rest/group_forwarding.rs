@@ -22,8 +22,9 @@ use trimaran_transport::Peer;
 
 use super::client_router::coordinated_routes;
 use super::error::HttpResult;
+use super::params::validate_path;
 use super::record_stream::StreamFormat;
-use super::{Caller, HttpError, path_params, request_body};
+use super::{Caller, HttpError, request_body};
 use crate::ops::consumers::CreateConsumer;
 use crate::ops::forwarding::{
     GroupOperation as _, RESPONSE_TIMEOUT, RelayOutcome, STREAM_IDLE_TIMEOUT, STREAM_TIMEOUT,
@@ -65,7 +66,7 @@ pub(super) async fn route_to_coordinator(
     let (mut parts, body) = request.into_parts();
     let result = async {
         let caller = Caller::from_request_parts(&mut parts, &routes.app).await?;
-        path_params::validate(&caller.ops, &params)?;
+        validate_path(&caller.ops, &params)?;
         let body = request_body::read(&routes.app.body_budget, &parts.headers, body).await?;
         reset_headers_for_utf8(&mut parts.headers);
         if !caller.ops.needs_raw_relay() {
@@ -221,7 +222,7 @@ fn relay_stream(response: rpc::Response, peer: Peer) -> Body {
 
 #[cfg(test)]
 mod tests {
-    use super::super::query::QueryArgs;
+    use super::super::params::QueryArgs;
     use super::*;
 
     #[tokio::test]

@@ -1,7 +1,22 @@
 //! The broker's HTTP front end for clients.
 //!
-//! Each resource has its own file, and `v2` and `v3` are named after the REST API versions that they
-//! implement. Start reading at `client_router`.
+//! Start reading at `client_router.rs`, which lists the routes. `fast_path` bypasses the router for
+//! plain produce requests, and `openapi` describes every route.
+//!
+//! The handlers:
+//!
+//! - `v2` and `v3` implement those versions of the Kafka REST API.
+//! - `views`, `cluster_changes` and `diagnosis` serve Trimaran's own routes for operators.
+//! - `common_routes` has the health checks and the metrics page, which the inter-node listener
+//!   serves too.
+//! - `group_forwarding` relays group requests to and from brokers of earlier releases.
+//!
+//! What the handlers share:
+//!
+//! - `caller` extracts the request's context, and gives access to the operations.
+//! - `params` and `request_body` read the request, and `content_type` negotiates its media types.
+//! - `record_stream` frames streamed records, and `error` converts errors into responses.
+//! - `compat` holds the differences between the REST proxies that the v2 API can emulate.
 
 mod caller;
 mod client_router;
@@ -13,15 +28,10 @@ mod diagnosis;
 mod error;
 mod fast_path;
 pub(crate) mod group_forwarding;
-mod idempotency_key;
-mod json_error;
 mod openapi;
-mod path_params;
-mod query;
-mod record_errors;
+mod params;
 mod record_stream;
 mod request_body;
-mod text_body;
 mod v2;
 mod v3;
 mod views;

@@ -7,7 +7,7 @@ use axum::response::Response;
 use trimaran_api::{ApiError, paths};
 
 use super::cluster_changes::json_response;
-use super::path_params::{PathParams, topic_name};
+use super::params::{PathParams, topic_name};
 use super::{Caller, HttpResult};
 use crate::ops::cluster::{ControllerView, ViewRequest};
 

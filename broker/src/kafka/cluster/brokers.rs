@@ -10,9 +10,8 @@ use trimaran_kafka_wire::cluster::unregister_broker::{
 };
 use trimaran_types::{BrokerId, KafkaError};
 
-use crate::kafka::authorized_operations::{CLUSTER_OPERATIONS, operations_if};
-use crate::kafka::brokers::{registered_address, wire_broker_id};
 use crate::kafka::error::error_fields;
+use crate::kafka::fields::{CLUSTER_OPERATIONS, operations_if, registered_address, wire_broker_id};
 use crate::kafka::{Context, Request, ResponseError};
 
 /// Kafka's `EndpointType` codes.

@@ -8,7 +8,7 @@ use trimaran_types::KafkaError;
 
 use super::requested_partitions;
 use crate::kafka::error::error_fields;
-use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::fields::wire_partition_index;
 use crate::kafka::{Context, Request, ResponseError};
 
 pub(super) async fn handle(

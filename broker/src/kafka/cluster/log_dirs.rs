@@ -13,7 +13,7 @@ use trimaran_kafka_wire::cluster::describe_log_dirs::{
 use trimaran_types::KafkaError;
 
 use super::{requested_partitions, saturating_i64};
-use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::fields::wire_partition_index;
 use crate::kafka::{Context, Request};
 use crate::ops::cluster::{LogDirStatus, ReplicaUsage};
 

@@ -14,8 +14,8 @@ use trimaran_types::{ControllerId, DirectoryId, KafkaError};
 use uuid::Uuid;
 
 use super::saturating_i64;
-use crate::kafka::brokers::wire_broker_id;
 use crate::kafka::error::error_fields;
+use crate::kafka::fields::wire_broker_id;
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::cluster::{ObserverStatus, QuorumDescription};
 use crate::wall_clock;

@@ -12,9 +12,8 @@ use trimaran_kafka_wire::cluster::list_partition_reassignments::{
     ListPartitionReassignmentsResponse,
 };
 
-use crate::kafka::brokers::wire_broker_ids;
 use crate::kafka::error::error_fields;
-use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::fields::{wire_broker_ids, wire_partition_index};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::cluster::{ReassignmentStatus, RequestedPartition, RequestedReassignment};
 

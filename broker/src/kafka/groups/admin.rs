@@ -20,9 +20,8 @@ use trimaran_kafka_wire::groups::list_groups::{
 };
 use trimaran_types::KafkaError;
 
-use crate::kafka::authorized_operations::operations_if;
 use crate::kafka::error::admin_error;
-use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::fields::{operations_if, wire_partition_index};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::groups::{
     AssignedTopic, Client, DescribedGroup, DescribedMember, GroupDescription, GroupKind,

@@ -7,7 +7,7 @@ use trimaran_kafka_wire::groups::consumer_group_heartbeat::{
 use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
 
 use crate::kafka::error::admin_error;
-use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::fields::wire_partition_index;
 use crate::kafka::{Context, Request};
 use crate::ops::groups::{ConsumerGroupHeartbeat, MemberEpoch};
 

@@ -7,8 +7,8 @@ use trimaran_kafka_wire::groups::find_coordinator::{
 };
 use trimaran_types::KafkaError;
 
-use crate::kafka::brokers::{kafka_address, wire_broker_id};
 use crate::kafka::error::error_fields;
+use crate::kafka::fields::{kafka_address, wire_broker_id};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::groups::CoordinatorKind;
 use crate::ops::{Ops, RequestContext};

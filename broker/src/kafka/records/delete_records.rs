@@ -10,7 +10,7 @@ use trimaran_kafka_wire::records::delete_records::{
 use trimaran_types::{KafkaError, Offset};
 
 use super::fields::{duration, recoverable};
-use crate::kafka::partitions::parse_partition;
+use crate::kafka::fields::parse_partition;
 use crate::kafka::{Context, Request};
 use crate::ops::records::{DeleteBefore, DeleteRecords, Route};
 use crate::ops::{Ops, RequestContext};

@@ -8,7 +8,7 @@ use trimaran_kafka_wire::records::leader::{CurrentLeader, NodeEndpoint};
 use trimaran_types::{KafkaError, TopicId};
 use uuid::Uuid;
 
-use crate::kafka::brokers::{kafka_address, wire_broker_id};
+use crate::kafka::fields::{kafka_address, wire_broker_id};
 use crate::ops::records::{PartitionLeader, TopicRef};
 
 /// The replica id of an ordinary consumer.

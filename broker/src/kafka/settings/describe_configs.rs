@@ -11,7 +11,7 @@ use trimaran_metadata::settings::{ValueType, broker_setting, descriptions, value
 
 use super::config_resource::{ConfigResource, GROUP};
 use crate::kafka::error::error_fields;
-use crate::kafka::setting_fields::{source_id, topic_value};
+use crate::kafka::fields::{source_id, topic_value};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::settings::{InheritedFrom, SettingsResource};
 use crate::ops::{Ops, RequestContext};

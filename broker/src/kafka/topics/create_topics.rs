@@ -14,7 +14,7 @@ use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
 use super::distinct_topics;
 use crate::kafka::error::error_fields;
-use crate::kafka::setting_fields::{source_id, topic_value};
+use crate::kafka::fields::{source_id, topic_value};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::{Ops, RequestContext};
 

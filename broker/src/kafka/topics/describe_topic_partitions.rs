@@ -9,9 +9,10 @@ use trimaran_kafka_wire::topics::describe_topic_partitions::{
 use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::{KafkaError, PartitionIndex};
 
-use crate::kafka::authorized_operations::TOPIC_OPERATIONS;
-use crate::kafka::brokers::{is_reachable, offline_replicas, wire_broker_id, wire_broker_ids};
-use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::fields::{
+    TOPIC_OPERATIONS, is_reachable, offline_replicas, wire_broker_id, wire_broker_ids,
+    wire_partition_index,
+};
 use crate::kafka::{Context, Request};
 use crate::ops::topics::{PageCursor, PageRequest, TopicPage, is_internal_topic};
 

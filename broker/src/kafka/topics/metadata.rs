@@ -8,9 +8,10 @@ use trimaran_kafka_wire::topics::metadata::{
 use trimaran_metadata::{BrokerRegistration, BrokersImage, PartitionState, TopicImage};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, Timestamp, TopicId};
 
-use crate::kafka::authorized_operations::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS, operations_if};
-use crate::kafka::brokers::{is_reachable, offline_replicas, registered_address, wire_broker_id};
-use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::fields::{
+    CLUSTER_OPERATIONS, TOPIC_OPERATIONS, is_reachable, offline_replicas, operations_if,
+    registered_address, wire_broker_id, wire_partition_index,
+};
 use crate::kafka::{Context, Request};
 use crate::ops::records::TopicRef;
 use crate::ops::topics::{MetadataQuery, is_internal_topic};

@@ -15,7 +15,7 @@ use trimaran_kafka_wire::transactions::list_transactions::{
 use trimaran_types::{KafkaError, ProducerId};
 
 use super::error_code;
-use crate::kafka::partitions::wire_partition_index;
+use crate::kafka::fields::wire_partition_index;
 use crate::kafka::{Context, Request};
 use crate::ops::transactions::{Transaction, TransactionFilter, TransactionState};
 use crate::ops::{Ops, RequestContext};

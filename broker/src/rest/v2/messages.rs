@@ -11,8 +11,7 @@ use trimaran_api::ApiError;
 use super::records::{budgeted_response, parse_read};
 use crate::ops::App;
 use crate::ops::records::json::JsonEncoder;
-use crate::rest::path_params::PathParams;
-use crate::rest::query::{QueryArgs, bad_request};
+use crate::rest::params::{PathParams, QueryArgs, bad_request};
 use crate::rest::{Caller, HttpResult};
 
 /// Returns up to `count` records (default 1) starting at `offset`, without waiting for more.

@@ -10,7 +10,7 @@ use trimaran_types::{BrokerId, PartitionIndex, TopicName};
 use crate::ops::settings::InheritedFrom;
 use crate::rest::content_type::V2;
 use crate::rest::error::json_bytes;
-use crate::rest::path_params::{PathParams, partition_index, topic_name};
+use crate::rest::params::{PathParams, partition_index, topic_name};
 use crate::rest::{Caller, HttpResult};
 
 /// Lists the names of all topics except the internal ones, which Kafka also omits.

@@ -10,8 +10,7 @@ use super::records::parse_isolation;
 use super::time_query::parse_timestamp_query;
 use crate::ops::records::OffsetQuery;
 use crate::rest::content_type::V2;
-use crate::rest::path_params::{PathParams, partition_index, topic_name};
-use crate::rest::query::QueryArgs;
+use crate::rest::params::{PathParams, QueryArgs, partition_index, topic_name};
 use crate::rest::{Caller, HttpResult};
 
 /// Returns the leader's log start offset and its end offset for the requested isolation level. With

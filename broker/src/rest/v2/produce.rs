@@ -22,9 +22,10 @@ use crate::ops::records::produce::{
     are_all_duplicates,
 };
 use crate::rest::content_type::{EmbeddedFormat, V2};
-use crate::rest::idempotency_key::{idempotency_key, replayed_header};
-use crate::rest::path_params::{PathParams, partition_index, topic_name};
-use crate::rest::record_errors::produce_error;
+use crate::rest::error::produce_error;
+use crate::rest::params::{
+    PathParams, idempotency_key, partition_index, replayed_header, topic_name,
+};
 use crate::rest::request_body::{self, BufferedBody};
 use crate::rest::{Caller, HttpResult, RestCompat};
 

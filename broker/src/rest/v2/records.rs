@@ -18,8 +18,7 @@ use crate::ops::records::json::{self, JsonEncoder};
 use crate::ops::records::{ReadPosition, ReadStart};
 use crate::response_body::{budgeted_body, reserve_response};
 use crate::rest::content_type::EmbeddedFormat;
-use crate::rest::path_params::{PathParams, partition_index, topic_name};
-use crate::rest::query::{QueryArgs, bad_request};
+use crate::rest::params::{PathParams, QueryArgs, bad_request, partition_index, topic_name};
 use crate::rest::{Caller, HttpResult};
 
 /// Default time to wait for a record, in milliseconds.

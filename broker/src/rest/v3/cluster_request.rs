@@ -12,7 +12,7 @@ use trimaran_types::TopicName;
 
 use super::strict_body;
 use crate::ops::App;
-use crate::rest::path_params::{PathParams, check_cluster, topic_name};
+use crate::rest::params::{PathParams, check_cluster, topic_name};
 use crate::rest::{Caller, HttpError, request_body};
 
 /// A request under `/v3/clusters/{cluster}` whose cluster id matches this cluster.

@@ -9,7 +9,7 @@ use trimaran_types::BrokerId;
 use super::cluster_request::ClusterPath;
 use super::links::Links;
 use super::response::{json, list};
-use crate::rest::path_params::PathParams;
+use crate::rest::params::PathParams;
 use crate::rest::{Caller, HttpResult};
 
 /// Lists the clusters, which is only the one that this broker belongs to.

@@ -21,7 +21,7 @@ use super::clusters::resolve_broker;
 use super::links::Links;
 use super::response::{json, list};
 use crate::ops::settings::{InheritedFrom, SettingsResource};
-use crate::rest::path_params::topic_name;
+use crate::rest::params::topic_name;
 use crate::rest::{Caller, HttpResult};
 
 const BROKER_LIST_KIND: &str = "KafkaBrokerConfigList";

@@ -22,8 +22,7 @@ use super::response::{json, list};
 use crate::ops::cluster::ElectionRequest;
 use crate::ops::records::{DeleteBefore, DeleteRecords, OffsetQuery, Route};
 use crate::ops::topics::Replica;
-use crate::rest::path_params::{PathParams, partition_index, topic_name};
-use crate::rest::query::QueryArgs;
+use crate::rest::params::{PathParams, QueryArgs, partition_index, topic_name};
 use crate::rest::{Caller, HttpError, HttpResult};
 
 /// The only supported `offset_type`.

@@ -10,7 +10,7 @@ use super::cluster_request::{ClusterPath, ClusterRequest};
 use super::links::Links;
 use super::response::{json, list};
 use crate::ops::cluster::ReassignmentStatus;
-use crate::rest::path_params::{partition_index, topic_name};
+use crate::rest::params::{partition_index, topic_name};
 use crate::rest::{Caller, HttpResult};
 
 /// The path of the list of all reassignments, under the cluster's URL.

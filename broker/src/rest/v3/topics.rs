@@ -15,7 +15,7 @@ use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 use super::cluster_request::{ClusterPath, ClusterRequest};
 use super::links::Links;
 use super::response::{json, list};
-use crate::rest::path_params::topic_name;
+use crate::rest::params::topic_name;
 use crate::rest::{Caller, HttpResult};
 
 /// Lists all topics.

@@ -14,7 +14,7 @@ use crate::ops::consumers::{
     ConsumerSettings, CreateConsumer, OffsetReset, RecordFormat, generate_instance_name,
 };
 use crate::rest::error::HttpResult;
-use crate::rest::path_params::PathParams;
+use crate::rest::params::PathParams;
 use crate::rest::{Caller, RestCompat};
 
 /// Upper limit of `fetch.min.bytes`, as in Confluent's REST Proxy.

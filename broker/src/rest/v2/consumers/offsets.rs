@@ -15,8 +15,7 @@ use super::request::{
 };
 use crate::ops::consumers::{ConsumerName, OffsetsToCommit, PositionToCommit, SeekTarget};
 use crate::rest::error::HttpResult;
-use crate::rest::path_params::{partition_index, topic_name};
-use crate::rest::query::QueryArgs;
+use crate::rest::params::{QueryArgs, partition_index, topic_name};
 use crate::rest::{Caller, RestCompat};
 
 /// The offset that is reported for a partition without a committed offset.

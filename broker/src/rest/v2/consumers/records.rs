@@ -17,8 +17,7 @@ use crate::ops::consumers::{
 use crate::ops::{App, OpError, Reason};
 use crate::rest::content_type::EmbeddedFormat;
 use crate::rest::error::HttpResult;
-use crate::rest::path_params::{PathParams, topic_name};
-use crate::rest::query::QueryArgs;
+use crate::rest::params::{PathParams, QueryArgs, topic_name};
 use crate::rest::record_stream::StreamFormat;
 use crate::rest::{Caller, RestCompat};
 

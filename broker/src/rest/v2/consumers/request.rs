@@ -20,7 +20,7 @@ use crate::ops::App;
 use crate::ops::consumers::{ConsumerName, GroupId, MemberId};
 use crate::rest::content_type::V2;
 use crate::rest::error::json_bytes;
-use crate::rest::path_params::PathParams;
+use crate::rest::params::PathParams;
 use crate::rest::{HttpError, request_body};
 
 /// Parses a group id from a path.

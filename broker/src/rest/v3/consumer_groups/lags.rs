@@ -7,7 +7,7 @@ use trimaran_types::TopicPartition;
 
 use super::{GroupPath, subpath};
 use crate::ops::groups::PartitionLag;
-use crate::rest::path_params::{partition_index, topic_name};
+use crate::rest::params::{partition_index, topic_name};
 use crate::rest::v3::links::Links;
 use crate::rest::v3::response::{json, list};
 use crate::rest::{Caller, HttpResult};

@@ -9,7 +9,7 @@ use trimaran_types::TopicPartition;
 
 use super::{GroupPath, subpath};
 use crate::ops::groups::{DescribedGroup, DescribedMember};
-use crate::rest::path_params::{partition_index, topic_name};
+use crate::rest::params::{partition_index, topic_name};
 use crate::rest::v2::consumers::encode_path_segment;
 use crate::rest::v3::links::Links;
 use crate::rest::v3::response::{json, list};

@@ -13,7 +13,7 @@ use axum::http::request::Parts;
 use super::cluster_request::ClusterPath;
 use crate::ops::App;
 use crate::ops::groups::GroupId;
-use crate::rest::path_params::PathParams;
+use crate::rest::params::PathParams;
 use crate::rest::v2::consumers::{encode_path_segment, group_id};
 use crate::rest::{Caller, HttpError};
 

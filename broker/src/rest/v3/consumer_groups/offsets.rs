@@ -10,8 +10,7 @@ use trimaran_types::TopicPartition;
 use super::{GroupPath, subpath};
 use crate::ops::groups::OffsetToCommit;
 use crate::rest::HttpResult;
-use crate::rest::path_params::{partition_index, topic_name};
-use crate::rest::query::{QueryArgs, bad_request};
+use crate::rest::params::{QueryArgs, bad_request, partition_index, topic_name};
 use crate::rest::v3::response::list;
 use crate::rest::v3::strict_body::StrictBody;
 

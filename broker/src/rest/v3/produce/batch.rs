@@ -16,8 +16,9 @@ use trimaran_types::TopicName;
 use super::chunk::{Chunk, ChunkContext};
 use crate::ops::App;
 use crate::ops::records::produce::RequestKey;
-use crate::rest::idempotency_key::{idempotency_key, replayed_header};
-use crate::rest::path_params::{PathParams, check_cluster, topic_name};
+use crate::rest::params::{
+    PathParams, check_cluster, idempotency_key, replayed_header, topic_name,
+};
 use crate::rest::v2::required_acks;
 use crate::rest::v3::response::json;
 use crate::rest::v3::strict_body::check_content_type;

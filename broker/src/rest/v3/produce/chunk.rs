@@ -17,7 +17,7 @@ use crate::ops::records::produce::{
 };
 use crate::ops::{App, RequestContext};
 use crate::rest::Caller;
-use crate::rest::record_errors::produce_error;
+use crate::rest::error::produce_error;
 use crate::wall_clock;
 
 /// The batches that are ready to be sent, and the errors of the records that were rejected.

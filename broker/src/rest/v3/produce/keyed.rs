@@ -14,7 +14,7 @@ use super::chunk::{Chunk, ChunkContext, parse_objects};
 use super::stream::{empty_body, split_error_to_api_error};
 use crate::ops::App;
 use crate::ops::records::produce::RequestKey;
-use crate::rest::idempotency_key::replayed_header;
+use crate::rest::params::replayed_header;
 use crate::rest::{Caller, HttpResult};
 
 /// Sends all records, and responds once each has a receipt. A body that is not a valid record

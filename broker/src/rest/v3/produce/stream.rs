@@ -20,7 +20,7 @@ use trimaran_rest_body::v3::{SplitError, Splitter};
 use super::chunk::{Chunk, ChunkContext, parse_objects};
 use super::receipt::push_error;
 use crate::ops::{App, ByteShare};
-use crate::rest::{Caller, text_body};
+use crate::rest::{Caller, request_body};
 
 /// Maximum number of records in a chunk, and therefore in flight.
 const CHUNK_RECORDS_MAX: usize = 1_000;
@@ -173,7 +173,7 @@ impl StreamInput {
                 // Ignore trailers.
                 Err(_) => return,
             },
-            Ok(Some(Err(error))) => Some(text_body::into_api_error(error)),
+            Ok(Some(Err(error))) => Some(request_body::into_api_error(error)),
             Ok(None) => None,
             Err(_) => {
                 let message = "Streaming connection open for longer than allowed without a record";
