@@ -2,7 +2,7 @@
 //! controller.
 //!
 //! An operator runs it on the stopped controller's directory. Changes that only the others had are
-//! lost: [`Recovery`] reports what remains and proceeds after confirmation.
+//! lost: `Recovery` reports what remains and proceeds after confirmation.
 //!
 //! Lost decisions must not be confused with new ones. Epochs, offsets and ids therefore skip past
 //! any that the lost log may have used. The log continues in a new term with blank entries, so
