@@ -141,8 +141,11 @@ async fn no_quorum_error_lists_the_current_voters_instead_of_the_configured_ones
     })
     .await;
     let remove = json!({ "controller_id": removed + 1 });
-    let (status, changed) = cluster.post(leader, "/v1/quorum/remove", &remove).await;
-    assert_eq!(status, 200, "{changed}");
+    // The removal is rejected until the new voter has acknowledged a heartbeat.
+    eventually("the old controller is removed", || async {
+        (cluster.post(leader, "/v1/quorum/remove", &remove).await.0 == 200).then_some(())
+    })
+    .await;
     cluster.kill(removed).await;
     joined.stop_immediately().await.unwrap();
 
