@@ -7,15 +7,11 @@ use futures_util::future::BoxFuture;
 use trimaran_kafka_wire::ApiKey;
 use trimaran_kafka_wire::connection::api_versions::ApiVersionsRequest;
 use trimaran_kafka_wire::connection::sasl_handshake::SaslHandshakeRequest;
-use trimaran_kafka_wire::security::create_acls::CreateAclsRequest;
-use trimaran_kafka_wire::security::delete_acls::DeleteAclsRequest;
-use trimaran_kafka_wire::security::describe_acls::DescribeAclsRequest;
-use trimaran_kafka_wire::security::describe_client_quotas::DescribeClientQuotasRequest;
 
 use super::request::EncodedRequest;
 use super::response::Response;
 use super::{
-    Context, NoResponse, api_versions, cluster, groups, records, security, settings, topics,
+    Context, NoResponse, api_versions, cluster, groups, records, sasl, security, settings, topics,
     transactions,
 };
 
@@ -68,17 +64,10 @@ macro_rules! api {
 }
 pub(super) use api;
 
-/// The APIs that set up a connection, and those of features that Trimaran does not have.
+/// The APIs that set up a connection.
 static GENERAL_APIS: &[Api] = &[
     api!(ApiVersionsRequest, api_versions::handle),
-    api!(SaslHandshakeRequest, security::sasl_handshake),
-    api!(DescribeAclsRequest, security::describe_acls),
-    api!(CreateAclsRequest, security::create_acls),
-    api!(DeleteAclsRequest, security::delete_acls),
-    api!(
-        DescribeClientQuotasRequest,
-        security::describe_client_quotas
-    ),
+    api!(SaslHandshakeRequest, sasl::sasl_handshake),
 ];
 
 /// All supported APIs, sorted by key.
@@ -91,6 +80,7 @@ pub(super) static APIS: LazyLock<Vec<&'static Api>> = LazyLock::new(|| {
         cluster::APIS,
         groups::APIS,
         transactions::APIS,
+        security::APIS,
     ];
     let mut apis: Vec<_> = tables.into_iter().flatten().collect();
     apis.sort_by_key(|api| api.key);

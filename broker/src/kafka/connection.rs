@@ -21,12 +21,14 @@ use super::frame_reader::{FrameError, FrameReader};
 use super::request::{ParsedRequest, parse};
 use super::response::Response;
 use super::{Context, NoResponse, api_versions};
+use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, AppendOrder, AppendsQueued};
 
 /// Serves Kafka clients on `listener` until `stop` is cancelled.
 pub(crate) async fn serve(
     listener: Listener,
     app: Arc<App>,
+    _security: Arc<ListenerSecurity>,
     limits: Limits,
     stop: CancellationToken,
 ) {

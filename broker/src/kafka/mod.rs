@@ -24,6 +24,7 @@ mod api_versions;
 mod cluster;
 mod groups;
 mod records;
+mod sasl;
 mod security;
 mod settings;
 mod topics;

@@ -39,7 +39,15 @@ impl Client {
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
         let app = Arc::clone(&broker.app);
-        tokio::spawn(super::serve(listener, app, Limits::default(), stop.clone()));
+        tokio::spawn(super::serve(
+            listener,
+            app,
+            crate::ops::security::ListenerSecurity::open(
+                trimaran_security::SecurityProtocol::Plaintext,
+            ),
+            Limits::default(),
+            stop.clone(),
+        ));
         Self {
             broker: Arc::new(broker),
             stream: TcpStream::connect(address).await.unwrap(),

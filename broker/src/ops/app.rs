@@ -7,6 +7,7 @@ use trimaran_data_plane::byte_budget::ByteBudget;
 use trimaran_types::KafkaError;
 
 use super::{OpError, OpResult, Ops, RequestsConfig};
+use crate::ops::security::Security;
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::problems::Problems;
 use crate::ops::status::readiness::Readiness;
@@ -30,6 +31,8 @@ pub(crate) struct App {
     pub response_budget: Arc<ByteBudget>,
     /// Memory budget for the fetch sessions of Kafka clients.
     pub fetch_session_budget: Arc<ByteBudget>,
+    /// The authoriser settings and the audit log.
+    pub security: Arc<Security>,
     ops: OnceLock<Arc<Ops>>,
 }
 
@@ -40,6 +43,7 @@ impl App {
         readiness: Arc<Readiness>,
         metrics: Arc<Metrics>,
         config: &RequestsConfig,
+        security: Security,
     ) -> Self {
         Self {
             readiness,
@@ -48,6 +52,7 @@ impl App {
             body_budget: ByteBudget::new(config.body_bytes_max),
             response_budget: ByteBudget::new(config.response_bytes_max),
             fetch_session_budget: ByteBudget::new(FETCH_SESSION_BYTES_MAX),
+            security: Arc::new(security),
             ops: OnceLock::new(),
         }
     }

@@ -20,6 +20,7 @@ use crate::coordinators::groups::Coordinators;
 use crate::coordinators::transactions::TransactionCoordinators;
 use crate::ops::groups::NextRecordTimestamps;
 use crate::ops::records::produce::{LocalBroker, Sticky};
+use crate::ops::security::Security;
 use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;
 
@@ -89,6 +90,8 @@ pub(crate) struct OpsParts {
     pub default_settings: BTreeMap<String, String>,
     /// This broker's client address as `host:port`. Links use it if a request names no host.
     pub client_address: String,
+    /// The authoriser settings and the audit log, shared with `App`.
+    pub security: Arc<Security>,
 }
 
 /// The partition count and replication factor of a new topic. The controllers choose any value that
@@ -166,6 +169,10 @@ impl Ops {
         let mut images = self.images();
         let applied = images.wait_for(|image| is_applied(image));
         let _ = tokio::time::timeout(METADATA_WAIT_TIMEOUT, applied).await;
+    }
+
+    pub(super) fn security(&self) -> &Security {
+        &self.parts.security
     }
 
     pub(super) fn router(&self) -> &PartitionRouter {

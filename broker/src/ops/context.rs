@@ -6,15 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
+use trimaran_security::Principal;
 use trimaran_transport::Peer;
-
-/// The identity on whose behalf an operation runs.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Principal {
-    /// A client that has not authenticated.
-    #[default]
-    Anonymous,
-}
 
 /// The listener through which a client's request entered the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,8 +27,10 @@ pub(crate) struct RequestContext {
     pub client_id: Option<Arc<str>>,
     /// The client's address, or `None` for a request without a connection.
     pub peer_address: Option<SocketAddr>,
-    /// The listener that the client connected to.
+    /// The kind of listener that the client connected to.
     pub listener: ClientListener,
+    /// The name of that listener, or `None` if the request came through no client listener.
+    pub listener_name: Option<Arc<str>>,
     /// When the operation must stop waiting for its result. Long polls and group joins wait as long
     /// as their requests specify instead.
     pub deadline: Instant,
@@ -47,13 +42,40 @@ impl RequestContext {
     /// Creates the context of a request that has just arrived on `connection`.
     pub(crate) fn new(listener: ClientListener, connection: Peer, timeout: Duration) -> Self {
         Self {
-            principal: Principal::Anonymous,
+            principal: Principal::anonymous(),
             client_id: None,
             peer_address: connection.address(),
             listener,
+            listener_name: None,
             deadline: Instant::now() + timeout,
             connection,
         }
+    }
+
+    /// Creates the context of work that the broker does for itself. No ACL applies to it.
+    pub(crate) fn internal(timeout: Duration) -> Self {
+        Self {
+            principal: Principal::internal(),
+            ..Self::new(ClientListener::Http, Peer::default(), timeout)
+        }
+    }
+
+    /// Creates the context of a user who has logged in.
+    #[cfg(test)]
+    pub(crate) fn for_user(name: &str) -> Self {
+        Self {
+            principal: Principal::user(name),
+            ..Self::new(
+                ClientListener::Http,
+                Peer::default(),
+                Duration::from_secs(5),
+            )
+        }
+    }
+
+    /// Returns the name of the client's listener, which is empty if there is none.
+    pub(crate) fn listener_name(&self) -> &str {
+        self.listener_name.as_deref().unwrap_or_default()
     }
 
     /// Returns the time until the deadline.
@@ -74,6 +96,7 @@ impl RequestContext {
             client_id: self.client_id.clone(),
             peer_address: self.peer_address,
             listener: self.listener,
+            listener_name: self.listener_name.clone(),
             remaining_ms: u32::try_from(self.remaining().as_millis()).unwrap_or(u32::MAX),
         }
     }
@@ -87,6 +110,7 @@ pub(crate) struct ForwardedContext {
     client_id: Option<Arc<str>>,
     peer_address: Option<SocketAddr>,
     listener: ClientListener,
+    listener_name: Option<Arc<str>>,
     remaining_ms: u32,
 }
 
@@ -98,6 +122,7 @@ impl ForwardedContext {
             client_id: self.client_id,
             peer_address: self.peer_address,
             listener: self.listener,
+            listener_name: self.listener_name,
             deadline: Instant::now() + Duration::from_millis(self.remaining_ms.into()),
             connection,
         }

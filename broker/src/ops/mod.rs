@@ -5,7 +5,8 @@
 //! versions. Every rule that must hold for all clients is applied here, once.
 //!
 //! The operations are in one folder for each subject: `records`, `topics`, `settings`, `cluster`,
-//! `groups`, `consumers` (the consumer instances of the REST API), `transactions` and `diagnosis`.
+//! `groups`, `consumers` (the consumer instances of the REST API), `transactions`, `diagnosis` and
+//! `security`.
 //! The other modules support them:
 //!
 //! - `components` defines [`Ops`], which holds the metadata, the router, the coordinators and the
@@ -25,6 +26,7 @@ mod error;
 pub(crate) mod forwarding;
 pub(crate) mod groups;
 pub(crate) mod records;
+pub(crate) mod security;
 pub(crate) mod settings;
 pub(crate) mod status;
 pub(crate) mod topics;

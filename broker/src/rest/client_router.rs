@@ -20,9 +20,14 @@ use super::fast_path::{ClientRoutes, TOPIC};
 use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
 use super::{App, RestCompat, cluster_changes, diagnosis, v2, v3, views};
+use crate::ops::security::ListenerSecurity;
 
 /// Builds the router of the client listener. Every route is documented in `openapi/describe`.
-pub(crate) fn client_router(app: Arc<App>, compat: RestCompat) -> ClientRoutes {
+pub(crate) fn client_router(
+    app: Arc<App>,
+    compat: RestCompat,
+    security: Arc<ListenerSecurity>,
+) -> ClientRoutes {
     let forward_to_coordinator = |routes: Routes, prefix| {
         let state = GroupRoutesState {
             app: Arc::clone(&app),
@@ -34,11 +39,7 @@ pub(crate) fn client_router(app: Arc<App>, compat: RestCompat) -> ClientRoutes {
     let router = routes(&forward_to_coordinator).into_router();
     let router = allow_trailing_slash(with_common_routes(router, Arc::clone(&app)));
     let router = with_default_compat(router, compat);
-    ClientRoutes {
-        router,
-        app,
-        compat,
-    }
+    ClientRoutes::new(router, app, compat, security)
 }
 
 /// Returns the paths of all routes of the client listener.

@@ -21,6 +21,7 @@ use trimaran_api::headers;
 use super::content_type::{EmbeddedFormat, set_v2_error_content_type};
 use super::{RestCompat, v2};
 use crate::ops::App;
+use crate::ops::security::ListenerSecurity;
 
 /// The route pattern of a topic, as it appears in metric labels.
 pub(super) const TOPIC: &str = "/topics/{topic}";
@@ -35,6 +36,19 @@ pub(crate) struct ClientRoutes {
 }
 
 impl ClientRoutes {
+    pub(super) fn new(
+        router: Router,
+        app: Arc<App>,
+        compat: RestCompat,
+        _security: Arc<ListenerSecurity>,
+    ) -> Self {
+        Self {
+            router,
+            app,
+            compat,
+        }
+    }
+
     /// Returns whether the request qualifies for the fast path: a plain `POST /topics/{topic}` that
     /// the router would accept.
     fn is_fast_path(&self, request: &Request<Body>) -> bool {

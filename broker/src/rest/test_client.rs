@@ -15,6 +15,8 @@ use tower::ServiceExt as _;
 use trimaran_api::rpc::Connector;
 use trimaran_coordinator::CoordinatorSettings;
 use trimaran_metadata::MetadataImage;
+use trimaran_security::SecurityProtocol;
+use trimaran_security::acl::{Acl, Operation, PatternType, Permission, Resource};
 use trimaran_types::{BrokerId, ClusterId};
 
 use super::fast_path::ClientRoutes;
@@ -26,6 +28,7 @@ use crate::coordinators::transactions::{
     MarkerWriter, TRANSACTIONS_TOPIC, TransactionCoordinators, TransactionsConfig,
     TransactionsContext,
 };
+use crate::ops::security::{AuthorizerMode, ListenerSecurity, Security};
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::readiness::{Phase, Readiness};
 use crate::ops::{App, Ops};
@@ -107,16 +110,66 @@ impl TestBroker {
 
     /// Creates a serving broker that uses the controller at this address.
     pub(crate) fn serving_with_controller(controller: String) -> Self {
-        let broker = Self::starting_with_controller(controller);
-        broker.app.readiness.set_phase(Phase::Serving);
-        broker.app.readiness.set_fenced(false);
-        broker
+        Self::create(controller, Security::default()).into_serving()
+    }
+
+    fn into_serving(self) -> Self {
+        self.app.readiness.set_phase(Phase::Serving);
+        self.app.readiness.set_fenced(false);
+        self
+    }
+
+    /// Creates a coordinating broker that enforces ACLs, and has none yet.
+    pub(crate) fn enforcing() -> Self {
+        Self::with_security(Security {
+            mode: AuthorizerMode::Enforce,
+            ..Security::default()
+        })
+    }
+
+    /// Changes the metadata.
+    pub(crate) fn edit_image(&self, edit: impl FnOnce(&mut MetadataImage)) {
+        self.images.send_modify(|image| edit(Arc::make_mut(image)));
+    }
+
+    /// Adds an ACL that allows `user` the operation. The front ends' user is `ANONYMOUS`.
+    pub(crate) fn allow(&self, user: &str, operation: Operation, resource: Resource<'_>) {
+        self.add_acl(Permission::Allow, user, operation, resource);
+    }
+
+    /// Adds an ACL that denies `user` the operation.
+    pub(crate) fn deny(&self, user: &str, operation: Operation, resource: Resource<'_>) {
+        self.add_acl(Permission::Deny, user, operation, resource);
+    }
+
+    fn add_acl(
+        &self,
+        permission: Permission,
+        user: &str,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) {
+        let acl = Acl {
+            resource_type: resource.resource_type,
+            resource_name: resource.name.to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: format!("User:{user}"),
+            host: "*".to_owned(),
+            operation,
+            permission,
+        };
+        self.edit_image(|image| _ = image.acls.insert(acl));
     }
 
     /// Creates a serving broker that coordinates all groups and transactions, because it leads
     /// every partition of their internal topics.
     pub(crate) fn coordinating() -> Self {
-        let broker = Self::serving();
+        Self::with_security(Security::default())
+    }
+
+    /// Creates a coordinating broker with these authoriser settings.
+    pub(crate) fn with_security(security: Security) -> Self {
+        let broker = Self::create("127.0.0.1:1".to_owned(), security).into_serving();
         let image = with_topic(&broker.images.borrow(), OFFSETS_TOPIC, 2, 3);
         let image = with_topic(&image, TRANSACTIONS_TOPIC, 3, 3);
         broker.images.send_replace(Arc::new(image));
@@ -126,10 +179,10 @@ impl TestBroker {
     }
 
     pub(crate) fn starting() -> Self {
-        Self::starting_with_controller("127.0.0.1:1".to_owned())
+        Self::create("127.0.0.1:1".to_owned(), Security::default())
     }
 
-    fn starting_with_controller(controller: String) -> Self {
+    fn create(controller: String, security: Security) -> Self {
         let readiness = Arc::new(Readiness::default());
         let metrics = Arc::new(Metrics::default());
         let requests = RequestsConfig {
@@ -137,7 +190,7 @@ impl TestBroker {
             body_bytes_max: 64 * 1024 * 1024,
             response_bytes_max: 64 * 1024 * 1024,
         };
-        let app = Arc::new(App::new(readiness, metrics, &requests));
+        let app = Arc::new(App::new(readiness, metrics, &requests, security));
         let (images, image_receiver) =
             watch::channel(Arc::new(image("t", &[Some(1), Some(1), None])));
         let partitions = Arc::new(FakePartitions::default());
@@ -181,14 +234,9 @@ impl TestBroker {
             requests,
             topic_defaults: TOPIC_DEFAULTS,
             client_address: "127.0.0.1:8082".to_owned(),
-            file_settings: std::collections::BTreeMap::from([(
-                "node.id".to_owned(),
-                "1".to_owned(),
-            )]),
-            default_settings: std::collections::BTreeMap::from([(
-                "num.partitions".to_owned(),
-                "1".to_owned(),
-            )]),
+            security: Arc::clone(&app.security),
+            file_settings: [("node.id".to_owned(), "1".to_owned())].into(),
+            default_settings: [("num.partitions".to_owned(), "1".to_owned())].into(),
         });
         Self::with_ops(app, ops, partitions, images)
     }
@@ -202,7 +250,11 @@ impl TestBroker {
         let peer_server = listeners::peer_server(&app);
         listeners::start_serving(&app, &peer_server, ops);
         Self {
-            client_routes: client_router(Arc::clone(&app), RestCompat::default()),
+            client_routes: client_router(
+                Arc::clone(&app),
+                RestCompat::default(),
+                ListenerSecurity::open(SecurityProtocol::Http),
+            ),
             inter_node_routes: listeners::inter_node_router(&app, &peer_server),
             app,
             partitions,

@@ -13,6 +13,7 @@ use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::paths;
 use trimaran_config::Address;
+use trimaran_security::SecurityProtocol;
 use trimaran_transport::{AllowedHost, BindError, BrowserPolicy, Limits, Listener, bind, serve};
 
 use super::Fatal;
@@ -20,6 +21,7 @@ use super::advertised::advertised_address;
 use super::tasks::Tasks;
 use crate::inter_node;
 use crate::kafka;
+use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, Ops};
 use crate::peer::server::PeerServer;
 use crate::rest::{client_router, common_routes, group_forwarding};
@@ -90,7 +92,11 @@ pub(super) async fn open(
             Ok::<(), Fatal>(())
         });
     };
-    let clients = client_router(Arc::clone(app), broker.rest_compat);
+    let clients = client_router(
+        Arc::clone(app),
+        broker.rest_compat,
+        ListenerSecurity::open(SecurityProtocol::Http),
+    );
     run(
         "client listener",
         serve(client, clients, client_limits, stop.clone()).boxed(),
@@ -101,7 +107,14 @@ pub(super) async fn open(
     );
     run(
         "Kafka listener",
-        kafka::serve(kafka_listener, Arc::clone(app), limits, stop.clone()).boxed(),
+        kafka::serve(
+            kafka_listener,
+            Arc::clone(app),
+            ListenerSecurity::open(SecurityProtocol::Plaintext),
+            limits,
+            stop.clone(),
+        )
+        .boxed(),
     );
     Ok(addresses)
 }

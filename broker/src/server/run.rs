@@ -59,6 +59,7 @@ async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
         Arc::clone(&readiness),
         Arc::new(Metrics::default()),
         &config.requests,
+        crate::ops::security::Security::default(),
     ));
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
     let peer_server = listeners::peer_server(&app);
@@ -165,6 +166,7 @@ async fn start(
         file_settings: config.explicit_settings.clone(),
         default_settings: config.defaults.clone(),
         client_address,
+        security: Arc::clone(&app.security),
     });
     listeners::start_serving(app, peer_server, ops);
     readiness.set_phase(Phase::WaitingToServe);

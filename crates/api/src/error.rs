@@ -110,10 +110,14 @@ const fn rest_error_code(error: KafkaError) -> u32 {
     use KafkaError as E;
     match error {
         E::UnknownTopicOrPartition | E::UnknownTopicId | E::UnknownMemberId => 40403,
-        E::GroupIdNotFound | E::TransactionalIdNotFound | E::LogDirNotFound | E::VoterNotFound => {
-            404
-        }
+        E::ResourceNotFound
+        | E::GroupIdNotFound
+        | E::TransactionalIdNotFound
+        | E::LogDirNotFound
+        | E::VoterNotFound => 404,
+        E::SaslAuthenticationFailed => 40101,
         E::TransactionalIdAuthorizationFailed
+        | E::GroupAuthorizationFailed
         | E::TopicAuthorizationFailed
         | E::ClusterAuthorizationFailed => 40301,
         E::MessageTooLarge | E::RecordListTooLarge => 413,
@@ -144,6 +148,9 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::SecurityDisabled
         | E::InvalidTransactionTimeout
         | E::IllegalSaslState
+        | E::UnsupportedSaslMechanism
+        | E::DuplicateResource
+        | E::UnacceptableCredential
         | E::InvalidVoterKey
         | E::CorruptMessage => 40002,
         #[rustfmt::skip]
@@ -171,6 +178,7 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::NotCoordinator
         | E::NotEnoughReplicas
         | E::OffsetNotAvailable
+        | E::ListenerNotFound
         | E::NetworkException
         | E::KafkaStorageError => 50302,
         E::RequestTimedOut => 50003,

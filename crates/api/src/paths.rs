@@ -104,6 +104,19 @@ pub const EXPLAIN_REASSIGNMENT: &str =
 /// `GET` returns the lag of a consumer group.
 pub const GROUP_LAG: &str = "/v1/groups/{group}/lag";
 
+/// `GET` returns the caller's principal.
+pub const WHOAMI: &str = "/v1/whoami";
+/// `GET` returns whether a principal may perform an operation, and which rule decides.
+pub const ACL_CHECK: &str = "/v1/acls/check";
+/// `GET` lists the users.
+pub const USERS: &str = "/v1/users";
+/// `GET` describes a user, `PUT` sets the user's password, and `DELETE` deletes the user.
+pub const USER: &str = "/v1/users/{user}";
+/// `GET` lists the client quotas, and `POST` changes those of one entity.
+pub const QUOTAS: &str = "/v1/quotas";
+/// `GET` lists the clients of all brokers. On the inter-node listener, it lists those of one broker.
+pub const CLIENTS: &str = "/v1/clients";
+
 /// `GET` reports that the process is alive. Every listener serves it.
 pub const HEALTHZ: &str = "/healthz";
 /// `GET` reports that the node is ready, or why it is not. Every listener serves it.

@@ -1,9 +1,10 @@
-//! The rate limit on log lines, shared by the broker and the controller.
+//! The rate limit on log lines and the audit log, shared by the broker and the controller.
 //!
 //! A failure that repeats must not fill the disk or hide other lines. Each log statement has a quota
 //! (`quota`), and a summary reports how many of its lines were suppressed. `debug` and `trace` lines are never
 //! limited, because an operator enables them to see every event.
 
+mod audit;
 mod quota;
 
 use std::fmt::{Debug, Write as _};
@@ -18,6 +19,7 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+pub use audit::{AuditDestination, AuditLog};
 use quota::{Quotas, Summary};
 
 /// The target of the summaries, which are exempt from the limit.

@@ -92,10 +92,14 @@ kafka_errors! {
     RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS", false;
     /// The caller may not use this topic.
     TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED", false;
+    /// The principal may not perform this operation on the group.
+    GroupAuthorizationFailed = 30, "GROUP_AUTHORIZATION_FAILED", false;
     /// The caller is not authorised to perform this cluster operation.
     ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED", false;
     /// A record's timestamp is outside the permitted range.
     InvalidTimestamp = 32, "INVALID_TIMESTAMP", false;
+    /// The listener does not offer this SASL mechanism.
+    UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM", false;
     /// The broker does not use SASL authentication.
     IllegalSaslState = 34, "ILLEGAL_SASL_STATE", false;
     /// This broker does not support the version of the request.
@@ -141,6 +145,8 @@ kafka_errors! {
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR", true;
     /// The broker has no log directory with this path.
     LogDirNotFound = 57, "LOG_DIR_NOT_FOUND", false;
+    /// The credentials are wrong.
+    SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED", false;
     /// The partition is already being reassigned.
     ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS", false;
     /// The group still has members.
@@ -151,6 +157,8 @@ kafka_errors! {
     FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND", true;
     /// The fetch does not have the next epoch of its session.
     InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH", true;
+    /// The leader has no listener with the name of the one that the client used.
+    ListenerNotFound = 72, "LISTENER_NOT_FOUND", true;
     /// `delete.topic.enable` is false.
     TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED", false;
     /// The request's leader epoch is older than the current one.
@@ -187,6 +195,12 @@ kafka_errors! {
     ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED", true;
     /// Another producer has taken over the transactional id.
     ProducerFenced = 90, "PRODUCER_FENCED", false;
+    /// The user or credential does not exist.
+    ResourceNotFound = 91, "RESOURCE_NOT_FOUND", false;
+    /// The request names a user twice.
+    DuplicateResource = 92, "DUPLICATE_RESOURCE", false;
+    /// The credential does not meet the requirements.
+    UnacceptableCredential = 93, "UNACCEPTABLE_CREDENTIAL", false;
     /// The partition's state has changed since the request was made, so the update was rejected.
     InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION", false;
     /// The cluster cannot change to the requested feature level.

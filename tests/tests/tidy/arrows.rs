@@ -59,8 +59,23 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::Only(&["bytes", "thiserror", "uuid"]),
     },
     Rule {
-        name: "metadata",
+        name: "security",
         internal: &["types"],
+        external: ExternalCrates::Only(&[
+            "base64",
+            "imbl",
+            "ipnet",
+            "regex",
+            "ring",
+            "serde",
+            "serde_json",
+            "subtle",
+            "thiserror",
+        ]),
+    },
+    Rule {
+        name: "metadata",
+        internal: &["types", "security"],
         external: ExternalCrates::Only(&["serde", "imbl", "rmp-serde", "crc32c", "thiserror"]),
     },
     Rule {
@@ -99,7 +114,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "api",
-        internal: &["types", "metadata", "transport"],
+        internal: &["types", "security", "metadata", "transport"],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
@@ -133,19 +148,32 @@ const RULES: &[Rule] = &[
         ]),
     },
     Rule {
-        name: "transport",
+        name: "certificates",
         internal: &[],
+        external: ExternalCrates::AnyExcept(&["openraft", "rocksdb", "tokio", "hyper"]),
+    },
+    Rule {
+        name: "transport",
+        internal: &["certificates", "config"],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
         name: "logging",
         internal: &[],
-        external: ExternalCrates::Only(&["parking_lot", "tracing", "tracing-subscriber"]),
+        external: ExternalCrates::Only(&[
+            "humantime",
+            "parking_lot",
+            "serde_json",
+            "tracing",
+            "tracing-subscriber",
+        ]),
     },
     Rule {
         name: "controller",
         internal: &[
             "types",
+            "security",
+            "certificates",
             "metadata",
             "raft-store",
             "api",
@@ -159,6 +187,8 @@ const RULES: &[Rule] = &[
         name: "broker",
         internal: &[
             "types",
+            "security",
+            "certificates",
             "records",
             "kafka-wire",
             "metadata",
@@ -179,6 +209,8 @@ const RULES: &[Rule] = &[
         name: "client-cli",
         internal: &[
             "types",
+            "security",
+            "certificates",
             "records",
             "api",
             "diagnosis",
@@ -192,6 +224,8 @@ const RULES: &[Rule] = &[
         name: "tests",
         internal: &[
             "types",
+            "security",
+            "certificates",
             "records",
             "metadata",
             "replication",

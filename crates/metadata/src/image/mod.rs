@@ -16,6 +16,9 @@ mod topics;
 mod validate;
 
 use serde::Serialize;
+use trimaran_security::acl::AclSet;
+use trimaran_security::quota::QuotaSet;
+use trimaran_security::users::UserSet;
 use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition, TopicName, TopicPartition};
 
 use crate::metadata_version::MetadataVersion;
@@ -49,6 +52,12 @@ pub struct MetadataImage {
     pub configs: ConfigsImage,
     /// The state of producer id allocation.
     pub producer_ids: ProducerIdsImage,
+    /// The access control rules.
+    pub acls: AclSet,
+    /// The users that log in with a password. They serialise without their secrets.
+    pub users: UserSet,
+    /// The client quotas.
+    pub quotas: QuotaSet,
 }
 
 /// The position in the metadata log up to which an image has been replayed.

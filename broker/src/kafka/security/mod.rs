@@ -6,9 +6,6 @@
 //!   Kafka does without an authoriser. Kafka's tools recognise that error.
 //! - `DescribeClientQuotas` (48) validates the filter and returns no entries.
 
-use trimaran_kafka_wire::connection::sasl_handshake::{
-    SaslHandshakeRequest, SaslHandshakeResponse,
-};
 use trimaran_kafka_wire::security::create_acls::{
     AclCreationResult, CreateAclsRequest, CreateAclsResponse,
 };
@@ -21,30 +18,17 @@ use trimaran_kafka_wire::security::describe_client_quotas::{
 };
 use trimaran_types::KafkaError;
 
+use super::apis::{Api, api};
 use super::error::error_fields;
 use super::{Context, NoResponse, Request, ResponseError};
 
-/// Client ids and mechanism names are truncated to this length in the log.
-const NAME_BYTES_MAX: usize = 100;
-
-pub(super) async fn sasl_handshake(
-    context: &Context,
-    request: Request<SaslHandshakeRequest>,
-) -> SaslHandshakeResponse {
-    let mechanism = &request.body.mechanism;
-    let client = request.context.client_id.as_deref().unwrap_or_default();
-    tracing::warn!(
-        address = %context.address,
-        client = &client[..client.floor_char_boundary(NAME_BYTES_MAX)],
-        mechanism = &mechanism[..mechanism.floor_char_boundary(NAME_BYTES_MAX)],
-        "rejected a SASL handshake because this listener does not support SASL: set the client's \
-         `security.protocol` to PLAINTEXT"
-    );
-    SaslHandshakeResponse {
-        error_code: KafkaError::IllegalSaslState.into(),
-        mechanisms: Vec::new(),
-    }
-}
+/// The APIs that manage ACLs, users and quotas.
+pub(super) static APIS: &[Api] = &[
+    api!(DescribeAclsRequest, describe_acls),
+    api!(CreateAclsRequest, create_acls),
+    api!(DeleteAclsRequest, delete_acls),
+    api!(DescribeClientQuotasRequest, describe_client_quotas),
+];
 
 const NO_ACLS_MESSAGE: &str =
     "this cluster has no access control lists: all clients may perform all operations";

@@ -1,0 +1,19 @@
+//! Who a client is, what it may do, and the operations that manage users, ACLs and quotas.
+//!
+//! - `authentication` verifies the credentials that a front end receives.
+//! - `access` is the ACL check with which every operation begins.
+//! - `audit` records logins, denials and administrative changes.
+//! - `acls`, `users` and `quotas` list and change what their names say, and `bootstrap` creates the
+//!   first administrator.
+
+mod access;
+pub(crate) mod acls;
+mod audit;
+pub(crate) mod authentication;
+pub(crate) mod bootstrap;
+pub(crate) mod quotas;
+pub(crate) mod users;
+
+pub(crate) use access::{Access, AuthorizerMode, Security};
+pub(crate) use audit::LoginAttempt;
+pub(crate) use authentication::ListenerSecurity;
