@@ -8,6 +8,8 @@
 //! power failure, and the marks in records after the corruption ([`crate::synced_mark`]). The
 //! database is first inspected read-only, so a rejected database is left unchanged.
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use rocksdb::{DBRecoveryMode, ErrorKind};
@@ -20,7 +22,26 @@ use crate::synced_mark;
 
 /// Opens or creates the database in `path`, discarding any torn, unsynced tail of its write-ahead
 /// log. `read_end` returns the log end and vote of an open database.
+///
+/// The log holds the users' credentials, so only the owner may enter the database's directory.
 pub(crate) fn open(
+    path: &Path,
+    read_end: impl Fn(&Database) -> Result<SyncedEnd, OpenError>,
+) -> Result<Database, OpenError> {
+    let database = open_or_create(path, read_end)?;
+    // This fails if another user owns the directory, which must not prevent a start.
+    if let Err(error) = fs::set_permissions(path, Permissions::from_mode(0o700)) {
+        tracing::warn!(
+            path = %path.display(),
+            %error,
+            "cannot restrict the metadata log, which holds the users' credentials, to its owner; \
+             make this process's user the owner of the directory"
+        );
+    }
+    Ok(database)
+}
+
+fn open_or_create(
     path: &Path,
     read_end: impl Fn(&Database) -> Result<SyncedEnd, OpenError>,
 ) -> Result<Database, OpenError> {

@@ -193,6 +193,7 @@ fn identity(config: &BrokerConfig, addresses: Addresses, locked_dirs: &LogDirs) 
         client_address: addresses.client,
         inter_node_address: addresses.inter_node,
         kafka_address: addresses.kafka,
+        listeners: Vec::new(),
         rack: config.rack.clone(),
         directories: locked_dirs.dirs.iter().map(LogDir::directory_id).collect(),
         previous_broker_epoch: first.filter(|_| is_clean_everywhere),

@@ -74,7 +74,8 @@ pub(crate) enum MetadataCommand {
         #[arg(default_value = "")]
         path: String,
     },
-    /// Save the current metadata to a file that the other metadata commands can read.
+    /// Save the current metadata to a file that the other metadata commands can read. It holds no
+    /// credentials.
     Save {
         /// The file to write.
         file: PathBuf,

@@ -39,6 +39,24 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
             format!("feature {} at level {}", feature.name, feature.level)
         }
         MetadataRecord::NoOp(_) => "no change".to_owned(),
+        MetadataRecord::AccessControlEntry(created) => format!("ACL created: {}", created.acl),
+        MetadataRecord::RemoveAccessControlEntry(removed) => {
+            format!("ACL deleted: {}", removed.acl)
+        }
+        MetadataRecord::UserScramCredential(set) => format!(
+            "user {:?}: {} credential set, {} iterations",
+            set.name, set.mechanism, set.credential.iterations
+        ),
+        MetadataRecord::RemoveUserScramCredential(removed) => {
+            format!(
+                "user {:?}: {} credential deleted",
+                removed.name, removed.mechanism
+            )
+        }
+        MetadataRecord::ClientQuota(quota) => match quota.value {
+            Some(value) => format!("quota of {}: {}={}", quota.entity, quota.kind, value.get()),
+            None => format!("quota of {}: {} removed", quota.entity, quota.kind),
+        },
     };
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
@@ -51,8 +69,17 @@ fn register_broker(registered: &RegisterBroker) -> String {
     } else {
         "in service"
     };
+    let listeners = registered.listeners.iter();
+    let listeners: Vec<String> = listeners
+        .map(|listener| format!("{}://{}", listener.name, listener.address))
+        .collect();
+    let listeners = if listeners.is_empty() {
+        String::new()
+    } else {
+        format!(", listeners {}", listeners.join(","))
+    };
     format!(
-        "broker-{} epoch {} {fenced} ({}), clients {}, nodes {}{}",
+        "broker-{} epoch {} {fenced} ({}), clients {}, nodes {}{}{listeners}",
         registered.broker_id,
         registered.broker_epoch,
         registered.reason,
@@ -223,6 +250,43 @@ mod tests {
             describe_record(&fenced, &ReplayState::default()),
             "broker-1 fenced (connection-refused)"
         );
+    }
+
+    #[test]
+    fn security_records_show_their_subject_and_no_credential() {
+        let acl = serde_json::json!({
+            "resource_type": "TOPIC", "resource_name": "t", "pattern_type": "LITERAL",
+            "principal": "User:a", "host": "*", "operation": "READ", "permission": "ALLOW",
+        });
+        let credential = serde_json::json!({
+            "name": "a\nb", "mechanism": "SCRAM-SHA-256",
+            "credential": { "salt": [1], "iterations": 4096, "stored_key": [2], "server_key": [3] },
+        });
+        let quota = |value: Option<u32>| {
+            let entity = serde_json::json!({ "user": { "named": "a" }, "client_id": "default" });
+            serde_json::json!({ "entity": entity, "kind": "producer_byte_rate", "value": value })
+        };
+        let rows = [
+            (
+                record("RemoveAccessControlEntry", acl),
+                r#"ACL deleted: ALLOW READ on LITERAL TOPIC "t" for "User:a" from host "*""#,
+            ),
+            (
+                record("UserScramCredential", credential),
+                r#"user "a\nb": SCRAM-SHA-256 credential set, 4096 iterations"#,
+            ),
+            (
+                record("ClientQuota", quota(Some(1_048_576))),
+                r#"quota of user "a", default client-id: producer_byte_rate=1048576"#,
+            ),
+            (
+                record("ClientQuota", quota(None)),
+                r#"quota of user "a", default client-id: producer_byte_rate removed"#,
+            ),
+        ];
+        for (record, expected) in rows {
+            assert_eq!(describe_record(&record, &ReplayState::default()), expected);
+        }
     }
 
     #[test]

@@ -91,7 +91,12 @@ impl ReplayState {
             | MetadataRecord::Config(_)
             | MetadataRecord::ProducerIds(_)
             | MetadataRecord::FeatureLevel(_)
-            | MetadataRecord::NoOp(_) => {}
+            | MetadataRecord::NoOp(_)
+            | MetadataRecord::AccessControlEntry(_)
+            | MetadataRecord::RemoveAccessControlEntry(_)
+            | MetadataRecord::UserScramCredential(_)
+            | MetadataRecord::RemoveUserScramCredential(_)
+            | MetadataRecord::ClientQuota(_) => {}
         }
     }
 }

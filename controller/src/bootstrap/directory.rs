@@ -7,6 +7,7 @@
 
 use std::fs::{File, TryLockError};
 use std::io::Write as _;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -127,7 +128,7 @@ impl MetadataDirectory {
         node_id: ControllerId,
         cluster_id: Option<ClusterId>,
     ) -> Result<Self, DirectoryError> {
-        fs::create_dir_all(path).map_err(io_error("create", path))?;
+        create_private_directory(path).map_err(io_error("create", path))?;
         let lock = lock(path)?;
         let properties = match read_properties(path) {
             Err(DirectoryError::Io { cause, .. }) if cause.kind() == io::ErrorKind::NotFound => {
@@ -217,6 +218,18 @@ impl MetadataDirectory {
     }
 }
 
+/// Creates `path` for its owner only. A directory that exists keeps its permissions, because it may
+/// be a mount point or be shared with a broker.
+fn create_private_directory(path: &Path) -> io::Result<()> {
+    if let Some(parent) = path.parent() {
+        fs::create_dir_all(parent)?;
+    }
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path)
+}
+
 fn lock(directory: &Path) -> Result<File, DirectoryError> {
     let path = directory.join(LOCK);
     let lock = File::create(&path).map_err(io_error("create", &path))?;
@@ -263,6 +276,8 @@ fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> D
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
     use super::*;
 
     const NODE: ControllerId = ControllerId(1);
@@ -272,6 +287,7 @@ mod tests {
         let temp_dir = tempfile::tempdir().unwrap();
         let path = temp_dir.path().join("deep/er");
         let first = MetadataDirectory::open(&path, NODE, None).unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o700);
         let id = first.properties().directory_id;
         let busy = MetadataDirectory::open(&path, NODE, None).unwrap_err();
         assert!(matches!(busy, DirectoryError::InUse { .. }), "{busy}");

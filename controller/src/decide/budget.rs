@@ -3,8 +3,9 @@
 //! A log entry has limits on records and bytes, and is shared with other requests. A decision that
 //! can be split uses at most half of each limit; an atomic decision may fill an entry.
 
-use trimaran_metadata::MetadataRecord;
-use trimaran_metadata::record::PartitionChange;
+use trimaran_metadata::record::{AccessControlEntry, PartitionChange, RemoveAccessControlEntry};
+use trimaran_metadata::{ListenerEndpoint, MetadataRecord};
+use trimaran_security::quota::{EntityName, QuotaEntity};
 use trimaran_types::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_ENTRY_RECORDS_MAX};
 
 /// An upper bound on the envelope, field names, numbers and fixed-length strings of any record.
@@ -13,6 +14,8 @@ const FIXED_BYTES_MAX: usize = 512;
 const BROKER_BYTES_MAX: usize = 5;
 /// One 22-character id in MessagePack.
 const ID_BYTES_MAX: usize = 23;
+/// An upper bound on the field names, length prefixes and protocol of one listener.
+const LISTENER_FIXED_BYTES_MAX: usize = 64;
 
 /// The records and bytes that a decision may still write.
 #[derive(Debug, Clone)]
@@ -83,7 +86,12 @@ pub(super) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
             let texts = record.client_address.len() + record.inter_node_address.len();
             let rack = record.rack.as_ref().map_or(0, String::len);
             let kafka = record.kafka_address.as_ref().map_or(0, String::len);
-            (0, record.directories.len(), texts + rack + kafka)
+            let listeners: usize = record.listeners.iter().map(listener_bytes_max).sum();
+            (
+                0,
+                record.directories.len(),
+                texts + rack + kafka + listeners,
+            )
         }
         MetadataRecord::BrokerRegistrationChange(record) => {
             (0, record.directories.as_ref().map_or(0, Vec::len), 0)
@@ -104,12 +112,39 @@ pub(super) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
             (0, 0, record.resource_name.len() + record.name.len() + value)
         }
         MetadataRecord::FeatureLevel(record) => (0, 0, record.name.len()),
+        MetadataRecord::AccessControlEntry(AccessControlEntry { acl })
+        | MetadataRecord::RemoveAccessControlEntry(RemoveAccessControlEntry { acl }) => (
+            0,
+            0,
+            acl.resource_name.len() + acl.principal.len() + acl.host.len(),
+        ),
+        MetadataRecord::UserScramCredential(record) => {
+            let credential = &record.credential;
+            let keys = credential.stored_key.len() + credential.server_key.len();
+            // MessagePack needs up to two bytes for each element of a byte array.
+            (0, 0, record.name.len() + 2 * (credential.salt.len() + keys))
+        }
+        MetadataRecord::RemoveUserScramCredential(record) => (0, 0, record.name.len()),
+        MetadataRecord::ClientQuota(record) => (0, 0, entity_name_bytes(&record.entity)),
         MetadataRecord::UnregisterBroker(_)
         | MetadataRecord::RemoveTopic(_)
         | MetadataRecord::ProducerIds(_)
         | MetadataRecord::NoOp(_) => (0, 0, 0),
     };
     FIXED_BYTES_MAX + brokers * BROKER_BYTES_MAX + ids * ID_BYTES_MAX + texts
+}
+
+const fn listener_bytes_max(listener: &ListenerEndpoint) -> usize {
+    LISTENER_FIXED_BYTES_MAX + listener.name.len() + listener.address.len()
+}
+
+fn entity_name_bytes(entity: &QuotaEntity) -> usize {
+    let parts = [&entity.user, &entity.client_id, &entity.ip];
+    let lengths = parts.into_iter().flatten().map(|part| match part {
+        EntityName::Named(name) => name.len(),
+        EntityName::Default => 0,
+    });
+    lengths.sum()
 }
 
 fn change_bytes_max(change: &PartitionChange) -> usize {

@@ -137,27 +137,83 @@ fn downgrade_records(
     if to < MetadataVersion::V1 {
         return Err(update_failed(format!("there is no metadata.version {to}")));
     }
+    if to < MetadataVersion::V4 {
+        check_no_security_records(view, to)?;
+        check_no_additional_listeners(view, to)?;
+    }
     if view.metadata_version() >= MetadataVersion::V3 && to < MetadataVersion::V3 {
         check_batch_limits(view, to)?;
     }
-    if to >= MetadataVersion::V2 {
-        return Ok(Vec::new());
+    if to < MetadataVersion::V2 {
+        check_no_reassignment(view, to)?;
     }
+    let brokers = view.brokers.iter();
+    Ok(brokers
+        .filter_map(|broker| downgraded_registration(broker, to))
+        .map(MetadataRecord::from)
+        .collect())
+}
+
+/// Rejects the downgrade while ACLs, users or quotas exist.
+fn check_no_security_records(
+    view: &MetadataImage,
+    to: MetadataVersion,
+) -> Result<(), DecisionError> {
+    let kinds = [
+        (view.acls.is_empty(), "ACLs (trimaran acl list)"),
+        (view.users.is_empty(), "users (trimaran user list)"),
+        (view.quotas.is_empty(), "quotas (trimaran quota list)"),
+    ];
+    let existing = kinds.iter().filter(|(is_empty, _)| !is_empty);
+    let existing: Vec<&str> = existing.map(|(_, kind)| *kind).collect();
+    if existing.is_empty() {
+        return Ok(());
+    }
+    Err(update_failed(format!(
+        "the cluster has {}, which metadata.version {to} cannot store; delete them before the \
+         downgrade",
+        existing.join(" and ")
+    )))
+}
+
+/// Rejects the downgrade while a broker in service has a listener whose address would be lost. A
+/// registration below `metadata.version` 4 holds one Kafka address and one HTTP address.
+fn check_no_additional_listeners(
+    view: &MetadataImage,
+    to: MetadataVersion,
+) -> Result<(), DecisionError> {
+    for broker in view.brokers.iter().filter(|broker| !broker.fenced) {
+        let listeners = &broker.listeners;
+        let http = listeners
+            .iter()
+            .filter(|listener| listener.protocol.is_http())
+            .count();
+        let kafka = listeners.len() - http;
+        if kafka > 1 || http > 1 {
+            return Err(update_failed(format!(
+                "broker {} has {kafka} Kafka and {http} HTTP listeners, but metadata.version {to} \
+                 stores only one of each; remove the others from its configuration and restart it \
+                 before the downgrade",
+                broker.broker_id
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects the downgrade while a partition is being reassigned.
+fn check_no_reassignment(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
     let reassigning = view
         .partitions()
         .find(|partition| partition.state.is_reassigning());
-    if let Some(reassigning) = reassigning {
-        let (topic, partition) = (&reassigning.topic.name, reassigning.partition);
-        return Err(update_failed(format!(
-            "{topic}-{partition} is being moved, which metadata.version {to} does not support; \
-             wait for the reassignment to finish, or cancel it first"
-        )));
-    }
-    let brokers = view.brokers.iter();
-    let with_address = brokers.filter(|broker| broker.kafka_address.is_some());
-    Ok(with_address
-        .map(|broker| without_kafka_address(broker).into())
-        .collect())
+    let Some(reassigning) = reassigning else {
+        return Ok(());
+    };
+    let (topic, partition) = (&reassigning.topic.name, reassigning.partition);
+    Err(update_failed(format!(
+        "{topic}-{partition} is being moved, which metadata.version {to} does not support; wait \
+         for the reassignment to finish, or cancel it first"
+    )))
 }
 
 /// Rejects the downgrade while a topic accepts batches that an earlier release cannot read.
@@ -179,13 +235,21 @@ fn check_batch_limits(view: &MetadataImage, to: MetadataVersion) -> Result<(), D
     Ok(())
 }
 
-/// Returns the registration without the Kafka address, which `metadata.version` 2 added. The
-/// broker's state and its reason are unchanged.
-fn without_kafka_address(broker: &BrokerRegistration) -> RegisterBroker {
-    RegisterBroker {
-        kafka_address: None,
-        ..RegisterBroker::from(broker)
+/// Returns the registration without the fields that are newer than `to`, or `None` if it has no such
+/// field. The broker's state and its reason are unchanged.
+fn downgraded_registration(
+    broker: &BrokerRegistration,
+    to: MetadataVersion,
+) -> Option<RegisterBroker> {
+    let current = RegisterBroker::from(broker);
+    let mut downgraded = current.clone();
+    if to < MetadataVersion::V4 {
+        downgraded.listeners.clear();
     }
+    if to < MetadataVersion::V2 {
+        downgraded.kafka_address = None;
+    }
+    (downgraded != current).then_some(downgraded)
 }
 
 fn update_failed(message: String) -> DecisionError {

@@ -16,11 +16,13 @@ pub(crate) mod partitions;
 mod producer_ids;
 pub(crate) mod rebalance;
 mod recovery_snapshot;
+mod security;
 pub(crate) mod settings;
 pub(crate) mod topics;
 
 pub(crate) use producer_ids::allocate_producer_ids;
 pub(crate) use recovery_snapshot::build_recovery_snapshot;
+pub(crate) use security::change_security;
 
 use trimaran_metadata::MetadataRecord;
 use trimaran_types::KafkaError;

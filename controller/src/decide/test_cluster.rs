@@ -8,9 +8,10 @@ use trimaran_api::controller::{
 };
 use trimaran_metadata::record::{Config, ConfigResourceType};
 use trimaran_metadata::{
-    ApplyOutcome, FenceReason, MetadataEntry, MetadataImage, MetadataVersion, PartitionState,
-    Snapshot,
+    ApplyOutcome, FenceReason, ListenerEndpoint, MetadataEntry, MetadataImage, MetadataVersion,
+    PartitionState, Snapshot,
 };
+use trimaran_security::SecurityProtocol;
 use trimaran_types::heartbeat::PeerReachability;
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
@@ -163,6 +164,7 @@ impl TestCluster {
             client_address: format!("127.0.0.1:{}", 8000 + broker),
             inter_node_address: format!("127.0.0.1:{}", 9000 + broker),
             kafka_address: Some(format!("127.0.0.1:{}", 7000 + broker)),
+            listeners: Vec::new(),
             rack: None,
             directories: vec![id::<DirectoryId>(broker)],
             previous_broker_epoch: None,
@@ -370,6 +372,14 @@ impl TestCluster {
         let leader = self.state(name, partition).leader.unwrap();
         let alteration = self.alteration(name, partition, isr);
         assert_eq!(self.alter(leader.0, alteration).error, None);
+    }
+}
+
+pub(super) fn listener(name: &str, address: &str, protocol: SecurityProtocol) -> ListenerEndpoint {
+    ListenerEndpoint {
+        name: name.to_owned(),
+        address: address.to_owned(),
+        protocol,
     }
 }
 

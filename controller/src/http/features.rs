@@ -84,6 +84,7 @@ impl NodeReport {
             },
             version: self.status.as_ref().map(|status| status.version.clone()),
             metadata_version_max: self.level(),
+            certificate: (self.status.as_ref()).and_then(|status| status.certificate.clone()),
         }
     }
 }

@@ -1,5 +1,7 @@
 //! `/v1/metadata/...`: the feed, the snapshot and the tree. Any controller serves them from its
 //! applied state.
+//!
+//! Credentials are blank unless a node asks for them. The tree never has them.
 
 use std::sync::Arc;
 
@@ -13,13 +15,30 @@ use trimaran_api::controller::{
     MetadataLogQuery, MetadataSnapshot, MetadataSnapshotQuery, SNAPSHOT_PART_BYTES,
     SNAPSHOT_STREAM, SnapshotFrames,
 };
-use trimaran_api::{ApiError, describe_query_error};
-use trimaran_metadata::{MetadataImage, Snapshot};
+use trimaran_api::{ApiError, describe_query_error, headers};
+use trimaran_metadata::{MetadataImage, MetadataRecord, Snapshot};
 use trimaran_types::{ClusterId, KafkaError};
 
 use super::app::App;
 use super::codec::{HandlerResult, encode_response};
 use crate::raft::{image_at, read_page};
+
+/// Whether a response includes the salts and keys of the users' credentials.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Credentials {
+    Included,
+    Blank,
+}
+
+impl Credentials {
+    fn for_request(request_headers: &HeaderMap) -> Self {
+        if request_headers.contains_key(headers::WITH_CREDENTIALS) {
+            Self::Included
+        } else {
+            Self::Blank
+        }
+    }
+}
 
 /// Returns a page of the committed log, waiting for new entries if there are none yet.
 pub(super) async fn log(
@@ -29,7 +48,12 @@ pub(super) async fn log(
 ) -> HandlerResult {
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
-    encode_response(&headers, &read_page(&node.raft, &query).await?)
+    let mut page = read_page(&node.raft, &query).await?;
+    if Credentials::for_request(&headers) == Credentials::Blank {
+        let records = page.entries.iter_mut().flat_map(|entry| &mut entry.records);
+        records.for_each(MetadataRecord::blank_credential);
+    }
+    encode_response(&headers, &page)
 }
 
 /// Returns a snapshot of the applied image, or of the image at an earlier index. The snapshot is
@@ -46,19 +70,28 @@ pub(super) async fn snapshot(
         None => node.raft.published().image(),
     };
     let cluster_id = node.raft.identity().cluster_id;
+    let credentials = Credentials::for_request(&headers);
     if accepts_stream(&headers) {
-        return Ok(stream_snapshot(cluster_id, image));
+        return Ok(stream_snapshot(cluster_id, image, credentials));
     }
     // Encoding a large image is slow, so keep it off the threads that serve heartbeats.
     tokio::task::spawn_blocking(move || {
         let snapshot = MetadataSnapshot {
             cluster_id,
-            snapshot: Snapshot::from_image(&image),
+            snapshot: take_snapshot(&image, credentials),
         };
         encode_response(&headers, &snapshot)
     })
     .await
     .map_err(|error| ApiError::new(500, error.to_string()))?
+}
+
+fn take_snapshot(image: &MetadataImage, credentials: Credentials) -> Snapshot {
+    let mut snapshot = Snapshot::from_image(image);
+    if credentials == Credentials::Blank {
+        snapshot.blank_credentials();
+    }
+    snapshot
 }
 
 fn bad_query(error: &QueryRejection) -> ApiError {
@@ -77,11 +110,15 @@ fn accepts_stream(headers: &HeaderMap) -> bool {
 }
 
 /// Streams the image as frames, encoding each when the connection is ready for it.
-fn stream_snapshot(cluster_id: ClusterId, image: Arc<MetadataImage>) -> Response {
+fn stream_snapshot(
+    cluster_id: ClusterId,
+    image: Arc<MetadataImage>,
+    credentials: Credentials,
+) -> Response {
     let create_frames = move || {
         SnapshotFrames::new(
             cluster_id,
-            Snapshot::from_image(&image),
+            take_snapshot(&image, credentials),
             SNAPSHOT_PART_BYTES,
         )
     };

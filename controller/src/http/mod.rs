@@ -14,6 +14,7 @@ mod partitions;
 mod quorum;
 mod raft;
 mod router;
+mod security;
 mod status;
 mod topics;
 

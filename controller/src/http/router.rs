@@ -12,7 +12,9 @@ use trimaran_api::{ApiError, headers, paths};
 
 use super::app::App;
 use super::codec::HttpError;
-use super::{brokers, features, identity, metadata, partitions, quorum, raft, status, topics};
+use super::{
+    brokers, features, identity, metadata, partitions, quorum, raft, security, status, topics,
+};
 
 /// Every route of a controller's listener.
 pub(crate) fn router(app: Arc<App>) -> Router {
@@ -49,6 +51,7 @@ pub(crate) fn router(app: Arc<App>) -> Router {
             paths::FEATURES,
             get(features::status).post(features::update),
         )
+        .route(paths::SECURITY, post(security::change))
         .route(paths::METADATA_LOG, get(metadata::log))
         .route(paths::METADATA_SNAPSHOT, get(metadata::snapshot))
         .route(paths::METADATA_TREE, get(metadata::tree))

@@ -28,6 +28,7 @@ pub(super) async fn cluster(State(app): State<Arc<App>>, headers: HeaderMap) -> 
         node: app.name().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         metadata_version_max: MetadataVersion::LATEST,
+        certificate: None,
     };
     encode_response(&headers, &status)
 }

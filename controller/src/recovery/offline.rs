@@ -251,6 +251,11 @@ fn use_broker_image_if_newer(
         return Err(RecoveryError::other_cluster(&path, file.cluster_id));
     }
     let image = file.image()?;
+    if image.has_blank_credentials() {
+        let cause = "it lacks the users' credentials, as every file from 'trimaran metadata save' \
+                     does; use the log directory of a broker";
+        return Err(RecoveryError::image(&path, cause));
+    }
     let position = |image: &MetadataImage| (image.position.term, image.position.index);
     if position(&image) > position(&stored.image) {
         stored.source = path.display().to_string();

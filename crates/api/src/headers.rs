@@ -29,6 +29,10 @@ pub const LINEARIZABLE: &str = "trimaran-linearizable";
 /// base64 without padding. A receiver that does not know the header ignores it.
 pub const CLIENT_CONTEXT: &str = "trimaran-client-context";
 
+/// In a request for the metadata log or a snapshot: asks for the users' SCRAM credentials, which are
+/// blank otherwise. Controllers honour it only for nodes. The value is ignored.
+pub const WITH_CREDENTIALS: &str = "trimaran-with-credentials";
+
 /// On produce requests: `all` (default, also `-1`), `leader` (also `1`) or `none` (also `0`).
 pub const KAFKA_ACKS: &str = "kafka-acks";
 

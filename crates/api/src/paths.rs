@@ -46,6 +46,8 @@ pub const LEADERS: &str = "/v1/leaders";
 pub const REBALANCE: &str = "/v1/rebalance";
 /// `POST` changes dynamic broker settings.
 pub const BROKER_CONFIGS: &str = "/v1/broker-configs";
+/// `POST` changes ACLs, users and quotas atomically. Only controllers serve it.
+pub const SECURITY: &str = "/v1/security";
 /// `GET` reads the metadata log with a long poll.
 pub const METADATA_LOG: &str = "/v1/metadata/log";
 /// `GET` returns the metadata image as records.

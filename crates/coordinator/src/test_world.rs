@@ -86,6 +86,7 @@ impl World {
                 client_address: "127.0.0.1:1".to_owned(),
                 inter_node_address: "127.0.0.1:2".to_owned(),
                 kafka_address: None,
+                listeners: Vec::new(),
                 rack: Some(format!("rack-{number}")),
                 directories: vec![directory],
                 fenced: false,

@@ -36,6 +36,7 @@ fn brokers(fenced: &[(u32, FenceReason)]) -> Vec<MetadataRecord> {
             client_address: format!("127.0.0.1:{}", 8000 + id),
             inter_node_address: format!("127.0.0.1:{}", 9000 + id),
             kafka_address: None,
+            listeners: Vec::new(),
             rack: None,
             directories: vec![trimaran_types::DirectoryId::from_uuid(uuid(id))],
             fenced: fence_entry.is_some(),

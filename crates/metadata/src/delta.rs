@@ -36,6 +36,12 @@ pub struct ImageDelta {
     pub features: bool,
     /// Whether producer ids were allocated.
     pub producer_ids: bool,
+    /// Whether the ACLs differ.
+    pub acls: bool,
+    /// Whether the users or their credentials differ.
+    pub users: bool,
+    /// Whether the client quotas differ.
+    pub quotas: bool,
 }
 
 /// A change to a broker's registration.
@@ -69,6 +75,9 @@ impl ImageDelta {
             cluster_config: old.configs.cluster_map() != new.configs.cluster_map(),
             features: old.features != new.features,
             producer_ids: old.producer_ids != new.producer_ids,
+            acls: !old.acls.is_same(&new.acls) && old.acls != new.acls,
+            users: !old.users.is_same(&new.users) && old.users != new.users,
+            quotas: !old.quotas.is_same(&new.quotas) && old.quotas != new.quotas,
             ..Self::default()
         };
         for item in old.brokers.map().diff(new.brokers.map()) {

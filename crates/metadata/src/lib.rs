@@ -37,7 +37,9 @@ pub use image::{
 };
 pub use image_file::ImageFile;
 pub use metadata_version::MetadataVersion;
-pub use record::{ChangeOrigin, ChangeReason, FenceReason, LeaderRecovery, MetadataRecord};
+pub use record::{
+    ChangeOrigin, ChangeReason, FenceReason, LeaderRecovery, ListenerEndpoint, MetadataRecord,
+};
 pub use replay::{ApplyOutcome, EntryRejection, InvalidRecord};
 pub use snapshot::{Snapshot, SnapshotError, image_to_records};
 pub use snapshot_replay::SnapshotReplay;

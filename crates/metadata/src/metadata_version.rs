@@ -24,8 +24,10 @@ impl MetadataVersion {
     pub const V2: Self = Self(2);
     /// Record batches may be larger than 9 MiB, which earlier releases treat as corruption.
     pub const V3: Self = Self(3);
+    /// Adds ACLs, SCRAM credentials, client quotas, and the named listeners in broker registrations.
+    pub const V4: Self = Self(4);
     /// The newest level that this release supports.
-    pub const LATEST: Self = Self::V3;
+    pub const LATEST: Self = Self::V4;
 
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {

@@ -2,6 +2,10 @@
 //! image, the invariants hold, and a delta lists exactly the differences.
 
 use proptest::prelude::*;
+use trimaran_security::SecurityProtocol;
+use trimaran_security::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use trimaran_security::quota::{EntityName, QuotaEntity, QuotaKind};
+use trimaran_security::users::{ScramCredential, ScramMechanism};
 use trimaran_types::{
     BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, PartitionEpoch, PartitionIndex, Timestamp,
     TopicId, TopicName,
@@ -12,6 +16,9 @@ use crate::{ApplyOutcome, ImageDelta, MetadataEntry, MetadataImage, Snapshot};
 
 /// The random input for one record. The record that it produces depends on the current image.
 type Choice = (u8, u8, u8, u8);
+
+/// A choice whose first number is at least this yields an ACL, credential or quota record.
+const FIRST_SECURITY_CHOICE: u8 = 60;
 
 /// Returns an id derived from `number`, so that different choices can refer to the same id.
 fn id<T: std::str::FromStr<Err: std::fmt::Debug>>(number: u8) -> T {
@@ -74,27 +81,79 @@ fn partition_change(topic_id: TopicId, (a, b, c, d): Choice) -> PartitionChange 
     }
 }
 
+fn registration(image: &MetadataImage, (_, b, c, d): Choice) -> RegisterBroker {
+    let listener = |number: u8| ListenerEndpoint {
+        name: format!("L{number}"),
+        address: format!("127.0.0.1:{number}"),
+        protocol: SecurityProtocol::ALL[usize::from((c + number) % 6)],
+    };
+    RegisterBroker {
+        broker_id: broker(b),
+        incarnation_id: id(c),
+        broker_epoch: BrokerEpoch(image.position.next_offset.0),
+        client_address: format!("127.0.0.1:{c}"),
+        inter_node_address: format!("127.0.0.1:{d}"),
+        kafka_address: (d % 2 == 0).then(|| format!("127.0.0.1:{d}")),
+        listeners: (0..d % 3).map(listener).collect(),
+        rack: (c % 2 == 0).then(|| "west".to_owned()),
+        directories: vec![id(d)],
+        fenced: c % 3 == 0,
+        in_controlled_shutdown: false,
+        reason: FenceReason::Registered,
+        origin: None,
+    }
+}
+
+/// Returns a record about one of a few ACLs, credentials or quotas, so that removals often succeed.
+fn security_record((a, b, c, d): Choice) -> MetadataRecord {
+    let name = format!("user-{}", b % 2);
+    let mechanism = ScramMechanism::ALL[usize::from(c % 2)];
+    let acl = Acl {
+        resource_type: ResourceType::Topic,
+        resource_name: "a".to_owned(),
+        pattern_type: PatternType::VALUES[usize::from(c % 2)],
+        principal: format!("User:{name}"),
+        host: "*".to_owned(),
+        operation: Operation::Read,
+        permission: Permission::VALUES[usize::from(d % 2)],
+    };
+    match a % 5 {
+        0 => AccessControlEntry { acl }.into(),
+        1 => RemoveAccessControlEntry { acl }.into(),
+        2 => UserScramCredential {
+            name,
+            mechanism,
+            credential: ScramCredential {
+                salt: vec![d],
+                iterations: 4_096 + u32::from(d),
+                stored_key: vec![200, d],
+                server_key: vec![201, d],
+            },
+        }
+        .into(),
+        3 => RemoveUserScramCredential { name, mechanism }.into(),
+        _ => ClientQuota {
+            entity: QuotaEntity {
+                user: Some(EntityName::Named(name)),
+                client_id: (c % 3 == 0).then_some(EntityName::Default),
+                ip: None,
+            },
+            kind: QuotaKind::ALL[usize::from(c % 2)],
+            // Zero is not a valid quota, so it yields a removal.
+            value: f64::from(d % 3).try_into().ok(),
+        }
+        .into(),
+    }
+}
+
 fn record(image: &MetadataImage, choice: Choice) -> MetadataRecord {
     let (a, b, c, d) = choice;
     let topic_id: TopicId = id(b % 6);
     let existing = image.brokers.get(broker(b));
     let broker_epoch = existing.map_or(BrokerEpoch(0), |existing| existing.broker_epoch);
     match a % 12 {
-        0 | 1 => RegisterBroker {
-            broker_id: broker(b),
-            incarnation_id: id(c),
-            broker_epoch: BrokerEpoch(image.position.next_offset.0),
-            client_address: format!("127.0.0.1:{c}"),
-            inter_node_address: format!("127.0.0.1:{d}"),
-            kafka_address: (d % 2 == 0).then(|| format!("127.0.0.1:{d}")),
-            rack: (c % 2 == 0).then(|| "west".to_owned()),
-            directories: vec![id(d)],
-            fenced: c % 3 == 0,
-            in_controlled_shutdown: false,
-            reason: FenceReason::Registered,
-            origin: None,
-        }
-        .into(),
+        _ if a >= FIRST_SECURITY_CHOICE => security_record(choice),
+        0 | 1 => registration(image, choice).into(),
         2 => UnregisterBroker {
             broker_id: broker(b),
             broker_epoch,
@@ -194,7 +253,7 @@ fn replay_all(entries: &[(u64, u64, MetadataEntry)]) -> MetadataImage {
 }
 
 fn choices() -> impl Strategy<Value = Vec<Vec<Choice>>> {
-    let choice = (0..60_u8, 0..60_u8, 0..60_u8, 0..60_u8);
+    let choice = (0..FIRST_SECURITY_CHOICE + 20, 0..60_u8, 0..60_u8, 0..60_u8);
     prop::collection::vec(prop::collection::vec(choice, 1..5), 1..60)
 }
 
@@ -271,6 +330,24 @@ proptest! {
     }
 
     #[test]
+    fn blanked_log_and_blanked_snapshot_give_the_same_image(choices in choices()) {
+        let mut entries = history(&choices);
+        let image = replay_all(&entries);
+        for (_, _, entry) in &mut entries {
+            entry.records.iter_mut().for_each(MetadataRecord::blank_credential);
+        }
+        let blanked = replay_all(&entries);
+        let mut snapshot = Snapshot::from_image(&image);
+        snapshot.blank_credentials();
+        prop_assert_eq!(&snapshot.image().unwrap(), &blanked);
+        prop_assert!(!image.has_blank_credentials());
+        prop_assert_eq!(blanked.has_blank_credentials(), !image.users.is_empty());
+        // Neither the tree nor `Debug` shows anything that blanking removes.
+        prop_assert_eq!(serde_json::json!(image), serde_json::json!(blanked));
+        prop_assert_eq!(format!("{image:?}"), format!("{blanked:?}"));
+    }
+
+    #[test]
     fn delta_lists_exactly_the_differences(choices in choices(), at in 0..60_usize) {
         let entries = history(&choices);
         let old = replay_all(&entries[..at % entries.len()]);
@@ -290,6 +367,9 @@ proptest! {
         prop_assert_eq!(delta.partitions.len(), changed + removed);
         prop_assert_eq!(delta.brokers.is_empty(), old.brokers == new.brokers);
         prop_assert_eq!(delta.features, old.features != new.features);
+        prop_assert_eq!(delta.acls, !old.acls.iter().eq(new.acls.iter()));
+        prop_assert_eq!(delta.users, !old.users.iter().eq(new.users.iter()));
+        prop_assert_eq!(delta.quotas, !old.quotas.iter().eq(new.quotas.iter()));
         let topics = old.topics.len() + delta.topics_created.len();
         prop_assert_eq!(topics, new.topics.len() + delta.topics_removed.len());
         prop_assert!(ImageDelta::between(&new, &new).is_empty());
@@ -350,4 +430,52 @@ fn serialised_image_keys_topics_by_name() {
     assert_eq!(partition["replicas"], serde_json::json!([1, 2, 3]));
     assert_eq!(partition["last_change"]["reason"], "created");
     assert_eq!(tree["position"]["next_offset"], 2);
+}
+
+#[test]
+fn repeated_acl_and_removal_of_an_absent_acl_or_credential_are_invalid() {
+    let [create, remove, _, remove_credential] =
+        [60, 61, 62, 63].map(|a| security_record((a, 0, 0, 0)));
+    let empty = MetadataImage::default();
+    let error = |records: &[MetadataRecord]| empty.replay_pending(records).unwrap_err().to_string();
+    assert!(error(&[create.clone(), create.clone()]).starts_with("the ACL exists already"));
+    assert!(error(&[create, remove.clone(), remove]).starts_with("the ACL does not exist"));
+    assert_eq!(
+        error(&[remove_credential]),
+        "user \"user-0\" has no SCRAM-SHA-256 credential"
+    );
+}
+
+#[test]
+fn client_gets_the_address_of_the_listener_that_it_used() {
+    let listener = |name: &str, address: &str, protocol| ListenerEndpoint {
+        name: name.to_owned(),
+        address: address.to_owned(),
+        protocol,
+    };
+    let empty = MetadataImage::default();
+    let register = |listeners| {
+        let record = RegisterBroker {
+            listeners,
+            ..registration(&empty, (0, 1, 7, 8))
+        };
+        let image = empty.replay_pending(&[record.into()]).unwrap();
+        image.brokers.get(broker(1)).cloned().unwrap()
+    };
+    let unnamed = register(Vec::new());
+    assert_eq!(unnamed.kafka_address_for("ANY"), Some("127.0.0.1:8"));
+    assert_eq!(unnamed.http_address_for("ANY"), Some("127.0.0.1:7"));
+    let named = register(vec![
+        listener("INSIDE", "broker:1", SecurityProtocol::Plaintext),
+        listener("OUTSIDE", "host:2", SecurityProtocol::SaslSsl),
+        listener("REST", "host:3", SecurityProtocol::Https),
+    ]);
+    for (name, kafka, http) in [
+        ("outside", Some("host:2"), None),
+        ("REST", None, Some("host:3")),
+        ("OTHER", None, None),
+    ] {
+        let addresses = (named.kafka_address_for(name), named.http_address_for(name));
+        assert_eq!(addresses, (kafka, http), "{name}");
+    }
 }

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::entry::{EntryError, decode_formatted, require_supported_records};
 use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef};
 use crate::record::{
-    Config, ConfigResourceType, DecodedRecord, FeatureLevel, MetadataRecord, Partition,
-    ProducerIds, RegisterBroker, Topic,
+    AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, FeatureLevel,
+    MetadataRecord, Partition, ProducerIds, RegisterBroker, Topic, UserScramCredential,
 };
 use crate::replay::InvalidRecord;
 use crate::snapshot_replay::SnapshotReplay;
@@ -61,6 +61,13 @@ impl Snapshot {
         }
     }
 
+    /// Removes the salts and keys of all credentials, for a reader that is not a node.
+    pub fn blank_credentials(&mut self) {
+        self.records
+            .iter_mut()
+            .for_each(MetadataRecord::blank_credential);
+    }
+
     /// Rebuilds the image.
     ///
     /// # Errors
@@ -92,7 +99,7 @@ impl Snapshot {
 }
 
 /// Returns the records that rebuild `image` from an empty image: features, brokers, each topic with
-/// its partitions, settings, and producer ids.
+/// its partitions, settings, producer ids, ACLs, credentials and quotas.
 pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for (name, level) in image.features.iter() {
@@ -140,6 +147,7 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
             .into(),
         );
     }
+    append_security_records(image, &mut records);
     records
 }
 
@@ -154,6 +162,7 @@ impl From<&BrokerRegistration> for RegisterBroker {
             client_address: broker.client_address.clone(),
             inter_node_address: broker.inter_node_address.clone(),
             kafka_address: broker.kafka_address.clone(),
+            listeners: broker.listeners.clone(),
             rack: broker.rack.clone(),
             directories: broker.directories.clone(),
             fenced: broker.fenced,
@@ -211,6 +220,29 @@ fn append_config_records(image: &MetadataImage, records: &mut Vec<MetadataRecord
                 resource_name: resource_name.clone(),
                 name: key.clone(),
                 value: Some(value.clone()),
+            })
+        }));
+    }
+}
+
+fn append_security_records(image: &MetadataImage, records: &mut Vec<MetadataRecord>) {
+    let acls = image.acls.iter().cloned();
+    records.extend(acls.map(|acl| MetadataRecord::from(AccessControlEntry { acl })));
+    for (name, credentials) in image.users.iter() {
+        records.extend(credentials.iter().map(|(mechanism, credential)| {
+            MetadataRecord::from(UserScramCredential {
+                name: name.to_owned(),
+                mechanism: *mechanism,
+                credential: credential.clone(),
+            })
+        }));
+    }
+    for (entity, values) in image.quotas.iter() {
+        records.extend(values.iter().map(|(kind, value)| {
+            MetadataRecord::from(ClientQuota {
+                entity: entity.clone(),
+                kind: *kind,
+                value: Some(*value),
             })
         }));
     }

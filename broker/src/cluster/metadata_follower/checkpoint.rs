@@ -3,9 +3,12 @@
 //! The single file is replaced atomically: a temporary file is written, synced and renamed, and
 //! then the directory is synced. A file that is corrupt, belongs to another cluster or has a newer
 //! version is ignored, and the image is fetched from the controllers again.
+//!
+//! The image includes the users' credentials, so only the file's owner may read it.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use trimaran_metadata::{ImageFile, MetadataImage, SnapshotError};
@@ -81,7 +84,13 @@ impl Checkpoint {
                 cause: "it belongs to another cluster",
             });
         }
-        Ok(Some(file.image()?))
+        let image = file.image()?;
+        if image.has_blank_credentials() {
+            return Err(CheckpointError::Damaged {
+                cause: "it lacks the users' credentials",
+            });
+        }
+        Ok(Some(image))
     }
 
     /// Writes `image` durably.
@@ -100,7 +109,16 @@ impl Checkpoint {
     fn replace(&self, content: &[u8]) -> io::Result<()> {
         fs::create_dir_all(&self.directory)?;
         let temp_path = self.directory.join("image-checkpoint.tmp");
-        let mut file = File::create(&temp_path)?;
+        // The mode applies only to a new file, so a leftover of an interrupted write is not reused.
+        match fs::remove_file(&temp_path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+        let mut file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&temp_path)?;
         file.write_all(content)?;
         file.sync_all()?;
         drop(file);
@@ -118,9 +136,12 @@ impl Checkpoint {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
     use trimaran_metadata::MetadataEntry;
     use trimaran_metadata::record::Topic;
+    use trimaran_security::users::{ScramCredential, ScramMechanism};
     use trimaran_types::{MetadataOffset, Timestamp, TopicId, TopicName};
 
     fn cluster(number: u128) -> ClusterId {
@@ -171,6 +192,35 @@ mod tests {
             fs::write(checkpoint.file(), &intact[..position]).unwrap();
             assert!(checkpoint.load(cluster(1)).is_err(), "cut at {position}");
         }
+    }
+
+    #[test]
+    fn checkpoint_is_readable_only_by_its_owner_even_after_an_interrupted_write() {
+        let directory = tempfile::tempdir().unwrap();
+        let checkpoint = Checkpoint::in_log_dir(directory.path());
+        let leftover = directory.path().join("metadata/image-checkpoint.tmp");
+        fs::create_dir(directory.path().join("metadata")).unwrap();
+        fs::write(&leftover, b"half a fi").unwrap();
+        fs::set_permissions(&leftover, fs::Permissions::from_mode(0o644)).unwrap();
+        checkpoint.save(cluster(1), &image()).unwrap();
+        let permissions = fs::metadata(checkpoint.file()).unwrap().permissions();
+        assert_eq!(permissions.mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn credentials_are_restored_and_an_image_with_blank_ones_is_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let checkpoint = Checkpoint::in_log_dir(directory.path());
+        let mechanism = ScramMechanism::Sha256;
+        let credential = ScramCredential::from_salted_password(mechanism, b"p", vec![1], 4_096);
+        let mut image = image();
+        image.users.insert("alice", mechanism, credential.clone());
+        checkpoint.save(cluster(1), &image).unwrap();
+        assert_eq!(checkpoint.load(cluster(1)).unwrap().as_ref(), Some(&image));
+        image.users.insert("alice", mechanism, credential.blanked());
+        checkpoint.save(cluster(1), &image).unwrap();
+        let error = checkpoint.load(cluster(1)).unwrap_err().to_string();
+        assert!(error.contains("lacks the users' credentials"), "{error}");
     }
 
     #[test]

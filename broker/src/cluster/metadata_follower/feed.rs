@@ -1,4 +1,7 @@
 //! Fetches pages of the metadata log, and snapshots, from a controller.
+//!
+//! Both include the users' credentials. A response in which they are blank is rejected, so that the
+//! broker never publishes or checkpoints an image with which its users could not log in.
 
 use std::time::Duration;
 
@@ -9,7 +12,7 @@ use trimaran_api::controller::{
 };
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
-use trimaran_metadata::{MetadataImage, SnapshotReplay};
+use trimaran_metadata::{MetadataImage, MetadataRecord, SnapshotReplay};
 use trimaran_types::ClusterId;
 
 use crate::cluster::ControllerClient;
@@ -63,6 +66,7 @@ pub(super) async fn fetch_page(
     let controller_address = controllers.address();
     let request = Request::get(paths::METADATA_LOG)
         .query(&query)
+        .header(headers::WITH_CREDENTIALS, "1")
         .header(ACCEPT, headers::MSGPACK);
     let opening = controllers.send(with_cluster_id(request, cluster_id));
     let response = with_timeout(PAGE_TIMEOUT, opening, (controllers, &controller_address)).await?;
@@ -70,12 +74,25 @@ pub(super) async fn fetch_page(
     let has_quorum = active_controller(response.headers()).is_some();
     let timeout = page_timeout(response.content_length().unwrap_or_default());
     let reading = controllers.decode(response);
-    let page = with_timeout(timeout, reading, (controllers, &address)).await?;
+    let page: MetadataLogPage = with_timeout(timeout, reading, (controllers, &address)).await?;
+    for entry in &page.entries {
+        require_credentials(&entry.records, &address)
+            .inspect_err(|_| controllers.mark_failed(&address))?;
+    }
     Ok(FetchedPage {
         address,
         page,
         has_quorum,
     })
+}
+
+fn require_credentials(records: &[MetadataRecord], address: &str) -> Result<(), CallError> {
+    if records.iter().any(MetadataRecord::has_blank_credential) {
+        let cause = "the users' credentials are blank; check that this broker has a node \
+                     certificate, and that it connects directly to a controller";
+        return Err(unreadable(address, cause));
+    }
+    Ok(())
 }
 
 /// Returns the timeout for reading a page of `bytes` bytes.
@@ -126,7 +143,9 @@ pub(super) async fn load_snapshot(
     address: &str,
     pointer: &SnapshotPointer,
 ) -> Result<LoadedSnapshot, CallError> {
-    let request = Request::get(&pointer.path).header(ACCEPT, SNAPSHOT_STREAM);
+    let request = Request::get(&pointer.path)
+        .header(headers::WITH_CREDENTIALS, "1")
+        .header(ACCEPT, SNAPSHOT_STREAM);
     let call = controllers.send_to(address, with_cluster_id(request, Some(cluster_id)));
     let mut response = with_idle_timeout(call, address).await??;
     let kind = response.headers().get(CONTENT_TYPE);
@@ -163,6 +182,7 @@ impl PartialSnapshot {
                     self.loading = Some((head.cluster_id, replay));
                 }
                 (SnapshotFrame::Records(records), Some((cluster_id, mut replay))) => {
+                    require_credentials(&records, address)?;
                     // Replaying a frame takes milliseconds, so keep it off the async worker
                     // threads.
                     let replaying = tokio::task::spawn_blocking(move || {

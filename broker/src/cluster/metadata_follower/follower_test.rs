@@ -18,10 +18,11 @@ use trimaran_api::controller::{
     FeedEntry, MetadataLogPage, MetadataLogQuery, SNAPSHOT_STREAM, SnapshotFrames, SnapshotPointer,
 };
 use trimaran_api::rpc::Connector;
-use trimaran_api::{ApiError, paths};
-use trimaran_metadata::record::Topic;
+use trimaran_api::{ApiError, headers, paths};
+use trimaran_metadata::record::{Topic, UserScramCredential};
 use trimaran_metadata::{MetadataImage, MetadataRecord, Snapshot};
-use trimaran_types::{ClusterId, KafkaError, TopicId, TopicName};
+use trimaran_security::users::{ScramCredential, ScramMechanism};
+use trimaran_types::{ClusterId, KafkaError, MetadataOffset, Timestamp, TopicId, TopicName};
 
 use super::{Checkpoint, FollowerError, FollowerStart, MetadataFollower};
 use crate::cluster::ControllerClient;
@@ -77,7 +78,12 @@ impl Script {
     }
 }
 
-async fn log(State(script): State<Arc<Script>>, Query(query): Query<MetadataLogQuery>) -> Response {
+async fn log(
+    State(script): State<Arc<Script>>,
+    Query(query): Query<MetadataLogQuery>,
+    request_headers: HeaderMap,
+) -> Response {
+    assert!(request_headers.contains_key(headers::WITH_CREDENTIALS));
     if script.rejects_next.swap(false, Ordering::Relaxed) {
         let rejection = ApiError::kafka(KafkaError::InconsistentClusterId, "no");
         return (rejection.status, Json(rejection.body)).into_response();
@@ -91,7 +97,16 @@ async fn log(State(script): State<Arc<Script>>, Query(query): Query<MetadataLogQ
     Json(next.unwrap_or_else(|| page(from..from, from))).into_response()
 }
 
-/// An image of many small topics.
+fn credential_record() -> MetadataRecord {
+    let mechanism = ScramMechanism::Sha256;
+    MetadataRecord::UserScramCredential(UserScramCredential {
+        name: "alice".to_owned(),
+        mechanism,
+        credential: ScramCredential::from_salted_password(mechanism, b"p", vec![1], 4_096),
+    })
+}
+
+/// An image of many small topics and one user.
 fn large_image(index: u64) -> MetadataImage {
     let topic = |number: u128| {
         MetadataRecord::Topic(Topic {
@@ -99,18 +114,28 @@ fn large_image(index: u64) -> MetadataImage {
             topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(number)),
         })
     };
-    let records: Vec<_> = (1..=2_000).map(topic).collect();
+    let records: Vec<_> = (1..=2_000)
+        .map(topic)
+        .chain([credential_record()])
+        .collect();
     let image = MetadataImage::default().replay_pending(&records).unwrap();
     image.advance(index, 1)
 }
 
 /// Streams the snapshot in frames of a few hundred bytes. The first response is cut off after 100
-/// frames.
-async fn snapshot(State(script): State<Arc<Script>>) -> (HeaderMap, Body) {
-    let snapshot = Snapshot::from_image(&large_image(script.snapshot_index));
+/// frames, and the second has blank credentials.
+async fn snapshot(
+    State(script): State<Arc<Script>>,
+    request_headers: HeaderMap,
+) -> (HeaderMap, Body) {
+    assert!(request_headers.contains_key(headers::WITH_CREDENTIALS));
+    let mut snapshot = Snapshot::from_image(&large_image(script.snapshot_index));
+    let attempt = script.snapshots.fetch_add(1, Ordering::Relaxed);
+    if attempt == 1 {
+        snapshot.blank_credentials();
+    }
     let frames = SnapshotFrames::new(cluster(1), snapshot, 300);
-    let is_first = script.snapshots.fetch_add(1, Ordering::Relaxed) == 0;
-    let frames = frames.take(if is_first { 100 } else { usize::MAX });
+    let frames = frames.take(if attempt == 0 { 100 } else { usize::MAX });
     let kind = HeaderValue::from_static(SNAPSHOT_STREAM);
     let headers = HeaderMap::from_iter([(CONTENT_TYPE, kind)]);
     (
@@ -269,20 +294,39 @@ async fn snapshot_replaces_purged_entries() {
         term: 1,
         path: paths::METADATA_SNAPSHOT.to_owned(),
     });
-    // The first snapshot is incomplete, so the follower fetches the log again.
-    let script = Script::new([pointer.clone(), pointer, page(51..52, 52)]);
+    // The first two snapshots are unusable, so the follower fetches the log again.
+    let script = Script::new([pointer.clone(), pointer.clone(), pointer, page(51..52, 52)]);
     let script = Arc::new(Script {
         snapshot_index: 50,
         ..script
     });
     follow_to(51, &script, directory.path()).await;
-    assert_eq!(script.requested_indexes.lock().unwrap()[..3], [1, 1, 51]);
-    assert_eq!(script.snapshots.load(Ordering::Relaxed), 2);
+    assert_eq!(script.requested_indexes.lock().unwrap()[..4], [1, 1, 1, 51]);
+    assert_eq!(script.snapshots.load(Ordering::Relaxed), 3);
     let checkpointed = Checkpoint::in_log_dir(directory.path()).load(cluster(1));
     assert_eq!(
         checkpointed.unwrap().unwrap().topics,
         large_image(51).topics
     );
+}
+
+#[tokio::test]
+async fn page_with_a_blank_credential_is_fetched_again() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut complete = page(1..2, 2);
+    complete.entries[0] = FeedEntry {
+        timestamp: Some(Timestamp(1)),
+        base_offset: Some(MetadataOffset::ZERO),
+        decided_in_term: Some(1),
+        records: vec![credential_record()],
+        ..blank(1, 1)
+    };
+    let mut blanked = complete.clone();
+    blanked.entries[0].records[0].blank_credential();
+    let script = Arc::new(Script::new([blanked, complete]));
+    follow_to(1, &script, directory.path()).await;
+    let checkpointed = Checkpoint::in_log_dir(directory.path()).load(cluster(1));
+    assert_eq!(checkpointed.unwrap().unwrap().users, large_image(1).users);
 }
 
 #[tokio::test]

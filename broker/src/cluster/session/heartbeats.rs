@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse, RegisterBrokerResponse};
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
-use trimaran_metadata::{MetadataImage, MetadataVersion};
+use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, ClusterId, DirectoryId, KafkaError};
 
 use super::registration::register_once;
@@ -41,8 +41,8 @@ const WAITING_INTERVAL: Duration = Duration::from_millis(25);
 /// Delays after failed heartbeats, before the next controller is tried. The maximum is far below a session timeout.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(10, 100);
 
-/// Timeout of registering the Kafka address. It is short because the request delays heartbeats.
-const KAFKA_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout of amending the registration. It is short because the request delays heartbeats.
+const AMENDMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often per session timeout the main runtime signals progress.
 const PROGRESS_SIGNALS_PER_SESSION: u32 = 10;
 
@@ -201,7 +201,7 @@ impl Session {
                         .send_replace(self.lease_from(sent, reported, &response));
                     self.backoff.reset();
                     self.on_response(response);
-                    self.register_kafka_address().await;
+                    self.complete_registration().await;
                     self.interval(reported)
                 }
                 Err(error) => self.on_failure(&error).await?,
@@ -371,36 +371,41 @@ impl Session {
         }
     }
 
-    /// Registers again under the current epoch if the metadata version supports a Kafka address and
-    /// the registration lacks the current one. A failure is retried after the next heartbeat.
-    async fn register_kafka_address(&self) {
-        if !self.needs_kafka_address() {
+    /// Registers again under the current epoch if the metadata version can store an address that
+    /// the registration lacks. A failure is retried after the next heartbeat.
+    async fn complete_registration(&self) {
+        if !self.is_registration_incomplete() {
             return;
         }
         let start = &self.start;
-        let request = start.identity.request(Some(start.cluster_id));
-        let result = register_once(&start.controllers, &request, KAFKA_ADDRESS_TIMEOUT).await;
+        let mut request = start.identity.request(Some(start.cluster_id));
+        // The amended registration must not bring back a directory that has failed.
+        let offline = start.offline_directories.borrow().clone();
+        request.directories.retain(|id| !offline.contains(id));
+        let result = register_once(&start.controllers, &request, AMENDMENT_TIMEOUT).await;
         match result {
             Ok(RegisterBrokerResponse { .. }) => {
-                tracing::info!("registered the Kafka listener address");
+                tracing::info!("registered the addresses of the client listeners");
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot register the Kafka listener address; retrying after the next \
-                     heartbeat");
+                tracing::warn!(
+                    %error,
+                    "cannot register the addresses of the client listeners; retrying after the \
+                     next heartbeat"
+                );
             }
         }
     }
 
-    fn needs_kafka_address(&self) -> bool {
+    fn is_registration_incomplete(&self) -> bool {
         let epoch = self.state.borrow().broker_epoch;
         let identity = &self.start.identity;
         let image = self.start.image.borrow();
         let registration = image.brokers.get(identity.broker_id);
-        image.metadata_version() >= MetadataVersion::V2
-            && registration.is_some_and(|registration| {
-                registration.broker_epoch == epoch
-                    && registration.kafka_address.as_ref() != Some(&identity.kafka_address)
-            })
+        registration.is_some_and(|registration| {
+            registration.broker_epoch == epoch
+                && !identity.is_fully_registered(registration, image.metadata_version())
+        })
     }
 
     async fn register_again(&mut self) -> Result<(), SessionError> {

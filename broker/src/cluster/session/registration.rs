@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use trimaran_api::controller::{RegisterBrokerRequest, RegisterBrokerResponse};
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{ErrorBody, headers, paths};
-use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::{BrokerRegistration, ListenerEndpoint, MetadataVersion};
 use trimaran_types::{BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, KafkaError};
 
 use super::SessionError;
@@ -25,6 +25,8 @@ pub(crate) struct BrokerIdentity {
     pub inter_node_address: String,
     /// The advertised Kafka protocol address, as `host:port`.
     pub kafka_address: String,
+    /// The named client listeners, with their advertised addresses.
+    pub listeners: Vec<ListenerEndpoint>,
     /// The broker's rack.
     pub rack: Option<String>,
     /// The log directories that are online.
@@ -43,11 +45,23 @@ impl BrokerIdentity {
             client_address: self.client_address.clone(),
             inter_node_address: self.inter_node_address.clone(),
             kafka_address: Some(self.kafka_address.clone()),
+            listeners: self.listeners.clone(),
             rack: self.rack.clone(),
             directories: self.directories.clone(),
             previous_broker_epoch: self.previous_broker_epoch,
             metadata_version_max: MetadataVersion::LATEST,
         }
+    }
+
+    /// Returns whether `registration` has all addresses of this broker that `level` can store.
+    pub(super) fn is_fully_registered(
+        &self,
+        registration: &BrokerRegistration,
+        level: MetadataVersion,
+    ) -> bool {
+        let has_kafka_address = registration.kafka_address.as_ref() == Some(&self.kafka_address);
+        (level < MetadataVersion::V2 || has_kafka_address)
+            && (level < MetadataVersion::V4 || registration.listeners == self.listeners)
     }
 }
 
@@ -168,6 +182,9 @@ impl RetryState {
 #[cfg(test)]
 mod tests {
     use trimaran_api::ApiError;
+    use trimaran_metadata::record::RegisterBroker;
+    use trimaran_metadata::{FenceReason, MetadataImage};
+    use trimaran_security::SecurityProtocol;
 
     use super::*;
 
@@ -209,6 +226,52 @@ mod tests {
         assert!(check_cluster_id(response.clone(), None).is_ok());
         assert!(check_cluster_id(response.clone(), Some(id(1))).is_ok());
         assert!(check_cluster_id(response, Some(id(2))).is_err());
+    }
+
+    #[test]
+    fn registration_is_incomplete_only_if_the_level_can_store_the_missing_address() {
+        let identity = BrokerIdentity {
+            broker_id: BrokerId(1),
+            incarnation_id: IncarnationId::from_uuid(uuid::Uuid::from_u128(2)),
+            client_address: "host:8082".to_owned(),
+            inter_node_address: "host:8083".to_owned(),
+            kafka_address: "host:9092".to_owned(),
+            listeners: vec![ListenerEndpoint {
+                name: "SSL".to_owned(),
+                address: "host:9092".to_owned(),
+                protocol: SecurityProtocol::Ssl,
+            }],
+            rack: None,
+            directories: Vec::new(),
+            previous_broker_epoch: None,
+        };
+        let mut record = RegisterBroker {
+            broker_id: identity.broker_id,
+            incarnation_id: identity.incarnation_id,
+            broker_epoch: BrokerEpoch(1),
+            client_address: identity.client_address.clone(),
+            inter_node_address: identity.inter_node_address.clone(),
+            kafka_address: None,
+            listeners: Vec::new(),
+            rack: None,
+            directories: Vec::new(),
+            fenced: false,
+            in_controlled_shutdown: false,
+            reason: FenceReason::Registered,
+            origin: None,
+        };
+        let complete_at_levels = |record: &RegisterBroker| {
+            let image = MetadataImage::default().replay_pending(&[record.clone().into()]);
+            let image = image.unwrap();
+            let registration = image.brokers.get(identity.broker_id).unwrap();
+            [1, 2, 3, 4]
+                .map(|level| identity.is_fully_registered(registration, MetadataVersion(level)))
+        };
+        assert_eq!(complete_at_levels(&record), [true, false, false, false]);
+        record.kafka_address = Some(identity.kafka_address.clone());
+        assert_eq!(complete_at_levels(&record), [true, true, true, false]);
+        record.listeners.clone_from(&identity.listeners);
+        assert_eq!(complete_at_levels(&record), [true; 4]);
     }
 
     #[test]

@@ -164,6 +164,7 @@ fn start_session_with(
             client_address: "127.0.0.1:1".to_owned(),
             inter_node_address: "127.0.0.1:2".to_owned(),
             kafka_address: "127.0.0.1:3".to_owned(),
+            listeners: Vec::new(),
             rack: None,
             directories: vec![DirectoryId::from_uuid(uuid(3))],
             previous_broker_epoch: None,

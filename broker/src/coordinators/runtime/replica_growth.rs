@@ -262,6 +262,7 @@ mod tests {
             client_address: format!("127.0.0.1:{}", 8000 + id),
             inter_node_address: format!("127.0.0.1:{}", 9000 + id),
             kafka_address: None,
+            listeners: Vec::new(),
             rack: Some((*rack).to_owned()),
             directories: vec![DirectoryId::from_uuid(uuid(id))],
             fenced: *fenced,

@@ -44,6 +44,7 @@ impl Ops {
             node: format!("broker-{}", self.broker_id()),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             metadata_version_max: MetadataVersion::LATEST,
+            certificate: None,
         }
     }
 

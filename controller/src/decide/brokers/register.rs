@@ -6,6 +6,8 @@
 //! the epoch that it persisted then, it has lost nothing. Otherwise it may have lost unsynced
 //! records. It has lost everything in a directory that it no longer has.
 
+use std::collections::BTreeSet;
+
 use trimaran_api::controller::{RegisterBrokerRequest, RegisterBrokerResponse};
 use trimaran_metadata::record::{RegisterBroker, UnregisterBroker};
 use trimaran_metadata::{
@@ -28,6 +30,10 @@ const DIRECTORIES_MAX: usize = 64;
 const ADDRESS_LENGTH_MAX: usize = 261;
 /// The maximum length of a rack name.
 const RACK_LENGTH_MAX: usize = 255;
+/// The maximum number of client listeners per broker.
+const LISTENERS_MAX: usize = 100;
+/// The maximum length of a listener name, in bytes.
+const LISTENER_NAME_LENGTH_MAX: usize = 128;
 
 /// The inputs to a registration that are in neither the request nor the image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +58,7 @@ pub(crate) struct RegisterOutcome {
 /// # Errors
 /// Fails on the following, checked in Kafka's order: a different cluster id, an unsupported
 /// metadata version, another live incarnation with this broker id, and invalid directories,
-/// addresses or rack.
+/// addresses, rack or listener names.
 pub(crate) fn register(
     view: &MetadataImage,
     request: &RegisterBrokerRequest,
@@ -73,6 +79,7 @@ pub(super) fn register_with_budget(
     check_no_live_duplicate(request, existing, context.session_is_valid)?;
     check_directories(view, request)?;
     check_addresses_and_rack(request)?;
+    check_listener_names(request)?;
     let same_incarnation =
         existing.filter(|previous| previous.incarnation_id == request.incarnation_id);
     let mut record = registration_record(view, request, same_incarnation);
@@ -147,6 +154,11 @@ fn registration_record(
         } else {
             None
         },
+        listeners: if view.metadata_version() >= MetadataVersion::V4 {
+            request.listeners.clone()
+        } else {
+            Vec::new()
+        },
         rack: request.rack.clone(),
         directories: request.directories.clone(),
         fenced: same_incarnation.is_none_or(|previous| previous.fenced),
@@ -164,6 +176,7 @@ fn is_unchanged(previous: &BrokerRegistration, record: &RegisterBroker) -> bool 
     previous.client_address == record.client_address
         && previous.inter_node_address == record.inter_node_address
         && previous.kafka_address == record.kafka_address
+        && previous.listeners == record.listeners
         && previous.rack == record.rack
         && previous.directories == record.directories
 }
@@ -283,7 +296,8 @@ fn check_addresses_and_rack(request: &RegisterBrokerRequest) -> Result<(), Decis
     let invalid =
         |message: String| Err(DecisionError::new(KafkaError::InvalidRegistration, message));
     let addresses = [&request.client_address, &request.inter_node_address];
-    for address in addresses.into_iter().chain(&request.kafka_address) {
+    let addresses = addresses.into_iter().chain(&request.kafka_address);
+    for address in addresses.chain(request.listeners.iter().map(|listener| &listener.address)) {
         if !is_address(address) {
             let truncated: String = address.chars().take(64).collect();
             return invalid(format!(
@@ -300,6 +314,30 @@ fn check_addresses_and_rack(request: &RegisterBrokerRequest) -> Result<(), Decis
         }
         _ => Ok(()),
     }
+}
+
+fn check_listener_names(request: &RegisterBrokerRequest) -> Result<(), DecisionError> {
+    let invalid =
+        |message: String| Err(DecisionError::new(KafkaError::InvalidRegistration, message));
+    let count = request.listeners.len();
+    if count > LISTENERS_MAX {
+        return invalid(format!(
+            "{count} client listeners, expected at most {LISTENERS_MAX}"
+        ));
+    }
+    let mut names = BTreeSet::new();
+    for listener in &request.listeners {
+        let (name, length) = (&listener.name, listener.name.len());
+        if !(1..=LISTENER_NAME_LENGTH_MAX).contains(&length) {
+            return invalid(format!(
+                "a listener name has {length} bytes, expected 1 to {LISTENER_NAME_LENGTH_MAX}"
+            ));
+        }
+        if !names.insert(name.to_ascii_lowercase()) {
+            return invalid(format!("listener {name:?} is listed twice"));
+        }
+    }
+    Ok(())
 }
 
 fn is_address(address: &str) -> bool {

@@ -1,11 +1,14 @@
 //! Tests that upgrades need support from every node and that downgrades lose no metadata.
 
+use trimaran_security::SecurityProtocol;
+
 use super::*;
-use crate::decide::test_cluster::{TestCluster, expect_error, id, ids};
+use crate::decide::test_cluster::{TestCluster, expect_error, id, ids, listener};
 
 const V1: MetadataVersion = MetadataVersion::V1;
 const V2: MetadataVersion = MetadataVersion::V2;
 const V3: MetadataVersion = MetadataVersion::V3;
+const V4: MetadataVersion = MetadataVersion::V4;
 
 /// Returns levels in which three controllers and all brokers support the latest version.
 fn all_support_latest(cluster: &TestCluster) -> SupportedLevels {
@@ -80,9 +83,9 @@ fn upgrade_requires_support_from_every_node() {
 
     let supported = all_support_latest(&cluster);
     let decision = update_features(&cluster.image, &newest, &supported).unwrap();
-    assert_eq!((decision.response.from, decision.response.to), (V1, V3));
+    assert_eq!((decision.response.from, decision.response.to), (V1, V4));
     cluster.commit(decision);
-    assert_eq!(cluster.image.metadata_version(), V3);
+    assert_eq!(cluster.image.metadata_version(), V4);
     let unsupported = MetadataVersion(MetadataVersion::LATEST.0 + 1);
     assert!(
         error_message(&cluster, &upgrade_to(unsupported), &supported)
@@ -208,4 +211,50 @@ fn downgrade_from_level_3_is_rejected_while_a_topic_accepts_large_batches() {
         &all_support_latest(&cluster),
     )
     .unwrap();
+}
+
+#[test]
+fn listeners_are_stored_only_from_version_4() {
+    let mut cluster = TestCluster::at_level(V3, 0);
+    let registration =
+        |cluster: &TestCluster| cluster.image.brokers.get(BrokerId(1)).cloned().unwrap();
+    let mut request = cluster.register_request(1);
+    request.listeners = vec![
+        listener("SASL_SSL", "host:9092", SecurityProtocol::SaslSsl),
+        listener("HTTPS", "host:8082", SecurityProtocol::Https),
+    ];
+    let epoch = cluster.register(&request);
+    cluster.unfence(1);
+    assert_eq!(registration(&cluster).listeners, []);
+    let supported = all_support_latest(&cluster);
+    cluster.commit(update_features(&cluster.image, &upgrade_to(V4), &supported).unwrap());
+    assert_eq!(cluster.register(&request), epoch);
+    let mut expected = registration(&cluster);
+    assert_eq!(expected.listeners, request.listeners);
+    assert!(!expected.fenced);
+
+    cluster.commit(update_features(&cluster.image, &downgrade_to(V3), &supported).unwrap());
+    expected.listeners.clear();
+    assert_eq!(registration(&cluster), expected);
+}
+
+#[test]
+fn downgrade_from_level_4_is_rejected_while_a_broker_in_service_has_two_kafka_listeners() {
+    let mut cluster = TestCluster::at_level(V4, 0);
+    let mut request = cluster.register_request(1);
+    request.listeners = vec![
+        listener("INSIDE", "broker:9092", SecurityProtocol::Plaintext),
+        listener("OUTSIDE", "host:9094", SecurityProtocol::SaslSsl),
+        listener("HTTP", "host:8082", SecurityProtocol::Http),
+    ];
+    cluster.register(&request);
+    cluster.unfence(1);
+    let supported = all_support_latest(&cluster);
+    let message = error_message(&cluster, &downgrade_to(V3), &supported);
+    assert!(
+        message.starts_with("broker 1 has 2 Kafka and 1 HTTP listeners"),
+        "{message}"
+    );
+    cluster.fence(1);
+    cluster.commit(update_features(&cluster.image, &downgrade_to(V1), &supported).unwrap());
 }

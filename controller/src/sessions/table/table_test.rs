@@ -26,6 +26,7 @@ fn image(brokers: &[(u32, bool)]) -> MetadataImage {
                 client_address: "h:1".to_owned(),
                 inter_node_address: "h:2".to_owned(),
                 kafka_address: None,
+                listeners: Vec::new(),
                 rack: None,
                 directories: vec![DirectoryId::from_uuid(Uuid::from_u128(u128::from(
                     1_000 + *id,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::{ListenerEndpoint, MetadataVersion};
 use trimaran_types::heartbeat::PeerReachability;
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
@@ -31,6 +31,9 @@ pub struct RegisterBrokerRequest {
     /// The address for Kafka clients, as `host:port`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_address: Option<String>,
+    /// The named client listeners. Controllers ignore them below `metadata.version` 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listeners: Vec<ListenerEndpoint>,
     /// The broker's rack, which replica placement takes into account.
     #[serde(default)]
     pub rack: Option<String>,

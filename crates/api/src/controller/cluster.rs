@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataVersion;
-use trimaran_types::ClusterId;
+use trimaran_types::{ClusterId, Timestamp};
 
 /// The response to `GET /v1/cluster`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -18,4 +18,21 @@ pub struct ClusterStatus {
     #[serde(default)]
     #[schemars(with = "u16")]
     pub metadata_version_max: MetadataVersion,
+    /// The state of the node's certificates. Only a controller with TLS reports it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<CertificateStatus>,
+}
+
+/// The certificate of a node that expires first, and whether the node can reload its certificates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CertificateStatus {
+    /// The earliest expiry among the node's own certificate and the authorities that it trusts.
+    pub expires_at: Timestamp,
+    /// The subject of the certificate that expires then.
+    pub subject: String,
+    /// Whether that certificate is a trusted authority rather than the node's own.
+    pub is_authority: bool,
+    /// Why the certificate files could not be reloaded. The node still uses the previous ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reload_error: Option<String>,
 }

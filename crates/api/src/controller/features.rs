@@ -5,6 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataVersion;
 
+use super::CertificateStatus;
+
 /// The response to `GET /v1/features`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FeaturesStatus {
@@ -30,6 +32,9 @@ pub struct NodeFeatures {
     /// respond.
     #[schemars(with = "Option<u16>")]
     pub metadata_version_max: Option<MetadataVersion>,
+    /// The state of the node's certificates. Only a controller with TLS reports it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<CertificateStatus>,
 }
 
 /// Body of `POST /v1/features`.

@@ -12,6 +12,7 @@ mod producer_ids;
 mod quorum;
 mod reassignments;
 mod rebalance;
+mod security;
 mod snapshot_stream;
 mod topics;
 
@@ -25,7 +26,7 @@ pub use brokers::{
     HeartbeatResponse, REPLICAS_REPORTED_MAX, RegisterBrokerRequest, RegisterBrokerResponse,
     RemoveBrokerRequest, RemoveBrokerResponse, SessionLease, WRITTEN_REPORTED_MAX,
 };
-pub use cluster::ClusterStatus;
+pub use cluster::{CertificateStatus, ClusterStatus};
 pub use configs::{AlterBrokerConfigsRequest, BrokerConfigs};
 pub use features::{FeaturesStatus, NodeFeatures, UpdateFeaturesRequest, UpdateFeaturesResponse};
 pub use feed::{
@@ -42,6 +43,7 @@ pub use quorum::{
 };
 pub use reassignments::{ReassignRequest, ReassignResponse, ReassignedPartition, Reassignment};
 pub use rebalance::{BrokerLoad, PartitionSize, RebalancePlan, RebalanceRequest};
+pub use security::{QuotaChange, SecurityChanged, SecurityChanges, UserChange};
 pub use snapshot_stream::{
     SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_PART_BYTES, SNAPSHOT_RECORDS_MAX, SNAPSHOT_STREAM,
     SnapshotFrame, SnapshotFrames, SnapshotHeader, SnapshotReader, SnapshotStreamError,

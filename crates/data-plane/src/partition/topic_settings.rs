@@ -205,6 +205,7 @@ mod tests {
             client_address: "127.0.0.1:1".to_owned(),
             inter_node_address: "127.0.0.1:2".to_owned(),
             kafka_address: None,
+            listeners: Vec::new(),
             rack: None,
             directories: vec![directory],
             fenced: false,

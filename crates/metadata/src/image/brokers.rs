@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use serde::Serialize;
 use trimaran_types::{BrokerEpoch, BrokerId, DirectoryId, IncarnationId};
 
-use crate::record::{ChangeOrigin, FenceReason};
+use crate::record::{ChangeOrigin, FenceReason, ListenerEndpoint};
 
 /// The registered brokers, by id.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -30,6 +30,9 @@ pub struct BrokerRegistration {
     pub inter_node_address: String,
     /// The address for Kafka clients, or `None` if the broker does not serve the Kafka protocol.
     pub kafka_address: Option<String>,
+    /// The named client listeners. The list is empty below `metadata.version` 4, and until the broker
+    /// has completed its registration after the upgrade.
+    pub listeners: Vec<ListenerEndpoint>,
     /// The broker's failure domain.
     pub rack: Option<String>,
     /// The broker's log directories that have not failed.
@@ -57,6 +60,36 @@ impl BrokerRegistration {
     /// down (KIP-631).
     pub const fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
+    }
+
+    /// Returns this broker's address for a Kafka client that uses the listener `listener_name`, or
+    /// `None` if the broker has no such listener. A registration without named listeners has one
+    /// address for all Kafka clients.
+    pub fn kafka_address_for(&self, listener_name: &str) -> Option<&str> {
+        if self.listeners.is_empty() {
+            return self.kafka_address.as_deref();
+        }
+        let listener = self.listener(listener_name)?;
+        (!listener.protocol.is_http()).then_some(listener.address.as_str())
+    }
+
+    /// Returns this broker's address for an HTTP client that uses the listener `listener_name`, or
+    /// `None` if the broker has no such listener. A registration without named listeners has one
+    /// address for all HTTP clients.
+    pub fn http_address_for(&self, listener_name: &str) -> Option<&str> {
+        if self.listeners.is_empty() {
+            return Some(&self.client_address);
+        }
+        let listener = self.listener(listener_name)?;
+        listener
+            .protocol
+            .is_http()
+            .then_some(listener.address.as_str())
+    }
+
+    fn listener(&self, name: &str) -> Option<&ListenerEndpoint> {
+        let mut listeners = self.listeners.iter();
+        listeners.find(|listener| listener.name.eq_ignore_ascii_case(name))
     }
 }
 

@@ -80,6 +80,13 @@ impl MetadataImage {
         MetadataVersion(level).max(MetadataVersion::V1)
     }
 
+    /// Returns whether any credential lacks its salt and keys. Such an image serves for inspection,
+    /// but a node must not use it.
+    pub fn has_blank_credentials(&self) -> bool {
+        let mut credentials = self.users.iter().flat_map(|(_, all)| all.values());
+        credentials.any(|credential| credential.is_blank())
+    }
+
     /// Returns the state of a partition.
     pub fn partition(&self, partition: TopicIdPartition) -> Option<&PartitionState> {
         self.topics

@@ -9,8 +9,9 @@ use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor}
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 
 use super::{
-    BrokerRegistrationChange, Config, FeatureLevel, NoOp, Partition, PartitionChange, ProducerIds,
-    RegisterBroker, RemoveTopic, Topic, UnregisterBroker,
+    AccessControlEntry, BrokerRegistrationChange, ClientQuota, Config, FeatureLevel, NoOp,
+    Partition, PartitionChange, ProducerIds, RegisterBroker, RemoveAccessControlEntry, RemoveTopic,
+    RemoveUserScramCredential, Topic, UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 
@@ -85,7 +86,7 @@ macro_rules! metadata_records {
 
 metadata_records! {
     /// A broker process registered.
-    RegisterBroker = 1;
+    RegisterBroker = 2;
     /// A broker was permanently removed from the cluster.
     UnregisterBroker = 0;
     /// A broker was fenced, unfenced, began to shut down or lost a directory.
@@ -106,6 +107,16 @@ metadata_records! {
     FeatureLevel = 0;
     /// Advances the log without changing any metadata.
     NoOp = 0;
+    /// An ACL was created.
+    AccessControlEntry = 0;
+    /// An ACL was deleted.
+    RemoveAccessControlEntry = 0;
+    /// A user's SCRAM credential was created or replaced.
+    UserScramCredential = 0;
+    /// A user's SCRAM credential was deleted.
+    RemoveUserScramCredential = 0;
+    /// A client quota was set or removed.
+    ClientQuota = 0;
 }
 
 impl MetadataRecord {
@@ -113,7 +124,9 @@ impl MetadataRecord {
     /// it whenever possible.
     const fn version(&self) -> u16 {
         match self {
-            Self::RegisterBroker(record) if record.kafka_address.is_none() => 0,
+            Self::RegisterBroker(record) if !record.listeners.is_empty() => 2,
+            Self::RegisterBroker(record) if record.kafka_address.is_some() => 1,
+            Self::RegisterBroker(_) => 0,
             _ => self.record_type().version_max(),
         }
     }
@@ -123,6 +136,15 @@ impl MetadataRecord {
     pub const fn metadata_version(&self) -> MetadataVersion {
         match (self.record_type(), self.version()) {
             (RecordType::RegisterBroker, 1) => MetadataVersion::V2,
+            (RecordType::RegisterBroker, 2)
+            | (
+                RecordType::AccessControlEntry
+                | RecordType::RemoveAccessControlEntry
+                | RecordType::UserScramCredential
+                | RecordType::RemoveUserScramCredential
+                | RecordType::ClientQuota,
+                _,
+            ) => MetadataVersion::V4,
             _ => MetadataVersion::V1,
         }
     }

@@ -5,6 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use trimaran_security::SecurityProtocol;
+use trimaran_security::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use trimaran_security::quota::{EntityName, QuotaEntity, QuotaKind};
+use trimaran_security::users::{ScramCredential, ScramMechanism};
 use trimaran_types::{
     BrokerEpoch, BrokerId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset, PartitionEpoch,
     PartitionIndex, Timestamp, TopicId, TopicName,
@@ -49,6 +53,7 @@ fn register(rack: Option<&str>, origin: Option<ChangeOrigin>) -> MetadataRecord 
         client_address: "127.0.0.1:8082".to_owned(),
         inter_node_address: "127.0.0.1:9092".to_owned(),
         kafka_address: None,
+        listeners: Vec::new(),
         rack: rack.map(str::to_owned),
         directories: directories(),
         fenced: true,
@@ -148,7 +153,81 @@ fn config(resource_type: ConfigResourceType, owner: &str, value: Option<&str>) -
     .into()
 }
 
+fn register_with_listeners() -> MetadataRecord {
+    let MetadataRecord::RegisterBroker(record) = register_with_kafka() else {
+        unreachable!("`register_with_kafka` returns a RegisterBroker record");
+    };
+    let listeners = SecurityProtocol::ALL.into_iter().zip(1..);
+    let listeners = listeners.map(|(protocol, number)| ListenerEndpoint {
+        name: format!("L{number}"),
+        address: format!("h:{number}"),
+        protocol,
+    });
+    RegisterBroker {
+        listeners: listeners.collect(),
+        ..record
+    }
+    .into()
+}
+
+/// The records that `metadata.version` 4 introduced.
+fn security_samples() -> Vec<(&'static str, MetadataRecord)> {
+    let acl = Acl {
+        resource_type: ResourceType::TransactionalId,
+        resource_name: "orders-".to_owned(),
+        pattern_type: PatternType::Prefixed,
+        principal: "User:alice".to_owned(),
+        host: "10.0.0.0/8".to_owned(),
+        operation: Operation::Write,
+        permission: Permission::Allow,
+    };
+    let credential = UserScramCredential {
+        name: "alice".to_owned(),
+        mechanism: ScramMechanism::Sha256,
+        credential: ScramCredential {
+            salt: vec![1, 2],
+            iterations: 4_096,
+            stored_key: vec![3, 200],
+            server_key: vec![5, 6],
+        },
+    };
+    let removed_credential = RemoveUserScramCredential {
+        name: "alice".to_owned(),
+        mechanism: ScramMechanism::Sha512,
+    };
+    let quota = ClientQuota {
+        entity: QuotaEntity {
+            user: Some(EntityName::Named("alice".to_owned())),
+            client_id: Some(EntityName::Default),
+            ip: None,
+        },
+        kind: QuotaKind::RequestPercentage,
+        value: Some(12.5.try_into().unwrap()),
+    };
+    let removed_quota = ClientQuota {
+        entity: QuotaEntity {
+            ip: Some(EntityName::Named("10.0.0.1".to_owned())),
+            ..QuotaEntity::default()
+        },
+        kind: QuotaKind::ConnectionCreationRate,
+        value: None,
+    };
+    vec![
+        ("register-broker-listeners", register_with_listeners()),
+        ("acl", AccessControlEntry { acl: acl.clone() }.into()),
+        ("remove-acl", RemoveAccessControlEntry { acl }.into()),
+        ("credential", credential.into()),
+        ("remove-credential", removed_credential.into()),
+        ("quota", quota.into()),
+        ("quota-removed", removed_quota.into()),
+    ]
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
+    [earlier_samples(), security_samples()].concat()
+}
+
+fn earlier_samples() -> Vec<(&'static str, MetadataRecord)> {
     let (broker_id, broker_epoch) = (BrokerId(1), BrokerEpoch(300));
     let name = TopicName::new("flights").unwrap();
     vec![
@@ -312,6 +391,35 @@ fn newer_records_require_a_higher_metadata_version() {
         assert_eq!(level == MetadataVersion::V1, is_old, "{name} at {level}");
         assert!(level <= MetadataVersion::LATEST, "{name}");
     }
+}
+
+#[test]
+fn exactly_the_security_records_require_metadata_version_4() {
+    for (name, record) in security_samples() {
+        assert_eq!(record.metadata_version(), MetadataVersion::V4, "{name}");
+    }
+    for (name, record) in earlier_samples() {
+        assert!(record.metadata_version() < MetadataVersion::V4, "{name}");
+    }
+}
+
+#[test]
+fn stored_names_of_acl_elements_and_quota_kinds_do_not_change() {
+    let names = serde_json::json!([
+        ResourceType::VALUES,
+        PatternType::VALUES,
+        Permission::VALUES,
+        Operation::VALUES,
+        QuotaKind::ALL,
+    ]);
+    assert_eq!(
+        names.to_string().replace('"', ""),
+        "[[TOPIC,GROUP,CLUSTER,TRANSACTIONAL_ID,DELEGATION_TOKEN,USER],[LITERAL,PREFIXED],\
+         [DENY,ALLOW],[ALL,READ,WRITE,CREATE,DELETE,ALTER,DESCRIBE,CLUSTER_ACTION,\
+         DESCRIBE_CONFIGS,ALTER_CONFIGS,IDEMPOTENT_WRITE,CREATE_TOKENS,DESCRIBE_TOKENS,\
+         TWO_PHASE_COMMIT],[producer_byte_rate,consumer_byte_rate,request_percentage,\
+         connection_creation_rate]]"
+    );
 }
 
 #[test]

@@ -1,11 +1,13 @@
-//! The record types of the metadata log, one per file.
+//! The record types of the metadata log, with one file per subject.
 //!
 //! Every record carries its type and version, so an older reader reports an error instead of
 //! misreading it. Change records contain only the fields that change: an absent field means
 //! "unchanged". Adding a field requires a new version of the record.
 
+mod access_control_entry;
 mod broker_registration_change;
 mod change_origin;
+mod client_quota;
 mod codec;
 mod config;
 mod feature_level;
@@ -19,9 +21,12 @@ mod register_broker;
 mod remove_topic;
 mod topic;
 mod unregister_broker;
+mod user_scram_credential;
 
+pub use access_control_entry::{AccessControlEntry, RemoveAccessControlEntry};
 pub use broker_registration_change::BrokerRegistrationChange;
 pub use change_origin::ChangeOrigin;
+pub use client_quota::ClientQuota;
 pub(crate) use codec::DecodedRecord;
 pub use codec::{MetadataRecord, RecordType};
 pub use config::{Config, ConfigResourceType};
@@ -32,10 +37,11 @@ pub use partition::Partition;
 pub use partition_change::PartitionChange;
 pub use producer_ids::ProducerIds;
 pub use reason::{ChangeReason, FenceReason};
-pub use register_broker::RegisterBroker;
+pub use register_broker::{ListenerEndpoint, RegisterBroker};
 pub use remove_topic::RemoveTopic;
 pub use topic::Topic;
 pub use unregister_broker::UnregisterBroker;
+pub use user_scram_credential::{RemoveUserScramCredential, UserScramCredential};
 
 #[cfg(test)]
 mod golden_test;

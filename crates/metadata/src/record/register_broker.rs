@@ -1,6 +1,7 @@
 //! The [`RegisterBroker`] record, which holds a broker's complete registration.
 
 use serde::{Deserialize, Serialize};
+use trimaran_security::SecurityProtocol;
 use trimaran_types::{BrokerEpoch, BrokerId, DirectoryId, IncarnationId};
 
 use super::{ChangeOrigin, FenceReason};
@@ -23,6 +24,10 @@ pub struct RegisterBroker {
     /// used below `metadata.version` 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka_address: Option<String>,
+    /// The broker's named client listeners. Absent before record version 2, which requires
+    /// `metadata.version` 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listeners: Vec<ListenerEndpoint>,
     /// The broker's failure domain, if one is configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
@@ -37,4 +42,16 @@ pub struct RegisterBroker {
     /// The origin of the last change. If absent, the origin is the entry that contains this record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<ChangeOrigin>,
+}
+
+/// One named client listener of a broker.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListenerEndpoint {
+    /// The listener's name, such as `EXTERNAL`. Names are compared without regard to ASCII case.
+    pub name: String,
+    /// The advertised address, as `host:port`.
+    pub address: String,
+    /// The protocol that clients use on this listener.
+    pub protocol: SecurityProtocol,
 }

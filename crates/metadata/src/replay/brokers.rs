@@ -35,6 +35,7 @@ pub(super) fn register(
         client_address: record.client_address.clone(),
         inter_node_address: record.inter_node_address.clone(),
         kafka_address: record.kafka_address.clone(),
+        listeners: record.listeners.clone(),
         rack: record.rack.clone(),
         directories: record.directories.clone(),
         fenced: record.fenced,

@@ -1,5 +1,7 @@
 //! [`InvalidRecord`]: the reasons why a record cannot be applied to an image.
 
+use trimaran_security::acl::Acl;
+use trimaran_security::users::ScramMechanism;
 use trimaran_types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId, TopicName};
 
 use crate::image::InvalidPartition;
@@ -120,5 +122,25 @@ pub enum InvalidRecord {
         requested: u64,
         /// The next producer id according to the image.
         next: u64,
+    },
+    /// The record creates an ACL that exists.
+    #[error("the ACL exists already: {acl}")]
+    AclExists {
+        /// The ACL.
+        acl: Box<Acl>,
+    },
+    /// The record deletes an ACL that does not exist.
+    #[error("the ACL does not exist: {acl}")]
+    UnknownAcl {
+        /// The ACL.
+        acl: Box<Acl>,
+    },
+    /// The record deletes a credential that does not exist.
+    #[error("user {user:?} has no {mechanism} credential")]
+    UnknownCredential {
+        /// The user's name.
+        user: String,
+        /// The mechanism.
+        mechanism: ScramMechanism,
     },
 }

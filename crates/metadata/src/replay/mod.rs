@@ -13,6 +13,7 @@ mod brokers;
 mod cluster;
 mod invalid_record;
 mod partitions;
+mod security;
 mod topics;
 
 use trimaran_types::{MetadataOffset, Timestamp};
@@ -214,6 +215,21 @@ impl MetadataImage {
                 Ok(())
             }
             MetadataRecord::NoOp(_) => Ok(()),
+            MetadataRecord::AccessControlEntry(record) => security::create_acl(self, record),
+            MetadataRecord::RemoveAccessControlEntry(record) => security::remove_acl(self, record),
+            MetadataRecord::UserScramCredential(record) => {
+                let credential = record.credential.clone();
+                self.users
+                    .insert(&record.name, record.mechanism, credential);
+                Ok(())
+            }
+            MetadataRecord::RemoveUserScramCredential(record) => {
+                security::remove_credential(self, record)
+            }
+            MetadataRecord::ClientQuota(record) => {
+                self.quotas.set(&record.entity, record.kind, record.value);
+                Ok(())
+            }
         }
     }
 }

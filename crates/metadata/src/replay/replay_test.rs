@@ -28,6 +28,7 @@ fn register(broker: u32, run: &str, epoch: u64) -> MetadataRecord {
         client_address: String::new(),
         inter_node_address: String::new(),
         kafka_address: None,
+        listeners: Vec::new(),
         rack: None,
         directories: vec![directory()],
         fenced: true,

@@ -123,6 +123,7 @@ fn broker(id: u32) -> RegisterBroker {
         client_address: format!("127.0.0.1:{id}"),
         inter_node_address: format!("127.0.0.1:{}", 100 + id),
         kafka_address: Some(format!("127.0.0.1:{}", 200 + id)),
+        listeners: Vec::new(),
         rack: None,
         directories: vec![DirectoryId::from_uuid(uuid(u128::from(id)))],
         fenced: false,

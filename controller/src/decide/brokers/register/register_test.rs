@@ -1,9 +1,10 @@
 //! Tests the conditions and effects of registering and unregistering a broker.
 
+use trimaran_security::SecurityProtocol;
 use trimaran_types::{BrokerId, IncarnationId};
 
 use super::*;
-use crate::decide::test_cluster::{TestCluster, cluster_id, expect_error, id, ids};
+use crate::decide::test_cluster::{TestCluster, cluster_id, expect_error, id, ids, listener};
 
 const ALIVE: bool = true;
 
@@ -96,6 +97,36 @@ fn invalid_registrations_are_rejected_in_order() {
         let error = expect_error(register(&cluster.image, &request, context(ALIVE)));
         assert_eq!(error.error, KafkaError::InvalidRegistration, "{row}");
     }
+}
+
+#[test]
+fn invalid_listeners_are_rejected() {
+    let mut cluster = TestCluster::with_brokers(0);
+    let named = |name: &str| listener(name, "host:9092", SecurityProtocol::Ssl);
+    let numbered = |count| {
+        (0..count)
+            .map(|number| named(&format!("L{number}")))
+            .collect()
+    };
+    let rows = [
+        (vec![named("")], "has 0 bytes"),
+        (vec![named(&"x".repeat(129))], "has 129 bytes"),
+        (vec![named("OUTSIDE"), named("outside")], "listed twice"),
+        (numbered(101), "101 client listeners"),
+        (
+            vec![listener("A", "host", SecurityProtocol::Https)],
+            "'host' is not an address",
+        ),
+    ];
+    let mut request = cluster.register_request(1);
+    for (listeners, expected) in rows {
+        request.listeners = listeners;
+        let error = expect_error(register(&cluster.image, &request, context(false)));
+        assert_eq!(error.error, KafkaError::InvalidRegistration);
+        assert!(error.message.contains(expected), "{error}");
+    }
+    request.listeners = numbered(100);
+    cluster.register(&request);
 }
 
 #[test]

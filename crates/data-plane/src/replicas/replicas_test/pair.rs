@@ -237,6 +237,7 @@ impl Pair {
                 client_address: address.clone(),
                 inter_node_address: address,
                 kafka_address: None,
+                listeners: Vec::new(),
                 rack: None,
                 directories: (0..=self.extra_dirs)
                     .map(|number| directory(id, number))

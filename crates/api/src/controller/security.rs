@@ -1,0 +1,56 @@
+//! Changes to ACLs, users and client quotas.
+
+use serde::{Deserialize, Serialize};
+use trimaran_security::acl::{Acl, AclFilter};
+use trimaran_security::quota::{QuotaEntity, QuotaKind, QuotaValue};
+use trimaran_security::users::{ScramCredential, ScramMechanism};
+
+/// Body of `POST /v1/security`. All changes are committed in one entry, or none is.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct SecurityChanges {
+    /// The ACLs to create, after the deletions. An ACL that exists already is not an error.
+    pub create_acls: Vec<Acl>,
+    /// The filters that select the ACLs to delete, among those that existed before the request.
+    pub delete_acls: Vec<AclFilter>,
+    /// The changes to credentials, with at most one item per user.
+    pub users: Vec<UserChange>,
+    /// The changes to quotas, with at most one item per entity.
+    pub quotas: Vec<QuotaChange>,
+}
+
+/// A change to the SCRAM credentials of one user. It may name each mechanism once.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UserChange {
+    /// The user's name.
+    pub name: String,
+    /// The credentials to create or replace.
+    #[serde(default)]
+    pub upserts: Vec<(ScramMechanism, ScramCredential)>,
+    /// The credentials to delete. An absent credential is not an error.
+    #[serde(default)]
+    pub deletions: Vec<ScramMechanism>,
+    /// Whether to skip this change, without an error, if the user has any credential.
+    #[serde(default)]
+    pub only_if_absent: bool,
+}
+
+/// A change to the quotas of one entity. It may name each kind of quota once.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct QuotaChange {
+    /// The user, client id or both that the quotas apply to.
+    pub entity: QuotaEntity,
+    /// The new values. `None` removes the quota.
+    pub values: Vec<(QuotaKind, Option<QuotaValue>)>,
+}
+
+/// The response to committed [`SecurityChanges`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecurityChanged {
+    /// The ACLs that each filter matched, in the order of the filters.
+    pub deleted_acls: Vec<Vec<Acl>>,
+    /// An image includes the changes once its position has reached this index.
+    pub index: u64,
+}

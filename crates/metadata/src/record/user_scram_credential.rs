@@ -1,0 +1,46 @@
+//! The records that set and delete a user's SCRAM credential.
+//!
+//! Only nodes may see a credential. Every other reader gets the record with a blank credential,
+//! which replays like the original, so that offsets and the list of users stay the same.
+
+use serde::{Deserialize, Serialize};
+use trimaran_security::users::{ScramCredential, ScramMechanism};
+
+use super::MetadataRecord;
+
+/// A credential was created or replaced (Kafka's `UserScramCredentialRecord`).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UserScramCredential {
+    /// The user's name.
+    pub name: String,
+    /// The mechanism that the credential is for.
+    pub mechanism: ScramMechanism,
+    /// The credential. It is never blank in the controllers' log.
+    pub credential: ScramCredential,
+}
+
+/// A credential was deleted (Kafka's `RemoveUserScramCredentialRecord`).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RemoveUserScramCredential {
+    /// The user's name.
+    pub name: String,
+    /// The mechanism of the deleted credential.
+    pub mechanism: ScramMechanism,
+}
+
+impl MetadataRecord {
+    /// Removes the salt and the keys if this record holds a credential.
+    pub fn blank_credential(&mut self) {
+        if let Self::UserScramCredential(record) = self {
+            record.credential = record.credential.blanked();
+        }
+    }
+
+    /// Returns whether this record holds a credential without its salt and keys. A node must not
+    /// apply such a record, because the user could no longer log in.
+    pub const fn has_blank_credential(&self) -> bool {
+        matches!(self, Self::UserScramCredential(record) if record.credential.is_blank())
+    }
+}
