@@ -27,10 +27,10 @@ pub enum InvalidAddress {
         /// The last component, as a port.
         port: u16,
     },
-    /// The scheme requires TLS or authentication.
+    /// The address has a secure scheme, which the caller would not honour.
     #[error(
-        "'{scheme}' requires TLS or authentication, which are not supported yet: remove the \
-         prefix"
+        "'{scheme}://' has no effect here: remove the prefix; nodes use TLS between each other as \
+         soon as ssl.keystore.location is set"
     )]
     Scheme {
         /// The text before `://`.
@@ -150,12 +150,20 @@ impl fmt::Display for Address {
     }
 }
 
+/// Splits `NAME://host:port` into the listener name or protocol, if there is one, and the address.
+/// A caller that honours secure schemes parses the second part as an [`Address`].
+pub fn split_scheme(text: &str) -> (Option<&str>, &str) {
+    let text = text.trim();
+    match text.split_once("://") {
+        Some((scheme, rest)) => (Some(scheme), rest.strip_suffix('/').unwrap_or(rest)),
+        None => (None, text),
+    }
+}
+
 /// Strips a listener name or protocol prefix (`PLAINTEXT://`, `http://`).
 fn without_scheme(text: &str) -> Result<&str, InvalidAddress> {
-    let text = text.trim();
-    let Some((scheme, rest)) = text.split_once("://") else {
-        return Ok(text);
-    };
+    let (scheme, rest) = split_scheme(text);
+    let scheme = scheme.unwrap_or_default();
     let is_secure = ["https", "ssl", "sasl_ssl", "sasl_plaintext"]
         .iter()
         .any(|secure| scheme.eq_ignore_ascii_case(secure));
@@ -163,7 +171,7 @@ fn without_scheme(text: &str) -> Result<&str, InvalidAddress> {
         let scheme = scheme.to_owned();
         return Err(InvalidAddress::Scheme { scheme });
     }
-    Ok(rest.strip_suffix('/').unwrap_or(rest))
+    Ok(rest)
 }
 
 fn parse(text: &str, port: u16) -> Result<Address, InvalidAddress> {
@@ -281,5 +289,7 @@ mod tests {
         );
         assert!(listen("https://h:1").contains("TLS"));
         assert!(listen("SASL_SSL://h:1").contains("TLS"));
+        assert_eq!(split_scheme(" https://h:1/"), (Some("https"), "h:1"));
+        assert_eq!(split_scheme("h:1"), (None, "h:1"));
     }
 }

@@ -1,5 +1,7 @@
 //! [`ConfigError`]: errors in reading and validating a node's configuration.
 
+use crate::sensitive::{HIDDEN, is_sensitive};
+
 /// Why a configuration cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
@@ -36,7 +38,7 @@ pub enum ConfigError {
         purpose: String,
     },
     /// A value is invalid.
-    #[error("'{key}' = '{value}' is not usable: {cause}")]
+    #[error("'{key}' = '{}' is not usable: {cause}", visible_value(.key, .value))]
     Value {
         /// The key.
         key: String,
@@ -45,6 +47,30 @@ pub enum ConfigError {
         /// The reason why the value is invalid.
         cause: String,
     },
+    /// A supported key cannot be used in this configuration, whatever its value.
+    #[error("'{key}' cannot be used: {cause}")]
+    Unusable {
+        /// The key.
+        key: String,
+        /// The reason, and the remedy.
+        cause: String,
+    },
+}
+
+impl ConfigError {
+    /// Creates a [`ConfigError::Value`]. The value of a sensitive setting is not stored.
+    pub fn invalid(key: &str, value: &str, cause: impl std::fmt::Display) -> Self {
+        Self::Value {
+            key: key.to_owned(),
+            value: visible_value(key, value).to_owned(),
+            cause: cause.to_string(),
+        }
+    }
+}
+
+/// Returns `value`, or a placeholder if the setting `key` is sensitive.
+pub(crate) fn visible_value<'a>(key: &str, value: &'a str) -> &'a str {
+    if is_sensitive(key) { HIDDEN } else { value }
 }
 
 /// A configuration key that the node does not support.

@@ -1,15 +1,13 @@
 //! Flattens nested TOML tables into dotted keys and string values.
 
-use std::collections::BTreeMap;
-
 use toml::Value;
 
 use crate::ConfigError;
 
 /// Returns every value under its dotted key. Arrays become comma-separated strings, as in Kafka's
 /// properties files.
-pub(crate) fn flatten(table: toml::Table) -> Result<BTreeMap<String, String>, ConfigError> {
-    let mut flat = BTreeMap::new();
+pub(crate) fn flatten(table: toml::Table) -> Result<Vec<(String, String)>, ConfigError> {
+    let mut flat = Vec::new();
     flatten_into(String::new(), Value::Table(table), &mut flat)?;
     Ok(flat)
 }
@@ -17,7 +15,7 @@ pub(crate) fn flatten(table: toml::Table) -> Result<BTreeMap<String, String>, Co
 fn flatten_into(
     key: String,
     value: Value,
-    flat: &mut BTreeMap<String, String>,
+    flat: &mut Vec<(String, String)>,
 ) -> Result<(), ConfigError> {
     match value {
         Value::Table(table) => {
@@ -35,11 +33,11 @@ fn flatten_into(
             for item in items {
                 texts.push(scalar_to_string(&key, item)?);
             }
-            flat.insert(key, texts.join(","));
+            flat.push((key, texts.join(",")));
         }
         other => {
             let text = scalar_to_string(&key, other)?;
-            flat.insert(key, text);
+            flat.push((key, text));
         }
     }
     Ok(())
@@ -51,10 +49,10 @@ fn scalar_to_string(key: &str, value: Value) -> Result<String, ConfigError> {
         Value::Integer(number) => Ok(number.to_string()),
         Value::Float(number) => Ok(number.to_string()),
         Value::Boolean(flag) => Ok(flag.to_string()),
-        other => Err(ConfigError::Value {
-            key: key.to_owned(),
-            value: other.to_string(),
-            cause: "expected a string, a number, true or false".to_owned(),
-        }),
+        other => Err(ConfigError::invalid(
+            key,
+            &other.to_string(),
+            "expected a string, a number, true or false",
+        )),
     }
 }

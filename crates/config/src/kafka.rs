@@ -22,7 +22,6 @@ use KafkaMapping::{
     Alternative, BrokerOnly, NoEquivalent, Renamed, ScaledTopicDefault, TopicDefault,
 };
 
-const NO_TLS: &str = "there is no TLS and no authentication yet";
 const NO_ZOOKEEPER: &str =
     "there is no ZooKeeper: controller.quorum.bootstrap.servers lists the controllers";
 
@@ -124,13 +123,10 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("offsets.", NoEquivalent),
     ("port", Renamed("listeners.kafka")),
     ("queued.max.requests", Renamed("queued.max.request.bytes")),
-    ("sasl.", Alternative(NO_TLS)),
     (
         "schema.registry.url",
         Alternative("there is no schema registry"),
     ),
-    ("security.", Alternative(NO_TLS)),
-    ("ssl.", Alternative(NO_TLS)),
     ("transaction.max.timeout.ms", BrokerOnly),
     ("transaction.state.log.num.partitions", BrokerOnly),
     ("transaction.state.log.replication.factor", BrokerOnly),
@@ -141,7 +137,7 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("zookeeper.", Alternative(NO_ZOOKEEPER)),
     // Other settings found in Kafka's configuration files.
     ("alter.", NoEquivalent),
-    ("authorizer.class.name", Alternative(NO_TLS)),
+    ("authorizer.class.name", BrokerOnly),
     (
         "auto.leader.rebalance.enable",
         Alternative("this setting belongs in the controller configuration"),
@@ -150,13 +146,19 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("connections.max.idle.ms", NoEquivalent),
     ("controlled.shutdown.enable", NoEquivalent),
     ("controller.listener.names", NoEquivalent),
+    (
+        "inter.broker.listener.name",
+        Alternative(
+            "brokers connect to each other on a listener of their own, which is named INTER_NODE \
+             and serves no clients",
+        ),
+    ),
     ("inter.broker.", NoEquivalent),
     ("leader.imbalance.per.broker.percentage", NoEquivalent),
     (
         "leader.imbalance.check.interval.seconds",
         Alternative("this setting belongs in the controller configuration"),
     ),
-    ("listener.security.protocol.map", Alternative(NO_TLS)),
     ("log.message.format.version", NoEquivalent),
     ("num.io.threads", NoEquivalent),
     ("num.replica.", NoEquivalent),
@@ -166,7 +168,6 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("replica.socket.", NoEquivalent),
     ("share.", NoEquivalent),
     ("socket.", NoEquivalent),
-    ("super.users", Alternative(NO_TLS)),
 ];
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
@@ -228,7 +229,6 @@ mod tests {
                 "log.cleanup.policy=compact'",
             ),
             ("zookeeper.connect", "h:2181", "no ZooKeeper"),
-            ("ssl.keystore.location", "x", "no TLS"),
             ("num.io.threads", "8", "no equivalent"),
             (
                 "group.initial.rebalance.delay.ms",

@@ -4,22 +4,25 @@
 //! Dotted keys and TOML tables are equivalent: `broker.session.timeout.ms = 1500` and
 //! `[broker.session]` with `timeout.ms = 1500` set the same key. A key that the node never reads is
 //! an error, so a typo cannot silently select a default. The error suggests the closest key or the
-//! equivalent of a Kafka setting.
+//! equivalent of a Kafka setting. The values of passwords and private keys appear in no error.
 
 mod address;
 mod directory;
 mod error;
 mod flatten;
 mod kafka;
+mod kafka_security;
 mod properties;
+mod sensitive;
 mod settings;
 mod text;
 mod unit;
 mod unlimited;
 mod values;
 
-pub use address::{Address, InvalidAddress};
+pub use address::{Address, InvalidAddress, split_scheme};
 pub use directory::directory_advice;
 pub use error::{ConfigError, UnknownKey};
-pub use settings::Settings;
+pub use sensitive::is_sensitive;
+pub use settings::{LISTENER_PREFIX, Settings, listener_prefix};
 pub use unit::without_unit;

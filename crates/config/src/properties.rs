@@ -6,6 +6,8 @@ use std::net::Ipv6Addr;
 use encoding_rs::UTF_8;
 use java_properties::PropertiesIter;
 
+use crate::is_sensitive;
+
 /// Parses `text` as a properties file. As in Java, the last duplicate key wins. Returns `None` if
 /// the text has quoted or bracketed values or a table, which indicates malformed TOML.
 pub(crate) fn read(text: &str) -> Option<BTreeMap<String, String>> {
@@ -14,16 +16,21 @@ pub(crate) fn read(text: &str) -> Option<BTreeMap<String, String>> {
     let parse_result = lines.read_into(|key, value| {
         values.insert(key, value.trim().to_owned());
     });
-    let is_key = |key: &String| {
-        let is_valid_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-        !key.is_empty() && key.chars().all(is_valid_char)
-    };
-    let is_toml = |value: &String| {
-        value.starts_with(['"', '\'', '[', '{', '“', '‘']) && !begins_with_ipv6(value)
+    let is_toml = |(key, value): (&String, &String)| {
+        // A password may begin with a bracket.
+        let is_collection =
+            value.starts_with(['[', '{']) && !begins_with_ipv6(value) && !is_sensitive(key);
+        is_collection || value.starts_with(['"', '\'', '“', '‘'])
     };
     let is_properties =
-        parse_result.is_ok() && values.keys().all(is_key) && !values.values().any(is_toml);
+        parse_result.is_ok() && values.keys().all(|key| is_key(key)) && !values.iter().any(is_toml);
     is_properties.then_some(values)
+}
+
+/// Returns whether `text` has the form of a setting's name.
+pub(crate) fn is_key(text: &str) -> bool {
+    let is_valid_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    !text.is_empty() && text.chars().all(is_valid_char)
 }
 
 /// Returns whether `value` starts with a bracketed IPv6 address, as in `[::1]:8082`, rather than a

@@ -6,13 +6,21 @@ use std::fmt::Display;
 use std::path::Path;
 use std::str::FromStr;
 
-use crate::{ConfigError, UnknownKey, kafka, text, unit, unlimited, values};
+use crate::error::visible_value;
+use crate::{ConfigError, UnknownKey, kafka, kafka_security, text, unit, unlimited, values};
+
+/// The beginning of every key that applies to one listener.
+pub const LISTENER_PREFIX: &str = "listener.name.";
+
+/// Returns the prefix that restricts a key to `listener`, such as `listener.name.outside.`.
+pub fn listener_prefix(listener: &str) -> String {
+    format!("{LISTENER_PREFIX}{}.", listener.to_ascii_lowercase())
+}
 
 /// The raw string settings of one node.
 ///
 /// The caller reads every key that it supports. [`Settings::finish`] then rejects the keys that
 /// were never read.
-#[derive(Debug)]
 pub struct Settings {
     values: BTreeMap<String, String>,
     /// Keys set by an override rather than by the file.
@@ -22,6 +30,14 @@ pub struct Settings {
     defaults: RefCell<BTreeMap<String, String>>,
     /// The plain form of each value that was written with a unit or in upper case.
     normalised: RefCell<BTreeMap<String, String>>,
+}
+
+impl std::fmt::Debug for Settings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let values = self.values.iter();
+        let visible = values.map(|(key, value)| (key, visible_value(key, value)));
+        f.debug_map().entries(visible).finish()
+    }
 }
 
 impl Settings {
@@ -44,8 +60,7 @@ impl Settings {
     pub fn parse(text: &str, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
         let mut values = values::read(text)?;
         values.extend(overrides.iter().cloned());
-        // -1 is Kafka's default of `broker.id`, and leaves the id to `node.id`.
-        values.retain(|key, value| (key.as_str(), value.trim()) != ("broker.id", "-1"));
+        values.retain(|key, value| !unlimited::leaves_unset(key, value));
         Ok(Self {
             values,
             overridden: overrides.iter().map(|(key, _)| key.clone()).collect(),
@@ -171,11 +186,64 @@ impl Settings {
             self.normalised.borrow_mut().insert(key.to_owned(), plain);
             Ok(value)
         });
-        parsed.map(Some).map_err(|error| ConfigError::Value {
-            key: key.to_owned(),
-            value: text.clone(),
-            cause: unit::expected_format(key, &error),
-        })
+        parsed
+            .map(Some)
+            .map_err(|error| ConfigError::invalid(key, text, unit::expected_format(key, &error)))
+    }
+
+    /// Returns the key that sets `key` for `listener`: `listener.name.<listener>.<key>` if that is
+    /// set, and otherwise `key`. Both count as read.
+    pub fn listener_key(&self, listener: &str, key: &str) -> String {
+        let prefixed = format!("{}{key}", listener_prefix(listener));
+        let mut read_keys = self.read_keys.borrow_mut();
+        read_keys.extend([prefixed.clone(), key.to_owned()]);
+        if self.values.contains_key(&prefixed) {
+            prefixed
+        } else {
+            key.to_owned()
+        }
+    }
+
+    /// Returns the value of `key` for `listener`, as selected by [`Settings::listener_key`]. An empty
+    /// value counts as unset, so a listener can opt out of a general setting.
+    ///
+    /// # Errors
+    /// Fails if the value cannot be parsed as `T`.
+    pub fn optional_for_listener<T>(
+        &self,
+        listener: &str,
+        key: &str,
+    ) -> Result<Option<T>, ConfigError>
+    where
+        T: FromStr,
+        T::Err: Display + 'static,
+    {
+        let key = self.listener_key(listener, key);
+        match self.peek(&key) {
+            None | Some("") => Ok(None),
+            Some(_) => self.optional(&key),
+        }
+    }
+
+    /// Returns the exact value of `key`, with any surrounding whitespace, unless it is unset or empty.
+    pub fn secret(&self, key: &str) -> Option<String> {
+        self.read_keys.borrow_mut().insert(key.to_owned());
+        self.values
+            .get(key)
+            .filter(|value| !value.is_empty())
+            .cloned()
+    }
+
+    /// Returns the keys that are set, start with `prefix` and have not been read yet. A key whose value
+    /// only disables a feature is left out, because [`Settings::finish`] accepts it.
+    pub fn unread_keys(&self, prefix: &str) -> Vec<String> {
+        let read_keys = self.read_keys.borrow();
+        let unread = self.values.iter().filter(|(key, value)| {
+            key.starts_with(prefix)
+                && !read_keys.contains(*key)
+                && !unlimited::turns_off(key, value)
+        });
+        unread.map(|(key, _)| key.clone()).collect()
     }
 
     /// Returns the value of `key`, or `default` if it is unset.
@@ -283,17 +351,14 @@ impl Settings {
             .filter(|part| !part.is_empty());
         parts
             .map(|part| {
-                part.parse().map_err(|error: T::Err| ConfigError::Value {
-                    key: key.to_owned(),
-                    value: part.to_owned(),
-                    cause: error.to_string(),
-                })
+                part.parse()
+                    .map_err(|error: T::Err| ConfigError::invalid(key, part, error))
             })
             .collect()
     }
 
     /// Returns the known keys that are set, with their values in the plain form that Kafka's tools
-    /// parse: `10s` is returned as `10000`.
+    /// parse: `10s` is returned as `10000`. Sensitive values are replaced by a placeholder.
     ///
     /// # Errors
     /// Fails if any key is unknown. The error lists each one with its Trimaran equivalent or the
@@ -306,14 +371,20 @@ impl Settings {
         self.values.extend(self.normalised.into_inner());
         let unknown = |(key, value): (&String, &String)| UnknownKey {
             key: key.clone(),
-            advice: kafka::advice(key, value, |name| read_keys.contains(name)).or_else(|| {
-                nearest(&read_keys, key).map(|nearest| format!("did you mean '{nearest}'?"))
-            }),
+            advice: kafka::advice(key, value, |name| read_keys.contains(name))
+                .or_else(|| kafka_security::advice(key))
+                .or_else(|| {
+                    nearest(&read_keys, key).map(|nearest| format!("did you mean '{nearest}'?"))
+                })
+                .or_else(|| kafka_security::general_advice(key)),
         };
         let is_unknown = |(key, _): &(&String, &String)| !read_keys.contains(*key);
         let keys: Vec<UnknownKey> = self.values.iter().filter(is_unknown).map(unknown).collect();
         if keys.is_empty() {
-            Ok(self.values)
+            let values = self.values.iter();
+            let visible =
+                values.map(|(key, value)| (key.clone(), visible_value(key, value).to_owned()));
+            Ok(visible.collect())
         } else {
             Err(ConfigError::UnknownKeys { keys })
         }
@@ -425,6 +496,33 @@ mod tests {
         assert_eq!(settings.or("b.enable", false), Ok(true));
         let values: Vec<String> = settings.finish().unwrap().into_values().collect();
         assert_eq!(values, ["10000", "true"]);
+    }
+
+    #[test]
+    fn listener_setting_takes_precedence_over_the_general_one() {
+        let text = "ssl.client.auth=none\nlistener.name.outside.ssl.client.auth=required\n\
+                    listener.name.other.ssl.client.auth=\nlistener.name.outsde.ssl.client.auth=x\n";
+        let settings = Settings::parse(text, &[]).unwrap();
+        let read = |listener| settings.optional_for_listener::<String>(listener, "ssl.client.auth");
+        assert_eq!(read("OUTSIDE"), Ok(Some("required".to_owned())));
+        assert_eq!(read("INSIDE"), Ok(Some("none".to_owned())));
+        assert_eq!(read("OTHER"), Ok(None));
+        let unread = settings.unread_keys(LISTENER_PREFIX);
+        assert_eq!(unread, ["listener.name.outsde.ssl.client.auth"]);
+        let error = settings.finish().unwrap_err().to_string();
+        let suggestion = "did you mean 'listener.name.outside.ssl.client.auth'?";
+        assert!(error.ends_with(suggestion), "{error}");
+    }
+
+    #[test]
+    fn sensitive_value_is_available_only_to_its_reader() {
+        let key = "ssl.key.password";
+        let settings = Settings::parse("ssl.key.password = ' hunter2'", &[]).unwrap();
+        assert_eq!(settings.secret(key).as_deref(), Some(" hunter2"));
+        let error = settings.optional::<u32>(key).unwrap_err();
+        let shown = format!("{settings:?} {error} {error:?}");
+        assert!(!shown.contains("hunter2"), "{shown}");
+        assert_eq!(settings.finish().unwrap()[key], "[hidden]");
     }
 
     #[test]

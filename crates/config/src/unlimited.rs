@@ -52,7 +52,17 @@ const OFF_VALUES: &[(&str, &str)] = &[
 ];
 
 /// Prefixes of settings for features that do not exist here. An empty value leaves such a feature off.
-const ABSENT_FEATURES: &[&str] = &["remote.log.", "sasl.", "ssl.", "zookeeper."];
+const ABSENT_FEATURES: &[&str] = &["remote.log.", "zookeeper."];
+
+/// Whether `value` is Kafka's way of leaving `key` unset, even on a node that supports the key.
+pub(crate) fn leaves_unset(key: &str, value: &str) -> bool {
+    match value.trim() {
+        // -1 is Kafka's default of `broker.id`, and leaves the id to `node.id`.
+        "-1" => key == "broker.id",
+        "" => key.starts_with("ssl.") || key.starts_with("sasl."),
+        _ => false,
+    }
+}
 
 /// Whether `text` is Java's `Integer.MAX_VALUE` or `Long.MAX_VALUE`.
 pub(crate) fn is_max_value(text: &str) -> bool {

@@ -2,29 +2,85 @@
 
 use std::collections::BTreeMap;
 
-use crate::{ConfigError, flatten::flatten, properties};
+use crate::{ConfigError, flatten::flatten, properties, sensitive};
 
 /// Reads the settings in `text`.
 pub(crate) fn read(text: &str) -> Result<BTreeMap<String, String>, ConfigError> {
     // Strip any byte-order mark, which would otherwise become part of the first key.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    match text.parse::<toml::Table>() {
-        Ok(table) => flatten(table),
-        Err(error) => properties::read(text).ok_or_else(|| syntax_error(text, &error)),
+    if let Ok(table) = text.parse::<toml::Table>() {
+        return Ok(flatten(table)?.into_iter().collect());
+    }
+    match properties::read(text) {
+        Some(values) => check_inline_pem(values),
+        None => read_with_overlapping_keys(text),
     }
 }
 
-/// Builds a syntax error with the line number and cause of a TOML error.
-fn syntax_error(text: &str, error: &toml::de::Error) -> ConfigError {
-    let position = error.span().map_or(0, |span| span.start.min(text.len()));
-    let before = text.get(..position).unwrap_or_default();
-    let line = before.matches('\n').count();
-    let content = text.lines().nth(line).unwrap_or_default().trim();
+/// Reads TOML in which one key is the beginning of another, such as `max.connections` and
+/// `max.connections.per.ip`. TOML allows that only for quoted keys.
+fn read_with_overlapping_keys(text: &str) -> Result<BTreeMap<String, String>, ConfigError> {
+    let quoted: String = text.split_inclusive('\n').map(quote_dotted_key).collect();
+    let table = quoted.parse::<toml::Table>().map_err(|error| {
+        let position = error.span().map_or(0, |span| span.start.min(quoted.len()));
+        let before = quoted.get(..position).unwrap_or_default();
+        syntax_error(text, before.matches('\n').count(), &error)
+    })?;
+    let mut values = BTreeMap::new();
+    for (key, value) in flatten(table)? {
+        if values.insert(key.clone(), value).is_some() {
+            let cause = "it is set twice; remove one of the two lines".to_owned();
+            return Err(ConfigError::Unusable { key, cause });
+        }
+    }
+    Ok(values)
+}
+
+fn quote_dotted_key(line: &str) -> String {
+    match line.split_once('=').map(|(key, value)| (key.trim(), value)) {
+        Some((key, value)) if key.contains('.') && properties::is_key(key) => {
+            format!("\"{key}\" ={value}")
+        }
+        _ => line.to_owned(),
+    }
+}
+
+/// Rejects PEM text whose lines have been read as separate properties. Otherwise the lines of a
+/// private key would be reported as unknown keys.
+fn check_inline_pem(
+    values: BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, ConfigError> {
+    let is_cut_off = |value: &str| value.contains("-----BEGIN") && !value.contains("-----END");
+    let cut_off = values.iter().find(|(_, value)| is_cut_off(value));
+    let stray_marker = values.keys().find(|key| key.starts_with("-----"));
+    match cut_off.map(|(key, _)| key).or(stray_marker) {
+        Some(key) => Err(ConfigError::Unusable {
+            key: key.clone(),
+            cause: MULTI_LINE_ADVICE.to_owned(),
+        }),
+        None => Ok(values),
+    }
+}
+
+const MULTI_LINE_ADVICE: &str = "PEM text spans several lines: in a properties file, end each line \
+     but the last with a backslash; in TOML, enclose the text in '''";
+
+/// Builds the error for a TOML error in the line with the zero-based `index`.
+fn syntax_error(text: &str, index: usize, error: &toml::de::Error) -> ConfigError {
+    let before: String = text.lines().take(index).collect();
+    let line = text.lines().nth(index).unwrap_or_default().trim();
     let cause = error.message().trim().replace('\n', ", ");
+    let (content, cause) = match sensitive::redact_line(&before, line) {
+        Some(content) if line.contains("-----BEGIN") || sensitive::ends_in_private_key(&before) => {
+            (content, MULTI_LINE_ADVICE.to_owned())
+        }
+        Some(content) => (content, format!("{cause}; enclose the value in '")),
+        None => (line.to_owned(), advice(line).unwrap_or(cause)),
+    };
     ConfigError::Syntax {
-        line: line + 1,
-        content: content.to_owned(),
-        cause: advice(content).unwrap_or(cause),
+        line: index + 1,
+        content,
+        cause,
     }
 }
 
@@ -71,6 +127,53 @@ mod tests {
             let error = read(text).unwrap_err().to_string();
             assert!(error.contains(expected), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn syntax_errors_do_not_reveal_secrets() {
+        let key = "-----BEGIN PRIVATE KEY-----\nhunter2\n-----END PRIVATE KEY-----";
+        for (text, expected) in [
+            (
+                "a = 'x'\nbootstrap.admin.password = hunter2".to_owned(),
+                "line 2, bootstrap.admin.password = [hidden]",
+            ),
+            ("[ssl.key]\npassword = 'hunter2".to_owned(), "line 2"),
+            ("a = { password = hunter2 }".to_owned(), "a = [hidden]"),
+            (format!("ssl.keystore.key={key}"), "with a backslash"),
+            (format!("ssl.keystore.key=\n{key}"), "with a backslash"),
+            (
+                format!("a = 'x'\nssl.keystore.key = {key}"),
+                "several lines",
+            ),
+            (
+                format!("a = 'x'\nssl.keystore.key = '{key}'"),
+                "several lines",
+            ),
+            (
+                "key = \"\"\"-----BEGIN PRIVATE KEY-----\nhunter2\\q\n\"\"\"".to_owned(),
+                "line 2, [hidden]",
+            ),
+        ] {
+            let error = read(&text).unwrap_err();
+            assert!(error.to_string().contains(expected), "{text}: {error}");
+            assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
+        }
+    }
+
+    #[test]
+    fn one_toml_key_may_be_the_beginning_of_another() {
+        let text = "a = 'x'\nmax.connections = 9\nmax.connections.per.ip = 2\n\
+                    listeners.inter_node = 'h:1'\nlisteners = 'A://h:2'\n";
+        let values = read(text).unwrap();
+        assert_eq!(values["max.connections"], "9");
+        assert_eq!(values["max.connections.per.ip"], "2");
+        assert_eq!(values["listeners.inter_node"], "h:1");
+        assert_eq!(values["listeners"], "A://h:2");
+        let error = read("a.b = 'x'\n[a]\nb = 'y'\n").unwrap_err().to_string();
+        assert!(
+            error.contains("'a.b' cannot be used: it is set twice"),
+            "{error}"
+        );
     }
 
     #[test]
