@@ -4,6 +4,7 @@
 
 use std::ops::RangeInclusive;
 
+use crate::codec::Struct as _;
 use crate::{Codec, DecodeError, Frame, Reader, RequestHeader, encode_request};
 
 /// The request of an API.
@@ -16,6 +17,10 @@ pub trait ApiRequest: Codec {
     const FLEXIBLE_FROM: Option<i16> = Self::KEY.flexible_from();
     /// The API's response.
     type Response: Codec;
+
+    /// Sets how long the client must pause because it exceeded a quota. This has no effect on a
+    /// response without a throttle time.
+    fn set_throttle_time(response: &mut Self::Response, ms: i32);
 }
 
 /// Derives [`ApiKey`], [`AnyRequest`], the [`ApiRequest`] implementations and one test for each API.
@@ -90,6 +95,12 @@ macro_rules! apis {
             impl ApiRequest for crate::$subject::$module::$request {
                 const KEY: ApiKey = ApiKey::$name;
                 type Response = crate::$subject::$module::$response;
+
+                fn set_throttle_time(response: &mut Self::Response, ms: i32) {
+                    if let Some(throttle_time_ms) = response.throttle_time_mut() {
+                        *throttle_time_ms = ms;
+                    }
+                }
             }
         )*
 
@@ -191,6 +202,8 @@ apis! {
         cluster::alter_replica_log_dirs::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
     DescribeLogDirs = 35 [versions 1..=5] [flexible 2..]
         cluster::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
+    SaslAuthenticate = 36 [versions 0..=2] [flexible 2..]
+        connection::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
     CreatePartitions = 37 [versions 0..=3] [flexible 2..]
         topics::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
     DeleteGroups = 42 [versions 0..=3] [flexible 2..]
@@ -207,6 +220,12 @@ apis! {
         groups::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
     DescribeClientQuotas = 48 [versions 0..=1] [flexible 1..]
         security::describe_client_quotas::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+    AlterClientQuotas = 49 [versions 0..=1] [flexible 1..]
+        security::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};
+    DescribeUserScramCredentials = 50 [versions 0..=0] [flexible 0..]
+        security::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
+    AlterUserScramCredentials = 51 [versions 0..=0] [flexible 0..]
+        security::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
     DescribeQuorum = 55 [versions 0..=2] [flexible 0..]
         cluster::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
     UpdateFeatures = 57 [versions 0..=2] [flexible 0..]

@@ -44,6 +44,9 @@ const UNSHARED_FIELDS: &[(&str, &[&str])] = &[
     ("WriteTxnMarkersRequest", &["transaction_version"]),
 ];
 
+/// The fields whose values our `Debug` output hides. Only their names and encodings are compared.
+const SECRET_FIELDS: &[&str] = &["auth_bytes", "salt", "salted_password"];
+
 pub(crate) fn request_header(api_key: ApiKey, api_version: i16) -> RequestHeader {
     RequestHeader {
         api_key,
@@ -71,6 +74,7 @@ where
     assert!(*R::VERSIONS.end() >= K::VERSIONS.max);
     assert_same_fields(&R::default(), &K::default());
     assert_same_fields(&R::Response::default(), &K::Response::default());
+    check_throttle_time::<R>();
     for version in R::VERSIONS {
         let header = request_header(R::KEY, version);
         for seed in 0..SEEDS {
@@ -103,6 +107,14 @@ where
             }
         }
     }
+}
+
+/// Checks that setting the throttle time changes that field, if the response has it, and no other.
+fn check_throttle_time<R: ApiRequest<Response: Default + Debug>>() {
+    let mut response = R::Response::default();
+    let expected = format!("{response:?}").replace("throttle_time_ms: 0", "throttle_time_ms: 250");
+    R::set_throttle_time(&mut response, 250);
+    assert_eq!(format!("{response:?}"), expected);
 }
 
 /// Decodes a request header with the reference, and returns the body.
@@ -154,17 +166,18 @@ fn names_and_values(debug: &str) -> Vec<&str> {
     let words = debug.split([' ', ',', '(', ')', '{', '}', '[', ']']);
     let unshared = UNSHARED_FIELDS.iter().find(|it| debug.starts_with(it.0));
     let unshared = unshared.map_or(&[][..], |it| it.1);
-    let (mut result, mut is_shared) = (Vec::new(), true);
+    let (mut result, mut compares_value) = (Vec::new(), true);
     for word in words {
         if let Some(name) = word.strip_suffix(':') {
-            is_shared = !unshared.contains(&name) && name != "unknown_tagged_fields";
+            let is_shared = !unshared.contains(&name) && name != "unknown_tagged_fields";
+            compares_value = is_shared && !SECRET_FIELDS.contains(&name);
             result.extend(is_shared.then_some(match name {
                 "_match" => "match",
                 // Kafka renamed this field of `TxnOffsetCommit` after the reference was generated.
                 "generation_id_or_member_epoch" => "generation_id",
                 name => name,
             }));
-        } else if is_shared
+        } else if compares_value
             && !word.starts_with(char::is_uppercase)
             && !["", "\"\"", "b\"\""].contains(&word)
         {

@@ -4,6 +4,7 @@
 mod consumers;
 pub(crate) mod lenient;
 mod produce_batch;
+pub mod security;
 mod v2;
 mod v3;
 mod write_outcome;

@@ -21,7 +21,12 @@ pub trait Codec: Sized {
 }
 
 /// A struct that `messages!` declares.
-pub(crate) trait Struct: Codec {}
+pub(crate) trait Struct: Codec {
+    /// Returns the field `throttle_time_ms`, if the struct has it.
+    fn throttle_time_mut(&mut self) -> Option<&mut i32> {
+        None
+    }
+}
 
 /// Implements [`Codec`] for a fixed-width type, through the primitive that represents it.
 macro_rules! fixed_width {

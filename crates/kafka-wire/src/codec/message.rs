@@ -41,7 +41,9 @@ macro_rules! messages {
             }
         }
 
-        impl $crate::codec::Struct for $name {}
+        impl $crate::codec::Struct for $name {
+            $(messages!(@throttle_time $field);)+
+        }
 
         impl $crate::Codec for $name {
             fn encode(&self, writer: &mut $crate::Writer, version: i16) {
@@ -76,6 +78,13 @@ macro_rules! messages {
             )+}
         }
     )+};
+
+    (@throttle_time throttle_time_ms) => {
+        fn throttle_time_mut(&mut self) -> Option<&mut i32> {
+            Some(&mut self.throttle_time_ms)
+        }
+    };
+    (@throttle_time $other_field:ident) => {};
 
     (@default $type:ty) => { <$type>::default() };
     (@default $type:ty, $default:expr) => { $default };

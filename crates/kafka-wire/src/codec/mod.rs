@@ -11,6 +11,7 @@ mod reader;
 mod records;
 #[cfg(test)]
 pub(crate) mod sample;
+mod secret_bytes;
 mod writer;
 
 pub use field::Codec;
@@ -19,4 +20,5 @@ pub use frame::Frame;
 pub(crate) use message::messages;
 pub use reader::{DecodeError, Reader};
 pub use records::Records;
+pub use secret_bytes::SecretBytes;
 pub use writer::Writer;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::Records;
+use super::{Records, SecretBytes};
 use crate::ErrorCode;
 
 /// A value that tests can set to something other than its default.
@@ -76,6 +76,7 @@ samples! {
     Uuid: number => Uuid::from_u64_pair(7, number.into());
     String: number => format!("text{number}");
     Bytes: number => format!("bytes{number}").into();
+    SecretBytes: number => SecretBytes(format!("secret{number}").into());
     Records: number => [Bytes::from("records"), number.to_string().into()].into_iter().collect();
 }
 

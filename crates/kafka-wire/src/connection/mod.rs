@@ -1,4 +1,5 @@
 //! The APIs with which a client sets up a connection.
 
 pub mod api_versions;
+pub mod sasl_authenticate;
 pub mod sasl_handshake;

@@ -1,6 +1,9 @@
-//! The APIs that administer ACLs and quotas.
+//! The APIs that administer ACLs, users and quotas.
 
+pub mod alter_client_quotas;
+pub mod alter_user_scram_credentials;
 pub mod create_acls;
 pub mod delete_acls;
 pub mod describe_acls;
 pub mod describe_client_quotas;
+pub mod describe_user_scram_credentials;
