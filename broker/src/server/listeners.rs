@@ -84,7 +84,7 @@ pub(super) async fn open(
     let client_limits = Limits {
         half_close: true,
         browser_policy: Arc::new(client_browser_policy(config, &addresses)),
-        ..limits
+        ..limits.clone()
     };
     let run = |task, serving: BoxFuture<'static, ()>| {
         tasks.run(task, stop, async move {

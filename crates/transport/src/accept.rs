@@ -1,4 +1,4 @@
-//! The accept loop, which enforces the connection limit and drains connections on shutdown.
+//! The accept loop, which enforces the connection limits and drains connections on shutdown.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::connection::Connection;
-use crate::{Limits, Listener};
+use crate::{AddressLimits, Limits, Listener};
 
 /// Delay after a failed `accept` (for example, no free file descriptors), to avoid a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -19,7 +19,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Connection callbacks. `on_accept` runs a connection until it closes or, on cancellation, until
-/// the current request finishes. `reject` handles a connection that exceeds the limit.
+/// the current request finishes. `reject` handles a connection that exceeds a limit.
 pub(crate) struct ConnectionHandlers<T> {
     pub(crate) on_accept: T,
     pub(crate) reject: fn(Connection),
@@ -38,6 +38,7 @@ pub(crate) async fn accept<T, F>(
 {
     let mut open = OpenConnections {
         permits: Arc::new(Semaphore::new(limits.connections_max)),
+        per_address: limits.per_address.clone(),
         connections: TaskTracker::new(),
         close: CancellationToken::new(),
         handlers,
@@ -73,6 +74,7 @@ pub(crate) async fn accept<T, F>(
 /// The open connections.
 struct OpenConnections<T> {
     permits: Arc<Semaphore>,
+    per_address: Option<Arc<AddressLimits>>,
     connections: TaskTracker,
     /// Signals connections to close after their current response.
     close: CancellationToken,
@@ -107,12 +109,17 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     fn admit(&mut self, stream: Connection) {
+        let ip = stream.peer_address().ip();
+        let address_permit = match self.per_address.as_ref().map(|limits| limits.acquire(ip)) {
+            Some(None) => return (self.handlers.reject)(stream),
+            permit => permit.flatten(),
+        };
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             if let Some(rejected_count) = self.rejected_count.record(Instant::now()) {
                 tracing::warn!(
                     rejected_count,
                     open = self.connections.len(),
-                    listener = ?stream.local_address(),
+                    listener = ?stream.peer().local_address(),
                     "rejected connections: the max.connections limit is reached"
                 );
             }
@@ -121,7 +128,7 @@ where
         let connection = (self.handlers.on_accept)(stream, self.close.clone());
         self.connections.spawn(async move {
             connection.await;
-            drop(permit);
+            drop((permit, address_permit));
         });
     }
 

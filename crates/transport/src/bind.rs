@@ -1,4 +1,4 @@
-//! Opens listeners. Only loopback addresses are allowed unless `allow_insecure` is set.
+//! Opens listeners. Only loopback addresses are allowed unless the caller permits others.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -23,8 +23,9 @@ pub enum BindError {
     },
     /// The address would be reachable from other machines.
     #[error(
-        "refusing to listen on {address}: there is no TLS and no authentication yet, so only loopback \
-         is safe; set allow_insecure = true to accept that anyone who reaches this port owns the data"
+        "refusing to listen on {address}: without TLS and authentication only loopback is safe; \
+         configure both, or set allow_insecure = true to accept that anyone who reaches this port \
+         owns the data"
     )]
     NotLoopback {
         /// The resolved address.
@@ -67,13 +68,14 @@ fn advice(cause: &io::Error) -> &'static str {
 }
 
 /// Binds `address` (`host:port`) on every local address of the host. Port 0 selects a free port,
-/// and `*` means all interfaces.
+/// and `*` means all interfaces. `allow_open` permits addresses other than loopback: the caller
+/// passes true for a secured listener, and must warn if it does so for an insecure one.
 ///
 /// # Errors
-/// Fails if the address is invalid, in use, or not loopback while `allow_insecure` is false.
-pub async fn bind(address: &str, allow_insecure: bool) -> Result<Listener, BindError> {
+/// Fails if the address is invalid, in use, or not loopback while `allow_open` is false.
+pub async fn bind(address: &str, allow_open: bool) -> Result<Listener, BindError> {
     let socket_addrs = socket_addrs(address).await?;
-    check_exposure(&socket_addrs, allow_insecure)?;
+    check_exposure(&socket_addrs, allow_open)?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let is_name = host != "localhost" && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err();
     if is_name && !socket_addrs.iter().any(is_exposed) {
@@ -137,18 +139,11 @@ fn is_exposed(socket_addr: &SocketAddr) -> bool {
     !socket_addr.ip().to_canonical().is_loopback()
 }
 
-fn check_exposure(socket_addrs: &[SocketAddr], allow_insecure: bool) -> Result<(), BindError> {
-    let Some(address) = socket_addrs.iter().copied().find(is_exposed) else {
-        return Ok(());
-    };
-    if !allow_insecure {
-        return Err(BindError::NotLoopback { address });
+fn check_exposure(socket_addrs: &[SocketAddr], allow_open: bool) -> Result<(), BindError> {
+    match socket_addrs.iter().copied().find(is_exposed) {
+        Some(address) if !allow_open => Err(BindError::NotLoopback { address }),
+        _ => Ok(()),
     }
-    tracing::warn!(
-        %address,
-        "INSECURE: listening beyond loopback without TLS or authentication"
-    );
-    Ok(())
 }
 
 /// Binds all addresses on the same port. Skips addresses that this machine does not have, provided

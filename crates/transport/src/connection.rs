@@ -10,19 +10,25 @@ use std::future::pending;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use parking_lot::Mutex;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use trimaran_certificates::CertificateInfo;
+
+use crate::attachments::Attachments;
+use crate::tls::{HANDSHAKE_RECORD, Session};
 
 /// The client of a request. A request without a connection, as in tests, has a peer that never
-/// closes.
+/// closes. The socket stays open until all handles are dropped, or one of them closes it.
 #[derive(Debug, Clone, Default)]
 pub struct Peer {
     connection: Option<Arc<Shared>>,
@@ -34,6 +40,44 @@ struct Shared {
     socket: OwnedWriteHalf,
     address: SocketAddr,
     accepted_at: Instant,
+    /// Set by a successful handshake, before any handler sees the connection.
+    tls: OnceLock<Box<TlsState>>,
+    /// The first byte that a client without TLS sent.
+    first_byte: OnceLock<u8>,
+    /// Set by [`Peer::close`], so that data which has already arrived is not read.
+    is_closed: AtomicBool,
+    attachments: Attachments,
+}
+
+#[derive(Debug)]
+struct TlsState {
+    /// Only [`Peer::close`] competes with the connection's task for this lock.
+    session: Mutex<Session>,
+    certificate: Option<CertificateInfo>,
+}
+
+impl Shared {
+    fn stream(&self) -> &TcpStream {
+        self.socket.as_ref()
+    }
+
+    fn send_close_notify(&self) {
+        if let Some(tls) = self.tls.get() {
+            tls.session.lock().close(self.stream());
+        }
+    }
+}
+
+/// A handle that does not keep the socket or the attachments of a connection alive.
+#[derive(Debug, Clone, Default)]
+pub struct WeakPeer(Weak<Shared>);
+
+impl WeakPeer {
+    /// Returns the peer, unless its connection is gone.
+    pub fn upgrade(&self) -> Option<Peer> {
+        let connection = Some(self.0.upgrade()?);
+        Some(Peer { connection })
+    }
 }
 
 impl Peer {
@@ -48,6 +92,54 @@ impl Peer {
         self.connection.as_ref().map(|shared| shared.address)
     }
 
+    /// Returns the listener's address to which the client connected.
+    pub fn local_address(&self) -> Option<SocketAddr> {
+        self.connection.as_ref()?.stream().local_addr().ok()
+    }
+
+    /// Returns whether the connection uses TLS.
+    pub fn is_tls(&self) -> bool {
+        self.tls().is_some()
+    }
+
+    /// Returns the client's certificate, if it presented one. The handshake has verified it.
+    pub fn certificate(&self) -> Option<&CertificateInfo> {
+        self.tls()?.certificate.as_ref()
+    }
+
+    fn tls(&self) -> Option<&TlsState> {
+        Some(&**self.connection.as_ref()?.tls.get()?)
+    }
+
+    pub(crate) fn sent_tls_to_plaintext_listener(&self) -> bool {
+        let first_byte = self.connection.as_ref().and_then(|it| it.first_byte.get());
+        first_byte == Some(&HANDSHAKE_RECORD)
+    }
+
+    /// Returns the connection's value of type `T`, which the first call creates and which is dropped
+    /// with the connection. Returns `None` if there is no connection.
+    pub fn attachment<T: Default + Send + Sync + 'static>(&self) -> Option<&T> {
+        Some(self.connection.as_ref()?.attachments.get_or_default())
+    }
+
+    /// Returns a handle for a table of connections.
+    pub fn downgrade(&self) -> WeakPeer {
+        let shared = self.connection.as_ref().map(Arc::downgrade);
+        WeakPeer(shared.unwrap_or_default())
+    }
+
+    /// Ends the connection now. Further reads return the end of the stream, and writes fail.
+    pub fn close(&self) {
+        let Some(shared) = &self.connection else {
+            return;
+        };
+        shared.is_closed.store(true, Ordering::Relaxed);
+        shared.send_close_notify();
+        if let Err(error) = SockRef::from(shared.stream()).shutdown(Shutdown::Both) {
+            tracing::trace!(%error, "the connection had already ended");
+        }
+    }
+
     /// Runs `work`, or cancels it and returns `None` when the client closes its write half.
     pub async fn while_open<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
@@ -59,7 +151,14 @@ impl Peer {
 
     async fn wait_for_close(&self) {
         if let Some(shared) = &self.connection {
-            let stream: &TcpStream = shared.socket.as_ref();
+            let stream = shared.stream();
+            // With TLS, the end of the stream follows close_notify, which a peek would take for a
+            // request. No socket is registered for priority data, so only a close ends this wait.
+            #[cfg(target_os = "linux")]
+            if self.is_tls() {
+                let _ = stream.ready(tokio::io::Interest::PRIORITY).await;
+                return;
+            }
             // Further data is a pipelined request, so the client is still connected.
             if !matches!(stream.peek(&mut [0]).await, Ok(1..)) {
                 return;
@@ -77,7 +176,7 @@ impl<S: Sync> FromRequestParts<S> for Peer {
     }
 }
 
-/// A TCP connection that shares its socket with the [`Peer`] handles of its requests.
+/// A TCP connection, with or without TLS, that shares its socket with the [`Peer`] handles of its requests.
 #[derive(Debug)]
 pub(crate) struct Connection {
     reading: OwnedReadHalf,
@@ -91,6 +190,10 @@ impl Connection {
             socket,
             address,
             accepted_at: Instant::now(),
+            tls: OnceLock::new(),
+            first_byte: OnceLock::new(),
+            is_closed: AtomicBool::new(false),
+            attachments: Attachments::default(),
         });
         Self { reading, shared }
     }
@@ -105,12 +208,28 @@ impl Connection {
         self.shared.address
     }
 
-    pub(crate) fn local_address(&self) -> Option<SocketAddr> {
-        self.stream().local_addr().ok()
+    pub(crate) fn stream(&self) -> &TcpStream {
+        self.reading.as_ref()
     }
 
-    fn stream(&self) -> &TcpStream {
-        self.reading.as_ref()
+    /// Returns the socket, for the handshake.
+    pub(crate) const fn read_half(&mut self) -> &mut OwnedReadHalf {
+        &mut self.reading
+    }
+
+    /// Passes all further data through `session`, whose handshake is complete.
+    pub(crate) fn start_tls(&self, session: Session, certificate: Option<CertificateInfo>) {
+        let session = Mutex::new(session);
+        self.shared.tls.get_or_init(|| {
+            Box::new(TlsState {
+                session,
+                certificate,
+            })
+        });
+    }
+
+    fn session(&self) -> Option<&Mutex<Session>> {
+        self.shared.tls.get().map(|tls| &tls.session)
     }
 
     fn poll_write_with(
@@ -128,13 +247,31 @@ impl Connection {
     }
 }
 
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.shared.send_close_notify();
+    }
+}
+
 impl AsyncRead for Connection {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.reading).poll_read(cx, buffer)
+        let Self { reading, shared } = self.get_mut();
+        if shared.is_closed.load(Ordering::Relaxed) {
+            return Poll::Ready(Ok(()));
+        }
+        if let Some(tls) = shared.tls.get() {
+            return tls.session.lock().poll_read(cx, reading, buffer);
+        }
+        let start = buffer.filled().len();
+        ready!(Pin::new(reading).poll_read(cx, buffer))?;
+        if let Some(byte) = buffer.filled().get(start) {
+            shared.first_byte.get_or_init(|| *byte);
+        }
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -144,6 +281,9 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        if self.session().is_some() {
+            return self.poll_write_vectored(cx, &[IoSlice::new(bytes)]);
+        }
         self.poll_write_with(cx, |stream| stream.try_write(bytes))
     }
 
@@ -152,18 +292,27 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.poll_write_with(cx, |stream| stream.try_write_vectored(pieces))
+        match self.session() {
+            Some(session) => session.lock().poll_write(cx, self.stream(), pieces),
+            None => self.poll_write_with(cx, |stream| stream.try_write_vectored(pieces)),
+        }
     }
 
     fn is_write_vectored(&self) -> bool {
         true
     }
 
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.session() {
+            Some(session) => session.lock().poll_flush(cx, self.stream()),
+            None => Poll::Ready(Ok(())),
+        }
     }
 
-    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if let Some(session) = self.session() {
+            ready!(session.lock().poll_shutdown(cx, self.stream()))?;
+        }
         Poll::Ready(
             match SockRef::from(self.stream()).shutdown(Shutdown::Write) {
                 Err(error) if error.kind() == ErrorKind::NotConnected => Ok(()),
@@ -197,6 +346,15 @@ mod tests {
         drop(client);
         assert_eq!(peer.while_open(pending::<()>()).await, None);
         assert_eq!(Peer::default().while_open(async { 7 }).await, Some(7));
+    }
+
+    #[tokio::test]
+    async fn weak_peer_does_not_keep_the_connection() {
+        let (_client, peer) = connected().await;
+        let weak = peer.downgrade();
+        assert_eq!(weak.upgrade().unwrap().address(), peer.address());
+        drop(peer);
+        assert!(weak.upgrade().is_none());
     }
 
     #[tokio::test]

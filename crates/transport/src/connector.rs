@@ -14,8 +14,11 @@ use hyper::body::{Body as _, Incoming};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::time::Sleep;
+use trimaran_certificates::{NodeName, NodeRole};
 
-use crate::dial::{Dialer, Stream, io_error_kind, node_uri, root_cause};
+use crate::dial::{Dialer, io_error_kind, node_uri, root_cause};
+use crate::tls::outbound::NodeTls;
+use crate::{Stream, Tls};
 
 /// How long an unused connection stays in the pool. A node that was killed and restarted leaves dead
 /// connections there, and this timeout and the caller's retries keep them from hiding the new process.
@@ -64,7 +67,24 @@ pub struct Connector {
 impl Connector {
     /// Creates a connector that gives up on establishing a connection after `connect_timeout`.
     pub fn new(connect_timeout: Duration) -> Self {
-        let dialer = Dialer::new(connect_timeout);
+        Self::from_dialer(Dialer::new(connect_timeout))
+    }
+
+    /// Returns a connector with its own pool that uses mutual TLS, if `tls` is given. The other side
+    /// must be the node that a request names, or else any node of `role`.
+    #[must_use]
+    pub fn with_tls(self, tls: Option<Tls>, role: NodeRole) -> Self {
+        let mut dialer = self.dialer;
+        dialer.tls = tls.map(|tls| NodeTls { tls, role });
+        Self::from_dialer(dialer)
+    }
+
+    /// Returns whether the connector verifies the certificates of other nodes.
+    pub const fn uses_tls(&self) -> bool {
+        self.dialer.tls.is_some()
+    }
+
+    fn from_dialer(dialer: Dialer) -> Self {
         let pool = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(POOL_IDLE_TIMEOUT)
@@ -76,7 +96,8 @@ impl Connector {
 
     /// Sends `request`, whose URI is a path with an optional query, to `address` (`host:port`).
     /// Returns the response, whatever its status, with the body unread. `timeout` covers everything
-    /// from connecting to the end of the response body.
+    /// from connecting to the end of the response body. With TLS, a [`NodeName`] among the request's
+    /// extensions names the only node that may receive it.
     ///
     /// # Errors
     /// Fails if no response head arrives. A request that may have been received is never resent.
@@ -88,7 +109,8 @@ impl Connector {
     ) -> Result<Response<ResponseBody>, TransportError> {
         let target = request.uri().path_and_query().cloned();
         let target = target.unwrap_or_else(|| PathAndQuery::from_static("/"));
-        *request.uri_mut() = node_uri(address, target)
+        let node = request.extensions().get::<NodeName>().copied();
+        *request.uri_mut() = node_uri(address, node.filter(|_| self.uses_tls()), target)
             .map_err(|error| TransportError::Unreachable(error.to_string()))?;
         let mut deadline = timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout)));
         let response = self.pool.request(request);
@@ -109,12 +131,12 @@ impl Connector {
         }
     }
 
-    /// Opens a connection outside the pool, to find out whether a process listens at `address`.
+    /// Opens a TCP connection outside the pool, to find out whether a process listens at `address`.
     ///
     /// # Errors
     /// Returns an error of the kind that the operating system reported, such as `ConnectionRefused`.
     pub async fn probe(&self, address: &str) -> io::Result<Stream> {
-        self.dialer.dial(address).await
+        Ok(Stream::new(self.dialer.connect_tcp(address).await?, None))
     }
 }
 

@@ -1,19 +1,21 @@
 //! [`Dialer`]: the only place where a node opens a connection to another node.
 
 use std::error::Error;
-use std::io::{self, IoSlice};
-use std::pin::Pin;
+use std::io;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use http::Uri;
 use http::uri::{PathAndQuery, Scheme};
-use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
+use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tower::Service;
+use trimaran_certificates::NodeName;
+
+use crate::stream::Stream;
+use crate::tls::outbound::NodeTls;
 
 /// Idle time before the first keepalive probe.
 const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(10);
@@ -31,6 +33,7 @@ pub(crate) struct Dialer {
     /// Resolves host names, and tries each address of a host.
     tcp: HttpConnector,
     timeout: Duration,
+    pub(crate) tls: Option<NodeTls>,
 }
 
 impl Dialer {
@@ -44,18 +47,50 @@ impl Dialer {
         tcp.set_keepalive_retries(Some(KEEPALIVE_PROBE_COUNT));
         #[cfg(target_os = "linux")]
         tcp.set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT));
-        Self { tcp, timeout }
+        let tls = None;
+        Self { tcp, timeout, tls }
+    }
+
+    /// Connects to the node at `uri`, which [`node_uri`] built. The TLS handshake has a timeout of
+    /// its own, of the same length.
+    async fn dial(&self, uri: &Uri) -> io::Result<Stream> {
+        let authority = uri.authority().map_or("", |authority| authority.as_str());
+        let Some(tls) = &self.tls else {
+            return Ok(Stream::new(self.connect_tcp(authority).await?, None));
+        };
+        let (target, address) = match authority.split_once('@') {
+            Some((node, address)) => (Some(node.parse().map_err(io::Error::other)?), address),
+            None => (None, authority),
+        };
+        let mut socket = self.connect_tcp(address).await?;
+        let handshake = tls.connect(&mut socket, uri.host().unwrap_or_default(), target);
+        let result = tokio::time::timeout(self.timeout, Box::pin(handshake)).await;
+        let timed_out = || io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
+        match result.unwrap_or_else(|_| Err(timed_out())) {
+            Ok(Some(session)) => Ok(Stream::new(socket, Some(session))),
+            Ok(None) => {
+                tracing::info!(
+                    address,
+                    "the node does not speak TLS; connecting in plaintext"
+                );
+                Ok(Stream::new(self.connect_tcp(address).await?, None))
+            }
+            Err(cause) => {
+                tracing::warn!(address, %cause, "TLS handshake with another node failed");
+                Err(cause)
+            }
+        }
     }
 
     /// Connects to `address` (`host:port`). The timeout includes the name lookup.
     ///
     /// # Errors
     /// Returns an error with the kind and the message that the operating system reported.
-    pub(crate) async fn dial(&self, address: &str) -> io::Result<Stream> {
-        let uri = node_uri(address, PathAndQuery::from_static("/"))?;
+    pub(crate) async fn connect_tcp(&self, address: &str) -> io::Result<TcpStream> {
+        let uri = node_uri(address, None, PathAndQuery::from_static("/"))?;
         let connecting = self.tcp.clone().call(uri);
         match tokio::time::timeout(self.timeout, connecting).await {
-            Ok(Ok(stream)) => Ok(Stream(stream.into_inner())),
+            Ok(Ok(stream)) => Ok(stream.into_inner()),
             Ok(Err(error)) => {
                 let kind = io_error_kind(&error).unwrap_or(io::ErrorKind::Other);
                 Err(io::Error::new(kind, root_cause(&error)))
@@ -80,16 +115,23 @@ impl Service<Uri> for Dialer {
 
     fn call(&mut self, uri: Uri) -> Self::Future {
         let dialer = self.clone();
-        Box::pin(async move {
-            let address = uri.authority().map_or("", |authority| authority.as_str());
-            dialer.dial(address).await.map(TokioIo::new)
-        })
+        Box::pin(async move { dialer.dial(&uri).await.map(TokioIo::new) })
     }
 }
 
-/// Returns the absolute URI by which hyper identifies `target` on the node at `address`.
-pub(crate) fn node_uri(address: &str, target: PathAndQuery) -> io::Result<Uri> {
-    let uri = Uri::builder().scheme(Scheme::HTTP).authority(address);
+/// Returns the absolute URI by which hyper identifies `target` on the node at `address`. `node`
+/// becomes the URI's user name, so that the pool never hands out a connection that was verified for
+/// another node.
+pub(crate) fn node_uri(
+    address: &str,
+    node: Option<NodeName>,
+    target: PathAndQuery,
+) -> io::Result<Uri> {
+    let uri = Uri::builder().scheme(Scheme::HTTP);
+    let uri = match node {
+        Some(node) => uri.authority(format!("{node}@{address}")),
+        None => uri.authority(address),
+    };
     uri.path_and_query(target).build().map_err(|error| {
         let message = format!("invalid address: {error}");
         io::Error::new(io::ErrorKind::InvalidInput, message)
@@ -111,56 +153,6 @@ pub(crate) fn root_cause(error: &(dyn Error + 'static)) -> String {
     causes(error).last().unwrap_or(error).to_string()
 }
 
-/// An outgoing connection to another node.
-#[derive(Debug)]
-pub struct Stream(TcpStream);
-
-impl Connection for Stream {
-    fn connected(&self) -> Connected {
-        Connected::new()
-    }
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buffer)
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        pieces: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write_vectored(cx, pieces)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.0.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use socket2::SockRef;
@@ -173,14 +165,14 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let dialer = Dialer::new(Duration::from_secs(10));
-        let Stream(stream) = dialer.dial(&address).await.unwrap();
+        let stream = dialer.connect_tcp(&address).await.unwrap();
         assert!(stream.nodelay().unwrap());
         let idle_time = SockRef::from(&stream).tcp_keepalive_time().unwrap();
         assert_eq!(idle_time, KEEPALIVE_IDLE_TIME);
         drop(listener);
-        let error = dialer.dial(&address).await.unwrap_err();
+        let error = dialer.connect_tcp(&address).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
-        let error = dialer.dial("not an address").await.unwrap_err();
+        let error = dialer.connect_tcp("not an address").await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
     }
 }

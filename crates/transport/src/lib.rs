@@ -5,31 +5,40 @@
 //! `serve` (HTTP) or `serve_streams` (other protocols). [`Limits`] holds the configurable limits. The
 //! caller's router handles the requests.
 //!
-//! The [`Connector`] sends requests to other nodes.
+//! The [`Connector`] sends requests to other nodes. Both use TLS if they are given a [`Tls`].
 //!
-//! Sockets are created in two places only: `Listener::accept` and `Dialer::dial`.
+//! Sockets are created in two places only: `Listener::accept` and `Dialer::connect_tcp`.
 
 mod accept;
+mod address_limits;
+mod attachments;
 mod bind;
 mod browser;
 mod connection;
 mod connector;
 mod dial;
+mod document;
 mod host;
 mod keepalive;
 mod limits;
 mod listener;
 mod serve;
+mod stream;
 mod streams;
+mod tls;
 mod write_timeout;
 
+pub use address_limits::AddressLimits;
 pub use axum::body::Body;
 pub use bind::{BindError, bind};
 pub use browser::{AllowedHost, AllowedOrigin, BrowserPolicy};
-pub use connection::Peer;
+pub use connection::{Peer, WeakPeer};
 pub use connector::{Connector, ResponseBody, TransportError, Upgraded, upgrade};
-pub use dial::Stream;
+pub use document::{DocumentError, get_document};
 pub use limits::Limits;
 pub use listener::Listener;
 pub use serve::{Routes, serve};
+pub use stream::Stream;
 pub use streams::{ClientStream, serve_streams};
+pub use tls::{ClientAuth, RejectionObserver, Tls, TlsError, TlsSettings, TlsStatus};
+pub use trimaran_certificates::{CertificateInfo, NodeName, NodeRole};

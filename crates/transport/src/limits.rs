@@ -1,15 +1,15 @@
-//! [`Limits`]: the size limits and timeouts of a listener.
+//! [`Limits`]: the size limits, timeouts and TLS of a listener.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::BrowserPolicy;
+use crate::{AddressLimits, BrowserPolicy, RejectionObserver, Tls};
 
-/// The size limits and timeouts of one listener.
+/// The size limits, timeouts and TLS of one listener.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Maximum concurrent connections. Additional connections receive a 503 response and are
-    /// closed.
+    /// Maximum concurrent connections. Additional connections are closed, after a 503 response if
+    /// the listener serves HTTP without TLS.
     pub connections_max: usize,
     /// Timeout for receiving a request head, measured from its first byte or from the end of the
     /// previous response.
@@ -33,13 +33,21 @@ pub struct Limits {
     pub drain_timeout: Duration,
     /// The HTTP requests that web pages may send.
     pub browser_policy: Arc<BrowserPolicy>,
+    /// The connection limit of each client address.
+    pub per_address: Option<Arc<AddressLimits>>,
+    /// The certificates of a TLS listener.
+    pub tls: Option<Tls>,
+    /// Timeout for the first byte of a TLS handshake, and again for the rest of it.
+    pub handshake_timeout: Duration,
+    /// Observes failed TLS handshakes, which the listener also logs.
+    pub on_rejected: Option<RejectionObserver>,
 }
 
 impl Default for Limits {
     /// Allows 4,096 connections, and request heads of up to 64 KiB and 100 headers. The header
     /// timeout is 75 s, which also limits idle connections. The write timeout is 30 s and the drain
     /// timeout 2 s. Half-closed connections and lingering are disabled, and browsers may not use
-    /// foreign origins or host names.
+    /// foreign origins or host names. There is no TLS, whose handshake timeout is 10 s.
     fn default() -> Self {
         Self {
             connections_max: 4_096,
@@ -51,6 +59,10 @@ impl Default for Limits {
             linger: Duration::ZERO,
             drain_timeout: Duration::from_secs(2),
             browser_policy: Arc::default(),
+            per_address: None,
+            tls: None,
+            handshake_timeout: Duration::from_secs(10),
+            on_rejected: None,
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::accept::{ConnectionHandlers, accept};
 use crate::browser::Admission;
 use crate::connection::Connection;
 use crate::host;
+use crate::tls::inbound;
 use crate::write_timeout::WriteTimeout;
 use crate::{BrowserPolicy, Limits, Listener};
 
@@ -26,6 +27,12 @@ use crate::{BrowserPolicy, Limits, Listener};
 const OVERLOADED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\n\
 retry-after: 1\r\nconnection: close\r\ncontent-length: 91\r\n\r\n\
 {\"error_code\":503,\"message\":\"too many connections, try again in a moment\",\"retriable\":true}";
+
+/// The complete response to a plaintext request at a TLS listener.
+const TLS_REQUIRED: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\n\
+connection: close\r\ncontent-length: 108\r\n\r\n\
+{\"error_code\":400,\"message\":\"this listener requires TLS: use https:// instead of http://\",\
+\"retriable\":false}";
 
 /// The service behind a listener: a router or middleware around one. Clones should share their
 /// state.
@@ -64,7 +71,11 @@ pub async fn serve(
         on_accept: |stream, close| {
             serve_connection(stream, Arc::clone(&handler), limits.clone(), close)
         },
-        reject: reject_connection,
+        // A handshake only to send the 503 response would add to the overload.
+        reject: match limits.tls {
+            Some(_) => drop,
+            None => reject_connection,
+        },
     };
     accept(listener.into(), handlers, &limits, stop).await;
 }
@@ -110,8 +121,11 @@ async fn serve_connection(
     limits: Limits,
     stop: CancellationToken,
 ) {
+    let Some(stream) = inbound::secure(stream, &limits, TLS_REQUIRED, &stop).await else {
+        return;
+    };
     let peer = stream.peer();
-    let service = service_fn(move |mut request: Request<Incoming>| {
+    let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
         Arc::clone(&handler).handle(request)
     });
@@ -138,6 +152,11 @@ async fn serve_connection(
         }
     };
     if let Err(error) = result {
+        if peer.sent_tls_to_plaintext_listener() {
+            let cause = "the client started TLS at a plaintext listener; use http://, or configure \
+                         TLS for this listener";
+            inbound::report(&peer, &limits, cause);
+        }
         tracing::trace!(%error, "connection ended");
     }
 }
@@ -178,14 +197,13 @@ mod tests {
     }
 
     #[test]
-    fn overloaded_response_has_correct_content_length() {
-        let text = std::str::from_utf8(OVERLOADED).unwrap();
-        let (head, body) = text.split_once("\r\n\r\n").unwrap();
-        assert!(
-            head.contains(&format!("content-length: {}", body.len())),
-            "{}",
-            body.len()
-        );
+    fn fixed_responses_have_correct_content_length() {
+        for response in [OVERLOADED, TLS_REQUIRED] {
+            let text = std::str::from_utf8(response).unwrap();
+            let (head, body) = text.split_once("\r\n\r\n").unwrap();
+            let length = format!("content-length: {}", body.len());
+            assert!(head.ends_with(&length), "{length}");
+        }
     }
 
     #[tokio::test]

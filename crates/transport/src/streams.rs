@@ -3,6 +3,7 @@
 use std::io::{IoSlice, Result};
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -10,10 +11,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::accept::{ConnectionHandlers, accept};
 use crate::connection::Connection;
+use crate::tls::inbound;
 use crate::write_timeout::WriteTimeout;
 use crate::{Limits, Listener, Peer};
 
 /// A client connection. Writes fail if the client reads nothing for [`Limits::write_timeout`].
+///
+/// A completed write needs no flush, with or without TLS. A write that is cancelled while it is
+/// pending may already have sent part of its data.
 #[derive(Debug)]
 pub struct ClientStream {
     stream: WriteTimeout<Connection>,
@@ -43,18 +48,26 @@ impl ClientStream {
 
 /// Calls `serve` for each connection until `stop` is cancelled. When its token is cancelled,
 /// `serve` must finish the current request and close. Connections over the limit are closed
-/// immediately.
+/// immediately. On a TLS listener, `serve` is called after the handshake.
 pub async fn serve_streams<S, F>(
     listener: Listener,
     limits: Limits,
     stop: CancellationToken,
     serve: S,
 ) where
-    S: Fn(ClientStream, CancellationToken) -> F,
+    S: Fn(ClientStream, CancellationToken) -> F + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
+    let (serve, limits) = (Arc::new(serve), Arc::new(limits));
     let handlers = ConnectionHandlers {
-        on_accept: |stream, close| serve(ClientStream::new(stream, &limits), close),
+        on_accept: |stream, close| {
+            let (serve, limits) = (Arc::clone(&serve), Arc::clone(&limits));
+            async move {
+                if let Some(stream) = inbound::secure(stream, &limits, &[], &close).await {
+                    serve(ClientStream::new(stream, &limits), close).await;
+                }
+            }
+        },
         reject: drop,
     };
     accept(listener, handlers, &limits, stop).await;

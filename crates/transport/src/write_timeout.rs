@@ -85,7 +85,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        let poll_result = Pin::new(&mut self.stream).poll_shutdown(cx);
+        self.apply_timeout(cx, poll_result)
     }
 }
 

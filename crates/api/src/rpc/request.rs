@@ -10,7 +10,7 @@ use http::header::{ACCEPT, CONNECTION, CONTENT_TYPE, IntoHeaderName, UPGRADE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use trimaran_transport::{Body, Connector, Upgraded};
+use trimaran_transport::{Body, Connector, NodeName, Upgraded};
 
 use super::{CallError, Response};
 use crate::{body, headers};
@@ -18,7 +18,8 @@ use crate::{body, headers};
 /// A request without an address. Clones share the body.
 ///
 /// If a part cannot be encoded, sending fails with [`CallError::Unreachable`], because the other node
-/// sees nothing.
+/// sees nothing. With TLS, a request with the header [`headers::TARGET_NODE`] is sent only to the
+/// holder of that node's certificate.
 #[derive(Clone)]
 #[must_use]
 pub struct Request {
@@ -224,6 +225,7 @@ impl Request {
         let request = self
             .parts
             .into_http(body)
+            .and_then(|request| pin_target(request, connector))
             .map_err(|cause| CallError::Unreachable {
                 address: address.to_owned(),
                 cause: format!("cannot encode the request: {cause}"),
@@ -248,6 +250,21 @@ impl Parts {
         *request.headers_mut() = self.headers;
         Ok(request)
     }
+}
+
+/// Makes a connector with TLS verify that it has reached the node that the request names.
+fn pin_target(
+    mut request: http::Request<Body>,
+    connector: &Connector,
+) -> Result<http::Request<Body>, String> {
+    if connector.uses_tls()
+        && let Some(target) = request.headers().get(headers::TARGET_NODE)
+    {
+        let node = target.to_str().unwrap_or_default().parse::<NodeName>();
+        let node = node.map_err(|error| error.to_string())?;
+        request.extensions_mut().insert(node);
+    }
+    Ok(request)
 }
 
 /// Omits the headers and the body, which may hold a client's data.

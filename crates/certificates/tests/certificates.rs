@@ -1,0 +1,109 @@
+//! Reads certificates and keys that OpenSSL 3.0 wrote, and issues new ones.
+//!
+//! The keys in `data` protect nothing. The password of the encrypted ones is `changeit`.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use trimaran_certificates::{
+    Authority, CertificateError, CertificateInfo, NodeName, NodeRole, read_certificates,
+    read_private_key, valid_for_days,
+};
+
+const CERTIFICATE: &str = include_str!("data/sec1.pem");
+const KEY: &str = include_str!("data/sec1.key");
+
+#[test]
+fn subject_is_formatted_as_java_does() {
+    // The output of `X500Principal.getName()` for this certificate.
+    let expected = r"1.2.840.113549.1.9.1=#160d6a406578616d706c652e6f7267,CN=Jörg,OU=a+UID=7,O=Example\, Inc.,C=DE,DC=org";
+    let certificates = CertificateInfo::all_from_pem(CERTIFICATE).unwrap();
+    assert_eq!(certificates[0].subject, expected);
+}
+
+#[test]
+fn line_structure_and_text_between_sections_are_ignored() {
+    let plain = format!("{KEY}{CERTIFICATE}");
+    let read = |pem: &str| {
+        let key = read_private_key(pem.as_bytes(), None).unwrap();
+        (key, read_certificates(pem.as_bytes()).unwrap())
+    };
+    for variant in [
+        format!("\u{feff}{}", plain.replace('\n', "\r\n")),
+        plain.replace('\n', " "),
+        plain.replace('\n', ""),
+        plain.replace('\n', "\\n"),
+        plain.replace("-----BEGIN", "Bag Attributes\n  localKeyID: 01\n-----BEGIN"),
+    ] {
+        assert_eq!(read(&variant), read(&plain), "{variant}");
+    }
+}
+
+#[test]
+fn unusable_keys_are_told_apart() {
+    let encrypted = include_str!("data/encrypted.key");
+    let legacy = KEY.replace("KEY-----\nM", "KEY-----\nProc-Type: 4,ENCRYPTED\n\nM");
+    read_private_key(encrypted.as_bytes(), Some("changeit")).unwrap();
+    for (pem, password, expected) in [
+        (encrypted, None, CertificateError::PasswordMissing),
+        (encrypted, Some("other"), CertificateError::WrongPassword),
+        (
+            include_str!("data/encrypted-3des.key"),
+            Some("changeit"),
+            CertificateError::UnsupportedEncryption,
+        ),
+        (&legacy, None, CertificateError::UnsupportedEncryption),
+        (&KEY.repeat(2), None, CertificateError::SeveralKeys),
+        (&KEY[..KEY.len() - 10], None, CertificateError::InvalidPem),
+    ] {
+        assert_eq!(read_private_key(pem.as_bytes(), password), Err(expected));
+    }
+    let der = &read_certificates(CERTIFICATE.as_bytes()).unwrap()[0];
+    assert_eq!(read_certificates(der), Err(CertificateError::Der));
+}
+
+#[test]
+fn loaded_authority_issues_the_requested_names() {
+    let created = Authority::create("test CA", valid_for_days(1)).unwrap();
+    let both = format!("{}{}", created.key_pem(), created.certificate_pem());
+    let authority = Authority::load(&both, &both).unwrap();
+    assert_eq!(authority.certificate_pem(), created.certificate_pem());
+    let nodes = vec![NodeName::broker(1), NodeName::controller(2)];
+    let hosts = ["*.example.org", "10.0.0.1", "::1"].map(String::from);
+    let at = |seconds| -> SystemTime { UNIX_EPOCH + Duration::from_secs(seconds) };
+    let issued = authority.issue_node(&nodes, &hosts, at(1_000)..at(3_000_000_000));
+    let expected = CertificateInfo {
+        subject: "CN=broker-1".to_owned(),
+        nodes,
+        hosts: hosts.to_vec(),
+        not_before: at(1_000),
+        not_after: at(3_000_000_000),
+    };
+    let described = CertificateInfo::all_from_pem(&issued.unwrap().keystore_pem());
+    assert_eq!(described, Ok(vec![expected]));
+}
+
+#[test]
+fn client_named_like_a_node_is_not_a_node() {
+    let authority = Authority::create("test CA", valid_for_days(1)).unwrap();
+    let issued = authority.issue_client("broker-1", valid_for_days(1));
+    let described = CertificateInfo::all_from_pem(&issued.unwrap().certificate_pem).unwrap();
+    assert_eq!(described[0].subject, "CN=broker-1");
+    assert!(!described[0].has_role(NodeRole::Broker));
+}
+
+#[test]
+fn authority_rejects_invalid_input() {
+    let [first, second] =
+        ["a", "b"].map(|name| Authority::create(name, valid_for_days(1)).unwrap());
+    let mismatch = Authority::load(first.certificate_pem(), &second.key_pem());
+    assert!(matches!(
+        mismatch,
+        Err(CertificateError::KeyMismatch { .. })
+    ));
+    let leaf = Authority::load(CERTIFICATE, KEY);
+    assert!(matches!(leaf, Err(CertificateError::NotAuthority { .. })));
+    let with_port = first.issue_node(&[], &["host:9092".to_owned()], valid_for_days(1));
+    assert!(matches!(with_port, Err(CertificateError::InvalidHost(_))));
+    let endless = first.issue_client("alice", valid_for_days(u32::MAX));
+    assert!(matches!(endless, Err(CertificateError::Issue(_))));
+}

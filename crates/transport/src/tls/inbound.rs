@@ -1,0 +1,149 @@
+//! The listener's side of the handshake. It runs in the connection's task, so a slow or broken
+//! client delays no other.
+
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::ServerConnection;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::failure::to_io_error;
+use super::{HANDSHAKE_RECORD, Session, Tls};
+use crate::connection::Connection;
+use crate::{Limits, Peer};
+
+/// How long, and for how many bytes, a rejected connection is drained. Closing a socket with unread
+/// data resets the connection, and the client would lose the explanation.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+const DRAIN_BYTES_MAX: u64 = 1024 * 1024;
+
+/// A callback that receives the client's address and the cause of each failed handshake.
+#[derive(Clone)]
+pub struct RejectionObserver(Arc<RejectionCallback>);
+
+type RejectionCallback = dyn Fn(SocketAddr, &str) + Send + Sync;
+
+impl RejectionObserver {
+    /// Wraps `observe`, which runs on a serving thread and must not block.
+    pub fn new(observe: impl Fn(SocketAddr, &str) + Send + Sync + 'static) -> Self {
+        Self(Arc::new(observe))
+    }
+}
+
+impl fmt::Debug for RejectionObserver {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("RejectionObserver")
+    }
+}
+
+/// Runs the handshake if the listener has TLS. Returns `None` if the connection was rejected, sent
+/// nothing, or `close` was cancelled first. A plaintext HTTP client receives `plaintext_response`.
+pub(crate) async fn secure(
+    connection: Connection,
+    limits: &Limits,
+    plaintext_response: &[u8],
+    close: &CancellationToken,
+) -> Option<Connection> {
+    let Some(tls) = &limits.tls else {
+        return Some(connection);
+    };
+    // Boxed, because the task of every connection would otherwise reserve room for the TLS state.
+    let negotiating = Box::pin(negotiate(connection, tls, limits, plaintext_response));
+    tokio::select! {
+        biased;
+        connection = negotiating => connection,
+        () = close.cancelled() => None,
+    }
+}
+
+async fn negotiate(
+    mut connection: Connection,
+    tls: &Tls,
+    limits: &Limits,
+    plaintext_response: &[u8],
+) -> Option<Connection> {
+    // A plaintext client may open a connection long before its first request.
+    let idle_timeout = if tls.allows_plaintext() {
+        limits.header_timeout
+    } else {
+        limits.handshake_timeout
+    };
+    let mut first = [0];
+    let Ok(Ok(1)) = timeout(idle_timeout, connection.stream().peek(&mut first)).await else {
+        // Load balancers and other nodes connect only to see whether the port is open.
+        return None;
+    };
+    if first == [HANDSHAKE_RECORD] {
+        let Err(error) = handshake(&mut connection, tls, limits.handshake_timeout).await else {
+            return Some(connection);
+        };
+        report(&connection.peer(), limits, &error.to_string());
+        respond_and_drain(connection, &[]).await;
+    } else if tls.allows_plaintext() {
+        return Some(connection);
+    } else {
+        let cause = "the client sent plaintext to a TLS listener; enable TLS in the client \
+                     (https://, or security.protocol SSL or SASL_SSL)";
+        report(&connection.peer(), limits, cause);
+        // Only an HTTP client, whose request starts with a method, gets a response. Kafka's Java
+        // client would read any bytes, even an alert, as the length of a huge frame.
+        if first[0].is_ascii_uppercase() && !plaintext_response.is_empty() {
+            respond_and_drain(connection, plaintext_response).await;
+        }
+    }
+    None
+}
+
+async fn handshake(connection: &mut Connection, tls: &Tls, limit: Duration) -> io::Result<()> {
+    let server = ServerConnection::new(tls.server_config()).map_err(to_io_error)?;
+    let mut session = Session::new(server);
+    let result = timeout(limit, session.handshake(connection.read_half())).await;
+    let result = result.unwrap_or_else(|_| {
+        let cause = format!("the peer did not complete the handshake within {limit:?}");
+        Err(io::Error::new(io::ErrorKind::TimedOut, cause))
+    });
+    match result.and_then(|()| session.peer_certificate()) {
+        Ok(certificate) => {
+            connection.start_tls(session, certificate);
+            Ok(())
+        }
+        Err(error) => {
+            session.close(connection.stream());
+            Err(error)
+        }
+    }
+}
+
+async fn respond_and_drain(mut connection: Connection, response: &[u8]) {
+    let draining = async {
+        connection.write_all(response).await?;
+        connection.shutdown().await?;
+        let mut rest = connection.take(DRAIN_BYTES_MAX);
+        tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
+    };
+    // The connection is closed in any case.
+    let _ = timeout(DRAIN_TIMEOUT, draining).await;
+}
+
+/// Logs a failed handshake, and notifies the listener's observer.
+pub(crate) fn report(peer: &Peer, limits: &Limits, cause: &str) {
+    let Some(address) = peer.address() else {
+        return;
+    };
+    // Without the client's port, the lines of a client that retries are identical, and the rate
+    // limit suppresses them before they can displace those of other clients.
+    tracing::warn!(
+        address = %address.ip().to_canonical(),
+        listener = peer.local_address().map(tracing::field::display),
+        cause,
+        "TLS handshake failed"
+    );
+    if let Some(observer) = &limits.on_rejected {
+        (observer.0)(address, cause);
+    }
+}

@@ -1,0 +1,34 @@
+//! TLS with rustls, for listeners and for connections between nodes.
+//!
+//! - `settings` parses Kafka's `ssl.*` keys.
+//! - `stores` reads the keystore and the truststore, and builds the rustls configurations.
+//! - `context` holds the current configurations, and replaces them when a file changes.
+//! - `session` encrypts one connection.
+//! - `inbound` and `outbound` run the two sides of a handshake, and `failure` explains a failed one.
+
+mod context;
+mod failure;
+pub(crate) mod inbound;
+pub(crate) mod outbound;
+mod session;
+mod settings;
+mod stores;
+
+pub use context::{Tls, TlsStatus};
+pub use inbound::RejectionObserver;
+pub(crate) use session::Session;
+pub use settings::{ClientAuth, TlsSettings};
+pub use stores::TlsError;
+
+/// The first byte of a ClientHello or a ServerHello. No HTTP message starts with it, and as the
+/// start of a Kafka frame it would announce more than 350 MiB.
+pub(crate) const HANDSHAKE_RECORD: u8 = 0x16;
+
+#[cfg(test)]
+pub(crate) mod fixture;
+#[cfg(test)]
+mod inbound_test;
+#[cfg(test)]
+mod outbound_test;
+#[cfg(test)]
+mod stores_test;

@@ -1,0 +1,312 @@
+//! [`TlsSettings`]: the `ssl.*` settings of one listener, under Kafka's names.
+
+use std::fmt::{self, Display};
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use rustls::SupportedProtocolVersion;
+use rustls::version::{TLS12, TLS13};
+use trimaran_certificates::{KEYSTORE_CONVERSION, TRUSTSTORE_CONVERSION};
+use trimaran_config::{ConfigError, Settings};
+
+const KEYSTORE_LOCATION: &str = "ssl.keystore.location";
+const KEYSTORE_KEY: &str = "ssl.keystore.key";
+const KEYSTORE_CHAIN: &str = "ssl.keystore.certificate.chain";
+const KEY_PASSWORD: &str = "ssl.key.password";
+const TRUSTSTORE_LOCATION: &str = "ssl.truststore.location";
+const TRUSTSTORE_CERTIFICATES: &str = "ssl.truststore.certificates";
+const PROTOCOLS: &str = "ssl.enabled.protocols";
+const CLIENT_AUTH: &str = "ssl.client.auth";
+const ALLOW_PLAINTEXT: &str = "ssl.allow.plaintext";
+
+/// Replaces a secret value in errors and debug output.
+const HIDDEN: &str = "[hidden]";
+
+/// Whether a listener asks its clients for a certificate. An invalid one always fails the handshake.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ClientAuth {
+    /// The listener does not ask for a certificate.
+    #[default]
+    None,
+    /// A client may present a certificate.
+    Requested,
+    /// A client must present a certificate.
+    Required,
+}
+
+impl FromStr for ClientAuth {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.to_ascii_lowercase().as_str() {
+            "none" => Ok(Self::None),
+            "requested" => Ok(Self::Requested),
+            "required" => Ok(Self::Required),
+            _ => Err("expected none, requested or required"),
+        }
+    }
+}
+
+/// Text that debug output omits.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Hidden(pub(super) String);
+
+impl fmt::Debug for Hidden {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(HIDDEN)
+    }
+}
+
+/// Where the PEM text of a keystore or a truststore comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Source {
+    File(PathBuf),
+    /// The text itself, and the settings that hold it.
+    Inline {
+        keys: String,
+        pem: Hidden,
+    },
+}
+
+impl Source {
+    fn inline(keys: impl Into<String>, pem: impl Into<String>) -> Self {
+        let (keys, pem) = (keys.into(), Hidden(pem.into()));
+        Self::Inline { keys, pem }
+    }
+}
+
+impl Display for Source {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(formatter, "{}", path.display()),
+            Self::Inline { keys, .. } => write!(formatter, "in {keys}"),
+        }
+    }
+}
+
+/// The TLS settings of one listener. Debug output omits the key and its password.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TlsSettings {
+    /// `ssl.client.auth`. A listener for nodes always requests a certificate.
+    pub client_auth: ClientAuth,
+    /// `ssl.allow.plaintext`: whether connections without TLS are accepted too, during a migration.
+    pub allow_plaintext: bool,
+    pub(super) keystore: Source,
+    pub(super) key_password: Option<Hidden>,
+    pub(super) truststore: Option<Source>,
+    pub(super) versions: Vec<&'static SupportedProtocolVersion>,
+}
+
+impl TlsSettings {
+    /// Reads the settings of `listener`, for which `listener.name.<listener>.<key>` takes precedence
+    /// over `<key>`. Returns `None` if no keystore is configured. No file is read.
+    ///
+    /// # Errors
+    /// Fails if a value is invalid, settings contradict each other, or a store is not PEM.
+    pub fn from_settings(settings: &Settings, listener: &str) -> Result<Option<Self>, ConfigError> {
+        let prefix = format!("listener.name.{}.", listener.to_ascii_lowercase());
+        let keys = ListenerKeys { settings, prefix };
+        keys.require_pem("ssl.keystore", KEYSTORE_CONVERSION)?;
+        keys.require_pem("ssl.truststore", TRUSTSTORE_CONVERSION)?;
+        settings.record_default(CLIENT_AUTH, &"none");
+        settings.record_default(ALLOW_PLAINTEXT, &false);
+        settings.record_default(PROTOCOLS, &"TLSv1.2,TLSv1.3");
+        let client_auth = keys.parse(CLIENT_AUTH)?.unwrap_or_default();
+        let allow_plaintext = keys.parse(ALLOW_PLAINTEXT)?.unwrap_or(false);
+        let key_password = keys.text(KEY_PASSWORD)?.map(|entry| Hidden(entry.value));
+        let versions = keys.text(PROTOCOLS)?.map(parse_versions).transpose()?;
+        let truststore = keys.store(TRUSTSTORE_LOCATION, &[TRUSTSTORE_CERTIFICATES])?;
+        let keystore = keys.store(KEYSTORE_LOCATION, &[KEYSTORE_KEY, KEYSTORE_CHAIN])?;
+        Ok(keystore.map(|keystore| Self {
+            client_auth,
+            allow_plaintext,
+            keystore,
+            key_password,
+            truststore,
+            versions: versions.unwrap_or_else(|| vec![&TLS13, &TLS12]),
+        }))
+    }
+
+    /// Returns the default settings with stores that are given as PEM text.
+    pub fn from_pem(keystore_pem: &str, truststore_pem: Option<&str>) -> Self {
+        Self {
+            client_auth: ClientAuth::None,
+            allow_plaintext: false,
+            keystore: Source::inline(KEYSTORE_KEY, keystore_pem),
+            key_password: None,
+            truststore: truststore_pem.map(|pem| Source::inline(TRUSTSTORE_CERTIFICATES, pem)),
+            versions: vec![&TLS13, &TLS12],
+        }
+    }
+}
+
+/// A setting that has a value, under the name by which it was set.
+struct Entry {
+    key: String,
+    value: String,
+}
+
+impl Entry {
+    fn invalid(self, cause: impl Into<String>) -> ConfigError {
+        let (Self { key, value }, cause) = (self, cause.into());
+        ConfigError::Value { key, value, cause }
+    }
+}
+
+/// Reads the keys of one listener. Both forms of a key are always read, so that neither is unknown.
+struct ListenerKeys<'a> {
+    settings: &'a Settings,
+    prefix: String,
+}
+
+impl ListenerKeys<'_> {
+    /// Returns the setting with exactly this name. An empty value counts as unset.
+    fn entry(&self, key: String) -> Result<Option<Entry>, ConfigError> {
+        let value: Option<String> = self.settings.optional(&key)?;
+        let value = value.filter(|value| !value.is_empty());
+        Ok(value.map(|value| Entry { key, value }))
+    }
+
+    fn text(&self, key: &str) -> Result<Option<Entry>, ConfigError> {
+        let general = self.entry(key.to_owned())?;
+        Ok(self.entry(format!("{}{key}", self.prefix))?.or(general))
+    }
+
+    fn parse<T>(&self, key: &str) -> Result<Option<T>, ConfigError>
+    where
+        T: FromStr<Err: Display + 'static>,
+    {
+        match self.text(key)? {
+            Some(entry) => self.settings.optional(&entry.key),
+            None => Ok(None),
+        }
+    }
+
+    /// Rejects the settings of a JKS or PKCS#12 store. `store` is their common prefix.
+    fn require_pem(&self, store: &str, conversion: &str) -> Result<(), ConfigError> {
+        let type_key = format!("{store}.type");
+        self.settings.record_default(&type_key, &"PEM");
+        if let Some(entry) = self.text(&type_key)?
+            && !entry.value.eq_ignore_ascii_case("PEM")
+        {
+            return Err(entry.invalid(format!("only PEM is supported; {conversion}")));
+        }
+        if let Some(Entry { key, .. }) = self.text(&format!("{store}.password"))? {
+            let value = HIDDEN.to_owned();
+            return Err(Entry { key, value }.invalid(format!(
+                "only PEM is supported, which has no store password ({KEY_PASSWORD} decrypts an \
+                 encrypted key); remove the setting, and {conversion}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns the store that is given either as a file or by all `inline_keys`. A store of the
+    /// listener replaces the general one in either form.
+    fn store(&self, location: &str, inline_keys: &[&str]) -> Result<Option<Source>, ConfigError> {
+        let general = self.store_under("", location, inline_keys)?;
+        let own = self.store_under(&self.prefix, location, inline_keys)?;
+        Ok(own.or(general))
+    }
+
+    fn store_under(
+        &self,
+        prefix: &str,
+        location: &str,
+        inline_keys: &[&str],
+    ) -> Result<Option<Source>, ConfigError> {
+        let (mut names, mut texts, mut missing) = (Vec::new(), Vec::new(), None);
+        for key in inline_keys {
+            match self.entry(format!("{prefix}{key}"))? {
+                Some(Entry { key, value }) => {
+                    names.push(key);
+                    texts.push(value);
+                }
+                None => missing = Some(format!("{prefix}{key}")),
+            }
+        }
+        let names = names.join(" and ");
+        match (self.entry(format!("{prefix}{location}"))?, missing) {
+            (Some(Entry { key, value }), _) if value.contains("-----BEGIN") => {
+                let value = HIDDEN.to_owned();
+                let cause = format!("expected a path; PEM text belongs in {}", inline_keys[0]);
+                Err(Entry { key, value }.invalid(cause))
+            }
+            (file, _) if texts.is_empty() => Ok(file.map(|file| Source::File(file.value.into()))),
+            (Some(file), _) => Err(file.invalid(format!(
+                "the store is also given in {names}; keep one of the two forms"
+            ))),
+            (None, Some(key)) => Err(ConfigError::Missing {
+                key,
+                purpose: format!("it is required together with {names}"),
+            }),
+            (None, None) => Ok(Some(Source::inline(names, texts.join("\n")))),
+        }
+    }
+}
+
+fn parse_versions(entry: Entry) -> Result<Vec<&'static SupportedProtocolVersion>, ConfigError> {
+    let versions = entry.value.split(',').map(|name| match name.trim() {
+        "TLSv1.2" => Some(&TLS12),
+        "TLSv1.3" => Some(&TLS13),
+        _ => None,
+    });
+    let versions: Option<Vec<_>> = versions.collect();
+    versions.ok_or_else(|| entry.invalid("only TLSv1.2 and TLSv1.3 are supported"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> Result<Option<TlsSettings>, ConfigError> {
+        let settings = Settings::parse(text, &[]).unwrap();
+        let tls = TlsSettings::from_settings(&settings, "OUTSIDE")?;
+        settings.finish().map(|_| tls)
+    }
+
+    #[test]
+    fn empty_values_leave_tls_off() {
+        let text = "ssl.keystore.location=\nssl.client.auth=\nssl.keystore.password=\n";
+        assert_eq!(read(text), Ok(None));
+    }
+
+    #[test]
+    fn listener_settings_take_precedence() {
+        let text = "ssl.keystore.location=/a.pem\nssl.truststore.location=/ca.pem\n\
+            ssl.client.auth=required\nssl.allow.plaintext=true\nssl.key.password=hunter2\n\
+            listener.name.outside.ssl.client.auth=requested\n\
+            listener.name.outside.ssl.enabled.protocols=TLSv1.3\n\
+            listener.name.outside.ssl.keystore.key=sesame\n\
+            listener.name.outside.ssl.keystore.certificate.chain=chain\n";
+        let tls = read(text).unwrap().unwrap();
+        assert_eq!(tls.client_auth, ClientAuth::Requested);
+        assert!(tls.allow_plaintext);
+        assert_eq!(tls.versions, [&TLS13]);
+        assert_eq!(tls.truststore, Some(Source::File("/ca.pem".into())));
+        assert!(matches!(&tls.keystore, Source::Inline { pem, .. } if pem.0 == "sesame\nchain"));
+        let debug = format!("{tls:?}");
+        assert!(!debug.contains("sesame") && !debug.contains("hunter2"));
+    }
+
+    #[test]
+    fn errors_name_the_remedy_and_no_secret() {
+        for (text, expected) in [
+            ("ssl.keystore.type=JKS", "keytool -importkeystore"),
+            ("ssl.keystore.password=sesame", "openssl pkcs12"),
+            ("ssl.truststore.password=sesame", "keytool -list -rfc"),
+            ("ssl.keystore.key=sesame", "certificate.chain' is missing"),
+            (
+                "ssl.keystore.key=sesame\nssl.keystore.location=/a",
+                "keep one of the two forms",
+            ),
+            ("ssl.keystore.location=-----BEGIN sesame", "expected a path"),
+            ("ssl.enabled.protocols=TLSv1.1,TLSv1.2", "only TLSv1.2 and"),
+            ("ssl.client.auth=always", "none, requested or required"),
+        ] {
+            let error = read(text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+            assert!(!error.contains("sesame"), "{error}");
+        }
+    }
+}
