@@ -71,7 +71,7 @@ async fn health(
 ) -> JsonResult<Diagnosis<Verdict>> {
     let manager = process_manager(&query)?;
     Ok(Json(
-        caller.ops.health(&caller.context, &app, manager).await,
+        caller.ops.health(&caller.context, &app, manager).await?,
     ))
 }
 

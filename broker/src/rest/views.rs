@@ -4,12 +4,13 @@ use axum::body::Body;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use axum::response::Response;
-use trimaran_api::{ApiError, paths};
+use trimaran_api::controller::SNAPSHOT_STREAM;
+use trimaran_api::{ApiError, headers, paths};
 
 use super::cluster_changes::json_response;
 use super::params::{PathParams, topic_name};
 use super::{Caller, HttpResult};
-use crate::ops::cluster::{ControllerView, ViewRequest};
+use crate::ops::cluster::{ControllerView, ViewBody, ViewEncoding, ViewRequest};
 
 /// Returns the identity of this broker and its cluster.
 pub(super) async fn cluster(caller: Caller) -> HttpResult {
@@ -61,25 +62,36 @@ pub(super) async fn subtree(
     relay(&caller, view, &uri, &headers).await
 }
 
-/// Streams a view to the client, with the client's query and in the encoding that it accepts.
+/// Relays a view to the client, with the client's query and in the encoding that it accepts.
 async fn relay(
     caller: &Caller,
     view: ControllerView,
     uri: &Uri,
     headers: &HeaderMap,
 ) -> HttpResult {
-    let accept = headers.get(ACCEPT).and_then(|it| it.to_str().ok());
     let request = ViewRequest {
         view,
         query: uri.query().map(str::to_owned),
-        accept: accept.map(str::to_owned),
+        encoding: accepted_encoding(headers),
     };
-    let stream = caller.ops.stream_view(&caller.context, request).await?;
-    let mut response = Response::new(Body::from_stream(stream.body));
-    if let Some(Ok(content_type)) = stream.content_type.map(HeaderValue::try_from) {
+    let view = caller.ops.relay_view(&caller.context, request).await?;
+    let mut response = Response::new(match view.body {
+        ViewBody::Streamed(stream) => Body::from_stream(stream),
+        ViewBody::Filtered(bytes) => Body::from(bytes),
+    });
+    if let Some(Ok(content_type)) = view.content_type.map(HeaderValue::try_from) {
         response.headers_mut().insert(CONTENT_TYPE, content_type);
     }
     Ok(response)
+}
+
+/// Interprets `Accept` as the controllers do, so that no header of a client needs to reach them.
+fn accepted_encoding(request_headers: &HeaderMap) -> ViewEncoding {
+    match request_headers.get(ACCEPT).and_then(|it| it.to_str().ok()) {
+        Some(SNAPSHOT_STREAM) => ViewEncoding::SnapshotFrames,
+        Some(accept) if accept.contains(headers::MSGPACK) => ViewEncoding::MessagePack,
+        _ => ViewEncoding::Json,
+    }
 }
 
 #[cfg(test)]

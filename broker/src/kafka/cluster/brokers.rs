@@ -8,10 +8,12 @@ use trimaran_kafka_wire::cluster::describe_cluster::{
 use trimaran_kafka_wire::cluster::unregister_broker::{
     UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
+use trimaran_security::acl::Operation;
 use trimaran_types::{BrokerId, KafkaError};
 
+use super::{BrokerAddresses, reject_if_denied};
 use crate::kafka::error::error_fields;
-use crate::kafka::fields::{CLUSTER_OPERATIONS, operations_if, registered_address, wire_broker_id};
+use crate::kafka::fields::{operations_if, wire_broker_id};
 use crate::kafka::{Context, Request, ResponseError};
 
 /// Kafka's `EndpointType` codes.
@@ -32,8 +34,9 @@ pub(super) async fn describe_cluster(
     }
     let registrations = context.ops.list_brokers(&request.context);
     let listed = (registrations.iter()).filter(|it| body.include_fenced_brokers || !it.fenced);
+    let addresses = BrokerAddresses::of(&request.context);
     let brokers = listed.filter_map(|broker| {
-        let (host, port) = registered_address(broker)?;
+        let (host, port) = addresses.registered(broker)?;
         Some(Broker {
             broker_id: wire_broker_id(broker.broker_id),
             host: host.to_owned(),
@@ -52,7 +55,7 @@ pub(super) async fn describe_cluster(
         brokers,
         cluster_authorized_operations: operations_if(
             body.include_cluster_authorized_operations,
-            CLUSTER_OPERATIONS,
+            context.ops.cluster_operations(&request.context),
         ),
         ..Default::default()
     }
@@ -88,6 +91,7 @@ async fn remove_broker(
     context: &Context,
     request: &Request<UnregisterBrokerRequest>,
 ) -> Result<(), ResponseError> {
+    reject_if_denied(context, request, Operation::Alter)?;
     let id = request.body.broker_id;
     let broker_id = u32::try_from(id).map(BrokerId).map_err(|_| {
         let message = format!("broker {id} is not registered");

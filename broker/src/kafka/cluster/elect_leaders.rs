@@ -4,9 +4,10 @@ use trimaran_api::controller::ElectionType;
 use trimaran_kafka_wire::cluster::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
+use trimaran_security::acl::Operation;
 use trimaran_types::KafkaError;
 
-use super::requested_partitions;
+use super::{reject_if_denied, requested_partitions};
 use crate::kafka::error::error_fields;
 use crate::kafka::fields::wire_partition_index;
 use crate::kafka::{Context, Request, ResponseError};
@@ -16,10 +17,14 @@ pub(super) async fn handle(
     request: Request<ElectLeadersRequest>,
 ) -> ElectLeadersResponse {
     let requested = request.body.topic_partitions.as_deref();
-    let results = match requested {
-        None => elect_all(context, &request).await,
-        Some([]) => Ok(Vec::new()),
-        Some(topics) => elect_listed(context, &request, topics).await,
+    let results = match (
+        reject_if_denied(context, &request, Operation::Alter),
+        requested,
+    ) {
+        (Err(denial), _) => Err(denial),
+        (Ok(()), None) => elect_all(context, &request).await,
+        (Ok(()), Some([])) => Ok(Vec::new()),
+        (Ok(()), Some(topics)) => elect_listed(context, &request, topics).await,
     };
     match results {
         Ok(replica_election_results) => ElectLeadersResponse {

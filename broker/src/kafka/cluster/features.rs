@@ -7,9 +7,10 @@ use trimaran_kafka_wire::cluster::update_features::{
 use trimaran_kafka_wire::connection::api_versions::{
     ApiVersionsResponse, FinalizedFeature, SupportedFeature,
 };
+use trimaran_security::acl::Operation;
 use trimaran_types::KafkaError;
 
-use super::saturating_i64;
+use super::{reject_if_denied, saturating_i64};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::Ops;
 use crate::ops::cluster::FeatureUpdate;
@@ -78,6 +79,7 @@ async fn apply_updates(
     context: &Context,
     request: &Request<UpdateFeaturesRequest>,
 ) -> Result<(), ResponseError> {
+    reject_if_denied(context, request, Operation::Alter)?;
     let body = &request.body;
     let updates = body.feature_updates.iter().map(parse_update);
     let updates = updates.collect::<Result<Vec<_>, _>>()?;

@@ -29,7 +29,8 @@ pub(super) async fn describe(
     });
     let dirs = (context.ops).describe_log_dirs(&request.context, requested.as_ref());
     DescribeLogDirsResponse {
-        results: dirs.iter().map(to_log_dir).collect(),
+        error_code: dirs.as_ref().err().map(|error| error.code).into(),
+        results: dirs.iter().flatten().map(to_log_dir).collect(),
         ..Default::default()
     }
 }

@@ -1,5 +1,6 @@
 //! Handlers that describe and administer brokers, replicas, features and the controller quorum.
 
+mod addresses;
 mod brokers;
 mod elect_leaders;
 mod features;
@@ -7,6 +8,8 @@ mod log_dirs;
 mod quorum;
 mod reassignments;
 
+#[cfg(test)]
+mod access_test;
 #[cfg(test)]
 mod cluster_test;
 #[cfg(test)]
@@ -23,9 +26,12 @@ use trimaran_kafka_wire::cluster::list_partition_reassignments::ListPartitionRea
 use trimaran_kafka_wire::cluster::remove_raft_voter::RemoveRaftVoterRequest;
 use trimaran_kafka_wire::cluster::unregister_broker::UnregisterBrokerRequest;
 use trimaran_kafka_wire::cluster::update_features::UpdateFeaturesRequest;
+use trimaran_security::acl::{Operation, Resource};
 
 use crate::kafka::apis::{Api, api};
+use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::cluster::RequestedPartition;
+pub(super) use addresses::BrokerAddresses;
 pub(super) use features::advertised_features;
 
 /// The APIs that this module serves.
@@ -42,6 +48,17 @@ pub(super) static APIS: &[Api] = &[
     api!(AddRaftVoterRequest, quorum::add_voter),
     api!(RemoveRaftVoterRequest, quorum::remove_voter),
 ];
+
+/// Rejects a request without the permission for `operation` on the cluster. Handlers call this
+/// first, because Kafka reports a denial before any error in the request.
+fn reject_if_denied<B>(
+    context: &Context,
+    request: &Request<B>,
+    operation: Operation,
+) -> Result<(), ResponseError> {
+    let (ops, caller) = (&context.ops, &request.context);
+    Ok(ops.reject_if_denied(caller, operation, Resource::CLUSTER)?)
+}
 
 /// Pairs a request's topic with each of its partition indexes.
 fn requested_partitions<'a>(

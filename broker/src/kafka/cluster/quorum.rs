@@ -10,10 +10,11 @@ use trimaran_kafka_wire::cluster::describe_quorum::{
 use trimaran_kafka_wire::cluster::remove_raft_voter::{
     RemoveRaftVoterRequest, RemoveRaftVoterResponse,
 };
+use trimaran_security::acl::Operation;
 use trimaran_types::{ControllerId, DirectoryId, KafkaError};
 use uuid::Uuid;
 
-use super::saturating_i64;
+use super::{reject_if_denied, saturating_i64};
 use crate::kafka::error::error_fields;
 use crate::kafka::fields::wire_broker_id;
 use crate::kafka::{Context, Request, ResponseError};
@@ -27,6 +28,9 @@ pub(super) async fn describe(
     context: &Context,
     request: Request<DescribeQuorumRequest>,
 ) -> DescribeQuorumResponse {
+    if let Err(denial) = reject_if_denied(context, &request, Operation::Describe) {
+        return error_response(denial);
+    }
     // Kafka rejects every partition unless the request names exactly the metadata partition.
     let topics = &request.body.topics;
     if !matches!(&topics[..], [topic] if is_metadata_log(topic)) {
@@ -44,14 +48,15 @@ pub(super) async fn describe(
             nodes: quorum.status.voters.iter().map(to_node).collect(),
             ..Default::default()
         },
-        Err(error) => {
-            let failure = ResponseError::from(error);
-            DescribeQuorumResponse {
-                error_code: failure.error.into(),
-                error_message: Some(failure.message),
-                ..Default::default()
-            }
-        }
+        Err(error) => error_response(error.into()),
+    }
+}
+
+fn error_response(failure: ResponseError) -> DescribeQuorumResponse {
+    DescribeQuorumResponse {
+        error_code: failure.error.into(),
+        error_message: Some(failure.message),
+        ..Default::default()
     }
 }
 
@@ -154,6 +159,7 @@ async fn try_add_voter(
     context: &Context,
     request: &Request<AddRaftVoterRequest>,
 ) -> Result<(), ResponseError> {
+    reject_if_denied(context, request, Operation::Alter)?;
     let body = &request.body;
     check_cluster_id(context, body.cluster_id.as_deref())?;
     let (controller_id, directory_id) = parse_voter(body.voter_id, body.voter_directory_id)?;
@@ -191,6 +197,7 @@ async fn try_remove_voter(
     context: &Context,
     request: &Request<RemoveRaftVoterRequest>,
 ) -> Result<(), ResponseError> {
+    reject_if_denied(context, request, Operation::Alter)?;
     let body = &request.body;
     check_cluster_id(context, body.cluster_id.as_deref())?;
     let (controller_id, directory_id) = parse_voter(body.voter_id, body.voter_directory_id)?;

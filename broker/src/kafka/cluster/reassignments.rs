@@ -36,6 +36,11 @@ pub(super) async fn alter(
     let results = (context.ops)
         .reassign_independently(&request.context, &requested, allows_factor_change)
         .await;
+    // A denial is reported at the top level and for every partition.
+    let outcome = results.as_ref().map_err(|denial| denial.clone().into());
+    let (error_code, error_message) = error_fields(&outcome);
+    let is_denied = results.is_err();
+    let results = results.unwrap_or_else(|denial| vec![Err(denial); requested.len()]);
     let mut results = results.into_iter();
     let responses = topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut results);
@@ -53,8 +58,10 @@ pub(super) async fn alter(
         }
     });
     AlterPartitionReassignmentsResponse {
-        // Kafka echoes the flag only if the request has a topic.
-        allow_replication_factor_change: allows_factor_change || topics.is_empty(),
+        // Kafka echoes the flag only if it has processed a topic.
+        allow_replication_factor_change: allows_factor_change || topics.is_empty() || is_denied,
+        error_code,
+        error_message,
         responses: responses.collect(),
         ..Default::default()
     }
@@ -64,7 +71,10 @@ pub(super) async fn list(
     context: &Context,
     request: Request<ListPartitionReassignmentsRequest>,
 ) -> ListPartitionReassignmentsResponse {
-    let mut ongoing = context.ops.list_reassignments(&request.context);
+    let mut ongoing = match context.ops.list_reassignments(&request.context) {
+        Ok(ongoing) => ongoing,
+        Err(denial) => return list_error(request.body, denial.into()),
+    };
     ongoing.sort_by(|left, right| left.topic.cmp(&right.topic));
     let topics = match &request.body.topics {
         Some(requested) => select_requested(&ongoing, requested),
@@ -78,6 +88,28 @@ pub(super) async fn list(
     };
     ListPartitionReassignmentsResponse {
         topics,
+        ..Default::default()
+    }
+}
+
+/// Rejects the whole request. As in Kafka, the response repeats the requested partitions.
+fn list_error(
+    request: ListPartitionReassignmentsRequest,
+    failure: ResponseError,
+) -> ListPartitionReassignmentsResponse {
+    let to_partition = |partition_index| list_reassignments::ResponsePartition {
+        partition_index,
+        ..Default::default()
+    };
+    let topics = request.topics.into_iter().flatten();
+    let topics = topics.map(|topic| list_reassignments::ResponseTopic {
+        name: topic.name,
+        partitions: (topic.partition_indexes.into_iter().map(to_partition)).collect(),
+    });
+    ListPartitionReassignmentsResponse {
+        error_code: failure.error.into(),
+        error_message: Some(failure.message),
+        topics: topics.collect(),
         ..Default::default()
     }
 }

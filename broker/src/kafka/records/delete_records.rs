@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use trimaran_kafka_wire::records::delete_records::{
     DeleteRecordsRequest, DeleteRecordsResponse, ResponsePartition, ResponseTopic,
 };
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset};
 
 use super::fields::{duration, recoverable};
@@ -33,17 +34,24 @@ pub(super) async fn handle(
     }
     deletions.retain(|_, offsets| !offsets.is_empty());
     let timeout = duration(request.body.timeout_ms);
+    let (ops, caller) = (&*context.ops, &request.context);
     let mut pending = Vec::new();
     for (topic, offsets) in &deletions {
-        for (index, offset) in offsets {
-            let partition = (topic.as_str(), *index);
-            pending.push(delete(
-                &context.ops,
-                &request.context,
-                partition,
-                *offset,
-                timeout,
-            ));
+        // A denial takes precedence over an invalid name or index.
+        let authorized = ops.reject_if_denied(caller, Operation::Delete, Resource::topic(topic));
+        let authorized = authorized.map_err(|denial| denial.code);
+        for (&index, &offset) in offsets {
+            pending.push(async move {
+                let result = match authorized {
+                    Ok(()) => delete(ops, caller, (topic, index), offset, timeout).await,
+                    Err(denial) => Err(denial),
+                };
+                ResponsePartition {
+                    partition_index: index,
+                    low_watermark: result.map_or(-1, |log_start| log_start.0),
+                    error_code: (&result).into(),
+                }
+            });
         }
     }
     let mut results = join_all(pending).await.into_iter();
@@ -57,13 +65,14 @@ pub(super) async fn handle(
     }
 }
 
+/// Returns the new log start offset.
 async fn delete(
     ops: &Ops,
     caller: &RequestContext,
     (topic, index): (&str, i32),
     offset: i64,
     timeout: Duration,
-) -> ResponsePartition {
+) -> Result<Offset, KafkaError> {
     let before = match offset {
         HIGH_WATERMARK => DeleteBefore::HighWatermark,
         // The partition rejects this offset as out of range, after it has checked its role and
@@ -71,22 +80,12 @@ async fn delete(
         ..0 => DeleteBefore::Offset(Offset(i64::MAX)),
         offset => DeleteBefore::Offset(Offset(offset)),
     };
-    let result = match parse_partition(topic, index) {
-        Some(partition) => {
-            let request = DeleteRecords {
-                partition,
-                before,
-                timeout: Some(timeout),
-                route: Route::LocalLeader,
-            };
-            let deleted = ops.delete_records(caller, request).await;
-            deleted.map_err(|error| recoverable(error.code))
-        }
-        None => Err(KafkaError::UnknownTopicOrPartition),
+    let request = DeleteRecords {
+        partition: parse_partition(topic, index).ok_or(KafkaError::UnknownTopicOrPartition)?,
+        before,
+        timeout: Some(timeout),
+        route: Route::LocalLeader,
     };
-    ResponsePartition {
-        partition_index: index,
-        low_watermark: result.map_or(-1, |log_start| log_start.0),
-        error_code: (&result).into(),
-    }
+    let deleted = ops.delete_records(caller, request).await;
+    deleted.map_err(|error| recoverable(error.code))
 }

@@ -53,7 +53,7 @@ pub(super) async fn handle(
         Ok(fetched) => fetched,
         Err(error) => return error_response(error).into(),
     };
-    let mut hints = LeaderHints::default();
+    let mut hints = LeaderHints::new(&request.context);
     let responses = fetched.topics.into_iter().map(|(topic, partitions)| {
         let encode =
             |partition| encode_partition(version, fetched.isolation, partition, &mut hints);
@@ -192,7 +192,7 @@ fn encode_partition(
     version: i16,
     isolation: Isolation,
     partition: PartitionFetch,
-    hints: &mut LeaderHints,
+    hints: &mut LeaderHints<'_>,
 ) -> ResponsePartition {
     let partition_index = partition.position.partition;
     let mut response = match partition.result {
@@ -218,10 +218,13 @@ fn encode_partition(
             }
         }
         Err(error) => {
-            // Kafka sends an empty list for a partition that does not exist, and null with other errors.
+            // Kafka sends an empty list for a partition that is unknown or denied, and null with
+            // other errors.
             let lists_aborted = matches!(
                 error,
-                KafkaError::UnknownTopicId | KafkaError::UnknownTopicOrPartition
+                KafkaError::UnknownTopicId
+                    | KafkaError::UnknownTopicOrPartition
+                    | KafkaError::TopicAuthorizationFailed
             );
             let error = downgrade_storage_error(recoverable(error), version >= STORAGE_ERROR_FROM);
             failed_partition(partition_index, error, lists_aborted)

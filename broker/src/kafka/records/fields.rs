@@ -8,7 +8,9 @@ use trimaran_kafka_wire::records::leader::{CurrentLeader, NodeEndpoint};
 use trimaran_types::{KafkaError, TopicId};
 use uuid::Uuid;
 
-use crate::kafka::fields::{kafka_address, wire_broker_id};
+use crate::kafka::cluster::BrokerAddresses;
+use crate::kafka::fields::wire_broker_id;
+use crate::ops::RequestContext;
 use crate::ops::records::{PartitionLeader, TopicRef};
 
 /// The replica id of an ordinary consumer.
@@ -54,10 +56,19 @@ pub(super) const fn recoverable(error: KafkaError) -> KafkaError {
 }
 
 /// Collects the addresses of the leaders to which a response redirects its client (KIP-951).
-#[derive(Default)]
-pub(super) struct LeaderHints(BTreeMap<i32, NodeEndpoint>);
+pub(super) struct LeaderHints<'a> {
+    addresses: BrokerAddresses<'a>,
+    endpoints: BTreeMap<i32, NodeEndpoint>,
+}
 
-impl LeaderHints {
+impl<'a> LeaderHints<'a> {
+    pub(super) fn new(caller: &'a RequestContext) -> Self {
+        Self {
+            addresses: BrokerAddresses::of(caller),
+            endpoints: BTreeMap::new(),
+        }
+    }
+
     /// Returns the `current_leader` field of a partition, which is omitted without a `leader`.
     pub(super) fn add(&mut self, leader: Option<&PartitionLeader>) -> CurrentLeader {
         let Some(leader) = leader else {
@@ -65,14 +76,16 @@ impl LeaderHints {
         };
         let node_id = leader.broker_id.map_or(-1, wire_broker_id);
         if let Some(broker) = &leader.registration
-            && let Some((host, port)) = kafka_address(broker)
+            && let Some((host, port)) = self.addresses.in_service(broker)
         {
-            self.0.entry(node_id).or_insert_with(|| NodeEndpoint {
-                node_id,
-                host: host.to_owned(),
-                port: port.into(),
-                rack: broker.rack.clone(),
-            });
+            self.endpoints
+                .entry(node_id)
+                .or_insert_with(|| NodeEndpoint {
+                    node_id,
+                    host: host.to_owned(),
+                    port: port.into(),
+                    rack: broker.rack.clone(),
+                });
         }
         CurrentLeader {
             leader_id: node_id,
@@ -82,6 +95,6 @@ impl LeaderHints {
 
     /// Returns the `node_endpoints` field, which lists the leaders that are in service.
     pub(super) fn into_endpoints(self) -> Vec<NodeEndpoint> {
-        self.0.into_values().collect()
+        self.endpoints.into_values().collect()
     }
 }

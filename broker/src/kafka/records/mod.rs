@@ -7,6 +7,8 @@ mod offsets;
 mod produce;
 
 #[cfg(test)]
+mod access_test;
+#[cfg(test)]
 mod fetch_session_test;
 #[cfg(test)]
 mod fetch_test;

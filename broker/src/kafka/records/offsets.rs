@@ -11,10 +11,12 @@ use trimaran_kafka_wire::records::offset_for_leader_epoch::{
 };
 use trimaran_types::{KafkaError, LeaderEpoch, Timestamp};
 
-use super::fields::{CONSUMER_ID, decode_isolation, recoverable, topic_fields};
+use super::fields::{CONSUMER_ID, decode_isolation, recoverable};
 use crate::kafka::{Context, Request};
-use crate::ops::records::{ListedOffset, OffsetReader, OffsetSpec, ReplicaAddress, TopicRef};
-use crate::ops::{Ops, RequestContext};
+use crate::ops::records::{
+    AuthorizedTopic, ListedOffset, OffsetReader, OffsetSpec, ReplicaAddress,
+};
+use crate::ops::{OpResult, Ops, RequestContext};
 
 /// The replica id of tools that compare replicas.
 const DEBUGGING_ID: i32 = -2;
@@ -41,11 +43,14 @@ pub(super) async fn list_offsets(
         _ => OffsetReader::Replica,
     });
     let topics = decode_queries(version, body.topics);
+    let authorized: Vec<_> = (topics.keys())
+        .map(|name| context.ops.authorize_offset_queries(caller, name))
+        .collect();
     let mut pending = Vec::new();
-    for (topic, partitions) in &topics {
+    for (topic, partitions) in authorized.iter().zip(topics.values()) {
         for (index, query) in partitions {
-            let address = replica_address(topic, *index, query.current_epoch);
             pending.push(async move {
+                let address = replica_address(topic, *index, query.current_epoch)?;
                 let reader = reader.ok_or(KafkaError::UnknownServerError)?;
                 let listed = context
                     .ops
@@ -55,10 +60,10 @@ pub(super) async fn list_offsets(
         }
     }
     let mut results = join_all(pending).await.into_iter();
-    let topics = topics.into_iter().map(|(topic, partitions)| {
+    let topics = topics.into_iter().map(|(name, partitions)| {
         let results = partitions.into_keys().zip(results.by_ref());
         list_offsets::ResponseTopic {
-            name: topic_fields(topic).0,
+            name,
             partitions: results
                 .map(|(index, result)| encode_offset(version, index, result))
                 .collect(),
@@ -74,10 +79,10 @@ pub(super) async fn list_offsets(
 fn decode_queries(
     version: i16,
     requested: Vec<list_offsets::RequestTopic>,
-) -> BTreeMap<TopicRef, BTreeMap<i32, PartitionQuery>> {
-    let mut topics: BTreeMap<TopicRef, BTreeMap<i32, PartitionQuery>> = BTreeMap::new();
+) -> BTreeMap<String, BTreeMap<i32, PartitionQuery>> {
+    let mut topics: BTreeMap<String, BTreeMap<i32, PartitionQuery>> = BTreeMap::new();
     for topic in requested.into_iter().filter(|it| !it.partitions.is_empty()) {
-        let queries = topics.entry(TopicRef::Name(topic.name)).or_default();
+        let queries = topics.entry(topic.name).or_default();
         for partition in topic.partitions {
             queries
                 .entry(partition.partition_index)
@@ -137,23 +142,21 @@ pub(super) async fn offset_for_leader_epoch(
     context: &Context,
     request: Request<OffsetForLeaderEpochRequest>,
 ) -> OffsetForLeaderEpochResponse {
-    let topics: Vec<_> = (request.body.topics.into_iter())
-        .map(|topic| (TopicRef::Name(topic.topic), topic.partitions))
+    let (ops, caller, topics) = (&*context.ops, &request.context, request.body.topics);
+    let authorized: Vec<_> = (topics.iter())
+        .map(|topic| ops.authorize_epoch_queries(caller, &topic.topic))
         .collect();
     let mut pending = Vec::new();
-    for (topic, partitions) in &topics {
-        for partition in partitions {
-            pending.push(epoch_end(&context.ops, &request.context, topic, partition));
+    for (topic, requested) in authorized.iter().zip(&topics) {
+        for partition in &requested.partitions {
+            pending.push(epoch_end(ops, caller, topic, partition));
         }
     }
     let mut results = join_all(pending).await.into_iter();
-    let topics =
-        topics.into_iter().map(
-            |(topic, partitions)| offset_for_leader_epoch::ResponseTopic {
-                topic: topic_fields(topic).0,
-                partitions: results.by_ref().take(partitions.len()).collect(),
-            },
-        );
+    let topics = (topics.into_iter()).map(|topic| offset_for_leader_epoch::ResponseTopic {
+        partitions: results.by_ref().take(topic.partitions.len()).collect(),
+        topic: topic.topic,
+    });
     OffsetForLeaderEpochResponse {
         throttle_time_ms: 0,
         topics: topics.collect(),
@@ -163,12 +166,16 @@ pub(super) async fn offset_for_leader_epoch(
 async fn epoch_end(
     ops: &Ops,
     caller: &RequestContext,
-    topic: &TopicRef,
+    topic: &OpResult<AuthorizedTopic>,
     query: &offset_for_leader_epoch::RequestPartition,
 ) -> offset_for_leader_epoch::ResponsePartition {
-    let address = replica_address(topic, query.partition, query.current_leader_epoch);
-    let result = ops.leader_epoch_end(caller, address, LeaderEpoch(query.leader_epoch));
-    let result = result.await.map_err(|error| recoverable(error.code));
+    let result = match replica_address(topic, query.partition, query.current_leader_epoch) {
+        Ok(address) => {
+            let end = ops.leader_epoch_end(caller, address, LeaderEpoch(query.leader_epoch));
+            end.await.map_err(|error| recoverable(error.code))
+        }
+        Err(denial) => Err(denial),
+    };
     let end = result
         .ok()
         .flatten()
@@ -181,10 +188,15 @@ async fn epoch_end(
     }
 }
 
-fn replica_address(topic: &TopicRef, partition: i32, current_epoch: i32) -> ReplicaAddress<'_> {
-    ReplicaAddress {
-        topic,
+/// Addresses a partition of the topic, or returns the topic's denial.
+fn replica_address(
+    topic: &OpResult<AuthorizedTopic>,
+    partition: i32,
+    current_epoch: i32,
+) -> Result<ReplicaAddress<'_>, KafkaError> {
+    Ok(ReplicaAddress {
+        topic: topic.as_ref().map_err(|denial| denial.code)?,
         partition,
         current_epoch: (current_epoch != NO_EPOCH).then_some(LeaderEpoch(current_epoch)),
-    }
+    })
 }

@@ -67,7 +67,7 @@ pub(super) async fn handle(
             None => NoResponse::NotRequested,
         });
     }
-    let mut hints = LeaderHints::default();
+    let mut hints = LeaderHints::new(&caller);
     let responses = produced.topics.into_iter().map(|(topic, count)| {
         let (name, topic_id) = topic_fields(topic);
         let encode = |result| encode_result(version, result, &mut hints);
@@ -96,7 +96,11 @@ fn required_acks(acks: i16) -> OpResult<RequiredAcks> {
     }
 }
 
-fn encode_result(version: i16, result: BatchResult, hints: &mut LeaderHints) -> ResponsePartition {
+fn encode_result(
+    version: i16,
+    result: BatchResult,
+    hints: &mut LeaderHints<'_>,
+) -> ResponsePartition {
     let mut response = ResponsePartition {
         index: result.partition,
         base_offset: -1,

@@ -11,12 +11,14 @@ use trimaran_kafka_wire::settings::alter_configs::{
 use trimaran_kafka_wire::settings::incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, RequestConfig,
 };
+use trimaran_security::acl::Operation;
 use trimaran_types::KafkaError;
 
 use super::config_resource::{ConfigResource, TOPIC};
 use crate::kafka::error::error_fields;
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::settings::{SettingEdit, SettingOperation, SettingsResource};
+use crate::ops::{Ops, RequestContext};
 
 /// Kafka's operation ids (`AlterConfigOp.OpType`).
 const SET: i8 = 0;
@@ -39,7 +41,8 @@ pub(super) async fn replace(
     for (&resource, requested) in resources.iter().zip(&body.resources) {
         let configs = requested.configs.iter();
         let names = configs.clone().map(|it| (&*it.name, it.value.is_none()));
-        let target = validate(resource, duplicates, names);
+        let target = validate(resource, duplicates, names)
+            .and_then(|()| authorize_target(ops, caller, resource));
         let settings = configs.filter_map(|it| Some((it.name.clone(), it.value.clone()?)));
         let settings: BTreeMap<_, _> = settings.collect();
         changes.push(async move {
@@ -71,7 +74,8 @@ pub(super) async fn incremental(
         let configs = requested.configs.iter();
         let lacks_value = |it: &RequestConfig| it.config_operation != DELETE && it.value.is_none();
         let names = configs.clone().map(|it| (&*it.name, lacks_value(it)));
-        let target = validate(resource, duplicates, names);
+        let target = validate(resource, duplicates, names)
+            .and_then(|()| authorize_target(ops, caller, resource));
         // An unknown resource takes precedence over an unknown operation. Without edits, the
         // operation only checks that the resource exists.
         let (edits, parsed) = match configs.map(to_edit).collect::<Result<Vec<_>, _>>() {
@@ -117,13 +121,13 @@ fn find_duplicates<'a>(resources: &[ConfigResource<'a>]) -> BTreeSet<ConfigResou
     resources.filter(|it| !seen.insert(*it)).collect()
 }
 
-/// Validates one resource of a request. `settings` has the name of each setting to change, and
-/// whether its value is null although one is required.
+/// Makes the checks that precede the permission in Kafka. `settings` has the name of each setting to
+/// change, and whether its value is null although one is required.
 fn validate<'a>(
     resource: ConfigResource<'a>,
     duplicates: &BTreeSet<ConfigResource<'a>>,
     settings: impl Iterator<Item = (&'a str, bool)>,
-) -> Result<SettingsResource, ResponseError> {
+) -> Result<(), ResponseError> {
     if duplicates.contains(&resource) {
         let message = format!("the request lists resource '{}' twice", resource.name);
         return Err(invalid_request(message));
@@ -140,6 +144,16 @@ fn validate<'a>(
     if let Some(name) = first_null {
         return Err(invalid_request(format!("'{name:.64}' has a null value")));
     }
+    Ok(())
+}
+
+/// Checks the permission to change a resource's settings, and then its name.
+fn authorize_target(
+    ops: &Ops,
+    caller: &RequestContext,
+    resource: ConfigResource<'_>,
+) -> Result<SettingsResource, ResponseError> {
+    resource.authorize(ops, caller, Operation::AlterConfigs)?;
     // Kafka reports the empty name as an invalid request here, but as an invalid topic in
     // `DescribeConfigs`.
     if resource.kind == TOPIC && resource.name.is_empty() {

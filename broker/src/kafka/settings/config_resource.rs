@@ -4,11 +4,12 @@
 use trimaran_kafka_wire::settings::list_config_resources::{
     ConfigResource as ListedResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::settings::SettingsResource;
-use crate::ops::{OpError, Reason};
+use crate::ops::{OpError, Ops, Reason, RequestContext};
 
 /// Kafka's resource type ids (`ConfigResource.Type`).
 pub(super) const TOPIC: i8 = 2;
@@ -29,6 +30,24 @@ pub(super) struct ConfigResource<'a> {
 }
 
 impl ConfigResource<'_> {
+    /// Rejects a caller without the permission for `operation`. Kafka reports this before it
+    /// validates the name.
+    pub(super) fn authorize(
+        self,
+        ops: &Ops,
+        caller: &RequestContext,
+        operation: Operation,
+    ) -> Result<(), ResponseError> {
+        let resource = match self.kind {
+            TOPIC => Resource::topic(self.name),
+            GROUP => Resource::group(self.name),
+            BROKER | BROKER_LOGGER | CLIENT_METRICS => Resource::CLUSTER,
+            // `parse` rejects every other type.
+            _ => return Ok(()),
+        };
+        Ok(ops.reject_if_denied(caller, operation, resource)?)
+    }
+
     /// Validates the type and the name. The resource may still not exist.
     pub(super) fn parse(self) -> Result<SettingsResource, ResponseError> {
         match self.kind {

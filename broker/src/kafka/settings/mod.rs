@@ -5,6 +5,8 @@ mod config_resource;
 mod describe_configs;
 
 #[cfg(test)]
+mod access_test;
+#[cfg(test)]
 mod settings_test;
 
 use trimaran_kafka_wire::settings::alter_configs::AlterConfigsRequest;

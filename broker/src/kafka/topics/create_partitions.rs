@@ -5,6 +5,7 @@ use trimaran_api::controller::AddPartitionsRequest;
 use trimaran_kafka_wire::topics::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, RequestTopic, ResponseTopic,
 };
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicName};
 
 use super::distinct_topics;
@@ -63,6 +64,8 @@ async fn expand(
     topic: &RequestTopic,
     validate_only: bool,
 ) -> Result<(), ResponseError> {
+    // A denial takes precedence over an invalid name or assignment.
+    ops.reject_if_denied(caller, Operation::Alter, Resource::topic(&topic.name))?;
     let name = TopicName::new(&topic.name).map_err(|_| {
         let message = format!("topic '{}' does not exist", topic.name);
         ResponseError::new(KafkaError::UnknownTopicOrPartition, message)

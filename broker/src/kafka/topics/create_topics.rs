@@ -31,9 +31,15 @@ pub(super) async fn handle(
 ) -> CreateTopicsResponse {
     let (ops, body, caller) = (&*context.ops, &request.body, &request.context);
     let distinct = distinct_topics(&body.topics, |topic| &topic.name);
-    let size = &check_request_size(&distinct, ops.default_partition_count(caller));
-    let results = distinct.iter().map(|&(topic, is_repeated)| async move {
-        let result = match size.clone().and_then(|()| check_name(topic, is_repeated)) {
+    let admit = |(topic, is_repeated): (&RequestTopic, bool)| -> Result<(), ResponseError> {
+        check_name(topic, is_repeated)?;
+        Ok(ops.reject_denied_creation(caller, &topic.name)?)
+    };
+    let checked: Vec<_> = distinct.iter().map(|it| (it.0, admit(*it))).collect();
+    let admitted = checked.iter().filter(|(_, check)| check.is_ok());
+    let size = &check_request_size(admitted.map(|it| it.0), ops.default_partition_count(caller));
+    let results = checked.into_iter().map(|(topic, check)| async move {
+        let result = match size.clone().and(check) {
             Ok(()) => create(ops, caller, topic, body.validate_only).await,
             Err(error) => Err(error),
         };
@@ -45,14 +51,13 @@ pub(super) async fn handle(
     }
 }
 
-/// Like Kafka, rejects the whole request if it would create more than 10,000 partitions. Repeated
-/// topics are not created, so they do not count.
-fn check_request_size(
-    distinct: &[(&RequestTopic, bool)],
+/// Like Kafka, rejects the whole request if it would create more than 10,000 partitions. Repeated and
+/// denied topics are not created, so they do not count.
+fn check_request_size<'a>(
+    topics: impl Iterator<Item = &'a RequestTopic>,
     default_partitions: i64,
 ) -> Result<(), ResponseError> {
-    let unique = distinct.iter().filter(|(_, is_repeated)| !is_repeated);
-    let partitions = unique.map(|(topic, _)| match topic.assignments.len() {
+    let partitions = topics.map(|topic| match topic.assignments.len() {
         0 => count(topic.num_partitions).map_or(default_partitions, |count| count.max(0)),
         assigned => i64::try_from(assigned).unwrap_or(i64::MAX),
     });
@@ -173,11 +178,21 @@ fn to_response(
     let Ok(created) = result else {
         return response;
     };
+    let response = ResponseTopic {
+        topic_id: created.topic_id.as_uuid(),
+        ..response
+    };
+    // Kafka treats the partition count and the replication factor as settings too.
+    if !ops.are_topic_settings_visible(caller, &topic.name) {
+        return ResponseTopic {
+            topic_config_error_code: KafkaError::TopicAuthorizationFailed.into(),
+            ..response
+        };
+    }
     let replicas = created.partitions.first().map(|it| it.replicas.len());
     // Kafka returns the topic's own values as the request spelled them.
     let effective = ops.describe_new_topic_settings(caller, &created.name, settings(topic));
     ResponseTopic {
-        topic_id: created.topic_id.as_uuid(),
         num_partitions: i32::try_from(created.partitions.len()).unwrap_or(-1),
         replication_factor: replicas.and_then(|it| it.try_into().ok()).unwrap_or(-1),
         configs: Some(effective.into_iter().map(to_config).collect()),
@@ -192,5 +207,41 @@ fn to_config(setting: SettingData) -> ResponseConfig {
         read_only: setting.is_read_only,
         config_source: source_id(setting.source),
         is_sensitive: setting.is_sensitive,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_security::acl::{Operation, Resource};
+    use trimaran_types::{TopicId, TopicName};
+
+    use super::*;
+    use crate::peer::routing::fake::uuid;
+    use crate::rest::test_client::TestBroker;
+
+    #[tokio::test]
+    async fn settings_of_a_new_topic_need_describe_configs() {
+        let broker = TestBroker::enforcing();
+        let (ops, alice) = (broker.app.ops().unwrap(), RequestContext::for_user("alice"));
+        let topic = RequestTopic {
+            name: "new".to_owned(),
+            ..Default::default()
+        };
+        let created = Ok(TopicStatus {
+            name: TopicName::new("new").unwrap(),
+            topic_id: TopicId::from_uuid(uuid(9)),
+            configs: BTreeMap::new(),
+            partitions: Vec::new(),
+        });
+        let denied = KafkaError::TopicAuthorizationFailed.into();
+        let response = to_response(ops, &alice, &topic, &created);
+        assert_eq!(response.topic_config_error_code, denied);
+        assert_eq!((response.topic_id, response.num_partitions), (uuid(9), -1));
+        assert!(response.configs.unwrap().is_empty());
+
+        broker.allow("alice", Operation::DescribeConfigs, Resource::topic("new"));
+        let response = to_response(ops, &alice, &topic, &created);
+        assert_ne!(response.topic_config_error_code, denied);
+        assert!(!response.configs.unwrap().is_empty());
     }
 }

@@ -9,12 +9,11 @@ use trimaran_kafka_wire::topics::describe_topic_partitions::{
 use trimaran_metadata::{BrokersImage, PartitionState};
 use trimaran_types::{KafkaError, PartitionIndex};
 
-use crate::kafka::fields::{
-    TOPIC_OPERATIONS, is_reachable, offline_replicas, wire_broker_id, wire_broker_ids,
-    wire_partition_index,
-};
+use crate::kafka::cluster::BrokerAddresses;
+use crate::kafka::fields::{NO_OPERATIONS, wire_broker_id, wire_broker_ids, wire_partition_index};
 use crate::kafka::{Context, Request};
 use crate::ops::topics::{PageCursor, PageRequest, TopicPage, is_internal_topic};
+use crate::ops::{Ops, RequestContext};
 
 pub(super) async fn handle(
     context: &Context,
@@ -32,10 +31,12 @@ pub(super) async fn handle(
         partitions_max: usize::try_from(body.response_partition_limit).unwrap_or(0),
         cursor,
     };
-    let page = context
-        .ops
-        .describe_partition_page(&request.context, &page_request);
-    let topics = page.topics.iter().map(|it| to_topic(it, &page.brokers));
+    let (ops, caller) = (&*context.ops, &request.context);
+    let page = ops.describe_partition_page(caller, &page_request);
+    let topics = page
+        .topics
+        .iter()
+        .map(|it| to_topic(ops, caller, it, &page.brokers));
     DescribeTopicPartitionsResponse {
         topics: topics.collect(),
         next_cursor: page.next.map(|next| Cursor {
@@ -70,17 +71,28 @@ fn rejection(topics: Vec<String>, error: KafkaError) -> DescribeTopicPartitionsR
     }
 }
 
-fn to_topic(page: &TopicPage, brokers: &BrokersImage) -> ResponseTopic {
+fn to_topic(
+    ops: &Ops,
+    caller: &RequestContext,
+    page: &TopicPage,
+    brokers: &BrokersImage,
+) -> ResponseTopic {
+    let is_denied = matches!(page.topic, Err(KafkaError::TopicAuthorizationFailed));
+    let addresses = BrokerAddresses::of(caller);
     let topic_id = page.topic.as_ref().map(|topic| topic.topic_id.as_uuid());
     let partitions = page.partitions();
-    let partitions = partitions.map(|(index, state)| to_partition(index, state, brokers));
+    let partitions =
+        partitions.map(|(index, state)| to_partition(index, state, brokers, addresses));
     ResponseTopic {
         error_code: (&page.topic).into(),
         name: Some(page.name.clone()),
         topic_id: topic_id.unwrap_or_default(),
-        is_internal: is_internal_topic(&page.name),
+        is_internal: !is_denied && is_internal_topic(&page.name),
         partitions: partitions.collect(),
-        topic_authorized_operations: TOPIC_OPERATIONS,
+        topic_authorized_operations: match is_denied {
+            true => NO_OPERATIONS,
+            false => ops.topic_operations(caller, &page.name),
+        },
     }
 }
 
@@ -88,8 +100,11 @@ fn to_partition(
     index: PartitionIndex,
     state: &PartitionState,
     brokers: &BrokersImage,
+    addresses: BrokerAddresses<'_>,
 ) -> ResponsePartition {
-    let leader = state.leader.filter(|id| is_reachable(brokers, *id));
+    let leader = state
+        .leader
+        .filter(|id| addresses.is_reachable(brokers, *id));
     ResponsePartition {
         // Unlike in Metadata, a missing leader is not an error here.
         error_code: ErrorCode::NONE,
@@ -100,6 +115,6 @@ fn to_partition(
         isr_nodes: wire_broker_ids(&state.isr),
         eligible_leader_replicas: Some(wire_broker_ids(&state.eligible_leader_replicas)),
         last_known_elr: Some(wire_broker_ids(&state.last_known_eligible)),
-        offline_replicas: offline_replicas(brokers, state),
+        offline_replicas: addresses.offline_replicas(brokers, state),
     }
 }

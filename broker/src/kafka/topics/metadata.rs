@@ -8,15 +8,15 @@ use trimaran_kafka_wire::topics::metadata::{
 use trimaran_metadata::{BrokerRegistration, BrokersImage, PartitionState, TopicImage};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, Timestamp, TopicId};
 
-use crate::kafka::fields::{
-    CLUSTER_OPERATIONS, TOPIC_OPERATIONS, is_reachable, offline_replicas, operations_if,
-    registered_address, wire_broker_id, wire_partition_index,
-};
+use crate::kafka::cluster::BrokerAddresses;
+use crate::kafka::fields::{NO_OPERATIONS, operations_if, wire_broker_id, wire_partition_index};
 use crate::kafka::{Context, Request};
 use crate::ops::records::TopicRef;
 use crate::ops::topics::{MetadataQuery, is_internal_topic};
 use crate::wall_clock;
 
+/// The first version whose clients know `LISTENER_NOT_FOUND`.
+const LISTENER_NOT_FOUND_FROM: i16 = 6;
 /// The first version that may select topics by id.
 const TOPIC_IDS_FROM: i16 = 12;
 
@@ -38,26 +38,35 @@ pub(super) async fn handle(
         topics: selected.as_deref(),
         create_missing: body.allow_auto_topic_creation,
     };
-    let metadata = context.ops.cluster_metadata(&request.context, query).await;
+    let (ops, caller) = (&context.ops, &request.context);
+    let metadata = ops.cluster_metadata(caller, query).await;
+    let addresses = BrokerAddresses::of(caller);
     let mut selectors = selected.into_iter().flatten();
     let topics = metadata.topics.iter().map(|topic| {
         let mut response = match (topic, selectors.next()) {
-            (Ok(topic), _) => to_topic(topic, &metadata.brokers, version),
+            (Ok(topic), _) => to_topic(topic, &metadata.brokers, addresses, version),
             (Err(error), selector) => unresolved_topic(selector, *error),
         };
-        let include_operations =
-            body.include_topic_authorized_operations && response.name.is_some();
-        response.topic_authorized_operations = operations_if(include_operations, TOPIC_OPERATIONS);
+        let is_denied = matches!(topic, Err(KafkaError::TopicAuthorizationFailed));
+        response.topic_authorized_operations = match &response.name {
+            Some(name) if body.include_topic_authorized_operations && !is_denied => {
+                ops.topic_operations(caller, name)
+            }
+            _ => NO_OPERATIONS,
+        };
         response
     });
     let include_operations = body.include_cluster_authorized_operations;
     MetadataResponse {
-        brokers: listed_brokers(&metadata.brokers),
+        brokers: listed_brokers(&metadata.brokers, addresses),
         cluster_id: Some(context.ops.cluster_id().to_string()),
         // Every broker forwards requests to the controllers, so this one names itself as the controller.
         controller_id: wire_broker_id(context.ops.broker_id()),
         topics: topics.collect(),
-        cluster_authorized_operations: operations_if(include_operations, CLUSTER_OPERATIONS),
+        cluster_authorized_operations: operations_if(
+            include_operations,
+            ops.cluster_operations(caller),
+        ),
         ..Default::default()
     }
 }
@@ -117,11 +126,11 @@ fn is_listed(broker: &BrokerRegistration, now: Timestamp) -> bool {
     !broker.fenced || now.0.abs_diff(changed_at.0) < FENCED_BROKER_LISTED_MS
 }
 
-fn listed_brokers(brokers: &BrokersImage) -> Vec<Broker> {
+fn listed_brokers(brokers: &BrokersImage, addresses: BrokerAddresses<'_>) -> Vec<Broker> {
     let now = wall_clock::now();
     let listed = brokers.iter().filter(|broker| is_listed(broker, now));
     let listed = listed.filter_map(|broker| {
-        let (host, port) = registered_address(broker)?;
+        let (host, port) = addresses.registered(broker)?;
         Some(Broker {
             node_id: wire_broker_id(broker.broker_id),
             host: host.to_owned(),
@@ -140,7 +149,8 @@ fn unresolved_topic(selector: Option<TopicRef>, error: KafkaError) -> ResponseTo
     };
     match selector {
         Some(TopicRef::Name(name)) => {
-            topic.is_internal = is_internal_topic(&name);
+            topic.is_internal =
+                error != KafkaError::TopicAuthorizationFailed && is_internal_topic(&name);
             topic.name = Some(name);
         }
         Some(TopicRef::Id(id)) => topic.topic_id = id.as_uuid(),
@@ -149,9 +159,15 @@ fn unresolved_topic(selector: Option<TopicRef>, error: KafkaError) -> ResponseTo
     topic
 }
 
-fn to_topic(topic: &TopicImage, brokers: &BrokersImage, version: i16) -> ResponseTopic {
+fn to_topic(
+    topic: &TopicImage,
+    brokers: &BrokersImage,
+    addresses: BrokerAddresses<'_>,
+    version: i16,
+) -> ResponseTopic {
     let partitions = topic.partitions();
-    let partitions = partitions.map(|(index, state)| to_partition(index, state, brokers, version));
+    let partitions =
+        partitions.map(|(index, state)| to_partition(index, state, brokers, addresses, version));
     ResponseTopic {
         name: Some(topic.name.to_string()),
         topic_id: topic.topic_id.as_uuid(),
@@ -165,12 +181,19 @@ fn to_partition(
     index: PartitionIndex,
     state: &PartitionState,
     brokers: &BrokersImage,
+    addresses: BrokerAddresses<'_>,
     version: i16,
 ) -> ResponsePartition {
-    let leader = state.leader.filter(|id| is_reachable(brokers, *id));
+    let leader = state
+        .leader
+        .filter(|id| addresses.is_reachable(brokers, *id));
     // Clients of version 0 look up every replica in the list of brokers, so unreachable ones are omitted.
-    let is_omitted = |id: &BrokerId| version == 0 && !is_reachable(brokers, *id);
+    let is_omitted = |id: &BrokerId| version == 0 && !addresses.is_reachable(brokers, *id);
+    let lacks_listener = |id| addresses.lacks_listener(brokers, id);
     let error = match leader {
+        None if version >= LISTENER_NOT_FOUND_FROM && state.leader.is_some_and(lacks_listener) => {
+            Some(KafkaError::ListenerNotFound)
+        }
         None => Some(KafkaError::LeaderNotAvailable),
         Some(_) if state.replicas.iter().any(is_omitted) => Some(KafkaError::ReplicaNotAvailable),
         Some(_) => None,
@@ -186,6 +209,6 @@ fn to_partition(
         leader_epoch: state.leader_epoch.0,
         replica_nodes: listed(&state.replicas),
         isr_nodes: listed(&state.isr),
-        offline_replicas: offline_replicas(brokers, state),
+        offline_replicas: addresses.offline_replicas(brokers, state),
     }
 }

@@ -7,6 +7,8 @@ mod describe_topic_partitions;
 mod metadata;
 
 #[cfg(test)]
+mod access_test;
+#[cfg(test)]
 mod offline_replicas_test;
 #[cfg(test)]
 mod topics_test;

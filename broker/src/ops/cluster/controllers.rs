@@ -1,12 +1,15 @@
 //! Sends a client's changes and queries to the controllers, and converts their errors.
 //!
-//! A change that may have been applied is reported with an unknown outcome.
+//! A change that may have been applied is reported with an unknown outcome. The controllers trust
+//! this broker, so the operations that call these methods check the client's permission first.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use trimaran_api::ApiError;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::rpc::{CallError, Request, Response};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
 
 use crate::ops::{OpError, OpResult, Ops, Reason, RequestContext};
@@ -42,6 +45,26 @@ impl Ops {
     ) -> OpResult<T> {
         self.send_change(context, Request::post(path).json(change))
             .await
+    }
+
+    /// Runs a change that needs Alter on the cluster, and writes its outcome to the audit log as
+    /// `action`. A change that is only validated has no `details`, and is not logged.
+    ///
+    /// # Errors
+    /// Fails without starting `change` if the caller lacks the permission.
+    pub(super) async fn alter_cluster<T>(
+        &self,
+        context: &RequestContext,
+        action: &'static str,
+        details: Option<Value>,
+        change: impl Future<Output = OpResult<T>>,
+    ) -> OpResult<T> {
+        self.require_on_cluster(context, Operation::Alter)?;
+        let result = change.await;
+        if let Some(details) = details {
+            self.audit_change(context, action, Resource::CLUSTER, details, &result);
+        }
+        result
     }
 
     /// Returns a read-only view with its body unread, from a controller that has a quorum if there is

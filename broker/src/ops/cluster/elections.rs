@@ -1,19 +1,23 @@
 //! Runs preferred leader elections (KIP-183), and unclean elections, in which a partition without a
 //! leader elects the replica with the most records (KIP-460).
 //!
-//! Each operation returns once this broker's metadata includes the new leaders.
+//! Each operation returns once this broker's metadata includes the new leaders, and needs Alter on
+//! the cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use serde_json::{Value, json};
 use trimaran_api::controller::{
     ElectLeadersRequest, ElectLeadersResponse, ElectionType, PossibleLoss,
 };
 use trimaran_api::paths;
 use trimaran_metadata::{MetadataImage, PartitionState};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicIdPartition, TopicName};
 
 use super::RequestedPartition;
+use super::requested_partition::AUDITED_PARTITIONS_MAX;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// A request for an election in one partition.
@@ -50,6 +54,19 @@ impl Ops {
     /// Fails if the partition is unknown, if no replica qualifies, or if an unclean election is not
     /// needed.
     pub(crate) async fn elect_leader(
+        &self,
+        context: &RequestContext,
+        request: ElectionRequest<'_>,
+    ) -> OpResult<ElectedLeader> {
+        let name = RequestedPartition::existing(request.topic, request.partition);
+        let details = audit_details(request.election_type, &[name]);
+        let details = (!request.validate_only).then_some(details);
+        let election = self.elect_in_partition(context, request);
+        self.alter_cluster(context, "elect_leaders", details, election)
+            .await
+    }
+
+    async fn elect_in_partition(
         &self,
         context: &RequestContext,
         request: ElectionRequest<'_>,
@@ -96,13 +113,16 @@ impl Ops {
         election_type: ElectionType,
         partitions: &[RequestedPartition<'_>],
     ) -> OpResult<Vec<OpResult<()>>> {
+        self.require_on_cluster(context, Operation::Alter)?;
         let before = self.image();
         let candidates: Vec<OpResult<TopicIdPartition>> = partitions
             .iter()
             .map(|partition| check_needed(&before, election_type, *partition))
             .collect();
         let ids = candidates.iter().flatten().copied().collect();
-        let after = self.elect_candidates(context, election_type, ids).await?;
+        let after = self
+            .elect_candidates(context, &before, election_type, ids)
+            .await?;
         let results = candidates.into_iter().zip(partitions);
         let results = results.map(|(candidate, partition)| {
             candidate.and_then(|_| check_outcome(&after, election_type, *partition))
@@ -119,11 +139,14 @@ impl Ops {
         context: &RequestContext,
         election_type: ElectionType,
     ) -> OpResult<Vec<TopicElections>> {
+        self.require_on_cluster(context, Operation::Alter)?;
         let before = self.image();
         let candidates = before.partitions();
         let candidates = candidates.filter(|it| is_needed(election_type, it.state));
         let ids = candidates.map(|it| it.id()).collect();
-        let after = self.elect_candidates(context, election_type, ids).await?;
+        let after = self
+            .elect_candidates(context, &before, election_type, ids)
+            .await?;
         let topics = before.topics.iter().map(|topic| {
             let candidates = topic.partitions();
             let candidates = candidates.filter(|(_, state)| is_needed(election_type, state));
@@ -143,16 +166,23 @@ impl Ops {
     async fn elect_candidates(
         &self,
         context: &RequestContext,
+        before: &MetadataImage,
         election_type: ElectionType,
         candidates: BTreeSet<TopicIdPartition>,
     ) -> OpResult<Arc<MetadataImage>> {
         if !candidates.is_empty() {
+            let names = candidates.iter().filter_map(|id| before.partition_ref(*id));
+            let names = names.map(|it| RequestedPartition::existing(&it.topic.name, it.partition));
+            let details = audit_details(election_type, &names.collect::<Vec<_>>());
             let request = ElectLeadersRequest {
                 partitions: Some(candidates.into_iter().collect()),
                 election_type,
                 validate_only: false,
             };
-            self.run_election(context, &request).await?;
+            let result = self.run_election(context, &request).await;
+            let cluster = Resource::CLUSTER;
+            self.audit_change(context, "elect_leaders", cluster, details, &result);
+            result?;
         }
         Ok(self.image())
     }
@@ -169,6 +199,15 @@ impl Ops {
             .await;
         Ok(response)
     }
+}
+
+fn audit_details(election_type: ElectionType, partitions: &[RequestedPartition<'_>]) -> Value {
+    let listed = partitions.iter().take(AUDITED_PARTITIONS_MAX);
+    json!({
+        "election_type": election_type,
+        "partition_count": partitions.len(),
+        "partitions": listed.map(ToString::to_string).collect::<Vec<_>>(),
+    })
 }
 
 /// Extracts one partition's result from the response to an unclean election.

@@ -1,9 +1,11 @@
 //! Describes and changes the cluster's feature levels (KIP-584, KIP-778).
 
+use serde_json::json;
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_api::paths;
 use trimaran_coordinator::TransactionVersion;
 use trimaran_metadata::MetadataVersion;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
 
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
@@ -63,13 +65,28 @@ impl Ops {
     /// Switches the cluster to another `metadata.version`.
     ///
     /// # Errors
-    /// Returns `FEATURE_UPDATE_FAILED` if the cluster cannot take the level.
+    /// Fails without Alter on the cluster. Returns `FEATURE_UPDATE_FAILED` if the cluster cannot
+    /// take the level.
     pub(crate) async fn update_metadata_version(
         &self,
         context: &RequestContext,
         request: &UpdateFeaturesRequest,
     ) -> OpResult<UpdateFeaturesResponse> {
-        self.post_change(context, paths::FEATURES, request).await
+        self.require_on_cluster(context, Operation::Alter)?;
+        self.commit_metadata_version(context, request).await
+    }
+
+    async fn commit_metadata_version(
+        &self,
+        context: &RequestContext,
+        request: &UpdateFeaturesRequest,
+    ) -> OpResult<UpdateFeaturesResponse> {
+        let result = self.post_change(context, paths::FEATURES, request).await;
+        if !request.validate_only {
+            let (cluster, details) = (Resource::CLUSTER, json!(request));
+            self.audit_change(context, "update_features", cluster, details, &result);
+        }
+        result
     }
 
     /// Applies all updates or none. Only `metadata.version` has more than one level.
@@ -83,6 +100,7 @@ impl Ops {
         updates: &[FeatureUpdate<'_>],
         validate_only: bool,
     ) -> OpResult<()> {
+        self.require_on_cluster(context, Operation::Alter)?;
         let supported = self.features().features;
         for update in updates {
             validate_update(&supported, update)?;
@@ -99,7 +117,7 @@ impl Ops {
             allow_downgrade: update.is_downgrade,
             validate_only,
         };
-        self.update_metadata_version(context, &request).await?;
+        self.commit_metadata_version(context, &request).await?;
         Ok(())
     }
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use trimaran_data_plane::replicas::LogDirContent;
 use trimaran_metadata::MetadataImage;
+use trimaran_security::acl::Operation;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicIdPartition, TopicName};
 
 use super::RequestedPartition;
@@ -38,11 +39,15 @@ pub(crate) struct ReplicaUsage {
 
 impl Ops {
     /// Describes all log directories. If `partitions` is set, they list only those replicas.
+    ///
+    /// # Errors
+    /// Fails without Describe on the cluster, which covers the replicas of all topics, as in Kafka.
     pub(crate) fn describe_log_dirs(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         partitions: Option<&BTreeSet<RequestedPartition<'_>>>,
-    ) -> Vec<LogDirStatus> {
+    ) -> OpResult<Vec<LogDirStatus>> {
+        self.require_on_cluster(context, Operation::Describe)?;
         let image = self.image();
         let is_cordoned = image.is_cordoned(self.broker_id());
         let describe = |dir: LogDirContent| match dir.has_failed {
@@ -60,7 +65,7 @@ impl Ops {
                 path: dir.path,
             },
         };
-        self.local_log_dirs().into_iter().map(describe).collect()
+        Ok(self.local_log_dirs().into_iter().map(describe).collect())
     }
 
     /// Confirms for each partition that the local replica is in the given directory. The results
@@ -69,11 +74,16 @@ impl Ops {
     /// Replicas cannot move between directories. A partition that returns to a broker with unchanged
     /// directories is placed in its former directory, so the rollback of a reassignment needs no move.
     /// Until the returning replica exists, the result is `REPLICA_NOT_AVAILABLE`, which clients retry.
+    ///
+    /// Every partition fails without Alter on the cluster. Nothing changes, so nothing is audited.
     pub(crate) fn alter_replica_log_dirs(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         targets: &BTreeMap<RequestedPartition<'_>, &Path>,
     ) -> Vec<OpResult<()>> {
+        if let Err(denial) = self.require_on_cluster(context, Operation::Alter) {
+            return vec![Err(denial); targets.len()];
+        }
         let (image, dirs) = (self.image(), self.local_log_dirs());
         let results = check_placements(&image, self.broker_id(), &dirs, targets);
         // Kafka's response has no field for a message, so the log must explain the rejection.

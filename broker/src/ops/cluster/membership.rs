@@ -1,7 +1,9 @@
-//! Describes and changes which controllers and brokers belong to the cluster.
+//! Describes and changes which controllers and brokers belong to the cluster. Every change needs
+//! Alter on the cluster.
 
 use std::time::Duration;
 
+use serde_json::json;
 use trimaran_api::controller::{
     AddControllerRequest, BootstrapStatus, BrokerStatus, ClusterStatus, QuorumChange, QuorumStatus,
     RemoveBrokerRequest, RemoveBrokerResponse, RemoveControllerRequest, TransferLeadershipRequest,
@@ -9,6 +11,7 @@ use trimaran_api::controller::{
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
 use trimaran_metadata::{BrokerRegistration, ImagePosition, MetadataVersion};
+use trimaran_security::acl::Operation;
 use trimaran_types::{BrokerId, ControllerId, DirectoryId, KafkaError, MetadataOffset};
 
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
@@ -48,12 +51,14 @@ impl Ops {
         }
     }
 
-    /// Lists all registered brokers in id order, including the fenced ones.
+    /// Lists all registered brokers in id order, including the fenced ones. It needs no permission,
+    /// because every client needs the brokers to route its requests.
     pub(crate) fn list_brokers(&self, _context: &RequestContext) -> Vec<BrokerRegistration> {
         self.image().brokers.iter().cloned().collect()
     }
 
-    /// Returns a broker's registration, even if the broker is fenced.
+    /// Returns a broker's registration, even if the broker is fenced. Like [`Ops::list_brokers`], it
+    /// needs no permission.
     pub(crate) fn describe_broker(
         &self,
         _context: &RequestContext,
@@ -65,12 +70,13 @@ impl Ops {
     /// Describes the position of each controller and broker in the metadata log (KIP-595).
     ///
     /// # Errors
-    /// Returns `NOT_CONTROLLER` while there is no leader, because in Kafka only the leader describes
-    /// the quorum.
+    /// Fails without Describe on the cluster. Returns `NOT_CONTROLLER` while there is no leader,
+    /// because in Kafka only the leader describes the quorum.
     pub(crate) async fn describe_quorum(
         &self,
         context: &RequestContext,
     ) -> OpResult<QuorumDescription> {
+        self.require_on_cluster(context, Operation::Describe)?;
         let status = self.quorum_with_leader(context).await?;
         let brokers = self.broker_statuses(context).await?.brokers;
         let position = self.image().position;
@@ -94,7 +100,9 @@ impl Ops {
         context: &RequestContext,
         request: TransferLeadershipRequest,
     ) -> OpResult<QuorumChange> {
-        self.post_change(context, paths::QUORUM_TRANSFER, &request)
+        let change = self.post_change(context, paths::QUORUM_TRANSFER, &request);
+        let details = Some(json!(request));
+        self.alter_cluster(context, "transfer_quorum_leadership", details, change)
             .await
     }
 
@@ -107,6 +115,17 @@ impl Ops {
     /// # Errors
     /// Returns `DUPLICATE_VOTER`, or the reason why the controller cannot join.
     pub(crate) async fn add_controller(
+        &self,
+        context: &RequestContext,
+        request: &AddControllerRequest,
+        directory_id: Option<DirectoryId>,
+    ) -> OpResult<QuorumChange> {
+        let change = self.add_voter(context, request, directory_id);
+        self.alter_cluster(context, "add_controller", Some(json!(request)), change)
+            .await
+    }
+
+    async fn add_voter(
         &self,
         context: &RequestContext,
         request: &AddControllerRequest,
@@ -139,11 +158,15 @@ impl Ops {
         request: RemoveControllerRequest,
         directory_id: Option<DirectoryId>,
     ) -> OpResult<QuorumChange> {
-        if let Some(directory_id) = directory_id {
-            let status = self.quorum_with_leader(context).await?;
-            check_removable(&status, request.controller_id, directory_id)?;
-        }
-        self.post_change(context, paths::QUORUM_REMOVE, &request)
+        let change = async {
+            if let Some(directory_id) = directory_id {
+                let status = self.quorum_with_leader(context).await?;
+                check_removable(&status, request.controller_id, directory_id)?;
+            }
+            self.post_change(context, paths::QUORUM_REMOVE, &request)
+                .await
+        };
+        self.alter_cluster(context, "remove_controller", Some(json!(request)), change)
             .await
     }
 
@@ -156,7 +179,8 @@ impl Ops {
         context: &RequestContext,
         request: &RemoveBrokerRequest,
     ) -> OpResult<RemoveBrokerResponse> {
-        self.post_change(context, paths::BROKER_REMOVE, request)
+        let change = self.post_change(context, paths::BROKER_REMOVE, request);
+        self.alter_cluster(context, "remove_broker", Some(json!(request)), change)
             .await
     }
 

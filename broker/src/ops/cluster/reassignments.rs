@@ -1,17 +1,22 @@
 //! Starts, cancels and lists partition reassignments (KIP-455).
 //!
-//! A change returns once it is committed and this broker's metadata includes it.
+//! A change returns once it is committed and this broker's metadata includes it, and needs Alter on
+//! the cluster. Describe on the cluster shows all reassignments, as in Kafka. Over HTTP, Describe on
+//! a topic also shows that topic's, because they are part of its description.
 
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
+use serde_json::{Value, json};
 use trimaran_api::controller::{ReassignRequest, ReassignResponse, Reassignment};
 use trimaran_api::paths;
 use trimaran_metadata::{MetadataImage, PartitionRef};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicIdPartition, TopicName};
 
 use super::RequestedPartition;
 use super::replica_sizes::ReassignmentProgress;
+use super::requested_partition::AUDITED_PARTITIONS_MAX;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// The replicas of a partition, and those that a reassignment is adding and removing.
@@ -52,21 +57,52 @@ pub(crate) struct RequestedReassignment<'a> {
 
 impl Ops {
     /// Lists all reassignments in progress, ordered by topic id and partition index.
-    pub(crate) fn list_reassignments(&self, _context: &RequestContext) -> Vec<ReassignmentStatus> {
-        let image = self.image();
+    ///
+    /// # Errors
+    /// Fails without Describe on the cluster.
+    pub(crate) fn list_reassignments(
+        &self,
+        context: &RequestContext,
+    ) -> OpResult<Vec<ReassignmentStatus>> {
+        self.require_on_cluster(context, Operation::Describe)?;
+        Ok(self.list_visible_reassignments(context))
+    }
+
+    /// Lists the reassignments in progress that the caller may see, ordered by topic id and partition
+    /// index.
+    pub(crate) fn list_visible_reassignments(
+        &self,
+        context: &RequestContext,
+    ) -> Vec<ReassignmentStatus> {
+        let (access, image) = (self.access(context), self.image());
+        let sees_all = access.is_visible(Operation::Describe, Resource::CLUSTER);
         let ongoing = image.partitions().filter(|it| it.state.is_reassigning());
-        ongoing.map(ReassignmentStatus::from).collect()
+        let visible = ongoing.filter(|it| {
+            let topic = Resource::topic(it.topic.name.as_str());
+            sees_all || access.is_visible(Operation::Describe, topic)
+        });
+        visible.map(ReassignmentStatus::from).collect()
+    }
+
+    /// Requires Describe on either the cluster or the topic.
+    fn require_reassignments(&self, context: &RequestContext, topic: &TopicName) -> OpResult<()> {
+        let access = self.access(context);
+        if access.is_granted(Operation::Describe, Resource::CLUSTER) {
+            return Ok(());
+        }
+        access.require(Operation::Describe, Resource::topic(topic.as_str()))
     }
 
     /// Lists the reassignments in progress in one topic.
     ///
     /// # Errors
-    /// Fails if the topic is unknown.
+    /// Fails without Describe on either the cluster or the topic, or if the topic is unknown.
     pub(crate) async fn list_topic_reassignments(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         topic: &TopicName,
     ) -> OpResult<Vec<ReassignmentStatus>> {
+        self.require_reassignments(context, topic)?;
         let resolved = self.resolve_topic(topic).await?;
         let topic = resolved.topic();
         let partitions = topic.partitions().map(|(partition, state)| PartitionRef {
@@ -82,13 +118,14 @@ impl Ops {
     /// added or removed.
     ///
     /// # Errors
-    /// Fails if the partition is unknown.
+    /// Fails without Describe on either the cluster or the topic, or if the partition is unknown.
     pub(crate) async fn describe_reassignment(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         topic: &TopicName,
         partition: PartitionIndex,
     ) -> OpResult<ReassignmentStatus> {
+        self.require_reassignments(context, topic)?;
         let resolved = self.resolve_topic(topic).await?;
         let id = resolved.partition(partition)?;
         let partition = resolved.image().partition_ref(id);
@@ -106,8 +143,27 @@ impl Ops {
         context: &RequestContext,
         request: &ReassignRequest,
     ) -> OpResult<Vec<ReassignmentStatus>> {
-        let change = self.post_change(context, paths::REASSIGNMENTS, request);
-        let ReassignResponse { partitions } = change.await?;
+        self.require_on_cluster(context, Operation::Alter)?;
+        self.commit_reassignments(context, request).await
+    }
+
+    async fn commit_reassignments(
+        &self,
+        context: &RequestContext,
+        request: &ReassignRequest,
+    ) -> OpResult<Vec<ReassignmentStatus>> {
+        let change = self.post_change::<ReassignResponse>(context, paths::REASSIGNMENTS, request);
+        let result = change.await;
+        if !request.validate_only {
+            let listed = request.reassignments.iter().take(AUDITED_PARTITIONS_MAX);
+            let details = json!({
+                "partition_count": request.reassignments.len(),
+                "partitions": listed.map(audit_details).collect::<Vec<_>>(),
+            });
+            let cluster = Resource::CLUSTER;
+            self.audit_change(context, "reassign_partitions", cluster, details, &result);
+        }
+        let ReassignResponse { partitions } = result?;
         let is_applied = |image: &MetadataImage| {
             partitions.iter().all(|change| {
                 let state = image.partition(change.partition);
@@ -125,12 +181,16 @@ impl Ops {
     ///
     /// The valid ones are first submitted together. Only if the controllers reject that request is
     /// each one submitted separately.
+    ///
+    /// # Errors
+    /// Fails as a whole without Alter on the cluster.
     pub(crate) async fn reassign_independently(
         &self,
         context: &RequestContext,
         requested: &[RequestedReassignment<'_>],
         allows_factor_change: bool,
-    ) -> Vec<OpResult<()>> {
+    ) -> OpResult<Vec<OpResult<()>>> {
+        self.require_on_cluster(context, Operation::Alter)?;
         let image = self.image();
         let validated: Vec<OpResult<Reassignment>> = requested
             .iter()
@@ -138,12 +198,12 @@ impl Ops {
             .collect();
         let valid: Vec<Reassignment> = validated.iter().flatten().cloned().collect();
         if valid.is_empty() || self.submit_reassignments(context, valid).await.is_ok() {
-            return validated.into_iter().map(|it| it.map(drop)).collect();
+            return Ok(validated.into_iter().map(|it| it.map(drop)).collect());
         }
         let separate_requests = validated
             .into_iter()
             .map(|it| async { self.submit_reassignments(context, vec![it?]).await });
-        join_all(separate_requests).await
+        Ok(join_all(separate_requests).await)
     }
 
     async fn submit_reassignments(
@@ -156,9 +216,20 @@ impl Ops {
             planned_for: None,
             validate_only: false,
         };
-        self.reassign_partitions(context, &request).await?;
+        self.commit_reassignments(context, &request).await?;
         Ok(())
     }
+}
+
+/// Describes a reassignment for the audit log. A cancellation has no replicas.
+fn audit_details(reassignment: &Reassignment) -> Value {
+    /// A request may list any number of brokers.
+    const REPLICAS_MAX: usize = 32;
+    let replicas = reassignment.to.as_deref();
+    json!({
+        "partition": format!("{}-{}", reassignment.topic, reassignment.partition),
+        "replicas": replicas.map(|ids| &ids[..ids.len().min(REPLICAS_MAX)]),
+    })
 }
 
 fn validate_reassignment(

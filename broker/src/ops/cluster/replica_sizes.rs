@@ -9,6 +9,7 @@ use trimaran_api::controller::{PartitionSize, RebalancePlan, RebalanceRequest};
 use trimaran_api::paths;
 use trimaran_api::replica::ReplicaSize;
 use trimaran_metadata::MetadataImage;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, TopicIdPartition};
 
 use super::ReassignmentStatus;
@@ -32,12 +33,15 @@ pub(crate) struct ReassignmentProgress {
 
 impl Ops {
     /// Sets the progress of each reassignment that adds replicas, if its leader reports the
-    /// partition's size.
+    /// partition's size. It sets nothing without Describe on the cluster, which replica sizes need.
     pub(crate) async fn measure_reassignments(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         reassignments: &mut [ReassignmentStatus],
     ) {
+        if !(self.access(context)).is_visible(Operation::Describe, Resource::CLUSTER) {
+            return;
+        }
         let mut brokers = BTreeSet::new();
         for reassignment in &*reassignments {
             if let Some(leader) = copy_source(reassignment) {
@@ -59,23 +63,27 @@ impl Ops {
     /// `without`. It changes nothing.
     ///
     /// # Errors
-    /// Returns the controllers' rejection, or the reason why none responded.
+    /// Fails without Describe on the cluster, or if the controllers reject the request or cannot be
+    /// reached.
     pub(crate) async fn plan_rebalance(
         &self,
         context: &RequestContext,
         without: Option<BrokerId>,
     ) -> OpResult<RebalancePlan> {
+        self.require_on_cluster(context, Operation::Describe)?;
         let sizes = self.largest_partitions().await;
         let request = RebalanceRequest { without, sizes };
         self.post_change(context, paths::REBALANCE, &request).await
     }
 
-    /// Returns the sizes of the local replicas of partitions that are being reassigned.
+    /// Returns the sizes of the local replicas of partitions that are being reassigned. It takes no
+    /// context, because only other nodes request it.
     pub(crate) fn reassigning_local_replicas(&self) -> Vec<ReplicaSize> {
         self.router().local().reassigning_replicas()
     }
 
-    /// Returns this broker's largest replicas.
+    /// Returns this broker's largest replicas. It takes no context, because only other nodes
+    /// request it.
     pub(crate) fn largest_local_replicas(&self) -> Vec<PartitionSize> {
         let dirs = self.router().local().log_dirs();
         let replicas = dirs.iter().flat_map(|dir| &dir.replicas);

@@ -7,6 +7,9 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
 use crate::ops::{OpError, OpResult};
 
+/// The maximum number of partitions that one audit event lists. The event also has their count.
+pub(super) const AUDITED_PARTITIONS_MAX: usize = 100;
+
 /// A partition as the client names it. An invalid name or index counts as an unknown partition, so
 /// it fails only its own entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,20 +1,25 @@
 //! Reads the controllers' read-only views on behalf of a client.
 //!
 //! A request names its view, and this module builds the path, so no other endpoint of the
-//! controllers is reachable.
+//! controllers is reachable. It also builds every header, so a client cannot ask for credentials.
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use http::header::{ACCEPT, CONTENT_TYPE};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use trimaran_api::controller::{BrokersResponse, QuorumStatus};
-use trimaran_api::paths;
+use trimaran_api::controller::{
+    BrokersResponse, QuorumStatus, SNAPSHOT_STREAM, TopicStatus, TopicsResponse,
+};
 use trimaran_api::rpc::{Request, Response};
+use trimaran_api::{body, headers, paths};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_transport::ResponseBody;
 use trimaran_types::{KafkaError, TopicName};
 
 use super::controllers::decode_view;
+use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, Reason, RequestContext};
 
 /// Timeout for a page of the metadata log, slightly longer than its longest long poll.
@@ -66,6 +71,27 @@ impl ControllerView {
         })
     }
 
+    /// Requires the permissions for the view. The list of topics needs none, because it is filtered.
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        let require_on_cluster = |operation| access.require(operation, Resource::CLUSTER);
+        match self {
+            Self::Quorum | Self::Brokers | Self::Features => {
+                require_on_cluster(Operation::Describe)
+            }
+            Self::Topics => Ok(()),
+            Self::Topic(name) => {
+                access.require(Operation::Describe, Resource::topic(name.as_str()))
+            }
+            Self::MetadataLog
+            | Self::MetadataSnapshot
+            | Self::MetadataTree
+            | Self::MetadataSubtree(_) => {
+                require_on_cluster(Operation::Describe)?;
+                require_on_cluster(Operation::DescribeConfigs)
+            }
+        }
+    }
+
     const fn timeout(&self) -> Duration {
         match self {
             Self::MetadataLog => LOG_TIMEOUT,
@@ -75,14 +101,22 @@ impl ControllerView {
     }
 }
 
+/// The encoding that a caller prefers. A view that does not have it is encoded as JSON.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ViewEncoding {
+    Json,
+    MessagePack,
+    /// The frames in which only the snapshot can be streamed.
+    SnapshotFrames,
+}
+
 /// A request for a view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ViewRequest {
     pub(crate) view: ControllerView,
     /// The view's parameters as a URL-encoded query, which the controller validates.
     pub(crate) query: Option<String>,
-    /// The media types that the caller accepts. The default is JSON.
-    pub(crate) accept: Option<String>,
+    pub(crate) encoding: ViewEncoding,
 }
 
 impl From<ControllerView> for ViewRequest {
@@ -90,7 +124,7 @@ impl From<ControllerView> for ViewRequest {
         Self {
             view,
             query: None,
-            accept: None,
+            encoding: ViewEncoding::Json,
         }
     }
 }
@@ -103,9 +137,10 @@ impl ViewRequest {
             None => path,
         };
         let request = Request::get(target).timeout(self.view.timeout());
-        Ok(match &self.accept {
-            Some(accept) => request.header(ACCEPT, accept.as_str()),
-            None => request,
+        Ok(match self.encoding {
+            ViewEncoding::Json => request,
+            ViewEncoding::MessagePack => request.header(ACCEPT, headers::MSGPACK),
+            ViewEncoding::SnapshotFrames => request.header(ACCEPT, SNAPSHOT_STREAM),
         })
     }
 
@@ -119,36 +154,94 @@ impl ViewRequest {
     }
 }
 
-/// An encoded view whose body is still arriving from the controller.
+/// An encoded view.
 #[derive(Debug)]
-pub(crate) struct ViewStream {
+pub(crate) struct EncodedView {
     /// The media type of `body`.
     pub(crate) content_type: Option<String>,
-    pub(crate) body: ResponseBody,
+    pub(crate) body: ViewBody,
+}
+
+/// The bytes of a view.
+#[derive(Debug)]
+pub(crate) enum ViewBody {
+    /// The controller's response, which is still arriving.
+    Streamed(ResponseBody),
+    /// The part of the controller's response that the caller may see.
+    Filtered(Vec<u8>),
+}
+
+impl EncodedView {
+    fn streamed(response: Response) -> Self {
+        let content_type = response.headers().get(CONTENT_TYPE);
+        Self {
+            content_type: content_type.and_then(|it| it.to_str().ok().map(str::to_owned)),
+            body: ViewBody::Streamed(response.into_body()),
+        }
+    }
+
+    fn filtered(view: &impl Serialize, encoding: ViewEncoding) -> OpResult<Self> {
+        let (content_type, encoded) = match encoding == ViewEncoding::MessagePack {
+            true => (
+                headers::MSGPACK,
+                body::to_msgpack(view).map_err(|it| it.to_string()),
+            ),
+            false => (
+                "application/json",
+                serde_json::to_vec(view).map_err(|it| it.to_string()),
+            ),
+        };
+        let bytes = encoded.map_err(|cause| OpError::new(KafkaError::UnknownServerError, cause))?;
+        Ok(Self {
+            content_type: Some(content_type.to_owned()),
+            body: ViewBody::Filtered(bytes),
+        })
+    }
 }
 
 impl Ops {
-    /// Returns a view as a stream, so that a large one is never held in memory.
+    /// Returns a view for a client. Unless it must be filtered, it is streamed, so that a large one
+    /// is never held in memory.
+    ///
+    /// A topic needs Describe, and its settings are omitted without DescribeConfigs. The other views
+    /// need Describe on the cluster, and those of the metadata also DescribeConfigs.
     ///
     /// # Errors
-    /// Returns a controller's rejection, or `BROKER_NOT_AVAILABLE` if none responds.
-    pub(crate) async fn stream_view(
+    /// Fails without the permission. Returns a controller's rejection, or `BROKER_NOT_AVAILABLE` if
+    /// none responds.
+    pub(crate) async fn relay_view(
         &self,
         context: &RequestContext,
         request: ViewRequest,
-    ) -> OpResult<ViewStream> {
+    ) -> OpResult<EncodedView> {
+        let (view, encoding) = (request.view.clone(), request.encoding);
+        view.authorize(&self.access(context))?;
         let response = self.open_view(context, request).await?;
-        let content_type = response.headers().get(CONTENT_TYPE);
-        Ok(ViewStream {
-            content_type: content_type.and_then(|it| it.to_str().ok().map(str::to_owned)),
-            body: response.into_body(),
-        })
+        if !self.access(context).is_restricted() {
+            return Ok(EncodedView::streamed(response));
+        }
+        // The request may have waited, as a long poll of the metadata log does.
+        view.authorize(&self.access(context))?;
+        match view {
+            ControllerView::Topics => {
+                let mut listed: TopicsResponse = decode_view(response).await?;
+                hide_denied_topics(&self.access(context), &mut listed.topics);
+                EncodedView::filtered(&listed, encoding)
+            }
+            ControllerView::Topic(_) => {
+                let mut topic: TopicStatus = decode_view(response).await?;
+                hide_denied_settings(&self.access(context), &mut topic);
+                EncodedView::filtered(&topic, encoding)
+            }
+            _ => Ok(EncodedView::streamed(response)),
+        }
     }
 
-    /// Returns a view, decoded as the controller's response type `T`.
+    /// Returns a view, decoded as the controller's response type `T`. The caller checks the client's
+    /// permission.
     ///
     /// # Errors
-    /// Fails as [`Ops::stream_view`] does, or if the body is malformed.
+    /// Fails if no controller returns the view, or if the body is malformed.
     pub(in crate::ops) async fn read_view<T: DeserializeOwned>(
         &self,
         context: &RequestContext,
@@ -200,6 +293,20 @@ impl Ops {
     }
 }
 
+fn hide_denied_topics(access: &Access<'_>, topics: &mut Vec<TopicStatus>) {
+    topics.retain_mut(|topic| {
+        hide_denied_settings(access, topic);
+        access.is_visible(Operation::Describe, Resource::topic(topic.name.as_str()))
+    });
+}
+
+fn hide_denied_settings(access: &Access<'_>, topic: &mut TopicStatus) {
+    let resource = Resource::topic(topic.name.as_str());
+    if !access.is_visible(Operation::DescribeConfigs, resource) {
+        topic.configs.clear();
+    }
+}
+
 /// Percent-encodes the path of a subtree, and rejects segments that could lead out of its route.
 fn encode_subtree_path(path: &str) -> OpResult<String> {
     if path.split(['/', '\\']).any(|it| matches!(it, "." | "..")) {
@@ -220,7 +327,35 @@ fn encode_subtree_path(path: &str) -> OpResult<String> {
 
 #[cfg(test)]
 mod tests {
+    use trimaran_types::TopicId;
+
     use super::*;
+    use crate::peer::routing::fake::uuid;
+    use crate::rest::test_client::TestBroker;
+
+    #[tokio::test]
+    async fn topic_view_needs_describe_and_its_settings_need_describe_configs() {
+        let broker = TestBroker::enforcing();
+        for (operation, topic) in [
+            (Operation::Describe, "both"),
+            (Operation::DescribeConfigs, "both"),
+            (Operation::Describe, "described"),
+            (Operation::DescribeConfigs, "settings-only"),
+        ] {
+            broker.allow("alice", operation, Resource::topic(topic));
+        }
+        let status = |name| TopicStatus {
+            name: TopicName::new(name).unwrap(),
+            topic_id: TopicId::from_uuid(uuid(1)),
+            configs: [("retention.ms".to_owned(), "7".to_owned())].into(),
+            partitions: Vec::new(),
+        };
+        let mut topics = Vec::from(["both", "described", "none", "settings-only"].map(status));
+        let (ops, alice) = (broker.app.ops().unwrap(), RequestContext::for_user("alice"));
+        hide_denied_topics(&ops.access(&alice), &mut topics);
+        let shown = topics.iter().map(|it| (it.name.as_str(), it.configs.len()));
+        assert_eq!(shown.collect::<Vec<_>>(), [("both", 1), ("described", 0)]);
+    }
 
     #[test]
     fn without_wait_keeps_the_other_query_parameters() {

@@ -61,13 +61,15 @@ pub(crate) struct RelayedViews {
 }
 
 impl Ops {
-    /// Returns whether this broker can reach a controller that knows an active controller.
+    /// Returns whether this broker can reach a controller that knows an active controller. It needs
+    /// no permission, because only other brokers request it, after they have checked their client's.
     pub(crate) async fn reaches_quorum(&self, context: &RequestContext) -> bool {
         let status = self.quorum_status(context).await;
         status.is_ok_and(|status| status.leader_id.is_some())
     }
 
-    /// Returns the controllers' views for another broker's diagnosis.
+    /// Returns the controllers' views for another broker's diagnosis. Like [`Ops::reaches_quorum`],
+    /// it needs no permission.
     ///
     /// # Errors
     /// Returns `NOT_CONTROLLER` if a view is missing.

@@ -20,6 +20,7 @@ use trimaran_diagnosis::{
     UnknownSubject, Verdict, add_possible_losses,
 };
 use trimaran_metadata::MetadataImage;
+use trimaran_security::acl::Operation;
 use trimaran_types::{BrokerId, KafkaError, TopicPartition};
 
 use self::controller_views::ControllerViews;
@@ -34,21 +35,25 @@ const LOG_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Ops {
     /// Returns the health of the cluster.
+    ///
+    /// # Errors
+    /// Fails without Describe on the cluster.
     pub(crate) async fn health(
         &self,
         context: &RequestContext,
         app: &App,
         process_manager: ProcessManager,
-    ) -> Diagnosis<Verdict> {
+    ) -> OpResult<Diagnosis<Verdict>> {
+        self.require_on_cluster(context, Operation::Describe)?;
         let (facts, is_partial) = self.gather_facts(context, app, process_manager).await;
         let report = Verdict::from_facts(&facts);
-        Diagnosis { report, is_partial }
+        Ok(Diagnosis { report, is_partial })
     }
 
     /// Explains the state of `subject`.
     ///
     /// # Errors
-    /// Fails if the broker or the partition does not exist.
+    /// Fails without Describe on the cluster, or if the broker or the partition does not exist.
     pub(crate) async fn explain(
         &self,
         context: &RequestContext,
@@ -56,6 +61,7 @@ impl Ops {
         subject: &Subject,
         process_manager: ProcessManager,
     ) -> OpResult<Diagnosis<Explanation>> {
+        self.require_on_cluster(context, Operation::Describe)?;
         let ((facts, mut is_partial), progress) = tokio::join!(
             self.gather_facts(context, app, process_manager),
             self.copy_progress(context, subject)
@@ -133,7 +139,7 @@ impl Ops {
         let Subject::Reassignment(name) = subject else {
             return None;
         };
-        let mut ongoing = self.list_reassignments(context);
+        let mut ongoing = self.list_visible_reassignments(context);
         ongoing.retain(|it| it.topic == name.topic && it.partition.partition == name.partition);
         self.measure_reassignments(context, &mut ongoing).await;
         let progress = ongoing.pop()?.progress?;
@@ -154,9 +160,8 @@ impl Ops {
         let mut query = None;
         loop {
             let request = ViewRequest {
-                view: ControllerView::MetadataLog,
                 query,
-                accept: None,
+                ..ControllerView::MetadataLog.into()
             };
             let page: MetadataLogPage = self.read_view(context, request).await?;
             let Some(next) = add_possible_losses(facts, name, &page, explanation) else {

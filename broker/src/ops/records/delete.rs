@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde_json::json;
 use tokio::time::Instant;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset, TopicPartition};
 
 use super::Route;
@@ -32,9 +34,31 @@ impl Ops {
     /// Deletes records, and returns the new log start offset once all in-sync replicas have it.
     ///
     /// # Errors
-    /// Fails if the partition is unknown or internal, its leader rejects the deletion, or the
-    /// replicas do not confirm it in time.
+    /// Fails without Delete on the topic, or if the partition is unknown or internal, its leader
+    /// rejects the deletion, or the replicas do not confirm it in time.
     pub(crate) async fn delete_records(
+        &self,
+        context: &RequestContext,
+        request: DeleteRecords,
+    ) -> OpResult<Offset> {
+        let TopicPartition { topic, partition } = request.partition.clone();
+        self.require_on_topic(context, Operation::Delete, topic.as_str())?;
+        let before = match request.before {
+            DeleteBefore::Offset(offset) => json!(offset),
+            DeleteBefore::HighWatermark => json!("high_watermark"),
+        };
+        let result = self.advance_log_start(context, request).await;
+        let details = json!({
+            "partition": partition,
+            "before": before,
+            "log_start_offset": result.as_ref().ok(),
+        });
+        let resource = Resource::topic(topic.as_str());
+        self.audit_change(context, "delete_records", resource, details, &result);
+        result
+    }
+
+    async fn advance_log_start(
         &self,
         context: &RequestContext,
         request: DeleteRecords,

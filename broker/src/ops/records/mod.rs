@@ -16,7 +16,10 @@ mod topic_ref;
 
 pub(crate) use delete::{DeleteBefore, DeleteRecords};
 pub(crate) use leadership::{PartitionLeader, Route};
-pub(crate) use offsets::{ListedOffset, OffsetQuery, OffsetReader, OffsetSpec, ReplicaAddress};
+pub(crate) use offsets::{
+    AuthorizedTopic, ListedOffset, OffsetQuery, OffsetReader, OffsetSpec, ReplicaAddress,
+};
 pub(crate) use read::{PartitionRead, ReadPosition, ReadStart, RecordPage};
 pub(crate) use topic_ref::TopicRef;
+pub(super) use topic_ref::denied_topic_id;
 pub(crate) use trimaran_data_plane::partition::Records;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, OffsetAndTimestamp, PartitionOffsets, TimestampQuery};
 use trimaran_data_plane::partition::EpochEnd;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{
     KafkaError, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicName,
 };
@@ -39,10 +40,14 @@ pub(crate) struct VisibleOffsets {
     pub(crate) found: Option<OffsetAndTimestamp>,
 }
 
+/// A topic whose offsets the caller may query. A request checks this once for all its partitions.
+#[derive(Debug)]
+pub(crate) struct AuthorizedTopic(TopicRef);
+
 /// A replica on this broker, as a client addresses it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReplicaAddress<'a> {
-    pub(crate) topic: &'a TopicRef,
+    pub(crate) topic: &'a AuthorizedTopic,
     /// The partition index, which may be invalid.
     pub(crate) partition: i32,
     /// The leader epoch that the client knows, if it wants it checked.
@@ -84,18 +89,50 @@ impl Ops {
     /// Queries a partition's leader, on this broker or another.
     ///
     /// # Errors
-    /// Fails if the partition is unknown, or no leader can confirm its offsets.
+    /// Fails without Describe on the topic, if the partition is unknown, or if no leader can confirm
+    /// its offsets.
     pub(crate) async fn query_offsets(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         query: OffsetQuery,
     ) -> OpResult<VisibleOffsets> {
+        self.require_on_topic(context, Operation::Describe, query.topic.as_str())?;
         let topic = self.resolve_topic(&query.topic).await?;
         let id = topic.partition(query.partition)?;
         visible_offsets(self, id, query.timestamp, query.isolation, Route::AnyLeader).await
     }
 
-    /// Looks up one offset in a local replica. Returns `None` if no record matches.
+    /// Authorises calls of [`Ops::list_offset`] for a topic, which need not exist.
+    ///
+    /// # Errors
+    /// Fails without Describe on the topic.
+    pub(crate) fn authorize_offset_queries(
+        &self,
+        context: &RequestContext,
+        topic: &str,
+    ) -> OpResult<AuthorizedTopic> {
+        self.require_on_topic(context, Operation::Describe, topic)?;
+        Ok(AuthorizedTopic(TopicRef::Name(topic.to_owned())))
+    }
+
+    /// Authorises calls of [`Ops::leader_epoch_end`] for a topic, which need not exist.
+    ///
+    /// # Errors
+    /// Fails without either ClusterAction on the cluster or Describe on the topic.
+    pub(crate) fn authorize_epoch_queries(
+        &self,
+        context: &RequestContext,
+        topic: &str,
+    ) -> OpResult<AuthorizedTopic> {
+        let access = self.access(context);
+        if !access.is_granted(Operation::ClusterAction, Resource::CLUSTER) {
+            access.require(Operation::Describe, Resource::topic(topic))?;
+        }
+        Ok(AuthorizedTopic(TopicRef::Name(topic.to_owned())))
+    }
+
+    /// Looks up one offset in a local replica. Returns `None` if no record matches. The address
+    /// proves the permission.
     ///
     /// # Errors
     /// Fails if the partition is unknown, or the replica has another epoch or the wrong role.
@@ -155,6 +192,7 @@ impl Ops {
 
     /// Returns the largest epoch of the local leader that is at most `epoch`, and its end offset.
     /// Consumers use it to detect that an unclean election truncated records that they have read.
+    /// The address proves the permission.
     ///
     /// # Errors
     /// Fails if the partition is unknown, or the replica has another epoch or does not lead.
@@ -170,7 +208,7 @@ impl Ops {
         end.await.map_err(local_error)
     }
 
-    /// Returns the offset at which a read starts.
+    /// Returns the offset at which a read starts. The caller checks the client's permission.
     pub(in crate::ops) async fn resolve_start(
         &self,
         id: TopicIdPartition,
@@ -206,7 +244,7 @@ impl Ops {
 
 impl ReplicaAddress<'_> {
     fn resolve(&self, ops: &Ops) -> OpResult<TopicIdPartition> {
-        let id = self.topic.partition(&ops.image(), self.partition);
+        let id = self.topic.0.partition(&ops.image(), self.partition);
         id.map_err(rejected)
     }
 }

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery, TimestampQuery};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_records::{BatchHeader, decompression_effort};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_MAX};
 use trimaran_types::{Backoff, KafkaError, Offset, PartitionIndex, TopicIdPartition, TopicName};
 
@@ -84,8 +85,8 @@ impl Ops {
     /// Returns up to `bytes_max` of keys and values, and waits up to `wait` for the first record.
     ///
     /// # Errors
-    /// Fails if the partition is unknown or has no reachable leader, the offset is out of range, or
-    /// the first record cannot be encoded.
+    /// Fails without Read on the topic, or if the partition is unknown or has no reachable leader,
+    /// the offset is out of range, or the first record cannot be encoded.
     pub(crate) async fn poll_partition(
         &self,
         context: &RequestContext,
@@ -95,7 +96,7 @@ impl Ops {
         encoder: JsonEncoder,
     ) -> OpResult<RecordPage> {
         let bytes_max = bytes_max.clamp(1, READ_BYTES_MAX);
-        let mut read = first_read(self, position, bytes_max).await?;
+        let mut read = first_read(self, context, position, bytes_max).await?;
         let mut deadline = Instant::now() + wait.min(Duration::from_millis(LONG_POLL_MS_MAX));
         let mut backoff = Backoff::from_millis(2, 200);
         loop {
@@ -142,7 +143,7 @@ impl Ops {
         encoder: JsonEncoder,
     ) -> OpResult<Vec<u8>> {
         let count = count.min(REQUEST_RECORDS_MAX);
-        let mut read = first_read(self, position, READ_BYTES_MAX).await?;
+        let mut read = first_read(self, context, position, READ_BYTES_MAX).await?;
         read.records_max = count;
         let mut json = b"[]".to_vec();
         while read.records_max > 0 && json.len() < READ_BYTES_MAX {
@@ -169,14 +170,16 @@ impl Ops {
     /// Performs a single read at the partition's leader, and encodes its records.
     ///
     /// # Errors
-    /// Fails if the leader or the encoder does, or if the response budget is exhausted.
+    /// Fails unless the caller has Read on the topic both before and after the wait, if the leader
+    /// or the encoder fails, or if the response budget is exhausted.
     pub(crate) async fn read_page(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         app: &App,
         read: PartitionRead,
         encoder: JsonEncoder,
     ) -> OpResult<RecordPage> {
+        self.require_on_topic(context, Operation::Read, read.topic.as_str())?;
         let query = ReadQuery {
             offset: read.offset,
             bytes_max: read.batch_bytes_max,
@@ -184,7 +187,13 @@ impl Ops {
             wait_ms: u64::try_from(read.wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX),
             isolation: read.isolation,
         };
-        let records = self.router().read(read.id, query).await?;
+        let records = self.router().read(read.id, query).await;
+        self.reject_if_denied(
+            context,
+            Operation::Read,
+            Resource::topic(read.topic.as_str()),
+        )?;
+        let records = records?;
         let (high_watermark, fetched_bytes) = (records.high_watermark, records.bytes.len());
         let capacity = 64 + fetched_bytes + fetched_bytes / 2;
         let share = reserve_response(&app.response_budget, fetched_bytes + capacity);
@@ -211,9 +220,12 @@ impl Ops {
 /// Resolves the partition and the start offset into a read that does not wait.
 async fn first_read(
     ops: &Ops,
+    context: &RequestContext,
     position: ReadPosition,
     bytes_max: usize,
 ) -> OpResult<PartitionRead> {
+    let resource = Resource::topic(position.topic.as_str());
+    ops.reject_if_denied(context, Operation::Read, resource)?;
     let topic = ops.resolve_topic(&position.topic).await?;
     let id = topic.partition(position.partition)?;
     let isolation = position.isolation;

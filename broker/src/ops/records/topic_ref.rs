@@ -1,7 +1,11 @@
 //! [`TopicRef`]: a topic as a client names it, and its lookup in this broker's metadata.
 
 use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
+
+use crate::ops::security::Access;
+use crate::ops::{OpError, OpResult};
 
 /// A topic's name or id, as given in a request. The name may be invalid.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +27,42 @@ impl TopicRef {
             }
             Self::Id(id) => image.topics.get(*id).ok_or(KafkaError::UnknownTopicId),
         }
+    }
+
+    /// Requires permission for `operation` on the topic, whether or not it exists. An id that is not
+    /// in `image` passes, so the caller must find the topic in the same image.
+    pub(in crate::ops) fn authorize(
+        &self,
+        access: &Access<'_>,
+        image: &MetadataImage,
+        operation: Operation,
+    ) -> OpResult<()> {
+        let Some(resource) = self.resource(image) else {
+            return Ok(());
+        };
+        let authorized = access.require(operation, resource);
+        authorized.map_err(|denial| match self {
+            Self::Name(_) => denial,
+            Self::Id(id) => denied_topic_id(*id),
+        })
+    }
+
+    /// Returns whether [`TopicRef::authorize`] would fail, without writing to the audit log.
+    pub(super) fn is_denied(
+        &self,
+        access: &Access<'_>,
+        image: &MetadataImage,
+        operation: Operation,
+    ) -> bool {
+        let resource = self.resource(image);
+        resource.is_some_and(|resource| !access.is_visible(operation, resource))
+    }
+
+    fn resource<'a>(&'a self, image: &'a MetadataImage) -> Option<Resource<'a>> {
+        Some(Resource::topic(match self {
+            Self::Name(name) => name.as_str(),
+            Self::Id(id) => image.topics.get(*id)?.name.as_str(),
+        }))
     }
 
     /// Resolves a partition of this topic, if both exist.
@@ -48,6 +88,15 @@ impl TopicRef {
         let topic = self.find(image);
         topic.is_ok_and(|topic| indexes.all(|index| exists(topic, index)))
     }
+}
+
+/// Creates the denial for a topic that the client selected by id. It does not reveal the name.
+pub(in crate::ops) fn denied_topic_id(id: TopicId) -> OpError {
+    let message = format!(
+        "the caller lacks the permission for the topic with the id {id}; ask an administrator for \
+         an ACL"
+    );
+    OpError::new(KafkaError::TopicAuthorizationFailed, message)
 }
 
 /// Resolves a client's partition index, which may be invalid, within `topic`.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::{Value, json};
 use trimaran_api::controller::{
     AlterBrokerConfigsRequest, AlterTopicConfigsRequest, BrokerConfigs, ConfigEntry, TopicStatus,
 };
@@ -15,10 +16,14 @@ use trimaran_metadata::settings::{
     CONTROLLER_SETTINGS, STATIC_BROKER_SETTINGS, SettingScope, ValueType, broker_setting,
     removed_setting, topic_setting, topic_setting_by_cluster_name, value_type,
 };
+use trimaran_security::acl::Operation;
 use trimaran_types::KafkaError;
 
 use super::{SettingsResource, unknown_broker};
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
+
+/// The maximum number of settings in one audit event. It exceeds the number of dynamic settings.
+const AUDITED_SETTINGS_MAX: usize = 100;
 
 /// A change to one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,8 +49,50 @@ impl Ops {
     /// Sets the entries that have a value and unsets the others. Other settings stay unchanged.
     ///
     /// # Errors
-    /// Fails if the controllers reject the changes or cannot be reached.
+    /// Fails without AlterConfigs on the topic or the cluster, or if the controllers reject the
+    /// changes or cannot be reached.
     pub(crate) async fn alter_settings(
+        &self,
+        context: &RequestContext,
+        resource: &SettingsResource,
+        configs: Vec<ConfigEntry>,
+        validate_only: bool,
+    ) -> OpResult<()> {
+        self.require_alter_configs(context, resource)?;
+        self.commit_and_audit(context, resource, configs, validate_only)
+            .await
+    }
+
+    fn require_alter_configs(
+        &self,
+        context: &RequestContext,
+        resource: &SettingsResource,
+    ) -> OpResult<()> {
+        let access = self.access(context);
+        access.require(Operation::AlterConfigs, resource.protected_by())
+    }
+
+    async fn commit_and_audit(
+        &self,
+        context: &RequestContext,
+        resource: &SettingsResource,
+        configs: Vec<ConfigEntry>,
+        validate_only: bool,
+    ) -> OpResult<()> {
+        let mut details = json!({ "settings": audited_settings(&configs) });
+        if let SettingsResource::Broker(id) = resource {
+            details["broker_id"] = json!(id);
+        }
+        let result = self.commit_settings(context, resource, configs, validate_only);
+        let result = result.await;
+        if !validate_only {
+            let resource = resource.protected_by();
+            self.audit_change(context, "alter_configs", resource, details, &result);
+        }
+        result
+    }
+
+    async fn commit_settings(
         &self,
         context: &RequestContext,
         resource: &SettingsResource,
@@ -96,6 +143,7 @@ impl Ops {
         settings: BTreeMap<String, String>,
         validate_only: bool,
     ) -> OpResult<()> {
+        self.require_alter_configs(context, resource)?;
         self.check_resource_exists(resource).await?;
         let entries = replacement_entries(&resource.overrides(&self.image()), settings);
         self.alter_and_classify(context, resource, entries, validate_only)
@@ -114,6 +162,7 @@ impl Ops {
         mut edits: Vec<SettingEdit>,
         validate_only: bool,
     ) -> OpResult<()> {
+        self.require_alter_configs(context, resource)?;
         self.check_resource_exists(resource).await?;
         edits.retain(|edit| !is_no_op(resource, edit));
         if edits.is_empty() {
@@ -149,7 +198,7 @@ impl Ops {
     ) -> OpResult<()> {
         let is_topic = matches!(resource, SettingsResource::Topic(_));
         let has_invalid_entry = !is_topic && entries.iter().any(is_invalid_request);
-        let altered = self.alter_settings(context, resource, entries, validate_only);
+        let altered = self.commit_and_audit(context, resource, entries, validate_only);
         altered.await.map_err(|error| match error.code {
             KafkaError::InvalidConfig if has_invalid_entry => {
                 OpError::new(KafkaError::InvalidRequest, error.message)
@@ -157,6 +206,19 @@ impl Ops {
             _ => error,
         })
     }
+}
+
+/// Describes setting changes for the audit log. The value of anything but a dynamic setting is
+/// hidden, because a client may try to set a password.
+pub(in crate::ops) fn audited_settings(entries: &[ConfigEntry]) -> Value {
+    let describe = |ConfigEntry { name, value }: &ConfigEntry| {
+        let is_dynamic = topic_setting(name).is_some() || broker_setting(name).is_some();
+        let value = value.as_deref();
+        let value = value.map(|value| if is_dynamic { value } else { "[hidden]" });
+        json!({ "name": name, "value": value })
+    };
+    let entries = entries.iter().take(AUDITED_SETTINGS_MAX);
+    entries.map(describe).collect()
 }
 
 /// Whether Kafka rejects this change of a broker setting with `INVALID_REQUEST` instead of
@@ -280,6 +342,25 @@ mod tests {
         ] {
             assert_eq!(edit_policy(current, operation).unwrap(), expected);
         }
+    }
+
+    #[test]
+    fn audit_event_shows_only_the_values_of_dynamic_settings() {
+        let entry = |name: &str, value: Option<&str>| ConfigEntry {
+            name: name.to_owned(),
+            value: value.map(str::to_owned),
+        };
+        let entries = [
+            entry("retention.ms", Some("7")),
+            entry("segment.ms", None),
+            entry("ssl.key.password", Some("secret")),
+        ];
+        let expected = json!([
+            { "name": "retention.ms", "value": "7" },
+            { "name": "segment.ms", "value": null },
+            { "name": "ssl.key.password", "value": "[hidden]" },
+        ]);
+        assert_eq!(audited_settings(&entries), expected);
     }
 
     #[test]

@@ -7,10 +7,12 @@ mod values;
 use std::collections::BTreeMap;
 
 use trimaran_metadata::MetadataImage;
+use trimaran_security::acl::Resource;
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
 use crate::ops::{OpError, Reason};
 
+pub(super) use alter::audited_settings;
 pub(crate) use alter::{SettingEdit, SettingOperation};
 pub(crate) use describe::InheritedFrom;
 pub(crate) use values::UNLIMITED;
@@ -25,6 +27,14 @@ pub(crate) enum SettingsResource {
 }
 
 impl SettingsResource {
+    /// Returns the resource whose ACLs protect these settings.
+    fn protected_by(&self) -> Resource<'_> {
+        match self {
+            Self::Topic(name) => Resource::topic(name.as_str()),
+            Self::Broker(_) | Self::Cluster => Resource::CLUSTER,
+        }
+    }
+
     /// Returns the names and values of the settings that are set on the resource itself.
     fn overrides<'a>(&self, image: &'a MetadataImage) -> BTreeMap<&'a str, &'a str> {
         match self {

@@ -5,15 +5,18 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde_json::json;
 use trimaran_api::controller::{
     AddPartitionsRequest, ConfigEntry, CreateTopicRequest, CreateTopicResponse, TopicStatus,
 };
 use trimaran_api::paths;
 use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicId, TopicName};
 
 use super::describe::{find_by_name, is_internal_topic};
 use crate::coordinators::runtime::internal_topic_kind;
+use crate::ops::settings::audited_settings;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// How long a request waits for the leaders of new partitions to appear in this broker's metadata.
@@ -24,8 +27,19 @@ impl Ops {
     /// is taken from the cluster's settings, or else from this broker's configuration file.
     ///
     /// # Errors
-    /// Fails if the controllers reject the topic or cannot be reached.
+    /// Fails without Create on either the cluster or the topic, or if the controllers reject the
+    /// topic or cannot be reached.
     pub(crate) async fn create_topic(
+        &self,
+        context: &RequestContext,
+        request: CreateTopicRequest,
+    ) -> OpResult<TopicStatus> {
+        self.require_creation(context, &request.name)?;
+        self.commit_topic(context, request).await
+    }
+
+    /// Creates a topic for a caller that has the permission.
+    async fn commit_topic(
         &self,
         context: &RequestContext,
         mut request: CreateTopicRequest,
@@ -36,24 +50,35 @@ impl Ops {
             request.replication_factor = request.replication_factor.or(default.replication_factor);
         }
         let created = self.post_change::<CreateTopicResponse>(context, paths::TOPICS, &request);
-        let topic = created.await?.topic;
-        if !request.validate_only {
-            let partitions = 0..topic.partitions.len();
-            self.wait_for_leaders(topic.topic_id, partitions).await;
+        let result = created.await.map(|created| created.topic);
+        if request.validate_only {
+            return result;
         }
+        let created = result.as_ref().ok();
+        let details = json!({
+            "topic_id": created.map(|topic| topic.topic_id),
+            "partitions": created.map(|topic| topic.partitions.len()),
+            "settings": audited_settings(&request.configs),
+        });
+        let resource = Resource::topic(&request.name);
+        self.audit_change(context, "create_topic", resource, details, &result);
+        let topic = result?;
+        let partitions = 0..topic.partitions.len();
+        self.wait_for_leaders(topic.topic_id, partitions).await;
         Ok(topic)
     }
 
     /// Checks the name and the settings of a new topic, regardless of its partitions and replicas.
     ///
     /// # Errors
-    /// Fails if the controllers would reject them, or cannot be reached.
+    /// Fails as [`Ops::create_topic`] would.
     pub(crate) async fn validate_new_topic(
         &self,
         context: &RequestContext,
         name: &str,
         configs: Vec<ConfigEntry>,
     ) -> OpResult<()> {
+        self.require_creation(context, name)?;
         let request = CreateTopicRequest {
             name: name.to_owned(),
             partitions: Some(1),
@@ -66,21 +91,32 @@ impl Ops {
         validated.await.map(drop)
     }
 
-    /// Creates a topic with the default settings because a client asked for its metadata. A failure
-    /// is only logged, and the client learns that the topic is unknown.
-    pub(super) async fn auto_create_topic(&self, context: &RequestContext, name: &TopicName) {
-        if !self.topic_defaults().auto_create || is_internal_topic(name.as_str()) {
-            return;
+    /// Creates a topic with the default settings because a client asked for its metadata. Any
+    /// failure but a denial is only logged, and the client learns that the topic is unknown.
+    ///
+    /// # Errors
+    /// Fails if automatic creation is enabled, and the caller may not create the topic.
+    pub(super) async fn auto_create_topic(
+        &self,
+        context: &RequestContext,
+        name: &str,
+    ) -> OpResult<()> {
+        if !self.topic_defaults().auto_create {
+            return Ok(());
+        }
+        self.require_creation(context, name)?;
+        if TopicName::new(name).is_err() || is_internal_topic(name) {
+            return Ok(());
         }
         let request = CreateTopicRequest {
-            name: name.to_string(),
+            name: name.to_owned(),
             partitions: None,
             replication_factor: None,
             assignments: None,
             configs: Vec::new(),
             validate_only: false,
         };
-        match self.create_topic(context, request).await {
+        match self.commit_topic(context, request).await {
             Ok(_) => {
                 tracing::info!(topic = %name, "created a topic automatically for a metadata request");
             }
@@ -90,9 +126,11 @@ impl Ops {
                 tracing::warn!(topic = %name, cause = error.message, "cannot create a topic");
             }
         }
+        Ok(())
     }
 
-    /// Returns the partition count of a new topic whose request specifies none.
+    /// Returns the partition count of a new topic whose request specifies none. It needs no
+    /// permission, because it only serves to limit the size of a request.
     pub(crate) fn default_partition_count(&self, _context: &RequestContext) -> i64 {
         let image = self.image();
         let dynamic = image.broker_config(self.broker_id(), "num.partitions");
@@ -103,8 +141,25 @@ impl Ops {
     /// Adds partitions to a topic.
     ///
     /// # Errors
-    /// Fails if the topic is internal, or if the controllers reject the change or cannot be reached.
+    /// Fails without Alter on the topic, if the topic is internal, or if the controllers reject the
+    /// change or cannot be reached.
     pub(crate) async fn add_partitions(
+        &self,
+        context: &RequestContext,
+        name: &TopicName,
+        request: &AddPartitionsRequest,
+    ) -> OpResult<TopicStatus> {
+        self.require_on_topic(context, Operation::Alter, name.as_str())?;
+        let result = self.commit_partitions(context, name, request).await;
+        if !request.validate_only {
+            let resource = Resource::topic(name.as_str());
+            let details = json!({ "partitions": request.partitions });
+            self.audit_change(context, "create_partitions", resource, details, &result);
+        }
+        result
+    }
+
+    async fn commit_partitions(
         &self,
         context: &RequestContext,
         name: &TopicName,
@@ -132,13 +187,18 @@ impl Ops {
     }
 
     /// Returns how many partitions a topic needs to have `total`, according to this broker's
-    /// metadata. The result is 0 if the topic is unknown or has that many already.
+    /// metadata. The result is 0 if the topic is unknown or has that many already, or if the caller
+    /// may not alter it.
     pub(crate) fn partitions_to_add(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         topic: &str,
         total: usize,
     ) -> usize {
+        let access = self.access(context);
+        if !access.is_visible(Operation::Alter, Resource::topic(topic)) {
+            return 0;
+        }
         let image = self.image();
         let topic = find_by_name(&image, topic);
         topic.map_or(0, |topic| total.saturating_sub(topic.partition_count()))

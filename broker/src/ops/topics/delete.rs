@@ -6,12 +6,17 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::Deserialize;
+use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
 use trimaran_metadata::MetadataImage;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicId, TopicName};
 
-use crate::ops::{OpError, OpResult, Ops, RequestContext};
+use super::describe::find_by_name;
+use crate::ops::records::denied_topic_id;
+use crate::ops::security::Access;
+use crate::ops::{OpError, OpResult, Ops, Reason, RequestContext};
 
 /// How long a request waits for an unknown topic id, which another broker may have just returned.
 const TOPIC_ID_TIMEOUT: Duration = Duration::from_millis(500);
@@ -33,28 +38,45 @@ struct DeleteTopicResponse {
 }
 
 impl Ops {
-    /// Deletes a topic and returns its id. With `expected_id`, a newer topic of the same name is
-    /// left alone.
+    /// Deletes a topic and returns its id.
     ///
     /// # Errors
-    /// Fails if deletion is disabled, or if the controllers reject it or cannot be reached.
+    /// Fails if deletion is disabled, without Delete on the cluster or both Describe and Delete on
+    /// the topic, or if the controllers reject the deletion or cannot be reached.
     pub(crate) async fn delete_topic(
+        &self,
+        context: &RequestContext,
+        name: &TopicName,
+    ) -> OpResult<TopicId> {
+        self.check_deletion_enabled()?;
+        authorize_name(&self.access(context), &self.image(), name.as_str())?;
+        self.commit_deletion(context, name, None).await
+    }
+
+    /// Deletes a topic for a caller that has the permission. With `expected_id`, a newer topic of
+    /// the same name is left alone.
+    async fn commit_deletion(
         &self,
         context: &RequestContext,
         name: &TopicName,
         expected_id: Option<TopicId>,
     ) -> OpResult<TopicId> {
-        self.check_deletion_enabled()?;
         let query = expected_id.map(|id| format!("?topic_id={id}"));
         let path = paths::fill(paths::TOPIC, &[name]) + &query.unwrap_or_default();
-        let deleted: DeleteTopicResponse = self.send_change(context, Request::delete(path)).await?;
-        let is_deleted = |image: &MetadataImage| image.topics.get(deleted.topic_id).is_none();
+        let deleted = self.send_change::<DeleteTopicResponse>(context, Request::delete(path));
+        let result = deleted.await.map(|deleted| deleted.topic_id);
+        let details = json!({ "topic_id": result.as_ref().ok().copied().or(expected_id) });
+        let resource = Resource::topic(name.as_str());
+        self.audit_change(context, "delete_topic", resource, details, &result);
+        let topic_id = result?;
+        let is_deleted = |image: &MetadataImage| image.topics.get(topic_id).is_none();
         self.wait_for_metadata(is_deleted).await;
-        Ok(deleted.topic_id)
+        Ok(topic_id)
     }
 
     /// Deletes several topics, each of which succeeds or fails by itself. A topic that is listed
-    /// more than once is not deleted, and has one result.
+    /// more than once is not deleted, and has one result. A topic that is selected by id needs Delete,
+    /// but not Describe.
     ///
     /// # Errors
     /// Fails as a whole only if deletion is disabled.
@@ -65,9 +87,15 @@ impl Ops {
     ) -> OpResult<Vec<TopicDeletion>> {
         self.check_deletion_enabled()?;
         self.wait_for_topic_ids(topics).await;
-        let (unambiguous, mut results) = reject_ambiguous(&self.image(), topics);
-        let deletions = unambiguous.into_iter().map(|topic| async move {
-            match self.delete_identified(context, &topic).await {
+        // The same image resolves an id for the check and for the deletion. Otherwise a topic that
+        // appears in between would be deleted unchecked.
+        let image = &*self.image();
+        let (selected, mut results) = {
+            let access = self.access(context);
+            select_deletable(image, topics, |topic| authorize(&access, image, topic))
+        };
+        let deletions = selected.into_iter().map(|topic| async move {
+            match self.delete_identified(context, image, &topic).await {
                 Ok(deleted) => (deleted, Ok(())),
                 Err(error) => (topic, Err(error)),
             }
@@ -105,11 +133,11 @@ impl Ops {
     async fn delete_identified(
         &self,
         context: &RequestContext,
+        image: &MetadataImage,
         topic: &TopicIdentifier,
     ) -> OpResult<TopicIdentifier> {
         let name = match topic.id {
             Some(id) => {
-                let image = self.image();
                 let name = image.topics.get(id).map(|topic| topic.name.clone());
                 let message = format!("no topic has the id {id}");
                 name.ok_or_else(|| OpError::new(KafkaError::UnknownTopicId, message))?
@@ -118,7 +146,7 @@ impl Ops {
                 OpError::new(KafkaError::UnknownTopicOrPartition, cause.to_string())
             })?,
         };
-        let id = self.delete_topic(context, &name, topic.id).await?;
+        let id = self.commit_deletion(context, &name, topic.id).await?;
         Ok(TopicIdentifier {
             name: Some(name.to_string()),
             id: Some(id),
@@ -126,10 +154,58 @@ impl Ops {
     }
 }
 
-/// Returns the topics that are listed exactly once, and an error for each of the others.
-fn reject_ambiguous(
+/// Checks the permission to delete a topic that has either a name or an id. Returns the result to
+/// report for a denial, which names the topic only to a caller that may describe it.
+fn authorize(
+    access: &Access<'_>,
+    image: &MetadataImage,
+    topic: &TopicIdentifier,
+) -> Option<TopicDeletion> {
+    if let Some(name) = &topic.name {
+        let error = authorize_name(access, image, name).err()?;
+        return Some((topic.clone(), Err(error)));
+    }
+    if access.is_granted(Operation::Delete, Resource::CLUSTER) {
+        return None;
+    }
+    // The deletion reports an unknown id.
+    let found = image.topics.get(topic.id?)?;
+    let resource = Resource::topic(found.name.as_str());
+    let error = access.require(Operation::Delete, resource).err()?;
+    if !access.is_visible(Operation::Describe, resource) {
+        return Some((topic.clone(), Err(denied_topic_id(found.topic_id))));
+    }
+    let name = Some(found.name.to_string());
+    Some((TopicIdentifier { name, id: topic.id }, Err(error)))
+}
+
+/// Checks the permission to delete a topic by name. As in Kafka, a caller that may only describe the
+/// topic learns whether it exists.
+fn authorize_name(access: &Access<'_>, image: &MetadataImage, name: &str) -> OpResult<()> {
+    if access.is_granted(Operation::Delete, Resource::CLUSTER) {
+        return Ok(());
+    }
+    let resource = Resource::topic(name);
+    access.require(Operation::Describe, resource)?;
+    let denial = access.require(Operation::Delete, resource);
+    if denial.is_err() && find_by_name(image, name).is_err() {
+        let message = format!("topic {name:.249} does not exist");
+        let error = OpError::new(KafkaError::UnknownTopicOrPartition, message);
+        return Err(error
+            .with_reason(Reason::UnknownTopic)
+            .with_retriable(false));
+    }
+    denial
+}
+
+/// Returns the topics that are listed exactly once and have no `denial`, and an error for each of
+/// the others.
+///
+/// Denials precede the comparison of names with ids, which would reveal the name of an id.
+fn select_deletable(
     image: &MetadataImage,
     topics: &[TopicIdentifier],
+    denial: impl Fn(&TopicIdentifier) -> Option<TopicDeletion>,
 ) -> (BTreeSet<TopicIdentifier>, Vec<TopicDeletion>) {
     let mut rejected = Vec::new();
     let mut reject = |topic: TopicIdentifier, message: &str| {
@@ -145,10 +221,12 @@ fn reject_ambiguous(
         }
     }
     let ids: BTreeSet<TopicId> = counts.keys().filter_map(|topic| topic.id).collect();
-    let mut unambiguous = BTreeSet::new();
+    let (mut unambiguous, mut denied) = (BTreeSet::new(), Vec::new());
     for (topic, count) in counts {
         if count > 1 {
             reject(topic, "the request lists this topic more than once");
+        } else if let Some(result) = denial(&topic) {
+            denied.push(result);
         } else {
             unambiguous.insert(topic);
         }
@@ -162,6 +240,7 @@ fn reject_ambiguous(
             reject(TopicIdentifier { id, ..by_name }, message);
         }
     }
+    rejected.append(&mut denied);
     (unambiguous, rejected)
 }
 
@@ -188,7 +267,7 @@ mod tests {
             topic(Some("both"), None),
             topic(None, Some(2)),
         ];
-        let (unambiguous, rejected) = reject_ambiguous(&image, &requested);
+        let (unambiguous, rejected) = select_deletable(&image, &requested, |_| None);
         assert_eq!(unambiguous, BTreeSet::from([topic(Some("t"), None)]));
         let rejected: Vec<_> = rejected.into_iter().map(|(topic, _)| topic).collect();
         let expected = [

@@ -8,10 +8,12 @@ use std::ops::Range;
 
 use futures_util::future::join_all;
 use trimaran_metadata::{BrokersImage, MetadataImage, PartitionState, TopicImage};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
 use crate::coordinators::runtime::internal_topic_kind;
 use crate::ops::records::TopicRef;
+use crate::ops::security::Access;
 use crate::ops::{OpResult, Ops, RequestContext};
 
 /// The maximum number of partitions in one page (`max.request.partition.size.limit`).
@@ -51,6 +53,13 @@ pub(crate) struct PageRequest {
     pub(crate) partitions_max: usize,
     /// Where the page starts, or `None` for the first page.
     pub(crate) cursor: Option<PageCursor>,
+}
+
+impl PageRequest {
+    /// Returns the name at which the page starts.
+    fn first_topic(&self) -> &str {
+        self.cursor.as_ref().map_or("", |cursor| &cursor.topic)
+    }
 }
 
 /// One page of partitions, ordered by topic name and partition index.
@@ -107,33 +116,36 @@ impl Replica {
 }
 
 impl Ops {
-    /// Lists all topics in name order, including the internal ones.
-    pub(crate) fn list_topics(&self, _context: &RequestContext) -> Vec<TopicImage> {
-        self.image().topics.iter().cloned().collect()
+    /// Lists the topics that the caller may describe in name order, including the internal ones.
+    pub(crate) fn list_topics(&self, context: &RequestContext) -> Vec<TopicImage> {
+        let (access, image) = (self.access(context), self.image());
+        visible_topics(&access, &image).cloned().collect()
     }
 
     /// Returns a topic with its partitions.
     ///
     /// # Errors
-    /// Fails if the topic is unknown.
+    /// Fails without Describe on the topic, or if it is unknown.
     pub(crate) async fn describe_topic(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         name: &TopicName,
     ) -> OpResult<TopicImage> {
+        self.require_on_topic(context, Operation::Describe, name.as_str())?;
         Ok(self.resolve_topic(name).await?.topic().clone())
     }
 
     /// Returns the leader and the replicas of a partition.
     ///
     /// # Errors
-    /// Fails if the topic or the partition is unknown.
+    /// Fails without Describe on the topic, or if the topic or the partition is unknown.
     pub(crate) async fn describe_partition(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         topic: &TopicName,
         partition: PartitionIndex,
     ) -> OpResult<PartitionState> {
+        self.require_on_topic(context, Operation::Describe, topic.as_str())?;
         let resolved = self.resolve_topic(topic).await?;
         let state = resolved.image().partition(resolved.partition(partition)?);
         let state = state.expect("the image is immutable and contains the partition");
@@ -143,7 +155,7 @@ impl Ops {
     /// Lists the replicas of a partition, with the preferred leader first.
     ///
     /// # Errors
-    /// Fails if the topic or the partition is unknown.
+    /// Fails as [`Ops::describe_partition`] does.
     pub(crate) async fn list_partition_replicas(
         &self,
         context: &RequestContext,
@@ -155,70 +167,125 @@ impl Ops {
         Ok(state.replicas.iter().map(replica).collect())
     }
 
-    /// Lists the replicas on a broker. The list is empty if the broker is unknown.
+    /// Lists a broker's replicas of the topics that the caller may describe. The list is empty if
+    /// the broker is unknown.
     pub(crate) fn list_broker_replicas(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         broker: BrokerId,
     ) -> Vec<Replica> {
-        let image = self.image();
+        let (access, image) = (self.access(context), self.image());
         let hosted = image.partitions_hosted_on(broker);
         hosted
+            .filter(|it| is_visible(&access, it.topic))
             .map(|it| Replica::new(&it.topic.name, it.partition, it.state, broker))
             .collect()
     }
 
     /// Returns the brokers and the selected topics, after creating missing topics if the query
-    /// allows it.
+    /// allows it. The brokers need no permission, and each topic needs Describe.
     pub(crate) async fn cluster_metadata(
         &self,
         context: &RequestContext,
         query: MetadataQuery<'_>,
     ) -> ClusterMetadata {
-        let mut lookups = Vec::new();
-        for selector in query.topics.unwrap_or_default() {
-            if let TopicRef::Name(name) = selector
-                && let Ok(name) = TopicName::new(name)
-            {
-                lookups.push(async move {
-                    if self.resolve_topic(&name).await.is_err() && query.create_missing {
-                        self.auto_create_topic(context, &name).await;
-                    }
-                });
+        let selectors = query.topics.unwrap_or_default();
+        let lookups = selectors.iter().map(|selector| async move {
+            match selector {
+                TopicRef::Name(name) => self.await_topic(context, name, query.create_missing).await,
+                TopicRef::Id(_) => Ok(()),
             }
-        }
-        join_all(lookups).await;
+        });
+        let lookups = join_all(lookups.collect::<Vec<_>>()).await;
         // The lookups wait for new topics to reach the metadata, so the image is taken afterwards.
-        let image = self.image();
-        let find = |selector: &TopicRef| match selector {
-            TopicRef::Name(name) => find_by_name(&image, name).cloned(),
-            TopicRef::Id(id) => {
-                let topic = image.topics.get(*id).cloned();
-                topic.ok_or(KafkaError::UnknownTopicId)
+        let (access, image) = (self.access(context), self.image());
+        let find = |(selector, lookup): (&TopicRef, OpResult<()>)| {
+            lookup.map_err(|denial| denial.code)?;
+            match selector {
+                TopicRef::Name(name) => find_by_name(&image, name).cloned(),
+                TopicRef::Id(_) => {
+                    let authorized = selector.authorize(&access, &image, Operation::Describe);
+                    authorized.map_err(|denial| denial.code)?;
+                    selector.find(&image).cloned()
+                }
             }
         };
         let topics = match query.topics {
-            Some(selectors) => selectors.iter().map(find).collect(),
-            None => image.topics.iter().cloned().map(Ok).collect(),
+            Some(selectors) => selectors.iter().zip(lookups).map(find).collect(),
+            None => visible_topics(&access, &image).cloned().map(Ok).collect(),
         };
         let brokers = image.brokers.clone();
         ClusterMetadata { brokers, topics }
     }
 
-    /// Returns one page of the partitions of the requested topics.
+    /// Waits for a topic that has just been created, or creates it if `create_missing` is set.
+    ///
+    /// # Errors
+    /// Fails only if the caller may not describe the topic, or may not create it.
+    async fn await_topic(
+        &self,
+        context: &RequestContext,
+        name: &str,
+        create_missing: bool,
+    ) -> OpResult<()> {
+        self.require_on_topic(context, Operation::Describe, name)?;
+        let exists = match TopicName::new(name) {
+            Ok(name) => self.resolve_topic(&name).await.is_ok(),
+            Err(_) => false,
+        };
+        if !exists && create_missing {
+            self.auto_create_topic(context, name).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns one page of the partitions of the requested topics, each of which needs Describe.
+    ///
+    /// As in Kafka, the denied topics follow the page and never appear in a cursor.
     pub(crate) fn describe_partition_page(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         request: &PageRequest,
     ) -> PartitionPage {
-        let image = self.image();
-        let (topics, next) = paginate(&image, request);
+        let (access, image) = (self.access(context), self.image());
+        let mut names: BTreeSet<&str> = request.topics.iter().map(String::as_str).collect();
+        let mut denied = Vec::new();
+        if names.is_empty() {
+            names.extend(visible_topics(&access, &image).map(|topic| topic.name.as_str()));
+        } else {
+            names = names.split_off(request.first_topic());
+            names.retain(|name| {
+                let denial = access.require(Operation::Describe, Resource::topic(name));
+                let is_authorized = denial.is_ok();
+                denied.extend(denial.err().map(|denial| TopicPage {
+                    name: (*name).to_owned(),
+                    topic: Err(denial.code),
+                    indexes: 0..0,
+                }));
+                is_authorized
+            });
+        }
+        let (mut topics, next) = paginate(&image, &names, request);
+        topics.append(&mut denied);
         PartitionPage {
             brokers: image.brokers.clone(),
             topics,
             next,
         }
     }
+}
+
+fn is_visible(access: &Access<'_>, topic: &TopicImage) -> bool {
+    access.is_visible(Operation::Describe, Resource::topic(topic.name.as_str()))
+}
+
+/// Iterates over the topics that the caller may describe, in name order.
+fn visible_topics<'a>(
+    access: &Access<'_>,
+    image: &'a MetadataImage,
+) -> impl Iterator<Item = &'a TopicImage> {
+    let topics = image.topics.iter();
+    topics.filter(move |topic| is_visible(access, topic))
 }
 
 /// Returns whether a name is that of a coordinator's topic, whether or not the topic exists yet.
@@ -236,15 +303,13 @@ pub(super) fn find_by_name<'a>(
     topic.ok_or(KafkaError::UnknownTopicOrPartition)
 }
 
-/// Returns the topics of the page that starts at the request's cursor, and the next page's cursor.
-fn paginate(image: &MetadataImage, request: &PageRequest) -> (Vec<TopicPage>, Option<PageCursor>) {
-    let names: BTreeSet<&str> = if request.topics.is_empty() {
-        image.topics.iter().map(|it| it.name.as_str()).collect()
-    } else {
-        request.topics.iter().map(String::as_str).collect()
-    };
-    let cursor = request.cursor.as_ref();
-    let first = cursor.map_or("", |cursor| cursor.topic.as_str());
+/// Returns the page of `names` that starts at the request's cursor, and the next page's cursor.
+fn paginate(
+    image: &MetadataImage,
+    names: &BTreeSet<&str>,
+    request: &PageRequest,
+) -> (Vec<TopicPage>, Option<PageCursor>) {
+    let (cursor, first) = (request.cursor.as_ref(), request.first_topic());
     let mut remaining = request.partitions_max.clamp(1, PAGE_PARTITIONS_MAX);
     let mut page = Vec::new();
     for &name in names.range(first..) {
@@ -291,7 +356,7 @@ mod tests {
             partitions_max,
             cursor,
         };
-        let (topics, next) = paginate(&image, &request);
+        let (topics, next) = paginate(&image, &BTreeSet::from(["a", "b"]), &request);
         let mut listed = Vec::new();
         for topic in &topics {
             for (index, _) in topic.partitions() {

@@ -63,7 +63,8 @@ impl ResolvedTopic {
 }
 
 impl Ops {
-    /// Resolves a topic by name.
+    /// Resolves a topic by name. The caller checks the client's permission first, because the
+    /// result and the time it takes reveal whether the topic exists.
     ///
     /// # Errors
     /// Fails if the topic is unknown. The error is retriable unless a controller confirmed it.

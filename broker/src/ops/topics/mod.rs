@@ -4,6 +4,7 @@ mod create;
 mod delete;
 mod describe;
 mod lookup;
+mod permissions;
 
 pub(crate) use delete::TopicIdentifier;
 pub(crate) use describe::{

@@ -21,13 +21,17 @@ pub(in crate::rest) async fn topics(caller: Caller) -> HttpResult {
     v2_response(&names)
 }
 
-/// Returns a topic with its settings and partitions.
+/// Returns a topic with its partitions, and with its settings if the caller may describe them.
 pub(in crate::rest) async fn topic(caller: Caller, path: PathParams) -> HttpResult {
     let (ops, context) = (&caller.ops, &caller.context);
     let name = topic_name(path.at(0))?;
     let topic = ops.describe_topic(context, &name).await?;
-    let settings = ops.describe_topic_settings(context, &name, InheritedFrom::Cluster);
-    let settings = settings.await?.into_iter();
+    let mut settings = Vec::new();
+    if ops.are_topic_settings_visible(context, name.as_str()) {
+        let described = ops.describe_topic_settings(context, &name, InheritedFrom::Cluster);
+        settings = described.await?;
+    }
+    let settings = settings.into_iter();
     v2_response(&TopicV2 {
         configs: settings.map(|it| (it.name, it.value)).collect(),
         partitions: to_partitions(&topic),

@@ -15,3 +15,6 @@ pub(super) use metadata::{brokers, partition, partitions, topic, topics};
 pub(super) use offsets::offsets;
 pub(super) use produce::{produce, produce_to_partition, produce_to_topic, required_acks};
 pub(super) use records::records;
+
+#[cfg(test)]
+mod access_test;

@@ -106,7 +106,8 @@ pub(in crate::rest) async fn produce(
 }
 
 impl Caller {
-    /// Buffers the body of a produce request, whose size limit follows the topic's settings.
+    /// Buffers the body of a produce request, whose size limit follows the topic's settings. The body
+    /// is discarded if the caller may not write to the topic.
     pub(in crate::rest) async fn read_produce_body(
         &self,
         app: &App,
@@ -124,7 +125,15 @@ impl Caller {
                     .await
             }
         };
-        request_body::read_up_to(bytes_max, &app.body_budget, headers, body).await
+        match bytes_max {
+            Ok(bytes_max) => {
+                request_body::read_up_to(bytes_max, &app.body_budget, headers, body).await
+            }
+            Err(denial) => {
+                request_body::discard(body);
+                Err(denial.into())
+            }
+        }
     }
 }
 

@@ -42,11 +42,11 @@ pub(in crate::rest) async fn topic_reassignments(request: ClusterPath) -> HttpRe
     list_response(caller, &subpath, ongoing)
 }
 
-/// Lists all ongoing reassignments.
+/// Lists the ongoing reassignments that the caller may see.
 pub(in crate::rest) async fn reassignments(request: ClusterPath) -> HttpResult {
     let caller = &request.caller;
     let Caller { ops, context, .. } = caller;
-    let mut ongoing = ops.list_reassignments(context);
+    let mut ongoing = ops.list_visible_reassignments(context);
     ops.measure_reassignments(context, &mut ongoing).await;
     list_response(caller, ALL_REASSIGNMENTS, ongoing)
 }

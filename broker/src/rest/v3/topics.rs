@@ -10,31 +10,51 @@ use trimaran_api::ApiError;
 use trimaran_api::controller::{AddPartitionsRequest, CreateTopicRequest, TopicStatus};
 use trimaran_api::rest::{CreateTopicBody, PartitionsCountBody, TopicData};
 use trimaran_metadata::TopicImage;
+use trimaran_security::acl::ResourceType;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
 use super::cluster_request::{ClusterPath, ClusterRequest};
 use super::links::Links;
 use super::response::{json, list};
-use crate::rest::params::topic_name;
+use crate::rest::params::{QueryArgs, topic_name};
 use crate::rest::{Caller, HttpResult};
 
-/// Lists all topics.
-pub(in crate::rest) async fn topics(request: ClusterPath) -> HttpResult {
+/// The spellings of the parameter that requests `authorized_operations`. Confluent's API uses the
+/// first for one topic, and the second for the list.
+const INCLUDE_OPERATIONS: [&str; 2] = [
+    "include_authorized_operations",
+    "includeAuthorizedOperations",
+];
+
+/// Lists the topics that the caller may describe.
+pub(in crate::rest) async fn topics(request: ClusterPath, query: QueryArgs) -> HttpResult {
     let caller = &request.caller;
     let topics = caller.ops.list_topics(&caller.context);
-    let data = topics
-        .iter()
-        .map(|topic| to_topic_data(caller, &topic.name, TopicCounts::from_image(topic)));
+    let data = topics.iter().map(|topic| describe(caller, topic, &query));
     Ok(list(caller, ("KafkaTopicList", "/topics"), data)?)
 }
 
 /// Returns one topic.
-pub(in crate::rest) async fn topic(request: ClusterPath) -> HttpResult {
+pub(in crate::rest) async fn topic(request: ClusterPath, query: QueryArgs) -> HttpResult {
     let caller = &request.caller;
     let name = topic_name(request.path.at(1))?;
     let topic = caller.ops.describe_topic(&caller.context, &name).await?;
-    let data = to_topic_data(caller, &name, TopicCounts::from_image(&topic));
-    Ok(json(StatusCode::OK, &data)?)
+    Ok(json(StatusCode::OK, &describe(caller, &topic, &query))?)
+}
+
+/// Describes an existing topic, with the caller's operations if the query requests them.
+fn describe(caller: &Caller, topic: &TopicImage, query: &QueryArgs) -> TopicData {
+    let mut data = to_topic_data(caller, &topic.name, TopicCounts::from_image(topic));
+    let mut values = INCLUDE_OPERATIONS
+        .iter()
+        .filter_map(|name| query.text(name));
+    if values.any(|value| value.eq_ignore_ascii_case("true")) {
+        let bits = (caller.ops).topic_operations(&caller.context, topic.name.as_str());
+        let operations = ResourceType::Topic.operations().iter();
+        let allowed = operations.filter(|operation| bits & (1 << operation.code()) != 0);
+        data.authorized_operations = allowed.map(ToString::to_string).collect();
+    }
+    data
 }
 
 /// Creates a topic.
@@ -74,7 +94,7 @@ pub(in crate::rest) async fn add_partitions(mut request: ClusterRequest) -> Http
 pub(in crate::rest) async fn delete(request: ClusterPath) -> HttpResult {
     let (ops, context) = (&request.caller.ops, &request.caller.context);
     let name = topic_name(request.path.at(1))?;
-    ops.delete_topic(context, &name, None).await?;
+    ops.delete_topic(context, &name).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -6,6 +6,7 @@
 
 mod admission;
 mod partition_data;
+mod permissions;
 mod session;
 
 use std::time::Duration;
@@ -15,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_data_plane::byte_budget::ByteShare;
-use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_metadata::TopicImage;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
@@ -25,6 +26,7 @@ use super::{PartitionLeader, TopicRef};
 use crate::ops::{App, Ops, RequestContext};
 use admission::{DivergingEpoch, admit_all, out_of_range_error};
 use partition_data::FetchedPartition;
+use permissions::{FetchPermission, fail_revoked};
 pub(crate) use session::FetchSession;
 
 /// The maximum size of the records in one response, even if the client requests more. It allows
@@ -173,6 +175,9 @@ impl Ops {
     /// Reads the requested partitions, or those of the session in `session_slot`, and waits for
     /// records as the request allows. Each partition succeeds or fails by itself.
     ///
+    /// A consumer needs Read on each topic, and a follower ClusterAction on the cluster. Every fetch
+    /// checks this for all partitions of its session, and again after each wait.
+    ///
     /// # Errors
     /// Fails if the request cannot continue the session that it names.
     pub(crate) async fn fetch(
@@ -185,7 +190,8 @@ impl Ops {
         fetch.apply_limits();
         let budget = &app.fetch_session_budget;
         let mut session = FetchSession::resolve(&mut session_slot.lock(), &mut fetch, budget)?;
-        let mut topics = resolve_partitions(&self.image(), std::mem::take(&mut fetch.topics));
+        let requested = std::mem::take(&mut fetch.topics);
+        let mut topics = resolve_partitions(self, context, fetch.fetcher, requested);
         let share = long_poll(context, (self, app), &mut topics, &fetch).await;
         for (topic, partition_fetches) in &mut topics {
             for partition_fetch in partition_fetches {
@@ -252,15 +258,22 @@ async fn long_poll(
             // available now.
             deadline = Instant::now();
         }
+        fail_revoked(ops, context, fetch.fetcher, topics);
     }
 }
 
+/// Checks the permission for each topic, and then looks up its partitions.
 fn resolve_partitions(
-    image: &MetadataImage,
+    ops: &Ops,
+    context: &RequestContext,
+    fetcher: Fetcher,
     topics: Vec<(TopicRef, Vec<FetchPosition>)>,
 ) -> Vec<(TopicRef, Vec<PartitionFetch>)> {
+    let (access, image) = (ops.access(context), ops.image());
+    let permission = FetchPermission::of(&access, fetcher);
     let resolve = |(topic, positions): (TopicRef, Vec<FetchPosition>)| {
-        let found = topic.find(image);
+        let authorized = permission.check(&access, &image, &topic);
+        let found = authorized.and_then(|()| topic.find(&image));
         let resolve = |position| new_partition_fetch(found, position);
         let partition_fetches = positions.into_iter().map(resolve).collect();
         (topic, partition_fetches)

@@ -3,6 +3,7 @@
 //!
 //! The checks run in Kafka's order, so that a request with several faults gets the same error code.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{
     Attributes, Compression, ProducedBatch, RecordBatch, RejectedRecord, ValidationError,
 };
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition, TopicPartition};
 
 use super::Transaction;
@@ -24,6 +26,7 @@ use crate::ops::records::errors::local_error;
 use crate::ops::records::leadership::{wait_for_image, wait_for_leadership};
 use crate::ops::records::topic_ref::partition_id;
 use crate::ops::records::{PartitionLeader, TopicRef};
+use crate::ops::security::Access;
 use crate::ops::topics::check_writable;
 use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
 use crate::wall_clock;
@@ -144,6 +147,8 @@ struct PendingAppend {
 
 impl Ops {
     /// Appends the batches concurrently. Each partition succeeds or fails by itself.
+    ///
+    /// The caller needs Write on each topic, and on the transactional id if a batch is transactional.
     pub(crate) async fn produce_batches(
         &self,
         context: &RequestContext,
@@ -164,13 +169,9 @@ impl Ops {
             Ok(RequiredAcks::All) => deadline,
             _ => deadline.max(context.deadline),
         };
-        let has_all_partitions = |image: &MetadataImage| {
-            requested.iter().all(|(topic, batches)| {
-                topic.has_partitions(image, batches.iter().map(|batch| batch.partition))
-            })
-        };
-        let image = wait_for_image(self, has_all_partitions).await;
-        let request_check = check_transactional_batches(transaction.is_some(), &requested);
+        let image = self.wait_for_partitions(context, &requested).await;
+        let access = self.access(context);
+        let request_check = check_transactional_batches(&access, transaction.as_ref(), &requested);
         let appends = &Appends {
             ops: self,
             app,
@@ -183,6 +184,7 @@ impl Ops {
         let mut results = Vec::with_capacity(requested.iter().map(|it| it.1.len()).sum());
         for (topic_ref, batches) in requested.into_iter().filter(|it| !it.1.is_empty()) {
             let topic = request_check.clone().and_then(|()| {
+                topic_ref.authorize(&access, &image, Operation::Write)?;
                 let topic = topic_ref.find(&image).map_err(|code| {
                     OpError::new(code, "the topic does not exist in this broker's metadata")
                 })?;
@@ -196,27 +198,47 @@ impl Ops {
                 results.push(appends.run(partition, pending, order.clone()));
             }
         }
-        drop((order, image));
+        drop((order, image, access));
         let results = join_all(results).await;
         ProducedBatches { topics, results }
+    }
+
+    /// Waits briefly for the requested partitions to reach the metadata. It does not wait for a
+    /// denied topic, because the delay would reveal that the topic does not exist.
+    async fn wait_for_partitions(
+        &self,
+        context: &RequestContext,
+        requested: &[(TopicRef, Vec<PartitionBatch>)],
+    ) -> Arc<MetadataImage> {
+        let access = self.access(context);
+        let has_all_partitions = |image: &MetadataImage| {
+            requested.iter().all(|(topic, batches)| {
+                topic.has_partitions(image, batches.iter().map(|batch| batch.partition))
+                    || topic.is_denied(&access, image, Operation::Write)
+            })
+        };
+        wait_for_image(self, has_all_partitions).await
     }
 }
 
 /// Checks for the errors for which Kafka rejects every partition of the request.
 fn check_transactional_batches(
-    has_transactional_id: bool,
+    access: &Access<'_>,
+    transaction: Option<&Transaction>,
     topics: &[(TopicRef, Vec<PartitionBatch>)],
 ) -> OpResult<()> {
     let partitions = topics.iter().flat_map(|(_, partitions)| partitions);
-    let mut batches = partitions.filter_map(|partition| partition.batch.as_ref().ok());
-    if !has_transactional_id {
-        if batches.any(is_transactional) {
-            let message = "a request with transactional batches must have a transactional id";
-            let code = KafkaError::TransactionalIdAuthorizationFailed;
-            return Err(OpError::new(code, message));
-        }
+    let batches = partitions.filter_map(|partition| partition.batch.as_ref().ok());
+    if !batches.clone().any(is_transactional) {
         return Ok(());
     }
+    let Some(transaction) = transaction else {
+        let message = "a request with transactional batches must have a transactional id";
+        let code = KafkaError::TransactionalIdAuthorizationFailed;
+        return Err(OpError::new(code, message));
+    };
+    let resource = Resource::transactional_id(&transaction.id);
+    access.require(Operation::Write, resource)?;
     let producers = batches.filter_map(ProducedBatch::transactional_producer);
     let mut producers = producers.map(|producer| (producer.id, producer.epoch));
     let first = producers.next();

@@ -10,9 +10,11 @@ use bytes::Bytes;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
+use trimaran_api::rest::WriteOutcome;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::TopicCompression;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Timestamp, TopicId, TopicName};
 
 use super::assign::{DeliveryMode, PartitionBatches, assign, validate_for_topic};
@@ -66,11 +68,17 @@ impl<E> From<OpError> for ProduceRecordsError<E> {
 pub(crate) struct ProduceTopic {
     name: TopicName,
     id: TopicId,
+    body_bytes_max: usize,
 }
 
 impl ProduceTopic {
     pub(crate) const fn name(&self) -> &TopicName {
         &self.name
+    }
+
+    /// Returns the size limit of the text of one streamed record.
+    pub(crate) const fn record_text_bytes_max(&self) -> usize {
+        self.body_bytes_max
     }
 }
 
@@ -118,7 +126,8 @@ impl Ops {
     /// Produces the records of a body, and returns one result for each, in order.
     ///
     /// # Errors
-    /// Fails without sending anything if the topic is unknown or internal, or a record is invalid.
+    /// Fails without sending anything if the caller lacks Write on the topic, the topic is unknown or
+    /// internal, or a record is invalid.
     pub(crate) async fn produce_records<D: RecordDecoder>(
         &self,
         context: &RequestContext,
@@ -132,6 +141,7 @@ impl Ops {
             body,
             decoder,
         } = request;
+        self.require_write(context, &topic)?;
         let resolved = self.resolve_writable_topic(&topic).await?;
         let effort = CodecWork::json_effort(body.len());
         let sticky = self.sticky_partition(resolved.topic(), body.len());
@@ -150,17 +160,23 @@ impl Ops {
     /// Resolves the topic for the chunks of one request or stream.
     ///
     /// # Errors
-    /// Fails if the topic is unknown or internal.
+    /// Fails without Write on the topic, or if it is unknown or internal.
     pub(crate) async fn open_produce_topic(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         name: TopicName,
     ) -> OpResult<ProduceTopic> {
-        let id = self.resolve_writable_topic(&name).await?.topic().topic_id;
-        Ok(ProduceTopic { name, id })
+        self.require_write(context, &name)?;
+        let resolved = self.resolve_writable_topic(&name).await?;
+        Ok(ProduceTopic {
+            id: resolved.topic().topic_id,
+            body_bytes_max: produce_body_bytes_max(resolved.image(), &name),
+            name,
+        })
     }
 
-    /// Admits a produce stream, which stays counted until the permit is dropped.
+    /// Admits a produce stream, which stays counted until the permit is dropped. It needs no
+    /// permission, because a stream first needs a [`ProduceTopic`].
     ///
     /// # Errors
     /// Fails if too many streams are open.
@@ -178,12 +194,13 @@ impl Ops {
     /// Builds batches from the valid records of a chunk, and also returns the invalid ones.
     ///
     /// # Errors
-    /// Fails if the topic has been deleted.
+    /// Fails if the caller has lost Write on the topic, or the topic has been deleted.
     pub(crate) fn prepare_records(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         chunk: RecordChunk<'_>,
     ) -> OpResult<(PreparedRecords, RejectedRecords)> {
+        self.reject_denied_write(context, &chunk.topic.name)?;
         let (image, now) = (self.image(), chunk.received_at);
         let Some(topic) = image.topics.get(chunk.topic.id) else {
             let message = format!("topic {} no longer exists", chunk.topic.name);
@@ -212,7 +229,8 @@ impl Ops {
         Ok((prepared, rejected))
     }
 
-    /// Sends prepared records to their leaders, and returns one result for each, in order.
+    /// Sends prepared records to their leaders, and returns one result for each, in order. The
+    /// permission was checked when they were prepared.
     pub(crate) async fn append_records(
         &self,
         context: &RequestContext,
@@ -235,25 +253,48 @@ impl Ops {
         results
     }
 
-    /// Returns the size limit of a produce body, and of the text of one streamed record.
-    pub(crate) fn produce_body_limit(&self, _context: &RequestContext, topic: &TopicName) -> usize {
-        produce_body_bytes_max(&self.image(), topic)
+    /// Returns the size limit of a produce body.
+    ///
+    /// # Errors
+    /// Fails without Write on the topic, so that the body of a denied request is never buffered.
+    pub(crate) fn produce_body_limit(
+        &self,
+        context: &RequestContext,
+        topic: &TopicName,
+    ) -> OpResult<usize> {
+        self.reject_denied_write(context, topic)?;
+        Ok(produce_body_bytes_max(&self.image(), topic))
     }
 
     /// Returns the limit like [`Ops::produce_body_limit`], but first asks the controllers about an
     /// unknown topic, which may have just been created with a limit above the default.
+    ///
+    /// # Errors
+    /// Fails without Write on the topic.
     pub(crate) async fn latest_produce_body_limit(
         &self,
         context: &RequestContext,
         topic: &TopicName,
-    ) -> usize {
+    ) -> OpResult<usize> {
+        self.reject_denied_write(context, topic)?;
         // The produce operation reports an unknown topic after the body has been read.
         let _ = self.resolve_topic(topic).await;
-        self.produce_body_limit(context, topic)
+        Ok(produce_body_bytes_max(&self.image(), topic))
+    }
+
+    fn require_write(&self, context: &RequestContext, topic: &TopicName) -> OpResult<()> {
+        let authorized = self.require_on_topic(context, Operation::Write, topic.as_str());
+        authorized.map_err(|denial| denial.with_outcome(WriteOutcome::NothingWritten))
+    }
+
+    fn reject_denied_write(&self, context: &RequestContext, topic: &TopicName) -> OpResult<()> {
+        let resource = Resource::topic(topic.as_str());
+        let authorized = self.reject_if_denied(context, Operation::Write, resource);
+        authorized.map_err(|denial| denial.with_outcome(WriteOutcome::NothingWritten))
     }
 
     /// Gives the caller the whole request timeout from now on, so that the time in which a client
-    /// sends its records does not count.
+    /// sends its records does not count. It needs no permission, because it changes only `context`.
     pub(crate) fn restart_produce_timeout(&self, context: &mut RequestContext) {
         context.deadline = Instant::now() + self.request_timeout();
     }

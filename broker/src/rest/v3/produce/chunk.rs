@@ -80,7 +80,7 @@ impl Chunk {
     /// rejected individually.
     ///
     /// # Errors
-    /// Fails if the topic has been deleted.
+    /// Fails if the caller may no longer write to the topic, or the topic has been deleted.
     pub(super) fn prepare(
         caller: &Caller,
         stream: &ChunkContext,

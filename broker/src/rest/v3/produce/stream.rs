@@ -60,8 +60,7 @@ struct StreamInput {
 impl ProduceStream {
     /// Runs until the body ends, the stream fails, or the client disconnects.
     pub(super) async fn run(self, body: Body) {
-        let (caller, topic) = (&self.caller, self.context.topic.name());
-        let text_bytes_max = caller.ops.produce_body_limit(&caller.context, topic);
+        let text_bytes_max = self.context.topic.record_text_bytes_max();
         let mut input = StreamInput {
             body,
             share: self.app.body_budget.share(),
