@@ -2,6 +2,7 @@
 //! address under which the client knows this broker.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -25,8 +26,7 @@ impl Caller {
     /// Identifies the caller of a request whose response contains no links.
     pub(super) fn without_links(request: &Parts, app: &App) -> Result<Self, HttpError> {
         let ops = Arc::clone(app.ready_ops()?);
-        let connection: Peer = request.extensions.get().cloned().unwrap_or_default();
-        let context = RequestContext::new(ClientListener::Http, connection, ops.request_timeout());
+        let context = request_context(request, ops.request_timeout())?;
         Ok(Self {
             ops,
             context,
@@ -41,6 +41,30 @@ impl Caller {
             None => format!("http://{}{path}", self.ops.client_address()),
         }
     }
+}
+
+/// The context of a request whose route works before the broker is ready.
+#[derive(Debug)]
+pub(super) struct ClientContext(pub(super) RequestContext);
+
+impl FromRequestParts<Arc<App>> for ClientContext {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(request: &mut Parts, app: &Arc<App>) -> Result<Self, HttpError> {
+        let timeout = app
+            .ops()
+            .map_or(Duration::ZERO, |ops| ops.request_timeout());
+        Ok(Self(request_context(request, timeout)?))
+    }
+}
+
+fn request_context(request: &Parts, timeout: Duration) -> Result<RequestContext, HttpError> {
+    let connection: Peer = request.extensions.get().cloned().unwrap_or_default();
+    Ok(RequestContext::new(
+        ClientListener::Http,
+        connection,
+        timeout,
+    ))
 }
 
 impl FromRequestParts<Arc<App>> for Caller {

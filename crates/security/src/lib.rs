@@ -3,16 +3,29 @@
 //! The crate is pure: callers pass in the time and any randomness.
 //!
 //! - [`Principal`] identifies a caller, and [`users`] holds the credentials of those with a password.
+//! - [`sasl`], [`scram`] and [`jwt`] verify what a client sends to log in, and [`PrincipalMapping`] names
+//!   the owner of a certificate.
 //! - [`acl`] decides what a principal may do, with Kafka's semantics.
 //! - [`quota`] finds the limits of a client, and measures its rates against them.
 
 pub mod acl;
+pub mod jwt;
+mod jwt_keys;
 mod principal;
+mod principal_mapping;
 mod protocol;
 pub mod quota;
+pub mod sasl;
+pub mod scram;
 mod secret;
 pub mod users;
 
 pub use principal::{InvalidPrincipal, Principal};
+pub use principal_mapping::{MappingError, PrincipalMapping};
 pub use protocol::SecurityProtocol;
 pub use secret::Secret;
+
+#[cfg(test)]
+mod jwt_test;
+#[cfg(test)]
+mod scram_test;
