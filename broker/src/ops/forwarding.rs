@@ -3,6 +3,10 @@
 //! The operation travels to another broker as a typed request, together with the client's context.
 //! It is retried while the coordinator moves or loads. The broker that receives it never forwards
 //! it again.
+//!
+//! The broker that the client contacted authorises the request before it looks for the coordinator.
+//! An enforcing coordinator repeats that check, because the other broker may not enforce ACLs yet,
+//! and adds the checks that depend on the group's state.
 
 mod relay;
 mod retry;
@@ -17,6 +21,7 @@ use trimaran_coordinator::{GroupError, GroupId};
 use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::{BrokerId, KafkaError};
 
+use super::security::Access;
 use super::{ClientListener, ForwardedContext, OpError, OpResult, Ops, Reason, RequestContext};
 use crate::coordinators::groups::{CoordinationError, CoordinatorHandle};
 
@@ -48,6 +53,12 @@ pub(crate) trait GroupOperation:
     /// Returns the group whose coordinator runs the operation.
     fn group(&self) -> &GroupId;
 
+    /// Checks the permissions that follow from the request alone.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks one of them.
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()>;
+
     /// Runs one attempt on the coordinator's broker.
     fn run(
         &self,
@@ -72,7 +83,7 @@ pub(super) struct RemoteCoordinator {
 }
 
 impl Ops {
-    /// Runs `operation` at its group's coordinator.
+    /// Authorises `operation`, and runs it at its group's coordinator.
     ///
     /// # Errors
     /// Returns the operation's error, or fails if no coordinator is available in time.
@@ -81,8 +92,11 @@ impl Ops {
         context: &RequestContext,
         operation: &O,
     ) -> OpResult<O::Output> {
+        self.reject_unidentified_relay()?;
+        operation.authorize(&self.access(context))?;
         if !may_forward(context) {
-            return self.run_at_local_coordinator(context, operation).await;
+            let coordinator = self.local_coordinator(operation.group())?;
+            return operation.run(self, context, &coordinator).await;
         }
         let run_locally = |coordinator: CoordinatorHandle| async move {
             operation.run(self, context, &coordinator).await
@@ -96,7 +110,7 @@ impl Ops {
             .await
     }
 
-    /// Runs `operation` once, and only on this broker.
+    /// Runs an operation that another broker has forwarded, once and only on this broker.
     ///
     /// # Errors
     /// Returns the operation's error, or `NOT_COORDINATOR`.
@@ -105,6 +119,7 @@ impl Ops {
         context: &RequestContext,
         operation: &O,
     ) -> OpResult<O::Output> {
+        self.recheck_access(context, |access| operation.authorize(access))?;
         let coordinator = self.local_coordinator(operation.group())?;
         operation.run(self, context, &coordinator).await
     }

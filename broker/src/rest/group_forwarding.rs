@@ -4,6 +4,8 @@
 //! The relay is used only while the cluster may contain such a broker. Afterwards the handlers run
 //! on the broker that the client connected to, and their operations find the coordinator. All of
 //! these requests are idempotent except creating a consumer.
+//!
+//! A relayed request carries no principal, so a broker that enforces ACLs neither sends nor runs one.
 
 use std::io;
 use std::sync::Arc;
@@ -32,7 +34,7 @@ use crate::ops::forwarding::{
 };
 use crate::ops::{App, OpError, OpResult};
 
-/// The request headers that are forwarded to the coordinator.
+/// The request headers that are forwarded to the coordinator. Credentials must never be among them.
 const FORWARDED_HEADERS: [HeaderName; 3] = [
     header::ACCEPT,
     header::CONTENT_TYPE,

@@ -72,7 +72,7 @@ pub use offset_commit::{CommitOptions, Committer, OffsetCommit, OffsetToCommit, 
 pub use pattern::{InvalidPattern, Pattern};
 pub use settings::CoordinatorSettings;
 pub use skipped_record::SkippedRecord;
-pub use subscription::{Subscription, TopicPattern};
+pub use subscription::{Subscription, TopicPattern, VisibleTopics};
 pub use transactions::{
     EndTransaction, Initialize, PendingMarkers, ProducerIdentity, Transaction, TransactionDecision,
     TransactionError, TransactionSettings, TransactionState, TransactionVersion, Transactions,

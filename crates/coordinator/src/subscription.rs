@@ -1,6 +1,7 @@
 //! [`Subscription`]: the topics that a member subscribes to, by name and by pattern.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::TopicName;
@@ -43,11 +44,15 @@ impl Subscription {
     }
 }
 
+/// The topics to which a pattern is restricted, or `None` if it includes every topic that it matches.
+pub type VisibleTopics = Option<Arc<BTreeSet<TopicName>>>;
+
 /// A pattern of topic names. Its syntax and scope depend on the API through which it arrived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicPattern {
     pattern: Pattern,
     is_from_heartbeat: bool,
+    visible_topics: VisibleTopics,
 }
 
 impl TopicPattern {
@@ -62,6 +67,7 @@ impl TopicPattern {
         Ok(Self {
             pattern: Pattern::native(text).or_else(|_| Pattern::new(text))?,
             is_from_heartbeat: false,
+            visible_topics: None,
         })
     }
 
@@ -74,6 +80,7 @@ impl TopicPattern {
         Ok(Self {
             pattern: Pattern::new(text)?,
             is_from_heartbeat: true,
+            visible_topics: None,
         })
     }
 
@@ -88,6 +95,43 @@ impl TopicPattern {
 
     /// Whether the subscription includes the topic.
     pub fn matches(&self, topic: &TopicName) -> bool {
+        match &self.visible_topics {
+            Some(topics) => topics.contains(topic),
+            None => self.matches_name(topic),
+        }
+    }
+
+    /// Returns the matching topics that a member may see, or `None` if none is hidden from it. The
+    /// current restriction does not affect the result.
+    pub fn resolve_visible_topics(
+        &self,
+        image: &MetadataImage,
+        is_visible: impl Fn(&TopicName) -> bool,
+    ) -> VisibleTopics {
+        let names = image.topics.iter().map(|topic| &topic.name);
+        let matching = names.filter(|name| self.matches_name(name));
+        let (visible, hidden): (Vec<_>, Vec<_>) = matching.partition(|name| is_visible(name));
+        (!hidden.is_empty()).then(|| Arc::new(visible.into_iter().cloned().collect()))
+    }
+
+    /// Replaces the restriction with a result of [`Self::resolve_visible_topics`], and returns
+    /// whether it has changed.
+    pub fn restrict(&mut self, topics: VisibleTopics) -> bool {
+        let has_changed = self.visible_topics != topics;
+        self.visible_topics = topics;
+        has_changed
+    }
+
+    /// Returns whether both patterns match the same names, apart from their restrictions.
+    pub fn has_same_expression(&self, other: &Self) -> bool {
+        self.is_from_heartbeat == other.is_from_heartbeat && self.pattern == other.pattern
+    }
+
+    pub(crate) fn visible_topics(&self) -> Option<&BTreeSet<TopicName>> {
+        self.visible_topics.as_deref()
+    }
+
+    fn matches_name(&self, topic: &TopicName) -> bool {
         (self.is_from_heartbeat || !topic.is_internal()) && self.pattern.matches(topic.as_str())
     }
 }

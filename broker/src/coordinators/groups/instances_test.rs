@@ -9,7 +9,8 @@ use trimaran_types::{KafkaError, MonotonicTime, Timestamp};
 use super::http_consumers::CONSUMERS_MAX;
 use super::shard::Shard;
 use super::{
-    ConsumerName, ConsumerSettings, CoordinationError, GroupsConfig, OffsetReset, RecordFormat,
+    ClientIdentity, ConsumerName, ConsumerSettings, CoordinationError, GroupsConfig, OffsetReset,
+    RecordFormat,
 };
 use crate::coordinators::runtime::CoordinatedState as _;
 use crate::peer::routing::fake::image;
@@ -35,7 +36,7 @@ fn create(shard: &mut Shard, group: &str, instance: &str) -> Result<(), Coordina
         group: GroupId::new(group).unwrap(),
         instance: instance.to_owned(),
     };
-    let created = shard.create_consumer(&name, settings);
+    let created = shard.create_consumer(&name, settings, ClientIdentity::default());
     drop(shard.take_pending_writes());
     created
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use trimaran_coordinator::{Heartbeat, HeartbeatReply, Leave, Subscription, TopicPattern};
 use trimaran_types::TopicName;
 
+use super::access::ClientIdentity;
 use super::shard::Shard;
 use crate::coordinators::runtime::{CoordinationError, Request};
 
@@ -24,13 +25,15 @@ pub(crate) struct ConsumerHeartbeat {
     pub heartbeat: Heartbeat,
     /// The changes to the member's subscription.
     pub change: SubscriptionChange,
+    /// The sender, whose permissions restrict its pattern.
+    pub sender: ClientIdentity,
 }
 
 impl Request<Shard> for ConsumerHeartbeat {
     type Response = HeartbeatReply;
 
     fn apply(self, shard: &mut Shard) -> Result<HeartbeatReply, CoordinationError> {
-        shard.consumer_heartbeat(self.heartbeat, self.change)
+        shard.consumer_heartbeat(self.heartbeat, self.change, &self.sender)
     }
 }
 
@@ -51,13 +54,21 @@ impl Shard {
         &mut self,
         mut request: Heartbeat,
         change: SubscriptionChange,
+        sender: &ClientIdentity,
     ) -> Result<HeartbeatReply, CoordinationError> {
-        if change.names.is_some() || change.pattern.is_some() {
-            let previous = self.groups.subscription(&request.group, &request.member);
+        let previous = self.groups.subscription(&request.group, &request.member);
+        // Every heartbeat restricts the pattern anew, before the member can receive a partition.
+        let has_pattern = previous.is_some_and(|it| it.pattern.is_some());
+        if has_pattern || change.names.is_some() || change.pattern.is_some() {
             let previous = previous.cloned().unwrap_or_default();
+            let mut pattern = change.pattern.unwrap_or(previous.pattern);
+            if let Some(pattern) = &mut pattern {
+                let topics = self.visible_topics(pattern, sender);
+                pattern.restrict(topics);
+            }
             request.subscription = Some(Subscription {
                 names: change.names.unwrap_or(previous.names),
-                pattern: change.pattern.unwrap_or(previous.pattern),
+                pattern,
             });
         }
         let mut reply = self.try_decide(|groups, context| groups.heartbeat(context, &request))?;

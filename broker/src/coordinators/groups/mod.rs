@@ -7,8 +7,9 @@
 //!
 //! Reading order: `shard` (the groups of one partition); the requests to it in `classic`,
 //! `members`, `offsets` and `inspection`; `transactional` (offsets in transactions);
-//! `http_consumers`.
+//! `access` (ACLs); `http_consumers`.
 
+mod access;
 mod classic;
 mod config;
 pub(crate) mod http_consumers;
@@ -20,6 +21,7 @@ mod shard;
 pub(crate) mod transactional;
 
 use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_security::acl::AclPolicy;
 use trimaran_types::TopicName;
 
 use crate::coordinators::runtime;
@@ -27,6 +29,7 @@ use crate::coordinators::runtime;
 #[cfg(test)]
 mod instances_test;
 
+pub(crate) use access::ClientIdentity;
 pub(crate) use classic::{ClassicHeartbeat, RemoveMembers};
 pub(crate) use config::GroupsConfig;
 pub(crate) use http_consumers::{
@@ -56,6 +59,12 @@ impl Coordinators {
     /// Returns the group configuration.
     pub(crate) const fn config(&self) -> &GroupsConfig {
         &self.shared().config
+    }
+
+    /// Makes all coordinators enforce ACLs in the decisions that they make by themselves. Only the
+    /// first call takes effect.
+    pub(crate) fn enforce_acls(&self, policy: &AclPolicy) {
+        self.shared().policy.get_or_init(|| policy.clone());
     }
 
     /// Returns this broker's group counters.

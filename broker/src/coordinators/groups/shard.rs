@@ -1,5 +1,6 @@
 //! [`Shard`]: the groups and HTTP consumers of one partition, and the records that are waiting to be appended.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use trimaran_metadata::{ImageDelta, MetadataImage};
 use trimaran_records::TransactionEnd;
 use trimaran_types::{MonotonicTime, ProducerId, Timestamp};
 
+use super::access::{EnforcedPolicy, ResolvedPattern};
 use super::classic::Waiters;
 use super::config::GroupsConfig;
 use super::http_consumers::{HttpConsumers, stored};
@@ -24,12 +26,16 @@ pub(crate) struct GroupsContext {
     pub config: GroupsConfig,
     /// This broker's group counters.
     pub counts: GroupCounts,
+    pub(super) policy: EnforcedPolicy,
 }
 
 impl From<GroupsConfig> for GroupsContext {
     fn from(config: GroupsConfig) -> Self {
-        let counts = GroupCounts::default();
-        Self { config, counts }
+        Self {
+            config,
+            counts: GroupCounts::default(),
+            policy: EnforcedPolicy::default(),
+        }
     }
 }
 
@@ -47,6 +53,8 @@ pub(crate) struct Shard {
     /// Counters of the transactions that have ended in this partition.
     pub(super) end_counters: EndCounters,
     counts: GroupCounts,
+    pub(super) policy: EnforcedPolicy,
+    pub(super) resolved_patterns: VecDeque<ResolvedPattern>,
 }
 
 impl CoordinatedState for Shard {
@@ -101,15 +109,25 @@ impl CoordinatedState for Shard {
         }
         let old = std::mem::replace(&mut self.image, Arc::clone(image));
         if self.groups.groups().next().is_none() {
+            self.resolved_patterns.clear();
             return;
         }
         let delta = ImageDelta::between(&old, image);
+        let mut partitions = delta.partitions.iter();
+        let may_change_visibility = self.enforces_acls()
+            && (!old.acls.is_same(&image.acls)
+                || partitions.any(|it| it.old.is_none() || it.new.is_none()));
+        if may_change_visibility {
+            self.resolved_patterns.clear();
+        }
         let writes_before = self.pending_writes.len();
         self.decide(|groups, context| groups.topics_changed(context, &delta));
-        if self.pending_writes.len() == writes_before {
-            return;
+        if self.pending_writes.len() > writes_before {
+            self.reconcile_all();
         }
-        self.reconcile_all();
+        if may_change_visibility {
+            self.refresh_consumer_patterns();
+        }
     }
 
     fn tick(&mut self) {
@@ -162,7 +180,11 @@ impl CoordinatedState for Shard {
 
 impl Shard {
     pub(super) fn empty(shared: &GroupsContext, image: Arc<MetadataImage>) -> Self {
-        let GroupsContext { config, counts } = shared;
+        let GroupsContext {
+            config,
+            counts,
+            policy,
+        } = shared;
         Self {
             groups: Coordinator::new(config.groups.clone()),
             consumers: HttpConsumers::default(),
@@ -174,6 +196,8 @@ impl Shard {
             waiters: Waiters::default(),
             end_counters: EndCounters::default(),
             counts: counts.clone(),
+            policy: Arc::clone(policy),
+            resolved_patterns: VecDeque::new(),
         }
     }
 

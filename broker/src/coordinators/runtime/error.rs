@@ -67,6 +67,9 @@ pub enum CoordinationError {
         /// The instance.
         instance: String,
     },
+    /// The HTTP consumer belongs to another principal.
+    #[error("this consumer belongs to another user; create a consumer of your own")]
+    NotOwner,
     /// The partition of `__consumer_offsets` has reached its limit of HTTP consumers.
     #[error(
         "this coordinator has reached its limit of {count} consumer instances; delete unused \
@@ -130,6 +133,7 @@ impl CoordinationError {
             Self::Damaged { .. } => KafkaError::UnknownServerError,
             Self::TooLarge { .. } => KafkaError::MessageTooLarge,
             Self::UnknownInstance { .. } => KafkaError::UnknownMemberId,
+            Self::NotOwner => KafkaError::GroupAuthorizationFailed,
             Self::TooManyInstances { .. } => KafkaError::ThrottlingQuotaExceeded,
             Self::InstanceExists { .. }
             | Self::ConflictingSubscription

@@ -21,20 +21,16 @@ use trimaran_kafka_wire::groups::list_groups::{
 use trimaran_types::KafkaError;
 
 use crate::kafka::error::admin_error;
-use crate::kafka::fields::{operations_if, wire_partition_index};
+use crate::kafka::fields::{NO_OPERATIONS, wire_partition_index};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::groups::{
     AssignedTopic, Client, DescribedGroup, DescribedMember, GroupDescription, GroupKind,
-    GroupState, parse_group_id, parse_group_id_allowing_empty,
+    GroupState, parse_group_id_allowing_empty,
 };
 use crate::ops::{OpResult, Ops, RequestContext};
 
 /// The first version of `DescribeGroups` in which an unknown group is an error (KIP-1043).
 const GROUP_NOT_FOUND_FROM: i16 = 6;
-
-/// The operations allowed on a group in the absence of ACLs, as a bit set: READ (3), DELETE (6),
-/// DESCRIBE (8), DESCRIBE_CONFIGS (10) and ALTER_CONFIGS (11).
-const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 
 /// Kafka's ids for a member's protocol (`MemberType`).
 const CLASSIC: i8 = 0;
@@ -121,8 +117,9 @@ async fn describe_classic(
             return response;
         }
     }
-    let includes_operations = request.body.include_authorized_operations;
-    response.authorized_operations = operations_if(includes_operations, GROUP_OPERATIONS);
+    if request.body.include_authorized_operations {
+        response.authorized_operations = ops.group_operations(&request.context, name);
+    }
     response
 }
 
@@ -189,17 +186,20 @@ pub(super) async fn describe_consumer_groups(
     let (caller, body) = (&request.context, request.body);
     let names = body.group_ids.iter();
     let results = join_all(names.map(|name| find_consumer_group(&context.ops, caller, name))).await;
-    let operations = operations_if(body.include_authorized_operations, GROUP_OPERATIONS);
+    let operations = |group: &str| match body.include_authorized_operations {
+        true => context.ops.group_operations(caller, group),
+        false => NO_OPERATIONS,
+    };
     let groups = body.group_ids.into_iter().zip(results);
     let groups = groups.map(|(group_id, result)| match result {
         Ok(group) => consumer_group_describe::DescribedGroup {
+            authorized_operations: operations(&group_id),
             group_id,
             group_state: group.state.as_str().to_owned(),
             group_epoch: group.epoch,
             assignment_epoch: group.target_epoch,
             assignor_name: group.assignor,
             members: group.members.into_iter().map(encode_member).collect(),
-            authorized_operations: operations,
             ..Default::default()
         },
         Err(failure) => consumer_group_describe::DescribedGroup {
@@ -220,27 +220,20 @@ async fn find_consumer_group(
     caller: &RequestContext,
     name: &str,
 ) -> Result<DescribedGroup, ResponseError> {
-    let result = match parse_group_id(name) {
-        Ok(group) => ops.describe_group(caller, &group).await,
-        Err(error) => Err(error),
-    };
+    let result = ops.describe_consumer_group(caller, name).await;
     // On this error, tools fall back to `DescribeGroups` to look for a classic group.
     let not_found = || {
         let message = format!("no group '{name}' uses the consumer protocol");
         ResponseError::new(KafkaError::GroupIdNotFound, message)
     };
-    match result {
-        Ok(group) if group.kind == GroupKind::Consumer => Ok(group),
-        Ok(_) => Err(not_found()),
-        Err(error) => Err(match error.code {
-            KafkaError::GroupIdNotFound => not_found(),
-            KafkaError::InvalidGroupId | KafkaError::NotCoordinator => {
-                let message = format!("this broker does not coordinate a group named '{name}'");
-                ResponseError::new(error.code, message)
-            }
-            code => ResponseError::new(admin_error(code), error.message),
-        }),
-    }
+    result.map_err(|error| match error.code {
+        KafkaError::GroupIdNotFound => not_found(),
+        KafkaError::InvalidGroupId | KafkaError::NotCoordinator => {
+            let message = format!("this broker does not coordinate a group named '{name}'");
+            ResponseError::new(error.code, message)
+        }
+        code => ResponseError::new(admin_error(code), error.message),
+    })
 }
 
 fn encode_member(member: DescribedMember) -> consumer_group_describe::Member {

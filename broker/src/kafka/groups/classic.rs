@@ -60,8 +60,10 @@ pub(super) async fn join(
         Ok(JoinOutcome::Joined(joined)) => return Ok(join_response(joined)),
         Ok(JoinOutcome::MemberIdRequired(id)) => (KafkaError::MemberIdRequired, id.to_string()),
         Err(error) => match member_error(error.code) {
-            // Kafka does not echo the member id with this error.
-            KafkaError::NotCoordinator => (KafkaError::NotCoordinator, String::new()),
+            // Kafka does not echo the member id with these errors.
+            code @ (KafkaError::NotCoordinator | KafkaError::GroupAuthorizationFailed) => {
+                (code, String::new())
+            }
             code => (code, body.member_id),
         },
     };

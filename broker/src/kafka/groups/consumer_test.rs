@@ -10,6 +10,7 @@ use trimaran_api::replica::Isolation;
 use trimaran_coordinator::{GroupId, Subscription};
 use trimaran_types::{KafkaError, TopicName};
 
+use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::groups::http_consumers::requests::{ConsumerRequest, Join, Update};
 use crate::coordinators::groups::{ConsumerName, ConsumerSettings, OffsetReset, RecordFormat};
 use crate::kafka::test_client::{Client, versions};
@@ -184,12 +185,17 @@ async fn http_consumer_releases_partitions_immediately() {
     };
     let create = ConsumerRequest {
         name: name.clone(),
-        action: Update::Create(settings),
+        caller: ClientIdentity::default(),
+        action: Update::Create(settings, ClientIdentity::default()),
     };
     coordinator.send(create).await.unwrap();
     let action = Join::Subscribe(subscription);
     coordinator
-        .send(ConsumerRequest { name, action })
+        .send(ConsumerRequest {
+            name,
+            caller: ClientIdentity::default(),
+            action,
+        })
         .await
         .unwrap();
     let assigned = assigned_partitions(&client.call(1, &join("a")).await).unwrap();

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::ErrorCode;
 use trimaran_kafka_wire::transactions::describe_producers::{
     self, DescribeProducersRequest, DescribeProducersResponse, ProducerState,
@@ -80,10 +79,7 @@ pub(super) async fn write_markers(
 ) -> WriteTxnMarkersResponse {
     let (ops, caller) = (&context.ops, &request.context);
     let markers: Vec<_> = request.body.markers.into_iter().map(to_marker).collect();
-    let writes = markers
-        .iter()
-        .map(|marker| ops.write_transaction_marker(caller, marker));
-    let results = join_all(writes).await;
+    let results = ops.write_transaction_markers(caller, &markers).await;
     // The response has one entry for each producer, however many markers the request has for it.
     let mut errors: BTreeMap<i64, MarkerErrors> = BTreeMap::new();
     for (marker, topics) in markers.iter().zip(results) {

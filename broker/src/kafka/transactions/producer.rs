@@ -1,6 +1,5 @@
 //! `InitProducerId` (22), `AddPartitionsToTxn` (24) and `EndTxn` (26): the life cycle of a producer.
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::transactions::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic, RequestTransaction,
     ResponsePartition, ResponseTopic, ResponseTransaction,
@@ -9,18 +8,17 @@ use trimaran_kafka_wire::transactions::end_txn::{EndTxnRequest, EndTxnResponse};
 use trimaran_kafka_wire::transactions::init_producer_id::{
     InitProducerIdRequest, InitProducerIdResponse,
 };
-use trimaran_types::KafkaError;
 
 use super::{
-    downgrade_fenced_error, producer_error_code, producer_identity, producer_transaction,
-    transaction_end,
+    downgrade_fenced_error, error_code, producer_error_code, producer_identity,
+    producer_transaction, transaction_end,
 };
 use crate::kafka::{Context, Request};
 use crate::ops::transactions::{
-    AddPartitionsMode, EndTransactionRequest, InitProducerRequest, ProducerIdentity,
+    EndTransactionRequest, InitProducerRequest, LeaderPartitions, ProducerIdentity,
     TopicPartitions, TopicResults,
 };
-use crate::ops::{OpError, Ops, RequestContext};
+use crate::ops::{Ops, RequestContext};
 
 /// The id and epoch that stand for no producer.
 const NO_PRODUCER: ProducerIdentity = producer_identity(-1, -1);
@@ -35,18 +33,13 @@ pub(super) async fn init_producer_id(
 ) -> InitProducerIdResponse {
     let body = request.body;
     let current = producer_identity(body.producer_id, body.producer_epoch);
-    let has_id = current.producer != NO_PRODUCER.producer;
-    let result = if has_id == (current.epoch != NO_PRODUCER.epoch) {
-        let init = InitProducerRequest {
-            transactional_id: body.transactional_id,
-            transaction_timeout_ms: body.transaction_timeout_ms,
-            current: has_id.then_some(current),
-        };
-        context.ops.init_producer(&request.context, init).await
-    } else {
-        let message = "a request must have both a producer id and an epoch, or neither";
-        Err(OpError::new(KafkaError::InvalidRequest, message))
+    let init = InitProducerRequest {
+        transactional_id: body.transactional_id,
+        transaction_timeout_ms: body.transaction_timeout_ms,
+        current_id: Some(current.producer).filter(|id| *id != NO_PRODUCER.producer),
+        current_epoch: Some(current.epoch).filter(|epoch| *epoch != NO_PRODUCER.epoch),
     };
+    let result = context.ops.init_producer(&request.context, init).await;
     let error_code = producer_error_code(&result, request.version >= 4);
     let identity = result.unwrap_or(NO_PRODUCER);
     InitProducerIdResponse {
@@ -63,23 +56,15 @@ pub(super) async fn add_partitions(
 ) -> AddPartitionsToTxnResponse {
     let (ops, caller, body) = (&context.ops, &request.context, request.body);
     if request.version >= ADDED_BY_LEADER_FROM {
-        let transactions = body.transactions.into_iter();
-        let results = transactions.map(|transaction| add_for_leader(ops, caller, transaction));
-        return AddPartitionsToTxnResponse {
-            results_by_transaction: join_all(results).await,
-            ..Default::default()
-        };
+        return add_for_leader(ops, caller, body.transactions).await;
     }
     let transaction = producer_transaction(
         body.v3_and_below_transactional_id,
         body.v3_and_below_producer_id,
         body.v3_and_below_producer_epoch,
     );
-    let (topics, mode) = (
-        to_topics(body.v3_and_below_topics),
-        AddPartitionsMode::Producer,
-    );
-    let results = ops.add_partitions_to_transaction(caller, &transaction, &topics, mode);
+    let topics = to_topics(body.v3_and_below_topics);
+    let results = ops.add_partitions_to_transaction(caller, &transaction, &topics);
     AddPartitionsToTxnResponse {
         results_by_topic_v3_and_below: to_response_topics(results.await, request.version >= 2),
         ..Default::default()
@@ -89,26 +74,38 @@ pub(super) async fn add_partitions(
 async fn add_for_leader(
     ops: &Ops,
     caller: &RequestContext,
-    entry: RequestTransaction,
-) -> ResponseTransaction {
+    entries: Vec<RequestTransaction>,
+) -> AddPartitionsToTxnResponse {
+    let requests: Vec<_> = entries.into_iter().map(to_leader_partitions).collect();
+    let results = ops.add_partitions_for_leader(caller, &requests).await;
+    let error_code = error_code(&results);
+    let results = requests.into_iter().zip(results.unwrap_or_default());
+    let results = results.map(|(request, topics)| ResponseTransaction {
+        transactional_id: request.transaction.transactional_id,
+        topic_results: to_response_topics(topics, true),
+    });
+    AddPartitionsToTxnResponse {
+        error_code,
+        results_by_transaction: results.collect(),
+        ..Default::default()
+    }
+}
+
+fn to_leader_partitions(entry: RequestTransaction) -> LeaderPartitions {
     let transaction = producer_transaction(
         entry.transactional_id,
         entry.producer_id,
         entry.producer_epoch,
     );
-    let mode = match entry.verify_only {
-        true => AddPartitionsMode::LeaderVerifies,
-        false => AddPartitionsMode::LeaderAdds,
-    };
     let mut topics = to_topics(entry.topics);
     if entry.verify_only {
         // Kafka builds this response from the partitions, so a topic without any has no entry.
         topics.retain(|topic| !topic.partitions.is_empty());
     }
-    let results = ops.add_partitions_to_transaction(caller, &transaction, &topics, mode);
-    ResponseTransaction {
-        topic_results: to_response_topics(results.await, true),
-        transactional_id: transaction.transactional_id,
+    LeaderPartitions {
+        transaction,
+        topics,
+        verifies_only: entry.verify_only,
     }
 }
 

@@ -10,10 +10,11 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use trimaran_api::headers;
 use trimaran_api::rpc::{CallError, Response};
-use trimaran_transport::Body;
-use trimaran_types::TopicName;
+use trimaran_transport::{Body, Peer};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
+use trimaran_types::{KafkaError, TopicName};
 
+use super::access::require_read;
 use super::poll::ConsumerPoll;
 use super::stream::RecordStream;
 use super::{ConsumerName, LocalConsumer, RecordFormat};
@@ -21,8 +22,13 @@ use crate::coordinators::groups::CoordinatorHandle;
 use crate::coordinators::groups::http_consumers::requests::PlanRead;
 use crate::ops::forwarding::{RESPONSE_TIMEOUT, STREAM_TIMEOUT, forwarded_request, may_forward};
 use crate::ops::records::json::{EmbeddedFormat, JsonEncoder};
-use crate::ops::{App, OpResult, Ops, RequestContext};
+use crate::ops::security::Access;
+use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
 use crate::response_body::budgeted_body;
+
+/// A client that closes its write half this soon after its request still waits for the response, as
+/// `nc -N` does. One that closes it later has given up. TCP cannot distinguish the two.
+const HALF_CLOSE_WINDOW: Duration = Duration::from_millis(100);
 
 /// A request for a consumer's next records.
 #[derive(Debug, Serialize, Deserialize)]
@@ -86,10 +92,17 @@ pub(crate) enum ConsumeRejection {
 impl Consume {
     /// The last segment of the operation's inter-node path.
     pub(crate) const NAME: &'static str = "consume";
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.name.group, &self.single_topic)
+    }
 }
 
 impl Ops {
     /// Polls a consumer, or opens a stream of its records.
+    ///
+    /// It needs Read on each of the consumer's topics for as long as it waits or streams. A denied
+    /// poll neither acknowledges nor advances a position.
     ///
     /// # Errors
     /// Fails if the consumer or the single topic does not exist, the consumer has no subscription,
@@ -98,10 +111,23 @@ impl Ops {
         &self,
         context: &RequestContext,
         app: &Arc<App>,
+        request: Consume,
+    ) -> OpResult<ConsumeOutcome> {
+        self.reject_unidentified_relay()?;
+        request.authorize(&self.access(context))?;
+        let read = self.consume_at_coordinator(context, app, request);
+        cancel_on_disconnect(&context.connection, Box::pin(read)).await
+    }
+
+    async fn consume_at_coordinator(
+        &self,
+        context: &RequestContext,
+        app: &Arc<App>,
         mut request: Consume,
     ) -> OpResult<ConsumeOutcome> {
         if !may_forward(context) {
-            return self.consume_locally(context, app, &request).await;
+            let coordinator = self.local_coordinator(&request.name.group)?;
+            return Box::pin(start_read(self, context, app, coordinator, &request)).await;
         }
         let timeout = match &mut request.mode {
             ConsumeMode::Poll(options) => {
@@ -123,7 +149,7 @@ impl Ops {
             .await
     }
 
-    /// Runs [`Ops::consume`] once, and only on this broker.
+    /// Runs an [`Ops::consume`] that another broker has forwarded, once and only on this broker.
     ///
     /// # Errors
     /// Also fails with `NOT_COORDINATOR`.
@@ -133,8 +159,27 @@ impl Ops {
         app: &Arc<App>,
         request: &Consume,
     ) -> OpResult<ConsumeOutcome> {
+        self.recheck_access(context, |access| request.authorize(access))?;
         let coordinator = self.local_coordinator(&request.name.group)?;
         Box::pin(start_read(self, context, app, coordinator, request)).await
+    }
+}
+
+/// Cancels a read whose client has given up, so that no position advances over records that arrive
+/// later. Dropping a forwarded request cancels it at the coordinator too.
+async fn cancel_on_disconnect(
+    client: &Peer,
+    mut read: impl Future<Output = OpResult<ConsumeOutcome>> + Unpin,
+) -> OpResult<ConsumeOutcome> {
+    let started = Instant::now();
+    let result = client.while_open(&mut read).await;
+    match result {
+        Some(result) => result,
+        None if started.elapsed() < HALF_CLOSE_WINDOW => read.await,
+        None => {
+            let message = "the client closed its connection during the poll; keep it open until the response arrives";
+            Err(OpError::new(KafkaError::NetworkException, message))
+        }
     }
 }
 
@@ -145,7 +190,9 @@ async fn start_read(
     coordinator: CoordinatorHandle,
     request: &Consume,
 ) -> OpResult<ConsumeOutcome> {
-    let consumer = LocalConsumer::new(ops, &coordinator, &request.name);
+    let consumer = LocalConsumer::new(ops, context, &coordinator, &request.name);
+    // This precedes the start of the read, which acknowledges the records of the previous poll.
+    consumer.recheck_read(&consumer.require_owner().await?)?;
     if let Some(topic) = &request.single_topic
         && !consumer.subscribe_to_single_topic(topic).await?
     {
@@ -155,7 +202,7 @@ async fn start_read(
     }
     let ConsumeMode::Poll(options) = &request.mode else {
         let plan = consumer.send(PlanRead::OpenStream).await?;
-        let stream = RecordStream::local(context, app, consumer, plan);
+        let stream = RecordStream::local(app, consumer, plan);
         return Ok(ConsumeOutcome::Stream(stream));
     };
     let (started, number) = (Instant::now(), options.number);
@@ -170,7 +217,6 @@ async fn start_read(
     let bytes_max = options.bytes_max.and_then(|it| usize::try_from(it).ok());
     let poll = ConsumerPoll {
         app,
-        context,
         consumer,
         reader: plan.reader.clone(),
         encoder: JsonEncoder {

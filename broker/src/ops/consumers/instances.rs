@@ -4,14 +4,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use tokio::time::Instant;
 use trimaran_coordinator::{Subscription, TopicPattern};
 use trimaran_types::{KafkaError, TopicName, TopicPartition};
 
+use super::access::require_read;
 use super::{ConsumerName, ConsumerSettings, GroupId, LocalConsumer};
 use crate::coordinators::groups::http_consumers::requests::{GetSubscription, Join, Update};
 use crate::coordinators::groups::{ConsumerSubscription, CoordinatorHandle};
 use crate::ops::forwarding::GroupOperation;
+use crate::ops::groups::{caller_identity, is_topic_visible};
+use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// How long a subscription waits for non-HTTP members to revoke partitions before it responds
@@ -51,12 +55,13 @@ pub(crate) struct ConsumerDescription {
 }
 
 impl Ops {
-    /// Returns the idle timeout of a consumer that does not choose one.
+    /// Returns the idle timeout of a consumer that does not choose one. It reveals nothing to
+    /// the caller, and needs no permission.
     pub(crate) fn default_consumer_timeout(&self) -> Duration {
         self.groups().config().instance_timeout
     }
 
-    /// Creates a consumer, and returns its name within the group.
+    /// Creates a consumer that belongs to the caller, and returns its name within the group.
     ///
     /// # Errors
     /// Fails if the name is taken or the coordinator has reached its limit of consumers.
@@ -70,6 +75,8 @@ impl Ops {
 
     /// Deletes a consumer. Its partitions are reassigned to the other members.
     ///
+    /// A super user may also delete the consumer of another principal.
+    ///
     /// # Errors
     /// Fails if the consumer does not exist.
     pub(crate) async fn delete_consumer(
@@ -82,6 +89,9 @@ impl Ops {
     }
 
     /// Changes what a consumer reads, and returns once it has its partitions and start offsets.
+    ///
+    /// It needs Read on each topic that it names. A pattern leaves out the topics that the caller
+    /// may not describe.
     ///
     /// # Errors
     /// Fails if the consumer or a named partition does not exist, the pattern is invalid, or the
@@ -98,6 +108,8 @@ impl Ops {
 
     /// Returns a consumer's subscription and partitions.
     ///
+    /// The partitions leave out the topics that the caller may not describe.
+    ///
     /// # Errors
     /// Fails if the consumer does not exist.
     pub(crate) async fn describe_consumer(
@@ -106,7 +118,12 @@ impl Ops {
         name: ConsumerName,
     ) -> OpResult<ConsumerDescription> {
         let operation = DescribeConsumer { name };
-        self.run_at_coordinator(context, &operation).await
+        let mut consumer = self.run_at_coordinator(context, &operation).await?;
+        let access = self.access(context);
+        consumer
+            .assignment
+            .retain(|it| is_topic_visible(&access, &it.topic));
+        Ok(consumer)
     }
 }
 
@@ -125,10 +142,14 @@ impl GroupOperation for CreateConsumer {
         &self.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.group, [])
+    }
+
     async fn run(
         &self,
         ops: &Ops,
-        _context: &RequestContext,
+        context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<String> {
         // Each attempt generates its own name, so that it cannot collide with a consumer that a
@@ -137,8 +158,9 @@ impl GroupOperation for CreateConsumer {
             group: self.group.clone(),
             instance: self.instance.clone().unwrap_or_else(generate_instance_name),
         };
-        let consumer = LocalConsumer::new(ops, coordinator, &name);
-        consumer.send(Update::Create(self.settings.clone())).await?;
+        let consumer = LocalConsumer::new(ops, context, coordinator, &name);
+        let create = Update::Create(self.settings.clone(), caller_identity(context));
+        consumer.send(create).await?;
         Ok(name.instance)
     }
 }
@@ -157,13 +179,33 @@ impl GroupOperation for DeleteConsumer {
         &self.name.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.name.group, [])
+    }
+
     async fn run(
         &self,
         ops: &Ops,
-        _context: &RequestContext,
+        context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<()> {
-        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        let consumer = LocalConsumer::new(ops, context, coordinator, &self.name);
+        let owner = consumer.scope().await?.map(|scope| scope.owner);
+        if let Some(owner) = owner.filter(|owner| *owner != context.principal) {
+            if ops.security().policy.is_super_user(&context.principal) {
+                let result = consumer.send(Update::Evict).await.map_err(OpError::from);
+                let details = json!({ "consumer": self.name.instance, "owner": owner });
+                ops.audit_group_change(
+                    context,
+                    "delete_consumer",
+                    self.name.group.as_str(),
+                    details,
+                    &result,
+                );
+                return result;
+            }
+            consumer.deny_other_user(&owner)?;
+        }
         Ok(consumer.send(Update::Delete).await?)
     }
 }
@@ -183,13 +225,27 @@ impl GroupOperation for ChangeSubscription {
         &self.name.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        let group = &self.name.group;
+        match &self.change {
+            SubscriptionChange::Topics(topics) => require_read(access, group, topics),
+            SubscriptionChange::Partitions(partitions) => {
+                require_read(access, group, partitions.iter().map(|it| &it.topic))
+            }
+            SubscriptionChange::Pattern(_) | SubscriptionChange::Unsubscribe => {
+                require_read(access, group, [])
+            }
+        }
+    }
+
     async fn run(
         &self,
         ops: &Ops,
-        _context: &RequestContext,
+        context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<()> {
-        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        let consumer = LocalConsumer::new(ops, context, coordinator, &self.name);
+        consumer.require_owner().await?;
         let mut subscription = Subscription::default();
         match &self.change {
             SubscriptionChange::Topics(names) => subscription.names.clone_from(names),
@@ -226,13 +282,18 @@ impl GroupOperation for DescribeConsumer {
         &self.name.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.name.group, [])
+    }
+
     async fn run(
         &self,
         ops: &Ops,
-        _context: &RequestContext,
+        context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<ConsumerDescription> {
-        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        let consumer = LocalConsumer::new(ops, context, coordinator, &self.name);
+        consumer.require_owner().await?;
         let (subscription, assignment) = consumer.send(GetSubscription).await?;
         let Subscription { names, pattern } = match subscription {
             ConsumerSubscription::Topics(subscription) => subscription,

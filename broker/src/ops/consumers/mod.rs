@@ -1,19 +1,25 @@
 //! Operations on HTTP consumers, which are group members that their coordinator runs for the client.
 //!
-//! Every operation runs on the broker that coordinates the consumer's group.
+//! Every operation runs on the broker that coordinates the consumer's group. It needs Read on the
+//! group, and only the principal that created the consumer may request it; see `access`.
 //!
 //! Reading order: `instances` (creation and subscription), `positions` (seeks and commits),
 //! `consume` (the start of a read), `poll`, `stream`.
 
+mod access;
 mod consume;
 mod instances;
 mod poll;
 mod positions;
 mod stream;
 
+#[cfg(test)]
+mod access_test;
+
 use trimaran_types::{KafkaError, TopicIdPartition, TopicPartition};
 
-use super::{OpError, OpResult, Ops, Reason};
+use super::groups::caller_identity;
+use super::{OpError, OpResult, Ops, Reason, RequestContext};
 use crate::coordinators::groups::http_consumers::requests::{ConsumerAction, ConsumerRequest};
 use crate::coordinators::groups::{CoordinationError, CoordinatorHandle};
 
@@ -31,27 +37,38 @@ pub(crate) use positions::{
 pub(crate) use stream::{RecordStream, StreamItem};
 pub(crate) use trimaran_coordinator::{GroupId, MemberId};
 
-/// A consumer whose group this broker coordinates.
+/// A consumer whose group this broker coordinates, and the caller who uses it.
 #[derive(Debug, Clone, Copy)]
 struct LocalConsumer<'a> {
     ops: &'a Ops,
+    context: &'a RequestContext,
     coordinator: &'a CoordinatorHandle,
     name: &'a ConsumerName,
 }
 
 impl<'a> LocalConsumer<'a> {
-    const fn new(ops: &'a Ops, coordinator: &'a CoordinatorHandle, name: &'a ConsumerName) -> Self {
+    const fn new(
+        ops: &'a Ops,
+        context: &'a RequestContext,
+        coordinator: &'a CoordinatorHandle,
+        name: &'a ConsumerName,
+    ) -> Self {
         Self {
             ops,
+            context,
             coordinator,
             name,
         }
     }
 
     async fn send<A: ConsumerAction>(self, action: A) -> Result<A::Response, CoordinationError> {
-        let name = self.name.clone();
+        let (name, caller) = (self.name.clone(), caller_identity(self.context));
         self.coordinator
-            .send(ConsumerRequest { name, action })
+            .send(ConsumerRequest {
+                name,
+                caller,
+                action,
+            })
             .await
     }
 }

@@ -4,8 +4,8 @@
 //! waits on all partitions concurrently. The consumer's position never advances past a visible
 //! record that was not delivered.
 //!
-//! A poll does not end when its client disconnects, because a client that has only closed its write
-//! half still expects the records. A client that gives up must repeat the poll under the same number.
+//! The caller's permissions are checked before and after every wait, and a wait ends as soon as an
+//! ACL change takes one of them away.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,9 +22,10 @@ use crate::coordinators::groups::http_consumers::requests::{Advance, PlanRead, U
 use crate::coordinators::groups::{
     CoordinationError, PositionAdvance, ReadPlan, ReadPosition, ReaderId,
 };
+use crate::ops::groups::is_denial;
 use crate::ops::records::json::{JsonEncoder, append_json_array};
 use crate::ops::records::{PartitionRead, RecordPage};
-use crate::ops::{App, ByteShare, OpError, OpResult, RequestContext};
+use crate::ops::{App, ByteShare, OpError, OpResult};
 use crate::response_body::reserve_response;
 
 /// Maximum number of concurrent partition reads while collecting the available records.
@@ -41,7 +42,6 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 /// One poll for a consumer's records.
 pub(super) struct ConsumerPoll<'a> {
     pub(super) app: &'a App,
-    pub(super) context: &'a RequestContext,
     pub(super) consumer: LocalConsumer<'a>,
     pub(super) reader: ReaderId,
     pub(super) encoder: JsonEncoder,
@@ -75,18 +75,22 @@ impl ConsumerPoll<'_> {
         let poll_lock = std::sync::Arc::clone(&plan.poll_lock);
         let uncontended = poll_lock.try_lock();
         let is_plan_current = uncontended.is_ok();
-        let _guard = match uncontended {
-            Ok(guard) => guard,
-            Err(_) => match tokio::time::timeout_at(self.deadline, poll_lock.lock()).await {
-                Ok(guard) => guard,
-                Err(_) => return Ok((b"[]".to_vec(), self.app.response_budget.share())),
-            },
+        let guard = match uncontended {
+            Ok(guard) => Some(guard),
+            Err(_) => tokio::time::timeout_at(self.deadline, poll_lock.lock())
+                .await
+                .ok(),
         };
         if !is_plan_current {
+            self.consumer.recheck_read(&plan.topics)?;
+            if guard.is_none() {
+                return Ok((b"[]".to_vec(), self.app.response_budget.share()));
+            }
             // The request that held `poll_lock` may have moved the positions.
             plan = self.next_plan().await?;
         }
         loop {
+            self.consumer.recheck_read(&plan.topics)?;
             if plan
                 .positions
                 .iter()
@@ -98,6 +102,11 @@ impl ConsumerPoll<'_> {
             let collected = self.collect_records(&mut plan).await;
             let is_expired = Instant::now() >= self.deadline;
             let error = collected.error.clone();
+            match &error {
+                // The read has audited the denial already.
+                Some(error) if is_denial(error) => return Err(error.clone()),
+                _ => self.consumer.recheck_read(&plan.topics)?,
+            }
             let (json, share) = self.deliver(collected).await?;
             if json.len() > b"[]".len() {
                 return Ok((json, share));
@@ -119,7 +128,8 @@ impl ConsumerPoll<'_> {
         Ok(self.consumer.send(next).await?)
     }
 
-    /// Reads until there is enough data, the deadline passes, or the plan changes.
+    /// Reads until there is enough data, the deadline passes, the plan changes, or the caller loses a
+    /// permission.
     async fn collect_records(&self, plan: &mut ReadPlan) -> CollectedRecords {
         let mut collected = CollectedRecords::default();
         let image = self.consumer.ops.image();
@@ -145,6 +155,7 @@ impl ConsumerPoll<'_> {
             }
             let changed = plan.changes.changed();
             tokio::select! {
+                () = self.consumer.wait_for_denial(&plan.topics) => break,
                 () = self.wait_for_records(&positions, &mut collected) => {}
                 _ = changed => break,
             }
@@ -237,7 +248,7 @@ impl ConsumerPoll<'_> {
             wait,
         };
         let ops = self.consumer.ops;
-        let page = ops.read_page(self.context, self.app, read, self.encoder);
+        let page = ops.read_page(self.consumer.context, self.app, read, self.encoder);
         (position.id, from, page.await)
     }
 

@@ -3,8 +3,10 @@
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use trimaran_api::replica::{Isolation, TimestampQuery};
+use trimaran_security::acl::Operation;
 use trimaran_types::{Offset, Timestamp, TopicIdPartition, TopicPartition};
 
+use super::access::require_read;
 use super::{
     CommittedPosition, ConsumerName, GroupId, LocalConsumer, OffsetReset, PositionToCommit,
 };
@@ -13,7 +15,9 @@ use crate::coordinators::groups::http_consumers::requests::{
     GetCommitted, GetPartitionsWithoutStart, GetSettings, Update,
 };
 use crate::ops::forwarding::GroupOperation;
+use crate::ops::groups::{is_topic_visible, require_on_topics};
 use crate::ops::records::ReadStart;
+use crate::ops::security::Access;
 use crate::ops::{OpResult, Ops, RequestContext};
 
 /// Maximum number of concurrent offset queries.
@@ -43,6 +47,8 @@ impl Ops {
     /// Moves a consumer's positions, without committing anything. If a partition occurs more than
     /// once, its last target counts.
     ///
+    /// It needs Read on each topic that it names.
+    ///
     /// # Errors
     /// Fails if the consumer does not exist, a partition is not assigned to it, or a leader does not
     /// respond.
@@ -58,6 +64,8 @@ impl Ops {
 
     /// Commits offsets for a consumer's group.
     ///
+    /// It needs Read on each topic whose offsets it commits.
+    ///
     /// # Errors
     /// Fails if the consumer does not exist, or the group rejects an offset.
     pub(crate) async fn commit_consumer(
@@ -72,6 +80,9 @@ impl Ops {
 
     /// Returns the offsets that a consumer's group has committed in `partitions`, or all of them.
     ///
+    /// It needs Describe on each topic that it names. A request for all offsets leaves out the
+    /// topics that the caller may not describe.
+    ///
     /// # Errors
     /// Fails if the consumer does not exist.
     pub(crate) async fn fetch_consumer_offsets(
@@ -81,7 +92,10 @@ impl Ops {
         partitions: Option<Vec<TopicPartition>>,
     ) -> OpResult<Vec<CommittedPosition>> {
         let operation = FetchConsumerOffsets { name, partitions };
-        self.run_at_coordinator(context, &operation).await
+        let mut offsets = self.run_at_coordinator(context, &operation).await?;
+        let access = self.access(context);
+        offsets.retain(|it| is_topic_visible(&access, &it.partition.topic));
+        Ok(offsets)
     }
 }
 
@@ -100,13 +114,19 @@ impl GroupOperation for SeekConsumer {
         &self.name.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        let topics = self.targets.iter().map(|(it, _)| &it.topic);
+        require_read(access, &self.name.group, topics)
+    }
+
     async fn run(
         &self,
         ops: &Ops,
-        _context: &RequestContext,
+        context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<()> {
-        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        let consumer = LocalConsumer::new(ops, context, coordinator, &self.name);
+        consumer.require_owner().await?;
         let isolation = consumer.send(GetSettings).await?.isolation;
         let mut queries = stream::iter(self.targets.clone())
             .map(|(partition, target)| resolve_target(ops, partition, target, isolation))
@@ -150,17 +170,30 @@ impl GroupOperation for CommitConsumer {
         &self.name.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        let positions = match &self.offsets {
+            OffsetsToCommit::Delivered => &[],
+            OffsetsToCommit::Positions(positions) => positions.as_slice(),
+        };
+        let topics = positions.iter().map(|it| &it.partition.topic);
+        require_read(access, &self.name.group, topics)
+    }
+
     async fn run(
         &self,
         ops: &Ops,
-        _context: &RequestContext,
+        context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<()> {
+        let consumer = LocalConsumer::new(ops, context, coordinator, &self.name);
+        let topics = consumer.require_owner().await?;
         let commit = match &self.offsets {
-            OffsetsToCommit::Delivered => Update::CommitDelivered,
+            OffsetsToCommit::Delivered => {
+                require_on_topics(&ops.access(context), Operation::Read, &topics)?;
+                Update::CommitDelivered
+            }
             OffsetsToCommit::Positions(positions) => Update::CommitPositions(positions.clone()),
         };
-        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
         Ok(consumer.send(commit).await?)
     }
 }
@@ -180,13 +213,20 @@ impl GroupOperation for FetchConsumerOffsets {
         &self.name.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.name.group, [])?;
+        let topics = self.partitions.iter().flatten().map(|it| &it.topic);
+        require_on_topics(access, Operation::Describe, topics)
+    }
+
     async fn run(
         &self,
         ops: &Ops,
-        _context: &RequestContext,
+        context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<Vec<CommittedPosition>> {
-        let consumer = LocalConsumer::new(ops, coordinator, &self.name);
+        let consumer = LocalConsumer::new(ops, context, coordinator, &self.name);
+        consumer.require_owner().await?;
         Ok(consumer.send(GetCommitted(self.partitions.clone())).await?)
     }
 }

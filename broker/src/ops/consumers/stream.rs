@@ -53,7 +53,8 @@ pub(crate) enum StreamItem {
     Error(OpError),
 }
 
-/// An open stream. It ends after an error, or when the client closes its connection.
+/// An open stream. It ends after an error, such as the loss of a permission, or when the client
+/// closes its connection.
 pub(crate) struct RecordStream {
     items: BoxStream<'static, io::Result<StreamItem>>,
 }
@@ -71,16 +72,11 @@ impl RecordStream {
     pub(crate) const NAME: &'static str = "stream";
 
     /// Streams the records of a consumer on this broker, starting with `plan`.
-    pub(super) fn local(
-        context: &RequestContext,
-        app: &Arc<App>,
-        consumer: LocalConsumer<'_>,
-        plan: ReadPlan,
-    ) -> Self {
+    pub(super) fn local(app: &Arc<App>, consumer: LocalConsumer<'_>, plan: ReadPlan) -> Self {
         let session = Duration::from_millis(plan.settings.instance_timeout_ms);
         let reader = StreamReader {
             ops: consumer.ops.clone(),
-            context: context.clone(),
+            context: consumer.context.clone(),
             app: Arc::clone(app),
             coordinator: consumer.coordinator.clone(),
             name: consumer.name.clone(),
@@ -169,8 +165,7 @@ impl StreamReader {
         self.share = None;
         let poll = ConsumerPoll {
             app: &self.app,
-            context: &self.context,
-            consumer: LocalConsumer::new(&self.ops, &self.coordinator, &self.name),
+            consumer: LocalConsumer::new(&self.ops, &self.context, &self.coordinator, &self.name),
             reader: self.id.clone(),
             encoder: self.encoder,
             isolation: self.isolation,

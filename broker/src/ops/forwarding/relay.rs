@@ -4,9 +4,11 @@
 use trimaran_api::ApiError;
 use trimaran_api::rpc::{CallError, Request, Response};
 use trimaran_metadata::MetadataVersion;
+use trimaran_types::KafkaError;
 
 use super::{RemoteCoordinator, is_coordinator_unavailable};
-use crate::ops::{OpResult, Ops};
+use crate::ops::security::AuthorizerMode;
+use crate::ops::{OpError, OpResult, Ops};
 
 tokio::task_local! {
     /// Set while the handler of a relayed request runs.
@@ -28,12 +30,29 @@ impl Ops {
     /// Returns whether a coordinator may run a release without typed requests. A broker's
     /// registration does not name its release, but the cluster's `metadata.version` is raised only
     /// once every broker supports the new level.
+    ///
+    /// A relayed request carries no principal, so a broker that enforces ACLs never relays.
     pub(crate) fn needs_raw_relay(&self) -> bool {
-        self.image().metadata_version() < MetadataVersion::V3
+        self.security().mode != AuthorizerMode::Enforce
+            && self.image().metadata_version() < MetadataVersion::V3
+    }
+
+    /// Fails if this broker enforces ACLs and the current request was relayed, because its caller is
+    /// then unknown.
+    pub(in crate::ops) fn reject_unidentified_relay(&self) -> OpResult<()> {
+        if self.security().mode != AuthorizerMode::Enforce || !is_relayed() {
+            return Ok(());
+        }
+        let message = "the group's coordinator enforces ACLs, but the broker that relayed this request \
+             cannot identify its caller; upgrade all brokers and raise metadata.version";
+        tracing::warn!("rejected a request: {message}");
+        Err(OpError::new(KafkaError::GroupAuthorizationFailed, message))
     }
 
     /// Sends `request` to the coordinator of `group`, or calls `run_locally` if that is this broker.
     /// The retries are those of a typed request.
+    ///
+    /// It checks no permission: the operations of the handler do, wherever it runs.
     ///
     /// # Errors
     /// Fails if no coordinator is available in time.

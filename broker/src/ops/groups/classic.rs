@@ -1,9 +1,12 @@
 //! The classic group protocol, in which the group leader computes the assignment.
+//!
+//! Every request needs Read on the group.
 
 use trimaran_coordinator::{
     ClassicJoin, ClassicLeave, ClassicSender, ClassicSync, GroupError, GroupId, InstanceId, Join,
     MemberId, Sync, WaiterId,
 };
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
 
 use super::coordinator::{client_identity, parse_instance_id, truncate_client_id};
@@ -92,6 +95,8 @@ impl Ops {
         context: &RequestContext,
         request: JoinGroup,
     ) -> OpResult<JoinOutcome> {
+        self.access(context)
+            .require(Operation::Read, Resource::group(&request.group))?;
         let (group, coordinator) = self.local_group_coordinator(&request.group)?;
         let client = client_identity(context);
         let prefix = truncate_client_id(request.instance.as_ref().unwrap_or(&client.id));
@@ -130,7 +135,7 @@ impl Ops {
     /// Fails if the group rejects the request, or this broker does not coordinate it.
     pub(crate) async fn sync_group(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         request: SyncGroup,
     ) -> OpResult<Sync> {
         let names_protocol = request.protocol_type.is_some() && request.protocol.is_some();
@@ -138,6 +143,8 @@ impl Ops {
             let message = "the request must state the protocol type and the protocol";
             return Err(OpError::new(KafkaError::InconsistentGroupProtocol, message));
         }
+        self.access(context)
+            .require(Operation::Read, Resource::group(&request.sender.group))?;
         let (group, coordinator) = self.local_group_coordinator(&request.sender.group)?;
         // An assignment with an invalid member id belongs to no member, and is dropped.
         let assignments = request.assignments.into_iter();
@@ -159,9 +166,11 @@ impl Ops {
     /// Fails if the member must rejoin, or this broker does not coordinate the group.
     pub(crate) async fn classic_heartbeat(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         sender: &GroupSender,
     ) -> OpResult<()> {
+        self.access(context)
+            .require(Operation::Read, Resource::group(&sender.group))?;
         let (group, coordinator) = self.local_group_coordinator(&sender.group)?;
         let heartbeat = ClassicHeartbeat(sender.in_group(group));
         Ok(coordinator.send(heartbeat).await?)
@@ -173,10 +182,12 @@ impl Ops {
     /// Fails if this broker does not coordinate the group.
     pub(crate) async fn leave_group(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         group: &str,
         members: Vec<ClassicLeave>,
     ) -> OpResult<Vec<Result<(), KafkaError>>> {
+        self.access(context)
+            .require(Operation::Read, Resource::group(group))?;
         let (group, coordinator) = self.local_group_coordinator(group)?;
         let results = coordinator.send(RemoveMembers { group, members }).await?;
         let results = results.into_iter();

@@ -4,10 +4,13 @@
 use trimaran_coordinator::{
     AssignorName, GroupError, Heartbeat, Leave, MemberEpoch, MemberId, TopicPattern,
 };
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicIdPartition, TopicName};
 
+use super::access::caller_identity;
 use super::coordinator::{client_identity, parse_instance_id};
 use crate::coordinators::groups::{ConsumerHeartbeat, CoordinationError, SubscriptionChange};
+use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// A member's heartbeat. An optional field that is `None` keeps its previous value.
@@ -53,6 +56,9 @@ pub(crate) struct HeartbeatOutcome {
 impl Ops {
     /// Handles the heartbeat of a member that joins, stays in or leaves a consumer group.
     ///
+    /// It needs Read on the group, and Describe on each topic that it names. A pattern leaves out
+    /// the topics that the caller may not describe.
+    ///
     /// # Errors
     /// Fails if the request is invalid, the group rejects it, or this broker does not coordinate
     /// the group.
@@ -61,6 +67,9 @@ impl Ops {
         context: &RequestContext,
         mut request: ConsumerGroupHeartbeat,
     ) -> OpResult<HeartbeatOutcome> {
+        request.authorize(&self.access(context))?;
+        // TRANSITION: until `Ops::new` does this.
+        self.share_acl_policy();
         let is_new = request.member.is_empty() && request.epoch == MemberEpoch::JOIN;
         if is_new && request.may_generate_member_id {
             request.member = uuid::Uuid::new_v4().to_string();
@@ -94,7 +103,12 @@ impl Ops {
             session_timeout_ms: None,
             assignor,
         };
-        let reply = coordinator.send(ConsumerHeartbeat { heartbeat, change });
+        let sender = caller_identity(context);
+        let reply = coordinator.send(ConsumerHeartbeat {
+            heartbeat,
+            change,
+            sender,
+        });
         let reply = reply.await.map_err(heartbeat_error)?;
         Ok(HeartbeatOutcome {
             member,
@@ -127,6 +141,12 @@ impl Ops {
 }
 
 impl ConsumerGroupHeartbeat {
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Read, Resource::group(&self.group))?;
+        let mut topics = self.topic_names.iter().flatten();
+        topics.try_for_each(|topic| access.require(Operation::Describe, Resource::topic(topic)))
+    }
+
     const fn has_subscription(&self) -> bool {
         self.topic_names.is_some() || self.pattern.is_some()
     }

@@ -2,6 +2,7 @@
 
 use trimaran_coordinator::{Client, GroupId, InstanceId};
 use trimaran_metadata::BrokerRegistration;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError};
 
 use crate::coordinators::groups::CoordinatorHandle;
@@ -18,6 +19,8 @@ pub(crate) enum CoordinatorKind {
     Group,
     /// A transactional id.
     Transaction,
+    /// A partition of a share group, which only Kafka's brokers look up.
+    Share,
 }
 
 /// The broker that coordinates a group or a transactional id.
@@ -32,17 +35,33 @@ pub(crate) struct CoordinatorBroker {
 impl Ops {
     /// Finds the coordinator of `key`, and creates the internal topic for its state on first use.
     ///
+    /// It needs Describe on the group or the transactional id. A denied request creates nothing.
+    ///
     /// # Errors
     /// Fails if there is currently no coordinator.
     pub(crate) async fn find_coordinator(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         kind: CoordinatorKind,
         key: &str,
     ) -> OpResult<CoordinatorBroker> {
         let remote = match kind {
-            CoordinatorKind::Group => self.groups().find(key).await.map(remote_broker),
-            CoordinatorKind::Transaction => self.transactions().find(key).await.map(remote_broker),
+            CoordinatorKind::Group => {
+                self.access(context)
+                    .require(Operation::Describe, Resource::group(key))?;
+                self.groups().find(key).await.map(remote_broker)
+            }
+            CoordinatorKind::Transaction => {
+                self.access(context)
+                    .require(Operation::Describe, Resource::transactional_id(key))?;
+                self.transactions().find(key).await.map(remote_broker)
+            }
+            CoordinatorKind::Share => {
+                self.access(context)
+                    .require(Operation::ClusterAction, Resource::CLUSTER)?;
+                let message = "share groups are not supported: expected coordinator type 0 (group) or 1 (transaction)";
+                return Err(OpError::new(KafkaError::InvalidRequest, message));
+            }
         };
         let remote = remote.map_err(OpError::relayed)?;
         let broker_id = remote.unwrap_or_else(|| self.broker_id());

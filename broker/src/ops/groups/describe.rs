@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use trimaran_api::rest::{GroupOverview, GroupStateV3, GroupTypeV3};
 use trimaran_coordinator::{
     Client, GroupDescription, GroupId, GroupKind, GroupState, InstanceId, MemberDescription,
@@ -9,13 +10,17 @@ use trimaran_coordinator::{
 };
 use trimaran_kafka_wire::groups::consumer_protocol::{ConsumerProtocolAssignment, TopicPartitions};
 use trimaran_metadata::MetadataImage;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{
-    BrokerId, PartitionIndex, TopicId, TopicIdPartition, TopicName, TopicPartition,
+    BrokerId, KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName, TopicPartition,
 };
 
+use super::access::{is_topic_visible, require_on_topics};
+use super::coordinator::parse_group_id;
 use crate::coordinators::groups::{CoordinatorHandle, DeleteGroup, DescribeGroup, HTTP_HOST};
 use crate::ops::forwarding::GroupOperation;
-use crate::ops::{OpResult, Ops, RequestContext};
+use crate::ops::security::Access;
+use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// The protocol type of classic groups whose members are consumers. Only their assignments encode
 /// partitions.
@@ -89,6 +94,9 @@ pub(crate) struct AssignedTopic {
 impl Ops {
     /// Describes a group.
     ///
+    /// It needs Describe on the group, and leaves out the topics that the caller may not describe.
+    /// As in Kafka, the encoded subscriptions and assignments of a classic group stay whole.
+    ///
     /// # Errors
     /// Fails if the group does not exist or its coordinator is unavailable.
     pub(crate) async fn describe_group(
@@ -97,11 +105,62 @@ impl Ops {
         group: &GroupId,
     ) -> OpResult<DescribedGroup> {
         let group = group.clone();
-        self.run_at_coordinator(context, &DescribeGroup { group })
-            .await
+        let mut group = self
+            .run_at_coordinator(context, &DescribeGroup { group })
+            .await?;
+        let access = self.access(context);
+        for member in &mut group.members {
+            member
+                .topic_names
+                .retain(|it| is_topic_visible(&access, it));
+            member
+                .assignment
+                .retain(|it| is_topic_visible(&access, &it.name));
+            member
+                .target
+                .retain(|it| is_topic_visible(&access, &it.name));
+        }
+        Ok(group)
+    }
+
+    /// Describes a group that uses the consumer protocol, completely or not at all.
+    ///
+    /// It needs Describe on the group and on every topic in the members' assignments.
+    ///
+    /// # Errors
+    /// Fails if there is no such group or its coordinator is unavailable.
+    pub(crate) async fn describe_consumer_group(
+        &self,
+        context: &RequestContext,
+        name: &str,
+    ) -> OpResult<DescribedGroup> {
+        if name.is_empty() {
+            // Kafka checks the permission before it rejects the id.
+            self.access(context)
+                .require(Operation::Describe, Resource::group(name))?;
+        }
+        let group = parse_group_id(name)?;
+        let group = self
+            .run_at_coordinator(context, &DescribeGroup { group })
+            .await?;
+        if group.kind != GroupKind::Consumer {
+            let message = "the group does not use the consumer protocol";
+            return Err(OpError::new(KafkaError::GroupIdNotFound, message));
+        }
+        let members = group.members.iter();
+        let assigned = members.flat_map(|it| it.assignment.iter().chain(&it.target));
+        let topics = assigned.map(|topic| &topic.name);
+        require_on_topics(&self.access(context), Operation::Describe, topics).map_err(|error| {
+            // The original message would reveal the topic's name.
+            let message = "the caller lacks the permission Describe on a topic of the group";
+            OpError::new(error.code, message)
+        })?;
+        Ok(group)
     }
 
     /// Deletes a group together with its offsets.
+    ///
+    /// It needs Delete on the group.
     ///
     /// # Errors
     /// Fails if the group does not exist or has members, or its coordinator is unavailable.
@@ -110,9 +169,12 @@ impl Ops {
         context: &RequestContext,
         group: &GroupId,
     ) -> OpResult<()> {
-        let group = group.clone();
-        self.run_at_coordinator(context, &DeleteGroup { group })
-            .await
+        let operation = DeleteGroup {
+            group: group.clone(),
+        };
+        let result = self.run_at_coordinator(context, &operation).await;
+        self.audit_group_change(context, "delete_group", group.as_str(), json!({}), &result);
+        result
     }
 }
 
@@ -122,6 +184,10 @@ impl GroupOperation for DescribeGroup {
 
     fn group(&self) -> &GroupId {
         &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Describe, Resource::group(self.group.as_str()))
     }
 
     async fn run(
@@ -141,6 +207,10 @@ impl GroupOperation for DeleteGroup {
 
     fn group(&self) -> &GroupId {
         &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Delete, Resource::group(self.group.as_str()))
     }
 
     async fn run(

@@ -8,11 +8,14 @@ use trimaran_api::replica::{Isolation, PartitionOffsets, ReadQuery};
 use trimaran_coordinator::GroupId;
 use trimaran_metadata::MetadataImage;
 use trimaran_records::split;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, Offset, Timestamp, TopicIdPartition, TopicPartition};
 
+use super::access::is_topic_visible;
 use super::describe::DescribedGroup;
 use crate::coordinators::groups::{CoordinatorHandle, GroupSnapshot, SnapshotGroup};
 use crate::ops::forwarding::GroupOperation;
+use crate::ops::security::Access;
 use crate::ops::{OpResult, Ops, RequestContext};
 use crate::wall_clock;
 
@@ -82,6 +85,8 @@ pub(crate) struct MemberIdentity {
 impl Ops {
     /// Measures a group's lag.
     ///
+    /// It needs Describe on the group, and leaves out the topics that the caller may not describe.
+    ///
     /// # Errors
     /// Fails if the group does not exist or its coordinator is unavailable.
     pub(crate) async fn group_lag(
@@ -90,8 +95,13 @@ impl Ops {
         group: &GroupId,
     ) -> OpResult<GroupLag> {
         let group = group.clone();
-        self.run_at_coordinator(context, &MeasureLag { group })
-            .await
+        let mut lag = self
+            .run_at_coordinator(context, &MeasureLag { group })
+            .await?;
+        let access = self.access(context);
+        lag.partitions
+            .retain(|it| is_topic_visible(&access, &it.partition.topic));
+        Ok(lag)
     }
 }
 
@@ -107,6 +117,10 @@ impl GroupOperation for MeasureLag {
 
     fn group(&self) -> &GroupId {
         &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Describe, Resource::group(self.group.as_str()))
     }
 
     async fn run(

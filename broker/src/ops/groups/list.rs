@@ -1,4 +1,7 @@
 //! Lists the groups of this broker, and those of the whole cluster.
+//!
+//! A caller with Describe on the cluster sees all groups, and any other caller those that it may
+//! describe.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,10 +11,12 @@ use trimaran_api::paths;
 use trimaran_api::rest::GroupOverview;
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_coordinator::GroupDescription;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError};
 
 use super::describe::overview;
 use crate::coordinators::groups::{CoordinationError, ListGroups, offsets_topic};
+use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// Timeout for querying another broker for its groups.
@@ -34,7 +39,7 @@ impl Ops {
     /// Returns `COORDINATOR_LOAD_IN_PROGRESS` if one of the coordinators does not respond.
     pub(crate) async fn list_local_groups(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
     ) -> OpResult<Vec<GroupDescription>> {
         let mut all = Vec::new();
         for groups in self.query_local_groups().await {
@@ -47,6 +52,8 @@ impl Ops {
                 }
             }
         }
+        let access = self.access(context);
+        all.retain(|it| is_listed(&access, it.group_id.as_str()));
         Ok(all)
     }
 
@@ -54,10 +61,7 @@ impl Ops {
     ///
     /// # Errors
     /// Fails if any coordinator is unavailable, because the list would be incomplete.
-    pub(crate) async fn list_groups(
-        &self,
-        _context: &RequestContext,
-    ) -> OpResult<Vec<ListedGroup>> {
+    pub(crate) async fn list_groups(&self, context: &RequestContext) -> OpResult<Vec<ListedGroup>> {
         let brokers = self.coordinating_brokers()?;
         let queries = brokers
             .iter()
@@ -69,11 +73,15 @@ impl Ops {
                 overview,
             }));
         }
+        let access = self.access(context);
+        listed.retain(|it| is_listed(&access, &it.overview.group_id));
         listed.sort_by(|a, b| a.overview.group_id.cmp(&b.overview.group_id));
         Ok(listed)
     }
 
     /// Returns this broker's part of the cluster's list of groups.
+    ///
+    /// It checks no permission, because only brokers call it, and they filter the result.
     ///
     /// # Errors
     /// Fails if one of the coordinators has moved or does not respond.
@@ -130,4 +138,9 @@ impl Ops {
             }
         })
     }
+}
+
+fn is_listed(access: &Access<'_>, group: &str) -> bool {
+    access.is_visible(Operation::Describe, Resource::CLUSTER)
+        || access.is_visible(Operation::Describe, Resource::group(group))
 }

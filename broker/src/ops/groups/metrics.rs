@@ -32,6 +32,8 @@ pub(crate) type NextRecordTimestamps = BTreeMap<(TopicPartition, Offset), Timest
 
 impl Ops {
     /// Collects the current metrics of the groups that this broker coordinates.
+    ///
+    /// It reads as the broker itself. The metrics page checks the permission of its caller.
     pub(crate) async fn group_metrics(&self) -> GroupMetrics {
         let metrics = GroupMetrics::new(self.groups().counts().clone());
         let coordinators = self.groups().all_local();

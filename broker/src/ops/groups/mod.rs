@@ -4,6 +4,7 @@
 //! requests with `NOT_COORDINATOR`. The operations that the REST API offers are forwarded to the
 //! coordinator; see `forwarding`.
 
+mod access;
 mod classic;
 mod consumer_heartbeat;
 mod coordinator;
@@ -15,8 +16,13 @@ mod offsets;
 mod partitions;
 
 #[cfg(test)]
+mod access_test;
+#[cfg(test)]
 mod groups_test;
 
+pub(in crate::ops) use access::{
+    caller_identity, is_denial, is_topic_visible, partition_details, require_on_topics,
+};
 pub(crate) use classic::{GroupSender, JoinGroup, JoinOutcome, SyncGroup};
 pub(crate) use consumer_heartbeat::ConsumerGroupHeartbeat;
 pub(crate) use coordinator::{CoordinatorKind, parse_group_id, parse_group_id_allowing_empty};
@@ -26,8 +32,8 @@ pub(crate) use metrics::NextRecordTimestamps;
 pub(crate) use offsets::{
     ClearOffsets, ListOffsets, OffsetCommitRequest, OffsetFetchRequest, SetOffsets,
 };
-pub(in crate::ops) use partitions::RequestedPartitions;
 pub(crate) use partitions::{PartitionResults, TopicEntries};
+pub(in crate::ops) use partitions::{RequestedPartitions, reject_partitions};
 // These types are part of the operations' signatures.
 pub(crate) use trimaran_coordinator::{
     ClassicLeave, Client, CommitOptions, CommittedOffset, Committer, GroupDescription, GroupId,

@@ -7,22 +7,28 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use trimaran_coordinator::{
     CommitOptions, CommittedOffset, Committer, GroupId, MemberEpoch, MemberId, OffsetCommit,
     OffsetToCommit, RejectedOffset,
 };
 use trimaran_metadata::MetadataImage;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
 
+use super::access::{is_topic_visible, partition_details, require_on_topics};
 use super::coordinator::parse_group_id_allowing_empty;
-use super::partitions::{PartitionResults, RequestedPartitions, TopicEntries};
+use super::partitions::{
+    PartitionResults, RequestedPartitions, TopicEntries, authorize_topic, reject_partitions,
+};
 use crate::coordinators::groups::{
     CommitOffsets, CoordinatorHandle, DeleteOffsets, FetchOffsets, SnapshotGroup, StoredOffsets,
     ensure_none_rejected,
 };
 use crate::ops::forwarding::GroupOperation;
 use crate::ops::records::TopicRef;
-use crate::ops::{OpResult, Ops, RequestContext};
+use crate::ops::security::{Access, AuthorizerMode};
+use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// A consumer's request to commit offsets.
 #[derive(Debug, Clone)]
@@ -59,12 +65,19 @@ pub(crate) type FetchedOffsets = Vec<TopicEntries<Result<Option<CommittedOffset>
 impl Ops {
     /// Commits a consumer's offsets. An error of the whole group is the result of every partition
     /// that exists.
+    ///
+    /// It needs Read on the group and on each topic.
     pub(crate) async fn commit_offsets(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         request: OffsetCommitRequest,
     ) -> PartitionResults {
-        let (requested, offsets) = RequestedPartitions::resolve(&self.image(), request.topics);
+        let access = self.access(context);
+        if let Err(error) = access.require(Operation::Read, Resource::group(&request.group)) {
+            return reject_partitions(request.topics, error.code);
+        }
+        let (requested, offsets) =
+            RequestedPartitions::resolve(&self.image(), &access, request.topics);
         let outcome = self
             .commit_existing(&request.group, request.committer, request.options, offsets)
             .await;
@@ -98,17 +111,24 @@ impl Ops {
     /// Returns committed offsets to a consumer. An unknown group, topic name or partition has no
     /// offset, whereas an unknown topic id is an error of its partitions.
     ///
+    /// It needs Describe on the group and on each topic that it names. A request for all offsets
+    /// leaves out the topics that the caller may not describe.
+    ///
     /// # Errors
     /// Fails if the member is fenced, or this broker does not coordinate the group.
     pub(crate) async fn fetch_offsets(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         request: OffsetFetchRequest,
     ) -> OpResult<FetchedOffsets> {
+        let access = self.access(context);
+        access.require(Operation::Describe, Resource::group(&request.group))?;
         let group = parse_group_id_allowing_empty(&request.group)?;
         let coordinator = self.local_coordinator(&group)?;
         let image = self.image();
-        let topics = request.topics.map(|topics| resolve_fetch(&image, topics));
+        let topics = request
+            .topics
+            .map(|topics| resolve_fetch(&image, &access, topics));
         let partitions = topics.as_ref().map(|topics| {
             let entries = topics.iter().flat_map(|topic| &topic.partitions);
             let partitions = entries.filter_map(|(_, partition)| partition.clone().ok()?);
@@ -120,32 +140,49 @@ impl Ops {
             partitions,
             reports_pending: request.requires_stable,
         };
-        let stored = coordinator.send(fetch).await?;
+        let mut stored = coordinator.send(fetch).await?;
+        if topics.is_none() {
+            stored
+                .committed
+                .retain(|it, _| is_topic_visible(&access, &it.topic));
+        }
         let topics = topics.unwrap_or_else(|| all_topics(&image, &stored, request.uses_topic_ids));
         Ok(topics.into_iter().map(|it| look_up(&stored, it)).collect())
     }
 
     /// Deletes offsets, except those of topics to which the group subscribes.
     ///
+    /// It needs Delete on the group and Read on each topic.
+    ///
     /// # Errors
     /// Fails if the group does not exist, or this broker does not coordinate it.
     pub(crate) async fn delete_offsets(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         group: &str,
         topics: Vec<TopicEntries<()>>,
     ) -> OpResult<PartitionResults> {
+        let access = self.access(context);
+        access.require(Operation::Delete, Resource::group(group))?;
         let (group, coordinator) = self.local_group_coordinator(group)?;
-        let (requested, existing) = RequestedPartitions::resolve(&self.image(), topics);
-        let existing = existing.into_iter().map(|(partition, ())| partition);
-        let partitions = Some(existing.collect());
-        let retained = coordinator
-            .send(DeleteOffsets { group, partitions })
-            .await?;
-        Ok(requested.into_results(&Ok(retained)))
+        let (requested, existing) = RequestedPartitions::resolve(&self.image(), &access, topics);
+        let existing: Vec<_> = existing.into_iter().map(|(it, ())| it).collect();
+        let request = DeleteOffsets {
+            group: group.clone(),
+            partitions: Some(existing.clone()),
+        };
+        let result = coordinator.send(request).await.map_err(OpError::from);
+        if !existing.is_empty() {
+            let mut details = deletion_details(&existing);
+            details["retained_count"] = json!(result.as_ref().ok().map(Vec::len));
+            self.audit_group_change(context, "delete_offsets", group.as_str(), details, &result);
+        }
+        Ok(requested.into_results(&Ok(result?)))
     }
 
     /// Returns a group's committed positions, sorted by partition. Negative offsets are left out.
+    ///
+    /// It needs Describe on the group, and leaves out the topics that the caller may not describe.
     ///
     /// # Errors
     /// Fails if the group does not exist or its coordinator is unavailable.
@@ -155,11 +192,17 @@ impl Ops {
         group: &GroupId,
     ) -> OpResult<Vec<(TopicPartition, CommittedOffset)>> {
         let group = group.clone();
-        self.run_at_coordinator(context, &ListOffsets { group })
-            .await
+        let mut offsets = self
+            .run_at_coordinator(context, &ListOffsets { group })
+            .await?;
+        let access = self.access(context);
+        offsets.retain(|(it, _)| is_topic_visible(&access, &it.topic));
+        Ok(offsets)
     }
 
     /// Sets offsets of a group without members, and creates the group if necessary.
+    ///
+    /// Like a commit, it needs Read on the group and on each topic.
     ///
     /// # Errors
     /// Fails without storing an offset if the group has members or a partition does not exist. If
@@ -170,12 +213,22 @@ impl Ops {
         group: &GroupId,
         offsets: Vec<(TopicPartition, OffsetToCommit)>,
     ) -> OpResult<()> {
-        let group = group.clone();
-        self.run_at_coordinator(context, &SetOffsets { group, offsets })
-            .await
+        let details = partition_details(offsets.iter().map(|(it, offset)| {
+            json!({ "topic": it.topic, "partition": it.partition, "offset": offset.next_offset })
+        }));
+        let operation = SetOffsets {
+            group: group.clone(),
+            offsets,
+        };
+        let result = self.run_at_coordinator(context, &operation).await;
+        self.audit_group_change(context, "set_offsets", group.as_str(), details, &result);
+        result
     }
 
     /// Deletes a group's offsets for `partitions`, or all its offsets if that is `None`.
+    ///
+    /// It needs Delete on the group and Read on each topic. A request for all offsets keeps those
+    /// of the topics that the caller may not describe.
     ///
     /// # Errors
     /// Fails if the group does not exist or subscribes to one of the topics.
@@ -185,17 +238,33 @@ impl Ops {
         group: &GroupId,
         partitions: Option<Vec<TopicPartition>>,
     ) -> OpResult<()> {
-        let group = group.clone();
-        self.run_at_coordinator(context, &ClearOffsets { group, partitions })
-            .await
+        let details = partitions
+            .as_deref()
+            .map_or_else(|| json!({ "all": true }), deletion_details);
+        let operation = ClearOffsets {
+            group: group.clone(),
+            partitions,
+        };
+        let result = self.run_at_coordinator(context, &operation).await;
+        self.audit_group_change(context, "delete_offsets", group.as_str(), details, &result);
+        result
     }
+}
+
+fn deletion_details(partitions: &[TopicPartition]) -> Value {
+    let partitions = partitions.iter();
+    partition_details(partitions.map(|it| json!({ "topic": it.topic, "partition": it.partition })))
 }
 
 /// The partitions of a topic whose offsets are fetched. A partition is `None` if its topic name or
 /// its index is invalid.
 type PartitionsToFetch = TopicEntries<Result<Option<TopicPartition>, KafkaError>>;
 
-fn resolve_fetch(image: &MetadataImage, topics: Vec<TopicEntries<()>>) -> Vec<PartitionsToFetch> {
+fn resolve_fetch(
+    image: &MetadataImage,
+    access: &Access<'_>,
+    topics: Vec<TopicEntries<()>>,
+) -> Vec<PartitionsToFetch> {
     let topics = topics
         .into_iter()
         .map(|TopicEntries { topic, partitions }| {
@@ -204,6 +273,7 @@ fn resolve_fetch(image: &MetadataImage, topics: Vec<TopicEntries<()>>) -> Vec<Pa
                 TopicRef::Name(name) => Ok(TopicName::new(name).ok()),
                 TopicRef::Id(_) => topic.find(image).map(|topic| Some(topic.name.clone())),
             };
+            let name = authorize_topic(image, access, Operation::Describe, &topic).and(name);
             let partitions = partitions.into_iter().map(|(index, ())| {
                 let partition = name.clone().map(|name| {
                     Some(TopicPartition {
@@ -274,6 +344,10 @@ impl GroupOperation for ListOffsets {
         &self.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Describe, Resource::group(self.group.as_str()))
+    }
+
     async fn run(
         &self,
         _ops: &Ops,
@@ -299,6 +373,12 @@ impl GroupOperation for SetOffsets {
 
     fn group(&self) -> &GroupId {
         &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Read, Resource::group(self.group.as_str()))?;
+        let topics = self.offsets.iter().map(|(it, _)| &it.topic);
+        require_on_topics(access, Operation::Read, topics)
     }
 
     async fn run(
@@ -338,15 +418,37 @@ impl GroupOperation for ClearOffsets {
         &self.group
     }
 
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Delete, Resource::group(self.group.as_str()))?;
+        let topics = self.partitions.iter().flatten().map(|it| &it.topic);
+        require_on_topics(access, Operation::Read, topics)
+    }
+
     async fn run(
         &self,
-        _ops: &Ops,
-        _context: &RequestContext,
+        ops: &Ops,
+        context: &RequestContext,
         coordinator: &CoordinatorHandle,
     ) -> OpResult<()> {
+        let mut partitions = self.partitions.clone();
+        if partitions.is_none() && ops.security().mode != AuthorizerMode::Off {
+            let fetch = FetchOffsets {
+                group: self.group.clone(),
+                member: None,
+                partitions: None,
+                reports_pending: false,
+            };
+            let stored = coordinator.send(fetch).await?.committed.into_keys();
+            let access = ops.access(context);
+            let visible: Vec<_> = stored
+                .filter(|it| is_topic_visible(&access, &it.topic))
+                .collect();
+            require_on_topics(&access, Operation::Read, visible.iter().map(|it| &it.topic))?;
+            partitions = Some(visible);
+        }
         let request = DeleteOffsets {
             group: self.group.clone(),
-            partitions: self.partitions.clone(),
+            partitions,
         };
         Ok(ensure_none_rejected(coordinator.send(request).await?)?)
     }

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 
 use trimaran_coordinator::RejectedOffset;
 use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, PartitionIndex, TopicPartition};
 
 use crate::ops::records::TopicRef;
+use crate::ops::security::Access;
 
 /// A topic with a value for each of some partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,9 +32,11 @@ pub(in crate::ops) struct RequestedPartitions {
 }
 
 impl RequestedPartitions {
-    /// Resolves the partitions, and also returns those that exist with their values.
+    /// Resolves the partitions, and also returns those that exist and that the caller may read, with
+    /// their values.
     pub(in crate::ops) fn resolve<T>(
         image: &MetadataImage,
+        access: &Access<'_>,
         requested: Vec<TopicEntries<T>>,
     ) -> (Self, Vec<(TopicPartition, T)>) {
         let (mut topics, mut existing) = (Vec::with_capacity(requested.len()), Vec::new());
@@ -40,7 +44,8 @@ impl RequestedPartitions {
             if partitions.is_empty() {
                 continue;
             }
-            let topic_image = topic.find(image);
+            let authorized = authorize_topic(image, access, Operation::Read, &topic);
+            let topic_image = authorized.and_then(|()| topic.find(image));
             let partitions = partitions.into_iter().map(|(index, value)| {
                 let partition = topic_image.and_then(|topic| find_partition(topic, index));
                 if let Ok(partition) = &partition {
@@ -78,6 +83,38 @@ impl RequestedPartitions {
         });
         topics.collect()
     }
+}
+
+/// Returns `error` as the result of every partition, whether it exists or not.
+pub(in crate::ops) fn reject_partitions<T>(
+    topics: Vec<TopicEntries<T>>,
+    error: KafkaError,
+) -> PartitionResults {
+    let topics = topics.into_iter().filter(|it| !it.partitions.is_empty());
+    let topics = topics.map(|TopicEntries { topic, partitions }| {
+        let partitions = partitions.iter().map(|(index, _)| (*index, Err(error)));
+        TopicEntries {
+            topic,
+            partitions: partitions.collect(),
+        }
+    });
+    topics.collect()
+}
+
+/// Checks a permission on a topic. A name need not exist, whereas an unknown id is an error.
+pub(super) fn authorize_topic(
+    image: &MetadataImage,
+    access: &Access<'_>,
+    operation: Operation,
+    topic: &TopicRef,
+) -> Result<(), KafkaError> {
+    let name = match topic {
+        TopicRef::Name(name) => name.as_str(),
+        TopicRef::Id(_) => topic.find(image)?.name.as_str(),
+    };
+    access
+        .require(operation, Resource::topic(name))
+        .map_err(|error| error.code)
 }
 
 fn find_partition(topic: &TopicImage, index: i32) -> Result<TopicPartition, KafkaError> {

@@ -9,6 +9,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::time::timeout;
 use trimaran_coordinator::{Pattern, Transaction};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, ProducerId, Timestamp};
 
 use super::producer_error;
@@ -16,6 +17,7 @@ use crate::coordinators::runtime::{CoordinationError, OFFSETS_TOPIC, TRANSACTION
 use crate::coordinators::transactions::{
     DescribeTransaction, ListStates, ListTransactions, TransactionListing, TransactionMetrics,
 };
+use crate::ops::groups::is_topic_visible;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 use crate::wall_clock;
 
@@ -62,29 +64,42 @@ impl CoordinatorMetrics {
 impl Ops {
     /// Returns the state of a transactional id.
     ///
+    /// It needs Describe on the id, and leaves out the topics that the caller may not describe.
+    ///
     /// # Errors
     /// Fails if the id is unknown, or this broker is not its coordinator.
     pub(crate) async fn describe_transaction(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         transactional_id: &str,
     ) -> OpResult<Transaction> {
+        let access = self.access(context);
+        access.require(
+            Operation::Describe,
+            Resource::transactional_id(transactional_id),
+        )?;
         let (id, coordinator) = self.local_transaction_coordinator(transactional_id)?;
         let described = coordinator.send(DescribeTransaction(id)).await;
         let transaction = described.map_err(|error| producer_error(&error))?;
-        transaction.ok_or_else(|| {
+        let mut transaction = transaction.ok_or_else(|| {
             let message = format!("there is no transactional id '{transactional_id}'");
             OpError::new(KafkaError::TransactionalIdNotFound, message)
-        })
+        })?;
+        transaction
+            .partitions
+            .retain(|it| is_topic_visible(&access, &it.topic));
+        Ok(transaction)
     }
 
     /// Lists the transactional ids that this broker coordinates. Tools query every broker.
+    ///
+    /// The list has only the ids that the caller may describe.
     ///
     /// # Errors
     /// Fails if the pattern is invalid, or a coordinator does not respond.
     pub(crate) async fn list_transactions(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         filter: TransactionFilter,
     ) -> OpResult<Vec<TransactionListing>> {
         let pattern = filter.id_pattern.as_deref().map(Pattern::new).transpose();
@@ -100,7 +115,7 @@ impl Ops {
         };
         let coordinators = self.transactions().all_local();
         let queries = coordinators.iter().map(|it| it.send(request.clone()));
-        let mut all = Vec::new();
+        let mut all: Vec<TransactionListing> = Vec::new();
         for listings in join_all(queries).await {
             match listings {
                 Ok(listings) => all.extend(listings),
@@ -112,10 +127,19 @@ impl Ops {
                 }
             }
         }
+        let access = self.access(context);
+        all.retain(|it| {
+            access.is_visible(
+                Operation::Describe,
+                Resource::transactional_id(it.id.as_str()),
+            )
+        });
         Ok(all)
     }
 
     /// Collects the metrics of this broker's transactions and loading coordinators.
+    ///
+    /// It reads as the broker itself. The metrics page checks the permission of its caller.
     pub(crate) async fn transaction_metrics(&self) -> CoordinatorMetrics {
         let (groups, transactions) = (self.groups(), self.transactions());
         let coordinators = transactions.all_local();

@@ -9,8 +9,13 @@ mod partitions;
 mod producer;
 mod verification;
 
+#[cfg(test)]
+mod access_test;
+
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, PartitionIndex, TopicName, TopicPartition};
 
+use super::security::Access;
 use super::{OpError, OpResult, Ops};
 use crate::coordinators::runtime::{CoordinationError, Handle};
 use crate::coordinators::transactions::TransactionShard;
@@ -18,7 +23,7 @@ use crate::coordinators::transactions::TransactionShard;
 pub(crate) use inspection::TransactionFilter;
 pub(crate) use offsets::TransactionalOffsetCommit;
 pub(crate) use partitions::MarkerRequest;
-pub(crate) use producer::{AddPartitionsMode, EndTransactionRequest, InitProducerRequest};
+pub(crate) use producer::{EndTransactionRequest, InitProducerRequest, LeaderPartitions};
 // These types are part of the operations' signatures.
 pub(crate) use trimaran_commit_log::SnapshotProducer;
 pub(crate) use trimaran_coordinator::{
@@ -32,6 +37,16 @@ pub(crate) struct ProducerTransaction {
     pub transactional_id: String,
     /// The producer's id and epoch.
     pub producer: ProducerIdentity,
+}
+
+impl ProducerTransaction {
+    /// Checks Write on the transactional id, which every request of a producer needs.
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(
+            Operation::Write,
+            Resource::transactional_id(&self.transactional_id),
+        )
+    }
 }
 
 /// Partitions of one topic, as a client names them. They need not exist.
@@ -73,6 +88,11 @@ fn group_by_topic<R>(topics: &[TopicPartitions], results: Vec<R>) -> Vec<TopicRe
         partitions: (topic.partitions.iter().copied().zip(&mut results)).collect(),
     });
     grouped.collect()
+}
+
+/// Returns `result` for every partition.
+fn same_result(topics: &[TopicPartitions], result: Result<(), KafkaError>) -> Vec<TopicResults> {
+    group_by_topic(topics, vec![result; flatten(topics).len()])
 }
 
 /// Converts a topic name and partition index from a request. Returns `None` if either is invalid.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use trimaran_api::replica::TransactionPartition;
 use trimaran_coordinator::{Committer, OffsetCommit, OffsetToCommit, RejectedOffset};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicName, TopicPartition};
 
 use super::producer::connection_id;
@@ -12,7 +13,7 @@ use super::{ProducerTransaction, producer_error};
 use crate::coordinators::groups::transactional::{CommitInTransaction, TransactionalCommit};
 use crate::coordinators::runtime::OFFSETS_TOPIC;
 use crate::coordinators::transactions::AddedBy;
-use crate::ops::groups::{PartitionResults, RequestedPartitions, TopicEntries};
+use crate::ops::groups::{PartitionResults, RequestedPartitions, TopicEntries, reject_partitions};
 use crate::ops::{OpError, OpResult, Ops, Reason, RequestContext};
 
 /// A request to commit a group's offsets in a transaction.
@@ -32,6 +33,8 @@ pub(crate) struct TransactionalOffsetCommit {
 impl Ops {
     /// Adds the partition that stores a group's offsets to a transaction.
     ///
+    /// It needs Write on the transactional id and Read on the group.
+    ///
     /// # Errors
     /// Fails if the group has no coordinator, or the transaction's coordinator rejects the request.
     pub(crate) async fn add_group_to_transaction(
@@ -40,6 +43,9 @@ impl Ops {
         transaction: &ProducerTransaction,
         group: &str,
     ) -> OpResult<()> {
+        let access = self.access(context);
+        transaction.authorize(&access)?;
+        access.require(Operation::Read, Resource::group(group))?;
         // The lookup creates the offsets topic if it does not exist yet.
         let lookup = self.groups().find(group).await;
         lookup.map_err(|error| {
@@ -53,13 +59,24 @@ impl Ops {
 
     /// Stores offsets that take effect when the transaction commits. This broker must be the
     /// group's coordinator.
+    ///
+    /// It needs Write on the transactional id, and Read on the group and on each topic.
     pub(crate) async fn commit_offsets_in_transaction(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         request: TransactionalOffsetCommit,
         topics: Vec<TopicEntries<OffsetToCommit>>,
     ) -> PartitionResults {
-        let (requested, offsets) = RequestedPartitions::resolve(&self.image(), topics);
+        let access = self.access(context);
+        let require_group = |()| access.require(Operation::Read, Resource::group(&request.group));
+        if let Err(error) = request
+            .transaction
+            .authorize(&access)
+            .and_then(require_group)
+        {
+            return reject_partitions(topics, error.code);
+        }
+        let (requested, offsets) = RequestedPartitions::resolve(&self.image(), &access, topics);
         let outcome = self.write_transactional_offsets(&request, offsets).await;
         requested.into_results(&outcome.map_err(|error| error.code))
     }

@@ -2,15 +2,19 @@
 //! transactions.
 
 use futures_util::future::join_all;
+use serde_json::json;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_commit_log::SnapshotProducer;
 use trimaran_coordinator::ProducerIdentity;
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_metadata::MetadataImage;
 use trimaran_records::{EndMarker, RecordBatch, TransactionEnd};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicIdPartition, TopicName};
 
-use super::{TopicPartitions, TopicResults, flatten, group_by_topic, parse_partition};
+use super::{TopicPartitions, TopicResults, flatten, group_by_topic, parse_partition, same_result};
+use crate::ops::groups::partition_details;
+use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 use crate::wall_clock;
 
@@ -43,30 +47,56 @@ impl MarkerRequest {
 impl Ops {
     /// Returns the producers and open transactions that this broker's replicas know. Followers
     /// respond too, so that a tool can compare replicas.
+    ///
+    /// As in Kafka, it needs Read on each topic.
     pub(crate) async fn describe_producers(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         topics: &[TopicPartitions],
     ) -> Vec<TopicResults<OpResult<Vec<SnapshotProducer>>>> {
-        let mut lookups = Vec::new();
-        for (topic, index) in flatten(topics) {
-            lookups.push(self.replica_producers(topic, index));
+        let (access, mut lookups) = (self.access(context), Vec::new());
+        for TopicPartitions { topic, partitions } in topics {
+            let admitted = admit_topic(&access, topic);
+            for index in partitions {
+                let admitted = admitted.clone();
+                lookups.push(async move {
+                    admitted?;
+                    self.replica_producers(topic, *index).await
+                });
+            }
         }
         group_by_topic(topics, join_all(lookups).await)
     }
 
     async fn replica_producers(&self, topic: &str, index: i32) -> OpResult<Vec<SnapshotProducer>> {
-        TopicName::new(topic)
-            .map_err(|error| OpError::new(KafkaError::InvalidTopicException, error.to_string()))?;
         let id = resolve_partition(&self.image(), topic, index)
             .map_err(|code| OpError::new(code, format!("there is no partition {topic}-{index}")))?;
         let producers = self.router().local().producers(id).await;
         producers.map_err(|error| OpError::new(replica_error(&error), error.to_string()))
     }
 
-    /// Writes a transaction marker to partitions that this broker leads. Coordinators write their
-    /// markers without this operation.
-    pub(crate) async fn write_transaction_marker(
+    /// Writes transaction markers to partitions that this broker leads, and returns the results of
+    /// each. Coordinators write their markers without this operation.
+    ///
+    /// It needs Alter or ClusterAction on the cluster.
+    pub(crate) async fn write_transaction_markers(
+        &self,
+        context: &RequestContext,
+        markers: &[MarkerRequest],
+    ) -> Vec<Vec<TopicResults>> {
+        let access = self.access(context);
+        if !access.is_granted(Operation::Alter, Resource::CLUSTER)
+            && let Err(error) = access.require(Operation::ClusterAction, Resource::CLUSTER)
+        {
+            return markers
+                .iter()
+                .map(|it| same_result(&it.topics, Err(error.code)))
+                .collect();
+        }
+        join_all(markers.iter().map(|it| self.write_marker(context, it))).await
+    }
+
+    async fn write_marker(
         &self,
         context: &RequestContext,
         request: &MarkerRequest,
@@ -81,7 +111,31 @@ impl Ops {
         for partition in flatten(&request.topics) {
             appends.push(self.append_marker(context, request, partition, batch.clone()));
         }
-        group_by_topic(&request.topics, join_all(appends).await)
+        let results = join_all(appends).await;
+        self.audit_marker(context, request, &results);
+        group_by_topic(&request.topics, results)
+    }
+
+    /// Audits a marker with the result of each partition. Any failed partition makes it a failure.
+    fn audit_marker(
+        &self,
+        context: &RequestContext,
+        request: &MarkerRequest,
+        results: &[Result<(), KafkaError>],
+    ) {
+        let partitions = flatten(&request.topics).into_iter().zip(results);
+        let mut details = partition_details(partitions.map(|((topic, index), result)| {
+            json!({ "topic": TopicName::new(topic).ok(), "partition": index, "error": result.err() })
+        }));
+        details["producer_id"] = json!(request.producer.producer.0);
+        details["producer_epoch"] = json!(request.producer.epoch.0);
+        let action = match request.end {
+            TransactionEnd::Abort => "abort_transaction",
+            TransactionEnd::Commit => "commit_transaction",
+        };
+        let result = results.iter().copied().collect::<Result<(), _>>();
+        let result = result.map_err(|code| OpError::new(code, "a marker was not written"));
+        self.audit_change(context, action, Resource::CLUSTER, details, &result);
     }
 
     async fn append_marker(
@@ -113,6 +167,13 @@ impl Ops {
         let appended = local.append(id, vec![batch], RequiredAcks::All, context.remaining());
         appended.await.map(drop).map_err(to_code)
     }
+}
+
+/// Validates a topic name and then checks Read on it, in Kafka's order.
+fn admit_topic(access: &Access<'_>, topic: &str) -> OpResult<()> {
+    TopicName::new(topic)
+        .map_err(|error| OpError::new(KafkaError::InvalidTopicException, error.to_string()))?;
+    access.require(Operation::Read, Resource::topic(topic))
 }
 
 fn resolve_partition(

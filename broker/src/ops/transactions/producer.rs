@@ -10,11 +10,12 @@ use trimaran_coordinator::{
 };
 use trimaran_metadata::MetadataImage;
 use trimaran_records::TransactionEnd;
+use trimaran_security::acl::{Operation, Resource, ResourceType};
 use trimaran_types::{KafkaError, ProducerEpoch, ProducerId, TopicPartition};
 
 use super::{
-    ProducerTransaction, TopicPartitions, TopicResults, flatten, group_by_topic, parse_partition,
-    producer_error,
+    ProducerTransaction, TopicPartitions, TopicResults, group_by_topic, parse_partition,
+    producer_error, same_result,
 };
 use crate::coordinators::runtime::{
     CoordinationError, Handle, OFFSETS_TOPIC, Request, internal_topic_kind,
@@ -23,6 +24,7 @@ use crate::coordinators::transactions::{
     AddPartitions, AddedBy, CheckPartition, ConnectionId, InitProducer, PrepareEnd,
     TransactionShard, retry_concurrent_transactions,
 };
+use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// A request for a producer id and epoch.
@@ -32,19 +34,49 @@ pub(crate) struct InitProducerRequest {
     pub transactional_id: Option<String>,
     /// The time after which the coordinator aborts an open transaction.
     pub transaction_timeout_ms: i32,
-    /// The producer's existing id and epoch, if it is recovering from an error (KIP-360).
-    pub current: Option<ProducerIdentity>,
+    /// The producer's existing id, if it is recovering from an error (KIP-360).
+    pub current_id: Option<ProducerId>,
+    /// The epoch that belongs to `current_id`.
+    pub current_epoch: Option<ProducerEpoch>,
 }
 
-/// The purpose of a request that names the partitions of a transaction.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AddPartitionsMode {
-    /// A producer adds partitions before it writes to them.
-    Producer,
-    /// A partition's leader adds partitions for a producer that implements KIP-890.
-    LeaderAdds,
-    /// A partition's leader checks that the producer has added the partitions.
-    LeaderVerifies,
+impl InitProducerRequest {
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        if let Some(id) = &self.transactional_id {
+            return access.require(Operation::Write, Resource::transactional_id(id));
+        }
+        if access.is_granted(Operation::IdempotentWrite, Resource::CLUSTER) {
+            return Ok(());
+        }
+        let on_any_topic = access.require_on_any(Operation::Write, ResourceType::Topic);
+        on_any_topic.map_err(|_| {
+            let message = "an idempotent producer needs the permission Write on a topic, or \
+                 IdempotentWrite on the cluster";
+            OpError::new(KafkaError::ClusterAuthorizationFailed, message)
+        })
+    }
+
+    fn current_identity(&self) -> OpResult<Option<ProducerIdentity>> {
+        match (self.current_id, self.current_epoch) {
+            (Some(producer), Some(epoch)) => Ok(Some(ProducerIdentity { producer, epoch })),
+            (None, None) => Ok(None),
+            _ => {
+                let message = "a request must have both a producer id and an epoch, or neither";
+                Err(OpError::new(KafkaError::InvalidRequest, message))
+            }
+        }
+    }
+}
+
+/// The partitions that a partition's leader names for one transaction (KIP-890).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LeaderPartitions {
+    /// The transaction.
+    pub transaction: ProducerTransaction,
+    /// The partitions.
+    pub topics: Vec<TopicPartitions>,
+    /// Whether the leader only checks that the producer has added the partitions.
+    pub verifies_only: bool,
 }
 
 /// A request to commit or abort a transaction.
@@ -62,13 +94,18 @@ impl Ops {
     /// Returns the producer id and epoch with which logs detect duplicate batches. For a
     /// transactional producer, it also fences the previous owner of the transactional id.
     ///
+    /// It needs Write on the transactional id. Without one, it needs IdempotentWrite on the cluster
+    /// or Write on any topic.
+    ///
     /// # Errors
     /// Fails if no producer id is available, or the coordinator rejects the request.
     pub(crate) async fn init_producer(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         request: InitProducerRequest,
     ) -> OpResult<ProducerIdentity> {
+        request.authorize(&self.access(context))?;
+        let current = request.current_identity()?;
         let Some(transactional_id) = &request.transactional_id else {
             // An idempotent producer always gets a new id, whatever it had before.
             return self.new_idempotent_producer().await;
@@ -77,7 +114,7 @@ impl Ops {
         let request = Initialize {
             id,
             timeout_ms: request.transaction_timeout_ms,
-            current: request.current,
+            current,
         };
         let build_request = |new_producer_id| InitProducer {
             request: request.clone(),
@@ -100,34 +137,68 @@ impl Ops {
         Ok(ProducerIdentity { producer, epoch })
     }
 
-    /// Adds partitions to a transaction, or verifies that they are part of it. One invalid
-    /// partition fails all the others with `OPERATION_NOT_ATTEMPTED`.
+    /// Adds partitions to a producer's transaction. One invalid or forbidden partition fails all the
+    /// others with `OPERATION_NOT_ATTEMPTED`.
+    ///
+    /// It needs Write on the transactional id and on each topic.
     pub(crate) async fn add_partitions_to_transaction(
         &self,
         context: &RequestContext,
         transaction: &ProducerTransaction,
         topics: &[TopicPartitions],
-        mode: AddPartitionsMode,
     ) -> Vec<TopicResults> {
-        let resolved = resolve_partitions(&self.image(), topics, mode);
-        let all_valid: Result<Vec<_>, _> = resolved.iter().cloned().collect();
-        let Ok(partitions) = all_valid else {
-            let skipped = Err(KafkaError::OperationNotAttempted);
-            let results = resolved.into_iter().map(|it| it.and(skipped));
-            return group_by_topic(topics, results.collect());
+        let access = self.access(context);
+        if let Err(error) = transaction.authorize(&access) {
+            return same_result(topics, Err(error.code));
+        }
+        let admit = |topic: &str| {
+            reject_internal_topic(topic)?;
+            access
+                .require(Operation::Write, Resource::topic(topic))
+                .map_err(|error| error.code)
         };
-        let added_by = match mode {
-            AddPartitionsMode::Producer => AddedBy::Producer(connection_id(context)),
-            AddPartitionsMode::LeaderAdds => AddedBy::PartitionLeader,
-            AddPartitionsMode::LeaderVerifies => {
-                let results = self.check_transaction_partitions(transaction, partitions);
-                return group_by_topic(topics, results.await);
-            }
+        let partitions = match resolve_partitions(&self.image(), topics, admit) {
+            Ok(partitions) => BTreeSet::from_iter(partitions),
+            Err(results) => return results,
         };
-        let partitions = BTreeSet::from_iter(partitions);
+        let added_by = AddedBy::Producer(connection_id(context));
         let added = self.add_to_transaction(transaction, partitions, added_by);
-        let added = added.await.map_err(|error| error.code);
-        group_by_topic(topics, vec![added; resolved.len()])
+        same_result(topics, added.await.map_err(|error| error.code))
+    }
+
+    /// Adds or verifies partitions for a partition's leader, and returns the results of each
+    /// transaction.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks ClusterAction on the cluster, the only permission that it needs.
+    pub(crate) async fn add_partitions_for_leader(
+        &self,
+        context: &RequestContext,
+        requests: &[LeaderPartitions],
+    ) -> OpResult<Vec<Vec<TopicResults>>> {
+        self.access(context)
+            .require(Operation::ClusterAction, Resource::CLUSTER)?;
+        Ok(join_all(requests.iter().map(|it| self.add_or_verify(it))).await)
+    }
+
+    async fn add_or_verify(&self, request: &LeaderPartitions) -> Vec<TopicResults> {
+        let (transaction, topics) = (&request.transaction, &request.topics);
+        // A group coordinator names its partition when it stores a transaction's offsets.
+        let admit = |topic: &str| match topic {
+            OFFSETS_TOPIC => Ok(()),
+            topic => reject_internal_topic(topic),
+        };
+        let partitions = match resolve_partitions(&self.image(), topics, admit) {
+            Ok(partitions) => partitions,
+            Err(results) => return results,
+        };
+        if request.verifies_only {
+            let results = self.check_transaction_partitions(transaction, partitions);
+            return group_by_topic(topics, results.await);
+        }
+        let partitions = BTreeSet::from_iter(partitions);
+        let added = self.add_to_transaction(transaction, partitions, AddedBy::PartitionLeader);
+        same_result(topics, added.await.map_err(|error| error.code))
     }
 
     /// Adds partitions to a transaction that this broker coordinates.
@@ -176,6 +247,8 @@ impl Ops {
     /// Commits or aborts a transaction, and returns the producer's next id and epoch. It returns
     /// once the outcome is decided; the markers are written to the partitions afterwards.
     ///
+    /// It needs Write on the transactional id.
+    ///
     /// # Errors
     /// Fails if the producer is fenced, or the transaction's state does not allow the outcome.
     pub(crate) async fn end_transaction(
@@ -184,6 +257,7 @@ impl Ops {
         request: EndTransactionRequest,
     ) -> OpResult<ProducerIdentity> {
         let transaction = &request.transaction;
+        transaction.authorize(&self.access(context))?;
         let (id, coordinator) =
             self.local_transaction_coordinator(&transaction.transactional_id)?;
         let request = EndTransaction {
@@ -238,22 +312,35 @@ pub(super) fn connection_id(context: &RequestContext) -> ConnectionId {
     )
 }
 
-/// Checks that each partition exists and may be part of a transaction.
+/// Only coordinators write to internal topics.
+fn reject_internal_topic(topic: &str) -> Result<(), KafkaError> {
+    match internal_topic_kind(topic) {
+        Some(_) => Err(KafkaError::TopicAuthorizationFailed),
+        None => Ok(()),
+    }
+}
+
+/// Returns the partitions if `admit` accepts every topic and all of them exist, and otherwise the
+/// results of the failed request.
 fn resolve_partitions(
     image: &MetadataImage,
     topics: &[TopicPartitions],
-    mode: AddPartitionsMode,
-) -> Vec<Result<TopicPartition, KafkaError>> {
-    let resolve = |(topic, index): (&str, i32)| {
-        // A group coordinator names its partition when it stores a transaction's offsets.
-        let is_group_coordinator = mode != AddPartitionsMode::Producer && topic == OFFSETS_TOPIC;
-        if internal_topic_kind(topic).is_some() && !is_group_coordinator {
-            // Only coordinators write to internal topics.
-            return Err(KafkaError::TopicAuthorizationFailed);
-        }
-        parse_partition(topic, index)
-            .filter(|partition| image.resolve_partition_id(partition).is_some())
-            .ok_or(KafkaError::UnknownTopicOrPartition)
-    };
-    flatten(topics).into_iter().map(resolve).collect()
+    admit: impl Fn(&str) -> Result<(), KafkaError>,
+) -> Result<Vec<TopicPartition>, Vec<TopicResults>> {
+    let mut resolved = Vec::new();
+    for TopicPartitions { topic, partitions } in topics {
+        let admitted = admit(topic);
+        resolved.extend(partitions.iter().map(|index| {
+            admitted?;
+            parse_partition(topic, *index)
+                .filter(|partition| image.resolve_partition_id(partition).is_some())
+                .ok_or(KafkaError::UnknownTopicOrPartition)
+        }));
+    }
+    if resolved.iter().all(Result::is_ok) {
+        return Ok(resolved.into_iter().flatten().collect());
+    }
+    let skipped = Err(KafkaError::OperationNotAttempted);
+    let results = resolved.into_iter().map(|it| it.and(skipped));
+    Err(group_by_topic(topics, results.collect()))
 }

@@ -9,6 +9,8 @@ impl Ops {
     /// Verifies or adds a partition at the transaction's coordinator, on this broker or another.
     /// It retries for a few seconds while the previous transaction ends or the coordinator moves.
     ///
+    /// It checks no permission: the write that needs the verification has been authorised.
+    ///
     /// # Errors
     /// Fails if the partition is not part of the transaction or the coordinator is unavailable.
     pub(in crate::ops) async fn verify_transaction(
@@ -20,6 +22,8 @@ impl Ops {
     }
 
     /// Handles the verification request of another broker.
+    ///
+    /// It checks no permission, because only brokers call it, after they have authorised the write.
     ///
     /// # Errors
     /// Fails if the partition is not part of the transaction, or this broker is not the coordinator.

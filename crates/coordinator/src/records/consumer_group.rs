@@ -6,7 +6,8 @@
 //! 4 topics          topic id, name, partitions i32, racks (always empty here)
 //! 5 member          instance id?, rack?, client id, client host, topic names, pattern?,
 //!                   rebalance timeout i32, assignor?; tagged: 0 classic member metadata,
-//!                   1000 session timeout i32, 1001 pattern from a Kafka client's heartbeat
+//!                   1000 session timeout i32, 1001 pattern from a Kafka client's heartbeat,
+//!                   1002 the topic names to which ACLs restrict the pattern
 //! 6 target epoch    epoch i32
 //! 7 target          topic id, partitions i32
 //! 8 assignment      epoch i32, previous epoch i32, state i8, assigned, pending release;
@@ -15,6 +16,9 @@
 //!
 //! Tags from 1000 up are specific to Trimaran, and Kafka skips them. Every structure ends with its
 //! tagged fields.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use trimaran_types::{PartitionIndex, Timestamp, TopicIdPartition, TopicName};
 
@@ -28,6 +32,7 @@ const EMPTY_SINCE_TAG: u32 = 1000;
 const CLASSIC_TAG: u32 = 0;
 const SESSION_TIMEOUT_TAG: u32 = 1000;
 const HEARTBEAT_PATTERN_TAG: u32 = 1001;
+const VISIBLE_TOPICS_TAG: u32 = 1002;
 const ASSIGNMENT_EPOCHS_TAG: u32 = 0;
 
 /// The stored code of each member state. These values must not change.
@@ -114,10 +119,7 @@ pub(super) fn encode_member(member: &MemberMetadata) -> Vec<u8> {
     writer.compact_nullable_string(member.rack.as_deref());
     writer.compact_string(&member.client.id);
     writer.compact_string(&member.client.host);
-    writer.compact_length(member.subscription.names.len());
-    for name in &member.subscription.names {
-        writer.compact_string(name.as_str());
-    }
+    write_topic_names(&mut writer, &member.subscription.names);
     let pattern = member.subscription.pattern.as_ref();
     let heartbeat_pattern = pattern.filter(|pattern| pattern.is_from_heartbeat());
     // Older releases skip the whole record if the `regex` crate rejects this field.
@@ -137,9 +139,15 @@ pub(super) fn encode_member(member: &MemberMetadata) -> Vec<u8> {
         field.compact_string(pattern.as_str());
         (HEARTBEAT_PATTERN_TAG, field.finish())
     });
+    let visible_topics = pattern.and_then(TopicPattern::visible_topics).map(|names| {
+        let mut field = Writer::default();
+        write_topic_names(&mut field, names);
+        (VISIBLE_TOPICS_TAG, field.finish())
+    });
     let tags: Vec<_> = session_timeout
         .into_iter()
         .chain(heartbeat_pattern)
+        .chain(visible_topics)
         .collect();
     writer.tagged_fields(&tags);
     writer.finish()
@@ -191,14 +199,9 @@ pub(super) fn decode_member(
         id: value.compact_string()?.to_owned(),
         host: value.compact_string()?.to_owned(),
     };
-    let mut subscription = Subscription::default();
-    for _ in 0..value.compact_length()? {
-        subscription
-            .names
-            .insert(topic_name(value.compact_string()?)?);
-    }
+    let names = read_topic_names(value)?;
     let pattern = value.compact_nullable_string()?;
-    let mut heartbeat_pattern = None;
+    let (mut heartbeat_pattern, mut visible_topics) = (None, None);
     let rebalance_timeout_ms = u32::try_from(value.i32()?).unwrap_or_default();
     let assignor = value
         .compact_nullable_string()?
@@ -209,6 +212,8 @@ pub(super) fn decode_member(
             session_timeout_ms = u32::try_from(field.i32()?).ok();
         } else if tag == HEARTBEAT_PATTERN_TAG {
             heartbeat_pattern = Some(field.compact_string()?);
+        } else if tag == VISIBLE_TOPICS_TAG {
+            visible_topics = Some(Arc::new(read_topic_names(&mut field)?));
         } else if tag == CLASSIC_TAG
             && let Some((ms, classic_protocols)) = decode_classic(field)?
         {
@@ -222,14 +227,17 @@ pub(super) fn decode_member(
             .filter(|text| !text.is_empty())
             .map(TopicPattern::new),
     };
-    subscription.pattern = pattern
+    let mut pattern = pattern
         .transpose()
         .map_err(|_| DecodeError::Field("pattern"))?;
+    if let Some(pattern) = &mut pattern {
+        pattern.restrict(visible_topics);
+    }
     Ok(MemberMetadata {
         instance,
         rack,
         client,
-        subscription,
+        subscription: Subscription { names, pattern },
         rebalance_timeout_ms,
         session_timeout_ms,
         assignor,
@@ -359,6 +367,20 @@ fn read_partitions(
         partitions.extend(topic_partitions);
     }
     Ok(partitions)
+}
+
+fn write_topic_names(writer: &mut Writer, names: &BTreeSet<TopicName>) {
+    writer.compact_length(names.len());
+    for name in names {
+        writer.compact_string(name.as_str());
+    }
+}
+
+fn read_topic_names(value: &mut Reader<'_>) -> Result<BTreeSet<TopicName>, DecodeError> {
+    let count = value.compact_length()?;
+    (0..count)
+        .map(|_| topic_name(value.compact_string()?))
+        .collect()
 }
 
 fn skip_tags(value: &mut Reader<'_>) -> Result<(), DecodeError> {

@@ -294,3 +294,23 @@ proptest! {
         prop_assert!(Record::decode(&encoded.key, encoded.value.as_deref()).is_ok());
     }
 }
+
+#[test]
+fn restriction_of_a_pattern_is_restored_from_its_record() {
+    let [visible, hidden] = ["f1", "f2"].map(|name| trimaran_types::TopicName::new(name).unwrap());
+    let mut pattern = TopicPattern::from_heartbeat("f.*").unwrap();
+    assert!(pattern.matches(&hidden));
+    assert!(pattern.restrict(Some(std::sync::Arc::new([visible.clone()].into()))));
+    assert!(pattern.matches(&visible) && !pattern.matches(&hidden));
+    let mut value = metadata("member");
+    value.subscription.pattern = Some(pattern);
+    let written = Record {
+        group: group("g"),
+        payload: Payload::Member(member("m-1"), Some(value)),
+    };
+    let encoded = written.encode();
+    assert_eq!(
+        Record::decode(&encoded.key, encoded.value.as_deref()),
+        Ok(written)
+    );
+}

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::{Mutex, watch};
-use trimaran_coordinator::{MemberEpoch, Subscription};
+use trimaran_coordinator::{MemberEpoch, Subscription, TopicPattern};
 use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 
 use super::position::HeldPosition;
 use super::settings::ConsumerSettings;
+use crate::coordinators::groups::ClientIdentity;
 
 /// How a consumer selects its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +20,15 @@ pub(crate) enum ConsumerSubscription {
     Topics(Subscription),
     /// The consumer has manually assigned partitions, regardless of other consumers.
     Partitions(BTreeSet<TopicIdPartition>),
+}
+
+impl ConsumerSubscription {
+    pub(super) const fn pattern(&self) -> Option<&TopicPattern> {
+        match self {
+            Self::Topics(subscription) => subscription.pattern.as_ref(),
+            Self::Unsubscribed | Self::Partitions(_) => None,
+        }
+    }
 }
 
 /// Identifies the stream, or the sequence of polls, that may read for a consumer. Each new id differs from all
@@ -63,6 +73,8 @@ pub(super) struct Checkpoint {
 /// The state of one HTTP consumer.
 #[derive(Debug)]
 pub(super) struct HttpConsumer {
+    /// The principal that created the consumer, with the address of its latest request.
+    pub(super) owner: ClientIdentity,
     pub(super) settings: ConsumerSettings,
     pub(super) subscription: ConsumerSubscription,
     /// The member epoch, if the consumer has joined the group.
@@ -95,8 +107,13 @@ pub(super) struct HttpConsumer {
 }
 
 impl HttpConsumer {
-    pub(super) fn new(settings: ConsumerSettings, now: MonotonicTime) -> Self {
+    pub(super) fn new(
+        settings: ConsumerSettings,
+        owner: ClientIdentity,
+        now: MonotonicTime,
+    ) -> Self {
         Self {
+            owner,
             commits_manually: !settings.auto_commit,
             settings,
             subscription: ConsumerSubscription::Unsubscribed,

@@ -9,6 +9,7 @@ use trimaran_types::{TopicIdPartition, TopicPartition};
 use super::consumer::{ConsumerSubscription, HttpConsumer, ReaderKind};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, stored};
+use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::groups::shard::Shard;
 use crate::coordinators::runtime::CoordinationError;
 
@@ -22,7 +23,7 @@ pub(crate) struct AssignmentStatus {
 }
 
 impl Shard {
-    /// Creates a consumer.
+    /// Creates a consumer that belongs to `owner`.
     ///
     /// # Errors
     /// Fails if the group already has a consumer of this name, or if a consumer limit is reached.
@@ -30,6 +31,7 @@ impl Shard {
         &mut self,
         name: &ConsumerName,
         settings: ConsumerSettings,
+        owner: ClientIdentity,
     ) -> Result<(), CoordinationError> {
         if self.consumers.get(name).is_some() {
             return Err(CoordinationError::InstanceExists {
@@ -40,7 +42,7 @@ impl Shard {
         if let Some(count) = self.consumers.count_if_full(name) {
             return Err(CoordinationError::TooManyInstances { count });
         }
-        let consumer = HttpConsumer::new(settings, self.now);
+        let consumer = HttpConsumer::new(settings, owner, self.now);
         self.consumers.insert(name, consumer);
         self.checkpoint(name);
         Ok(())
@@ -53,6 +55,18 @@ impl Shard {
     pub(crate) fn delete_consumer(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
         self.touch_consumer(name)?;
         self.begin_read(name, ReaderKind::Polls, None);
+        self.auto_commit(name, &|_| true);
+        self.remove_consumer(name);
+        Ok(())
+    }
+
+    /// Deletes a consumer without its owner's consent. As when it expires, the records of its last
+    /// poll are not committed, because the owner may not have processed them.
+    ///
+    /// # Errors
+    /// Fails if the consumer does not exist.
+    pub(crate) fn evict_consumer(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
+        self.touch_consumer(name)?;
         self.auto_commit(name, &|_| true);
         self.remove_consumer(name);
         Ok(())
@@ -197,10 +211,7 @@ impl Shard {
         }
         self.consumers.mark_used(name);
         let consumer = self.consumers.get_mut(name);
-        let consumer = consumer.ok_or_else(|| CoordinationError::UnknownInstance {
-            group: name.group.to_string(),
-            instance: name.instance.clone(),
-        })?;
+        let consumer = consumer.ok_or_else(|| name.unknown_error())?;
         consumer.used_at = now;
         Ok(consumer)
     }

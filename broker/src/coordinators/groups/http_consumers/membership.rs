@@ -53,6 +53,7 @@ impl Shard {
 
     /// Sends a heartbeat for the consumer and applies the resulting assignment.
     pub(super) fn send_heartbeat(&mut self, name: &ConsumerName) -> Result<(), GroupError> {
+        self.restrict_pattern(name);
         for _ in 0..HEARTBEATS_MAX {
             let Some(request) = self.build_heartbeat(name) else {
                 return Ok(());

@@ -20,6 +20,7 @@ mod membership;
 #[cfg(test)]
 mod model_test;
 mod offsets;
+mod owner;
 mod position;
 mod reading;
 pub(crate) mod requests;
@@ -34,10 +35,13 @@ use trimaran_types::MonotonicTime;
 
 use consumer::HttpConsumer;
 
+use crate::coordinators::runtime::CoordinationError;
+
 pub(crate) use consumer::{ConsumerSubscription, ReaderId};
 pub(crate) use lifecycle::AssignmentStatus;
 pub(crate) use membership::HTTP_HOST;
 pub(crate) use offsets::{CommittedPosition, PositionToCommit};
+pub(crate) use owner::ConsumerScope;
 pub(crate) use reading::{PositionAdvance, ReadPlan, ReadPosition};
 pub(crate) use settings::{ConsumerSettings, OffsetReset, RecordFormat};
 
@@ -69,6 +73,13 @@ pub(crate) struct ConsumerName {
 }
 
 impl ConsumerName {
+    fn unknown_error(&self) -> CoordinationError {
+        CoordinationError::UnknownInstance {
+            group: self.group.to_string(),
+            instance: self.instance.clone(),
+        }
+    }
+
     fn bytes(&self) -> usize {
         self.group.as_str().len() + self.instance.len()
     }

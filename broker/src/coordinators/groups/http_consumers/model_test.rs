@@ -17,6 +17,7 @@ use super::{
     ConsumerName, ConsumerSettings, OffsetReset, PositionAdvance, PositionToCommit, ReadPlan,
     ReaderId, RecordFormat,
 };
+use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::groups::{GroupsConfig, Shard};
 use crate::coordinators::runtime::{CoordinatedState, LogRecord, PendingWrite};
 use crate::peer::routing::fake::image;
@@ -283,7 +284,9 @@ impl World {
             isolation: Isolation::default(),
         };
         let (name, topic) = (name(consumer), TopicName::new("t").unwrap());
-        self.shard.create_consumer(&name, settings).unwrap();
+        self.shard
+            .create_consumer(&name, settings, ClientIdentity::default())
+            .unwrap();
         if self.subscribes {
             let subscription = Subscription {
                 names: BTreeSet::from([topic]),

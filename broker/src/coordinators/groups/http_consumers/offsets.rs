@@ -206,7 +206,8 @@ impl Shard {
                 is_selected(id) && assigned.processed_offset != assigned.committed_offset
             })
             .filter_map(|(id, assigned)| self.position_to_commit(*id, assigned.processed_offset?));
-        let changed: Vec<_> = changed.collect();
+        let mut changed: Vec<_> = changed.collect();
+        self.retain_committable(name, &mut changed);
         if changed.is_empty() {
             return;
         }
@@ -300,6 +301,7 @@ mod tests {
     use super::super::reading::PositionAdvance;
     use super::super::settings::{ConsumerSettings, OffsetReset, RecordFormat};
     use super::*;
+    use crate::coordinators::groups::ClientIdentity;
     use crate::coordinators::groups::instances_test::shard;
 
     /// The client commits records that a previous coordinator delivered.
@@ -319,7 +321,9 @@ mod tests {
             instance_timeout_ms: 300_000,
             isolation: Isolation::default(),
         };
-        shard.create_consumer(&name, settings).unwrap();
+        shard
+            .create_consumer(&name, settings, ClientIdentity::default())
+            .unwrap();
         let partition = TopicPartition {
             topic: TopicName::new("t").unwrap(),
             partition: PartitionIndex(0),

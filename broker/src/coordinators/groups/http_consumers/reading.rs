@@ -1,6 +1,7 @@
 //! Polling and streaming for HTTP consumers: planning a read, and advancing the positions
 //! afterwards.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::sync::{Mutex, watch};
@@ -24,6 +25,8 @@ pub(crate) struct ReadPlan {
     pub settings: ConsumerSettings,
     /// The position in each assigned partition.
     pub positions: Vec<ReadPosition>,
+    /// The topics on which the reader needs Read. Empty unless the broker enforces ACLs.
+    pub topics: BTreeSet<TopicName>,
     /// Notified when this plan is out of date.
     pub changes: watch::Receiver<u64>,
     /// Must be held while reading, so that only one client reads at a time.
@@ -189,6 +192,7 @@ impl Shard {
         let mut plan = ReadPlan {
             settings: consumer.settings.clone(),
             positions: Vec::new(),
+            topics: BTreeSet::new(),
             changes: consumer.changes.subscribe(),
             poll_lock: Arc::clone(&consumer.poll_lock),
             reader: consumer
@@ -210,6 +214,9 @@ impl Shard {
                     next_offset: next,
                 })
             }));
+        if self.enforces_acls() {
+            plan.topics = self.consumer_scope(name)?.topics;
+        }
         Ok(plan)
     }
 
@@ -261,9 +268,10 @@ impl Shard {
             return Ok(());
         }
         let to_commit = started.into_iter().filter(|_| commits_start);
-        let to_commit: Vec<_> = to_commit
+        let mut to_commit: Vec<_> = to_commit
             .filter_map(|(id, start)| self.position_to_commit(id, start))
             .collect();
+        self.retain_committable(name, &mut to_commit);
         let result = self.commit(name, &to_commit);
         self.checkpoint(name);
         result

@@ -8,9 +8,10 @@ use trimaran_coordinator::Subscription;
 use trimaran_types::{Offset, TopicIdPartition, TopicPartition};
 
 use super::{
-    AssignmentStatus, CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription,
-    PositionAdvance, PositionToCommit, ReadPlan, ReaderId,
+    AssignmentStatus, CommittedPosition, ConsumerName, ConsumerScope, ConsumerSettings,
+    ConsumerSubscription, PositionAdvance, PositionToCommit, ReadPlan, ReaderId,
 };
+use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::groups::shard::Shard;
 use crate::coordinators::runtime::{CoordinationError, Request};
 
@@ -20,6 +21,7 @@ type ActionResult<T = ()> = Result<T, CoordinationError>;
 #[derive(Debug)]
 pub(crate) struct ConsumerRequest<A> {
     pub(crate) name: ConsumerName,
+    pub(crate) caller: ClientIdentity,
     pub(crate) action: A,
 }
 
@@ -31,6 +33,11 @@ pub(crate) trait ConsumerAction: Send + 'static {
     /// Whether the coordinator skips the action if its caller has given up before it runs.
     const IS_CANCELLABLE: bool = false;
 
+    /// Returns whether only the consumer's owner may request the action.
+    fn requires_owner(&self) -> bool {
+        true
+    }
+
     /// Applies the action on the coordinator's task.
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Self::Response>;
 }
@@ -40,6 +47,10 @@ impl<A: ConsumerAction> Request<Shard> for ConsumerRequest<A> {
     const IS_CANCELLABLE: bool = A::IS_CANCELLABLE;
 
     fn apply(self, shard: &mut Shard) -> ActionResult<A::Response> {
+        // An operation sends several requests, and another user may take the name between them.
+        if !shard.admit_caller(&self.name, &self.caller) && self.action.requires_owner() {
+            return Err(CoordinationError::NotOwner);
+        }
         self.action.apply(shard, &self.name)
     }
 }
@@ -48,9 +59,11 @@ impl<A: ConsumerAction> Request<Shard> for ConsumerRequest<A> {
 #[derive(Debug)]
 pub(crate) enum Update {
     /// [`Shard::create_consumer`].
-    Create(ConsumerSettings),
+    Create(ConsumerSettings, ClientIdentity),
     /// [`Shard::delete_consumer`].
     Delete,
+    /// [`Shard::evict_consumer`].
+    Evict,
     /// [`Shard::unsubscribe`].
     Unsubscribe,
     /// [`Shard::assign`].
@@ -74,9 +87,14 @@ pub(crate) enum Update {
 impl ConsumerAction for Update {
     type Response = ();
 
+    fn requires_owner(&self) -> bool {
+        !matches!(self, Self::Create(..) | Self::Evict)
+    }
+
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult {
         match self {
-            Self::Create(settings) => shard.create_consumer(name, settings),
+            Self::Create(settings, owner) => shard.create_consumer(name, settings, owner),
+            Self::Evict => shard.evict_consumer(name),
             Self::Delete => shard.delete_consumer(name),
             Self::Unsubscribe => shard.unsubscribe(name),
             Self::Assign(partitions) => shard.assign(name, partitions),
@@ -147,6 +165,22 @@ impl ConsumerAction for Advance {
 
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Vec<bool>> {
         shard.advance(name, &self.reader, &self.ranges)
+    }
+}
+
+/// [`Shard::consumer_scope`].
+#[derive(Debug)]
+pub(crate) struct GetScope;
+
+impl ConsumerAction for GetScope {
+    type Response = ConsumerScope;
+
+    fn requires_owner(&self) -> bool {
+        false
+    }
+
+    fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<ConsumerScope> {
+        shard.consumer_scope(name)
     }
 }
 

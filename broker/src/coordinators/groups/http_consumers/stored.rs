@@ -3,9 +3,11 @@
 //! Their keys start with a version that Kafka does not use, so Kafka's tools skip them.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use trimaran_coordinator::{EncodedRecord, GroupId, Subscription, TopicPattern};
+use trimaran_security::Principal;
 use trimaran_types::{
     MonotonicTime, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
@@ -13,6 +15,7 @@ use trimaran_types::{
 use super::consumer::{Checkpoint, ConsumerSubscription, HttpConsumer};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, HttpConsumers};
+use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::runtime::LogRecord;
 
 /// The two bytes that take the place of Kafka's key version.
@@ -25,7 +28,7 @@ pub(in crate::coordinators::groups) struct Key {
     http_consumer: String,
 }
 
-/// The record value, which is stored as JSON.
+/// The record value, which is stored as JSON. Every release ignores the fields that it does not know.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Value {
     #[serde(flatten)]
@@ -47,6 +50,12 @@ struct Value {
     /// See [`HttpConsumer::revoked`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     revoked: StoredOffsets,
+    /// The principal that created the consumer. An anonymous one is not stored.
+    #[serde(default, skip_serializing_if = "Principal::is_anonymous")]
+    owner: Principal,
+    /// The latest address of an owner that is not anonymous, for ACLs that name a host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner_address: Option<IpAddr>,
 }
 
 type StoredOffsets = Vec<(TopicId, PartitionIndex, Offset)>;
@@ -111,6 +120,7 @@ pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRec
     let held = || consumer.positions.iter();
     let are_deliveries_known =
         consumer.checkpoints_deliveries() && held().all(|(_, held)| !held.is_position_uncertain);
+    let owner = &consumer.owner;
     let value = Value {
         settings: consumer.settings.clone(),
         topics,
@@ -120,6 +130,8 @@ pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRec
         delivered: are_deliveries_known
             .then(|| encode_offsets(held().map(|(id, held)| (id, held.uncommitted_end())))),
         revoked: encode_offsets(consumer.revoked.iter().map(|(id, end)| (id, Some(*end)))),
+        owner: owner.principal.clone(),
+        owner_address: owner.address.filter(|_| !owner.principal.is_anonymous()),
     };
     EncodedRecord {
         key: key(name),
@@ -163,7 +175,11 @@ impl HttpConsumers {
 
 impl Value {
     fn into_consumer(self, written_at: Timestamp) -> HttpConsumer {
-        let mut consumer = HttpConsumer::new(self.settings, MonotonicTime::default());
+        let owner = ClientIdentity {
+            principal: self.owner,
+            address: self.owner_address,
+        };
+        let mut consumer = HttpConsumer::new(self.settings, owner, MonotonicTime::default());
         let id = |(topic_id, partition)| TopicIdPartition {
             topic_id,
             partition,
@@ -213,5 +229,35 @@ mod tests {
             .collect();
         assert_eq!(processed, [(2, 7)]);
         assert_eq!(checkpoint.delivered, None);
+    }
+
+    #[test]
+    fn owner_is_stored_unless_it_is_anonymous() {
+        let anonymous = concat!(
+            r#"{"format":"json","reset":"latest","auto_commit":true,"fetch_min_bytes":null,"#,
+            r#""request_timeout_ms":null,"instance_timeout_ms":1000,"isolation":"read_uncommitted"}"#
+        );
+        let restore = |text: &str| {
+            serde_json::from_str::<Value>(text)
+                .unwrap()
+                .into_consumer(Timestamp(5))
+        };
+        let name = ConsumerName {
+            group: GroupId::new("g").unwrap(),
+            instance: "i".to_owned(),
+        };
+        let store = |consumer: &HttpConsumer| {
+            String::from_utf8(record(&name, consumer).value.unwrap()).unwrap()
+        };
+        let mut consumer = restore(anonymous);
+        assert_eq!(consumer.owner, ClientIdentity::default());
+        consumer.owner.address = Some(IpAddr::from([192, 0, 2, 7]));
+        assert_eq!(store(&consumer), anonymous);
+
+        consumer.owner.principal = Principal::user("alice");
+        let owned = store(&consumer);
+        let fields = r#","owner":"User:alice","owner_address":"192.0.2.7"}"#;
+        assert_eq!(owned, anonymous.replace('}', fields));
+        assert_eq!(restore(&owned).owner, consumer.owner);
     }
 }

@@ -12,11 +12,15 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 use trimaran_api::forwarding::group_operation_path;
 use trimaran_api::{ApiError, body, headers, paths};
 use trimaran_metadata::MetadataVersion;
-use trimaran_transport::Peer;
+use trimaran_transport::{Limits, Peer, bind, serve};
 use trimaran_types::{BrokerId, KafkaError};
 
 use crate::coordinators::groups::OFFSETS_TOPIC;
@@ -205,7 +209,7 @@ async fn stream_delivers_records_and_its_final_error_through_another_broker() {
         assert_eq!(response.headers()["content-type"], "text/event-stream");
         let mut chunks = response.into_body().into_data_stream();
         let mut next_event = async || {
-            let chunk = tokio::time::timeout(Duration::from_secs(30), chunks.next()).await;
+            let chunk = timeout(Duration::from_secs(30), chunks.next()).await;
             let chunk = chunk.expect("timed out reading the stream")?.unwrap();
             Some(String::from_utf8(chunk.to_vec()).unwrap())
         };
@@ -236,8 +240,11 @@ async fn request_from_another_broker_is_never_forwarded_again() {
         let relayed = brokers.entry.request_as_node(request).await;
         assert_eq!(relayed.json()["kafka_error"], "NOT_COORDINATOR");
     }
-    let timeout = Duration::from_secs(1);
-    let context = RequestContext::new(ClientListener::Http, Peer::default(), timeout);
+    let context = RequestContext::new(
+        ClientListener::Http,
+        Peer::default(),
+        Duration::from_secs(1),
+    );
     let operation = json!({ "name": { "group": "g", "instance": "a" } });
     let forwarded = json!({ "context": context.to_forwarded(), "operation": operation });
     let request = from_node(
@@ -249,4 +256,51 @@ async fn request_from_another_broker_is_never_forwarded_again() {
     let result: OpResult<()> = body::from_msgpack(&bytes.unwrap()).unwrap();
     assert_eq!(result.unwrap_err().code, KafkaError::NotCoordinator);
     assert!(brokers.take_paths().is_empty());
+}
+
+#[tokio::test]
+async fn abandoned_long_poll_consumes_no_later_record() {
+    for is_forwarded in [false, true] {
+        let brokers = Brokers::start(MetadataVersion::V3).await;
+        let broker = if is_forwarded {
+            &brokers.entry
+        } else {
+            &brokers.coordinator
+        };
+        let a = broker.create_consumer("a", Value::Null).await;
+        let listener = bind("127.0.0.1:0", false).await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let limits = Limits {
+            half_close: true,
+            ..Limits::default()
+        };
+        tokio::spawn(serve(
+            listener,
+            broker.client_routes(),
+            limits,
+            CancellationToken::new(),
+        ));
+        let request = format!("GET {a}/records?timeout=60000 HTTP/1.1\r\nhost: localhost\r\n\r\n");
+        client.write_all(request.as_bytes()).await.unwrap();
+        let mut response = Vec::new();
+        let patience = Duration::from_secs(1);
+        assert!(
+            timeout(patience, client.read_buf(&mut response))
+                .await
+                .is_err()
+        );
+        // The broker cannot distinguish this from a disconnect, and the response shows that it has reacted.
+        client.shutdown().await.unwrap();
+        let ended = timeout(Duration::from_secs(30), client.read_to_end(&mut response)).await;
+        ended.expect("the poll continues").unwrap();
+        assert!(broker.poll_values(&a).await.is_empty());
+        brokers.coordinator.produce_values(0, 0..3).await;
+        let records = broker
+            .get(&format!("{a}/records?timeout=30000"))
+            .await
+            .json();
+        assert_eq!(records.as_array().unwrap().len(), 3, "{records}");
+    }
 }
