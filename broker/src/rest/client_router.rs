@@ -19,7 +19,7 @@ use super::content_type::{require_supported_accept, with_v2_middleware};
 use super::fast_path::{ClientRoutes, TOPIC};
 use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
-use super::{App, RestCompat, cluster_changes, diagnosis, v2, v3, views};
+use super::{App, RestCompat, cluster_changes, diagnosis, security, v2, v3, views};
 use crate::ops::security::ListenerSecurity;
 
 /// Builds the router of the client listener. Every route is documented in `openapi/describe`.
@@ -68,6 +68,7 @@ fn routes(forward_to_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Ro
         .nest("/kafka/v3", v3())
         .merge(view_routes())
         .merge(diagnosis::routes())
+        .merge(security::routes())
         .route("/", get(root))
         .route("/openapi.json", get(openapi::description))
         .route("/docs", get(openapi::page))
@@ -142,7 +143,11 @@ fn v3_routes() -> Routes {
     Routes::new()
         .route("/clusters", get(v3::clusters))
         .route("/clusters/{cluster}", get(v3::cluster))
-        .route("/clusters/{cluster}/acls", get(v3::acls))
+        .route(
+            "/clusters/{cluster}/acls",
+            get(v3::acls).post(v3::create_acl).delete(v3::delete_acls),
+        )
+        .route("/clusters/{cluster}/acls:batch", post(v3::create_acls))
         .route(
             "/clusters/{cluster}/consumer-groups",
             get(v3::consumer_groups::groups),

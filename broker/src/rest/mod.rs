@@ -6,7 +6,7 @@
 //! The handlers:
 //!
 //! - `v2` and `v3` implement those versions of the Kafka REST API.
-//! - `views`, `cluster_changes` and `diagnosis` serve Trimaran's own routes for operators.
+//! - `views`, `cluster_changes`, `diagnosis` and `security` serve Trimaran's own routes for operators.
 //! - `common_routes` has the health checks and the metrics page, which the inter-node listener
 //!   serves too.
 //! - `group_forwarding` relays group requests to and from brokers of earlier releases.
@@ -32,6 +32,7 @@ mod openapi;
 mod params;
 mod record_stream;
 mod request_body;
+pub(crate) mod security;
 mod v2;
 mod v3;
 mod views;

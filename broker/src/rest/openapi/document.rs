@@ -7,6 +7,7 @@ use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 use trimaran_api::ErrorBody;
 
+use super::describe::JSON;
 use super::operation::{Operation, Parameter, RequestBodySpec, ResponseSpec};
 use super::path_params;
 
@@ -15,6 +16,10 @@ const ALTERNATE_PREFIX: &str = "/kafka";
 
 /// Error statuses that any operation with a request body may return.
 const BODY_ERROR_STATUSES: &[u16] = &[400, 408, 413, 415, 422, 429];
+
+/// Error statuses that any operation with a login may return. The listener sends them as plain JSON
+/// if it rejects the request before the route sees it.
+const LOGIN_ERROR_STATUSES: &[u16] = &[401, 403, 429, 503];
 
 /// Builds the document for `operations`. `paths` lists all routes of the listener.
 pub(super) fn document(operations: &[Operation], paths: &[String]) -> Value {
@@ -46,7 +51,29 @@ pub(super) fn document(operations: &[Operation], paths: &[String]) -> Value {
         "servers": [{ "url": "/" }],
         "tags": tags,
         "paths": items,
-        "components": { "schemas": schemas.response_schemas.take_definitions(true) },
+        // The empty requirement stands for a client certificate, or a listener without a login.
+        "security": [{ "basic": [] }, { "bearer": [] }, {}],
+        "components": {
+            "schemas": schemas.response_schemas.take_definitions(true),
+            "securitySchemes": security_schemes(),
+        },
+    })
+}
+
+/// Describes the schemes that a listener's `http.authentication` can enable.
+fn security_schemes() -> Value {
+    json!({
+        "basic": {
+            "type": "http",
+            "scheme": "basic",
+            "description": "The name and password of a user, as for SASL in the Kafka protocol.",
+        },
+        "bearer": {
+            "type": "http",
+            "scheme": "bearer",
+            "bearerFormat": "JWT",
+            "description": "An access token of the cluster's identity provider.",
+        },
     })
 }
 
@@ -89,6 +116,9 @@ impl Schemas {
         if let Some(about) = operation.description {
             description["description"] = about.into();
         }
+        if !operation.needs_login {
+            description["security"] = json!([]);
+        }
         if !operation.bodies.is_empty() {
             let bodies = operation.bodies.iter();
             let content: Map<String, Value> = bodies.map(|body| self.body(body)).collect();
@@ -114,17 +144,25 @@ impl Schemas {
                 &description,
             );
         }
-        let media = operation.group.error_media;
         for status in error_statuses(operation) {
-            let error_response = ResponseSpec {
+            let error_response = |media| ResponseSpec {
                 status,
                 media,
                 schema: Some(|schemas| schemas.subschema_for::<ErrorBody>()),
             };
             // The operation may already declare its own response for this status.
-            responses
+            let described = responses
                 .entry(status.to_string())
-                .or_insert_with(|| self.response(&error_response));
+                .or_insert_with(|| self.response(&error_response(operation.group.error_media)));
+            let is_login_error = operation.needs_login && LOGIN_ERROR_STATUSES.contains(&status);
+            if is_login_error && described["content"].get(JSON).is_none() {
+                add_media(described, &self.response(&error_response(&[JSON])));
+            }
+            if status == 401 {
+                described["headers"] = header("WWW-Authenticate", "The accepted schemes.");
+            } else if status == 429 {
+                described["headers"] = header("Retry-After", "The seconds to wait, if known.");
+            }
         }
         Value::Object(responses)
     }
@@ -143,6 +181,11 @@ impl Schemas {
     }
 }
 
+/// Describes an optional response header.
+fn header(name: &str, description: &str) -> Value {
+    json!({ name: { "description": description, "schema": { "type": "string" } } })
+}
+
 /// Merges the media types of `description` into `existing`, because one status can have a different
 /// schema per media type.
 fn add_media(existing: &mut Value, description: &Value) {
@@ -159,6 +202,9 @@ pub(super) fn error_statuses(operation: &Operation) -> BTreeSet<u16> {
     statuses.extend(operation.group.error_statuses);
     if !operation.bodies.is_empty() {
         statuses.extend(BODY_ERROR_STATUSES);
+    }
+    if operation.needs_login {
+        statuses.extend(LOGIN_ERROR_STATUSES);
     }
     // Any query or header parameter may have an invalid value.
     if !operation.parameters.is_empty() {
@@ -185,6 +231,7 @@ fn query_or_header_parameter(parameter: &Parameter) -> Value {
     json!({
         "name": parameter.name,
         "in": parameter.location,
+        "required": parameter.is_required,
         "description": parameter.description,
         "schema": parameter.schema,
     })
@@ -210,6 +257,8 @@ fn status_description(status: u16) -> &'static str {
         204 => "The request succeeded; the response has no body.",
         207 => "Each entry has its own result code.",
         400 => "The request is malformed or contains an invalid value.",
+        401 => "The credentials are missing or wrong.",
+        403 => "The caller lacks a permission that the request needs.",
         404 => "The resource does not exist.",
         406 => "None of the media types in `Accept` is supported.",
         408 => "The body did not arrive in time.",
@@ -217,7 +266,7 @@ fn status_description(status: u16) -> &'static str {
         413 => "The body, or a record in it, is too large.",
         415 => "The body's media type or content encoding is not supported.",
         422 => "The request is well-formed but contains a value that is not allowed.",
-        429 => "A broker limit has been reached; try again in a moment.",
+        429 => "A quota or a broker limit has been reached; try again in a moment.",
         500 => "The request failed or its outcome is unknown. For records, see `details.outcome`.",
         503 => {
             "The responsible node is unreachable or cannot serve the request now; nothing was \

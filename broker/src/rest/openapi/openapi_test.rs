@@ -8,11 +8,14 @@ use axum::body::Body;
 use axum::http::{HeaderValue, Method, Request, StatusCode, header};
 use serde_json::Value;
 use trimaran_metadata::record::{Config, ConfigResourceType};
+use trimaran_security::users::ScramCredential;
+use trimaran_security::users::ScramMechanism::Sha256;
 
 use super::describe::operations;
 use super::document::{document, error_statuses};
 use super::operation::Operation;
 use super::{path_params, route_paths};
+use crate::ops::security::{AuthorizerMode, Security};
 use crate::rest::test_client::{TestBroker, cluster_id};
 
 /// A setting that has the same name for topics, brokers and the cluster.
@@ -31,6 +34,7 @@ fn fill_path(path: &str) -> String {
         ("consumer", "i"),
         ("name", SETTING),
         ("path", "topics"),
+        ("user", "alice"),
     ] {
         path = path.replace(&format!("{{{name}}}"), value);
     }
@@ -93,15 +97,30 @@ fn every_path_parameter_is_documented() {
     }
 }
 
+/// Builds a query string from the parameters that are required or have an example.
+fn example_query(operation: &Operation) -> String {
+    let parameters = operation.parameters.iter();
+    let pairs = parameters
+        .filter(|it| it.location == "query")
+        .filter_map(|it| {
+            let source = if it.is_required { "enum" } else { "examples" };
+            Some(format!("{}={}", it.name, it.schema[source][0].as_str()?))
+        });
+    match pairs.collect::<Vec<_>>().join("&") {
+        query if query.is_empty() => query,
+        query => format!("?{query}"),
+    }
+}
+
 /// Builds the requests to `path` that the description allows: one per example body, and one without
 /// a body if the body is optional.
 fn example_requests(operation: &Operation, path: &str) -> Vec<Request<Body>> {
     let request_builder = || {
         // A read must specify its start offset.
         let query = if path.ends_with("/records") || path.ends_with("/messages") {
-            "?offset=0&timeout=0"
+            "?offset=0&timeout=0".to_owned()
         } else {
-            ""
+            example_query(operation)
         };
         Request::builder()
             .method(operation.method.clone())
@@ -164,8 +183,17 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
     };
     let image = broker.images.borrow().replay_pending(&[config.into()]);
     broker.images.send_replace(Arc::new(image.unwrap()));
+    let credential = ScramCredential::from_salted_password(Sha256, b"hash", vec![1], 4_096);
+    broker.edit_image(|image| image.users.insert("alice", Sha256, credential));
+    // ACLs can be changed only if the authoriser is on.
+    let reporting = &TestBroker::with_security(Security {
+        mode: AuthorizerMode::Report,
+        ..Security::default()
+    });
     let operations = operations();
     let checks = operations.iter().flat_map(|operation| {
+        let is_about_acls = operation.route.contains("/acls");
+        let broker = if is_about_acls { reporting } else { broker };
         let examples = example_requests(operation, &fill_path(&operation.path())).into_iter();
         examples.map(move |request| assert_documented_response(broker, operation, request))
     });
@@ -255,6 +283,33 @@ fn document_has_valid_references_and_unique_operation_ids() {
         serde_json::json!(["topic_name"]),
         "{partitions}"
     );
+}
+
+#[test]
+fn only_the_open_routes_lack_the_login_errors() {
+    let document = document(&operations(), &route_paths());
+    let mut open = Vec::new();
+    for (path, item) in document["paths"].as_object().unwrap() {
+        let operations = item.as_object().unwrap().values();
+        for operation in operations.filter(|it| it.get("operationId").is_some()) {
+            if operation["security"] == serde_json::json!([]) {
+                open.push(path.as_str());
+                continue;
+            }
+            for status in ["401", "403", "429"] {
+                let content = &operation["responses"][status]["content"];
+                assert!(content.get("application/json").is_some(), "{path} {status}");
+            }
+        }
+    }
+    open.sort_unstable();
+    assert_eq!(open, ["/", "/docs", "/healthz", "/openapi.json", "/readyz"]);
+    for scheme in ["basic", "bearer"] {
+        assert_eq!(
+            document["components"]["securitySchemes"][scheme]["scheme"],
+            scheme
+        );
+    }
 }
 
 #[tokio::test]

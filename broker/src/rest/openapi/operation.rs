@@ -40,6 +40,8 @@ pub(super) struct Operation {
     pub(super) is_body_optional: bool,
     pub(super) responses: Vec<ResponseSpec>,
     pub(super) error_statuses: Vec<u16>,
+    /// Whether a listener with authentication rejects a caller who has not logged in.
+    pub(super) needs_login: bool,
 }
 
 /// A query or header parameter.
@@ -49,6 +51,7 @@ pub(super) struct Parameter {
     pub(super) name: &'static str,
     pub(super) schema: Value,
     pub(super) description: &'static str,
+    pub(super) is_required: bool,
 }
 
 /// A request body in one media type.
@@ -87,6 +90,7 @@ impl Operation {
             is_body_optional: false,
             responses: Vec::new(),
             error_statuses: Vec::new(),
+            needs_login: true,
         }
     }
 
@@ -114,6 +118,7 @@ impl Operation {
             name,
             schema,
             description,
+            is_required: false,
         });
         self
     }
@@ -130,7 +135,22 @@ impl Operation {
             name,
             schema,
             description,
+            is_required: false,
         });
+        self
+    }
+
+    /// Marks parameters that have already been added as required.
+    pub(super) fn required(mut self, names: &[&str]) -> Self {
+        for parameter in &mut self.parameters {
+            parameter.is_required |= names.contains(&parameter.name);
+        }
+        self
+    }
+
+    /// Marks the operation as open to callers who have not logged in.
+    pub(super) fn without_login(mut self) -> Self {
+        self.needs_login = false;
         self
     }
 

@@ -65,6 +65,12 @@ const PARAMS: &[PathParamSpec] = &[
         schema: || json!({ "type": "string", "examples": ["retention.ms"] }),
     },
     PathParamSpec {
+        name: "user",
+        description: "The user's name, percent-encoded. It may contain anything but control characters.",
+        error_statuses: &[400, 404],
+        schema: || json!({ "type": "string", "minLength": 1, "examples": ["alice"] }),
+    },
+    PathParamSpec {
         name: "path",
         description: "A slash-separated path in the metadata tree.",
         error_statuses: &[404],

@@ -1,4 +1,4 @@
-//! Reads the cluster, its brokers and its ACLs.
+//! Reads the cluster and its brokers.
 
 use axum::http::StatusCode;
 use trimaran_api::ApiError;
@@ -93,10 +93,4 @@ fn to_broker_data(caller: &Caller, broker: &BrokerRegistration) -> BrokerData {
         configs: links.related(&format!("{subpath}/configs")),
         partition_replicas: links.related(&format!("{subpath}/partition-replicas")),
     }
-}
-
-/// Lists the ACLs. Trimaran has none, so the list is always empty.
-pub(in crate::rest) async fn acls(request: ClusterPath) -> HttpResult {
-    let none: [(); 0] = [];
-    Ok(list(&request.caller, ("KafkaAclList", "/acls"), none)?)
 }

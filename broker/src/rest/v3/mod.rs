@@ -1,5 +1,6 @@
 //! The supported subset of the v3 REST API (Confluent's REST API v3).
 
+mod acls;
 mod cluster_request;
 mod clusters;
 mod configs;
@@ -12,7 +13,8 @@ mod response;
 pub(in crate::rest) mod strict_body;
 mod topics;
 
-pub(super) use clusters::{acls, broker, brokers, cluster, clusters};
+pub(super) use acls::{acls, create_acl, create_acls, delete_acls};
+pub(super) use clusters::{broker, brokers, cluster, clusters};
 pub(super) use configs::{
     all_broker_configs, all_topic_configs, alter_topics, batch_alter_broker_configs,
     batch_alter_cluster_configs, batch_alter_topic_configs, broker_config, broker_configs,

@@ -164,7 +164,8 @@ pub struct TopicData {
     pub configs: Link,
     /// Link to the reassignments in progress.
     pub partition_reassignments: Link,
-    /// Always empty: authorised operations are not reported.
+    /// The operations that the caller may perform on the topic. Empty unless the request has
+    /// `include_authorized_operations=true`.
     #[serde(default)]
     pub authorized_operations: Vec<String>,
 }

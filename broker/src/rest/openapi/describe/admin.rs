@@ -237,10 +237,11 @@ static BROKER: ApiGroup = ApiGroup {
 /// Describes the broker's own endpoints, which are available even before it is ready.
 fn broker_operations() -> Vec<Operation> {
     let get = |path, summary| Operation::new(&BROKER, Method::GET, path, summary);
+    let open = |path, summary| get(path, summary).without_login();
     vec![
-        get("/", "An empty object").response::<Value>(200),
-        get(paths::HEALTHZ, "Liveness check").response::<Value>(200),
-        get(
+        open("/", "An empty object").response::<Value>(200),
+        open(paths::HEALTHZ, "Liveness check").response::<Value>(200),
+        open(
             paths::READYZ,
             "Readiness check, with the reasons if the broker is not ready",
         )
@@ -259,8 +260,8 @@ fn broker_operations() -> Vec<Operation> {
         .response::<Value>(503),
         get(paths::METRICS, "Prometheus metrics")
             .response_as::<String>(200, &["text/plain", "application/openmetrics-text"]),
-        get("/openapi.json", "This OpenAPI document").response::<Value>(200),
-        get("/docs", "A page for browsing this OpenAPI document")
+        open("/openapi.json", "This OpenAPI document").response::<Value>(200),
+        open("/docs", "A page for browsing this OpenAPI document")
             .response_as::<String>(200, &["text/html"]),
     ]
 }

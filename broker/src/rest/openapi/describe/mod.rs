@@ -1,7 +1,8 @@
-//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `v2`, `v3`
-//! or `admin`.
+//! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `v2`, `v3`,
+//! `security` or `admin`.
 
 mod admin;
+mod security;
 mod v2;
 mod v3;
 
@@ -12,13 +13,18 @@ use crate::rest::content_type::V2 as V2_JSON;
 
 /// Returns all operations of the client listener, in document order.
 pub(super) fn operations() -> Vec<Operation> {
-    [v2::operations(), v3::operations(), admin::operations()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        v2::operations(),
+        v3::operations(),
+        security::operations(),
+        admin::operations(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
-const JSON: &str = "application/json";
+pub(super) const JSON: &str = "application/json";
 
 /// The v2 API.
 static V2: ApiGroup = ApiGroup {

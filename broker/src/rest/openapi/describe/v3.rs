@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use schemars::JsonSchema;
-use serde_json::{Value, json};
+use serde_json::json;
 use trimaran_api::ErrorBody;
 use trimaran_api::headers::{IDEMPOTENCY_KEY, KAFKA_ACKS};
 use trimaran_api::rest::{
@@ -43,11 +43,6 @@ fn cluster_operations() -> Vec<Operation> {
     vec![
         get("", "The cluster, as a single-element list").response::<ResourceList<ClusterData>>(200),
         get("/{cluster}", "The cluster").response::<ClusterData>(200),
-        get(
-            "/{cluster}/acls",
-            "Access control lists; currently always empty",
-        )
-        .response::<ResourceList<Value>>(200),
         get("/{cluster}/brokers", "The brokers in service")
             .response::<ResourceList<BrokerData>>(200),
         get("/{cluster}/brokers/{broker}", "A broker, in service or not")
@@ -132,9 +127,16 @@ const TOPIC: &str = "/v3/clusters/{cluster}/topics/{topic}";
 
 /// Describes the routes for topics.
 fn topic_operations() -> Vec<Operation> {
+    let get = |path, summary| {
+        Operation::new(&V3, Method::GET, path, summary).query(
+            "include_authorized_operations",
+            json!({ "type": "boolean" }),
+            "Reports the operations that the caller may perform on each topic. \
+             `includeAuthorizedOperations` is accepted too.",
+        )
+    };
     vec![
-        Operation::new(&V3, Method::GET, TOPICS, "The topics")
-            .response::<ResourceList<TopicData>>(200),
+        get(TOPICS, "The topics").response::<ResourceList<TopicData>>(200),
         Operation::new(&V3, Method::POST, TOPICS, "Create a topic")
             .text(
                 "Returns 201 once the topic is usable. With `validate_only`, returns 200 and \
@@ -147,7 +149,7 @@ fn topic_operations() -> Vec<Operation> {
             }))
             .response::<TopicData>(201)
             .response::<TopicData>(200),
-        Operation::new(&V3, Method::GET, TOPIC, "A topic").response::<TopicData>(200),
+        get(TOPIC, "A topic").response::<TopicData>(200),
         Operation::new(&V3, Method::PATCH, TOPIC, "Add partitions to a topic")
             .text(
                 "Partitions can be added but not removed. Afterwards, most keys map to a \
