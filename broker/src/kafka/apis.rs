@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use futures_util::future::BoxFuture;
 use trimaran_kafka_wire::ApiKey;
 use trimaran_kafka_wire::connection::api_versions::ApiVersionsRequest;
+use trimaran_kafka_wire::connection::sasl_authenticate::SaslAuthenticateRequest;
 use trimaran_kafka_wire::connection::sasl_handshake::SaslHandshakeRequest;
 
 use super::request::EncodedRequest;
@@ -68,6 +69,7 @@ pub(super) use api;
 static GENERAL_APIS: &[Api] = &[
     api!(ApiVersionsRequest, api_versions::handle),
     api!(SaslHandshakeRequest, sasl::sasl_handshake),
+    api!(SaslAuthenticateRequest, sasl::sasl_authenticate),
 ];
 
 /// All supported APIs, sorted by key.

@@ -14,10 +14,12 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
 use trimaran_kafka_wire::{ApiKey, DecodeError};
+use trimaran_security::Principal;
 use trimaran_transport::{ClientStream, Limits, Listener, serve_streams};
 
 use super::apis::find_api;
 use super::frame_reader::{FrameError, FrameReader};
+use super::login::Session;
 use super::request::{ParsedRequest, parse};
 use super::response::Response;
 use super::{Context, NoResponse, api_versions};
@@ -28,11 +30,13 @@ use crate::ops::{App, AppendOrder, AppendsQueued};
 pub(crate) async fn serve(
     listener: Listener,
     app: Arc<App>,
-    _security: Arc<ListenerSecurity>,
+    security: Arc<ListenerSecurity>,
     limits: Limits,
     stop: CancellationToken,
 ) {
-    let on_connection = move |stream, stop| handle_connection(stream, Arc::clone(&app), stop);
+    let on_connection = move |stream, stop| {
+        handle_connection(stream, Arc::clone(&app), Arc::clone(&security), stop)
+    };
     serve_streams(listener, limits, stop, on_connection).await;
 }
 
@@ -40,21 +44,44 @@ pub(crate) async fn serve(
 /// send up to five.
 const IN_FLIGHT_PRODUCES_MAX: usize = 8;
 
-/// Handles requests until the client disconnects, a request is invalid, or `stop` is cancelled.
-async fn handle_connection(mut stream: ClientStream, app: Arc<App>, stop: CancellationToken) {
-    let address = stream.address();
+/// Logs the client in, and then handles its requests.
+async fn handle_connection(
+    mut stream: ClientStream,
+    app: Arc<App>,
+    listener: Arc<ListenerSecurity>,
+    stop: CancellationToken,
+) {
     // Close connections until the broker is ready, so that clients try another broker.
     let Some(ops) = app.ops().cloned() else {
         return;
     };
-    let context = Context {
+    let mut context = Context {
+        listener,
+        principal: Principal::anonymous(),
         peer: stream.peer(),
-        address,
+        address: stream.address(),
         ops,
         app,
         fetch_session: Mutex::default(),
     };
     let mut inbox = FrameReader::default();
+    let login = stop.run_until_cancelled(Session::start(&mut stream, &mut inbox, &context));
+    if let Some(session) = login.await.flatten() {
+        context.principal = session.principal.clone();
+        handle_requests(stream, inbox, &context, session, stop).await;
+    }
+}
+
+/// Handles requests until the client disconnects, a request is invalid, the session expires or
+/// `stop` is cancelled.
+async fn handle_requests(
+    mut stream: ClientStream,
+    mut inbox: FrameReader,
+    context: &Context,
+    mut session: Session,
+    stop: CancellationToken,
+) {
+    let address = context.address;
     let mut share = context.app.body_budget.share();
     let mut in_flight = FuturesOrdered::new();
     let mut previous_produce: Option<AppendsQueued> = None;
@@ -79,10 +106,11 @@ async fn handle_connection(mut stream: ClientStream, app: Arc<App>, stop: Cancel
         };
         let share = std::mem::replace(&mut share, context.app.body_budget.share());
         match incoming {
+            _ if !session.admits(&incoming, address) => break,
             Ok(ParsedRequest::Supported(api, mut request)) if api.key == ApiKey::Produce => {
                 let (append_order, end) = AppendOrder::new();
                 request.append_order = append_order;
-                let (context, previous_produce) = (&context, previous_produce.replace(end));
+                let previous_produce = previous_produce.replace(end);
                 in_flight.push_back(async move {
                     if let Some(previous_produce) = previous_produce {
                         previous_produce.wait().await;
@@ -100,8 +128,8 @@ async fn handle_connection(mut stream: ClientStream, app: Arc<App>, stop: Cancel
                         return;
                     }
                 }
-                let result = dispatch_unpipelined(&context, incoming).await;
-                if !send_response(&mut stream, address, result).await {
+                let (stream, inbox) = (&mut stream, &mut inbox);
+                if !handle_unpipelined(stream, inbox, context, &mut session, incoming).await {
                     return;
                 }
             }
@@ -110,6 +138,25 @@ async fn handle_connection(mut stream: ClientStream, app: Arc<App>, stop: Cancel
     // Complete the accepted produce requests even if the client has disconnected.
     while let Some(result) = in_flight.next().await {
         send_response(&mut stream, address, result).await;
+    }
+}
+
+/// Handles a request while no other is in flight. Returns whether the connection stays open.
+async fn handle_unpipelined(
+    stream: &mut ClientStream,
+    inbox: &mut FrameReader,
+    context: &Context,
+    session: &mut Session,
+    incoming: Result<ParsedRequest, DecodeError>,
+) -> bool {
+    match incoming {
+        Ok(ParsedRequest::Supported(api, handshake)) if session.is_renewed_by(api.key) => {
+            session.renew(stream, inbox, context, handshake).await
+        }
+        incoming => {
+            let result = dispatch_unpipelined(context, incoming).await;
+            send_response(stream, context.address, result).await
+        }
     }
 }
 

@@ -22,6 +22,10 @@ const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
 /// The buffer for a larger request grows by this much at a time, as its bytes arrive.
 const BUFFER_STEP_BYTES: usize = 1024 * 1024;
 
+/// Requests of a login up to this size need no memory share, so that clients that exhaust the budget
+/// cannot prevent ordinary logins. The limit on connections bounds their memory.
+const SMALL_LOGIN_REQUEST_BYTES: usize = 16 * 1024;
+
 /// The reason why no further request can be read from a connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
@@ -34,7 +38,7 @@ pub(super) enum FrameError {
     /// The connection starts with a TLS handshake.
     #[error(
         "the client uses TLS, which this listener does not support: set its `security.protocol` \
-         to PLAINTEXT"
+         to PLAINTEXT, or to SASL_PLAINTEXT if the listener uses SASL"
     )]
     Tls,
     /// The connection starts with an HTTP request.
@@ -48,6 +52,15 @@ pub(super) enum FrameError {
          (`socket.request.max.bytes`)"
     )]
     Length(i32),
+    /// The length prefix of a request in a login is negative or exceeds the limit.
+    #[error(
+        "invalid request size of {length} bytes during the login: the limit is {bytes_max} \
+         (`sasl.server.max.receive.size`)"
+    )]
+    LoginLength { length: i32, bytes_max: usize },
+    /// The large requests of other logins use all the memory that is set aside for them.
+    #[error("no memory for a large login request: too many other clients are sending one")]
+    LoginMemoryExhausted,
     /// The rest of a request did not arrive in time.
     #[error("received no more bytes of an incomplete request for {} s", READ_TIMEOUT.as_secs())]
     ReadTimeout,
@@ -130,6 +143,35 @@ impl FrameReader {
             self.bytes.split_to(frame_bytes)
         };
         Ok(request.freeze())
+    }
+
+    /// Returns the next request of a login, which may have at most `bytes_max`. A large one is
+    /// reserved in `share` at once. The caller limits the total time.
+    pub(super) async fn next_in_login(
+        &mut self,
+        stream: &mut (impl AsyncRead + Unpin),
+        bytes_max: usize,
+        share: &mut ByteShare,
+    ) -> Result<Bytes, FrameError> {
+        self.bytes.reserve(INITIAL_BUFFER_BYTES);
+        self.fill(LENGTH_BYTES, stream).await?;
+        let length = (&self.bytes[..]).get_i32();
+        let frame_bytes = usize::try_from(length).ok();
+        let Some(frame_bytes) = frame_bytes.filter(|frame_bytes| *frame_bytes <= bytes_max) else {
+            return Err(match FrameError::from_invalid_length(length) {
+                FrameError::Length(_) => FrameError::LoginLength { length, bytes_max },
+                other_protocol => other_protocol,
+            });
+        };
+        if frame_bytes > SMALL_LOGIN_REQUEST_BYTES && !share.grow(frame_bytes) {
+            return Err(FrameError::LoginMemoryExhausted);
+        }
+        self.fill(LENGTH_BYTES + frame_bytes, stream).await?;
+        self.bytes.advance(LENGTH_BYTES);
+        // The next request gets its own buffer, so that this one is freed together with its share.
+        let next = BytesMut::from(&self.bytes[frame_bytes..]);
+        self.bytes.truncate(frame_bytes);
+        Ok(std::mem::replace(&mut self.bytes, next).freeze())
     }
 
     async fn fill(

@@ -3,10 +3,10 @@
 //! `connection` accepts connections and processes the requests of each in order, as `frame_reader`
 //! delivers them. `apis` maps each API key to its handler, which receives what `request` defines
 //! and returns what `response` encodes. The `trimaran-kafka-wire` crate declares the messages and
-//! their codecs.
+//! their codecs. `login` identifies the client before its first request.
 //!
 //! The handlers are in one folder for each subject, whose `mod.rs` lists the APIs that it serves.
-//! `apis` itself lists those of `api_versions` and `security`.
+//! `apis` itself lists those of `api_versions` and `sasl`.
 //!
 //! Kafka clients connect to a partition's leader themselves, so this module forwards no partition
 //! requests: a broker that cannot serve a partition returns `NOT_LEADER_OR_FOLLOWER`. Any broker
@@ -16,6 +16,7 @@
 mod apis;
 mod connection;
 mod frame_reader;
+mod login;
 mod request;
 mod response;
 
@@ -43,6 +44,8 @@ use response::{NoResponse, WithMemoryShare};
 
 #[cfg(test)]
 mod api_versions_test;
+#[cfg(test)]
+mod login_test;
 #[cfg(test)]
 mod security_test;
 #[cfg(test)]

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use trimaran_kafka_wire::{ApiRequest, DecodeError, Reader, RequestHeader};
+use trimaran_security::Principal;
 use trimaran_transport::Peer;
 
 use super::apis::{Api, find_api};
 use super::records::FetchSession;
+use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, AppendOrder, ClientListener, Ops, RequestContext};
 
 /// The state that is available to every handler on one connection.
@@ -19,6 +21,10 @@ pub(super) struct Context {
     pub(super) app: Arc<App>,
     /// The broker's operations.
     pub(super) ops: Arc<Ops>,
+    /// The listener that the client connected to.
+    pub(super) listener: Arc<ListenerSecurity>,
+    /// The client's identity. It is anonymous until the login is complete.
+    pub(super) principal: Principal,
     /// The client's end of the connection. Long polls end when the client disconnects.
     pub(super) peer: Peer,
     /// The client's address.
@@ -114,6 +120,8 @@ impl EncodedRequest {
 pub(super) fn request_context(context: &Context, header: RequestHeader) -> RequestContext {
     let timeout = context.ops.request_timeout();
     RequestContext {
+        principal: context.principal.clone(),
+        listener_name: Some(Arc::clone(&context.listener.name)),
         client_id: header.client_id,
         ..RequestContext::new(ClientListener::Kafka, context.peer.clone(), timeout)
     }

@@ -7,7 +7,8 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    FetchRequest, ProduceRequest, RequestHeader, ResponseHeader, TopicName,
+    FetchRequest, ProduceRequest, RequestHeader, ResponseHeader, SaslAuthenticateRequest,
+    SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse, TopicName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -15,10 +16,14 @@ use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use trimaran_kafka_wire as wire;
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
+use trimaran_security::SecurityProtocol;
+use trimaran_security::sasl::SaslMechanism;
 use trimaran_transport::{Limits, bind};
 use trimaran_types::{KafkaError, Timestamp};
 
 use super::apis::find_api;
+use crate::ops::security::ListenerSecurity;
+use crate::ops::security::authentication::AuthenticationConfig;
 use crate::peer::routing::fake::uuid;
 use crate::rest::test_client::TestBroker;
 
@@ -39,12 +44,11 @@ impl Client {
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
         let app = Arc::clone(&broker.app);
+        let security = Arc::clone(&broker.kafka_listener);
         tokio::spawn(super::serve(
             listener,
             app,
-            crate::ops::security::ListenerSecurity::open(
-                trimaran_security::SecurityProtocol::Plaintext,
-            ),
+            security,
             Limits::default(),
             stop.clone(),
         ));
@@ -53,6 +57,36 @@ impl Client {
             stream: TcpStream::connect(address).await.unwrap(),
             stop: Arc::new(stop.drop_guard()),
         }
+    }
+
+    /// Connects through a SASL listener, and logs in as a new user.
+    pub(super) async fn logged_in(broker: TestBroker, user: &str) -> Self {
+        let config = AuthenticationConfig {
+            sasl_mechanisms: vec![SaslMechanism::Plain],
+            ..AuthenticationConfig::default()
+        };
+        let protocol = SecurityProtocol::SaslPlaintext;
+        broker.add_user(user, "secret");
+        let listener = ListenerSecurity::new(protocol.name(), protocol, config);
+        let mut client = Self::with_broker(broker.with_listener(listener)).await;
+        assert_eq!(client.handshake(1, "PLAIN").await.error_code, 0);
+        let response = client.authenticate(&format!("\0{user}\0secret")).await;
+        assert_eq!(response.error_code, 0);
+        client
+    }
+
+    pub(super) async fn handshake(
+        &mut self,
+        version: i16,
+        mechanism: &str,
+    ) -> SaslHandshakeResponse {
+        let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism));
+        self.call(version, &request).await
+    }
+
+    pub(super) async fn authenticate(&mut self, message: &str) -> SaslAuthenticateResponse {
+        let request = SaslAuthenticateRequest::default().with_auth_bytes(message.to_owned().into());
+        self.call(2, &request).await
     }
 
     /// Opens a second connection to the same broker.

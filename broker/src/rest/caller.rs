@@ -11,9 +11,11 @@ use axum::http::{HeaderMap, header};
 use trimaran_transport::Peer;
 
 use super::HttpError;
+use super::authentication::Identity;
 use crate::ops::{App, ClientListener, Ops, RequestContext};
 
-/// The client of a request. Extracting it fails until the broker accepts requests.
+/// The client of a request. Extracting it fails until the broker accepts requests, and for a request
+/// that has not been authenticated.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     pub(super) ops: Arc<Ops>,
@@ -38,7 +40,10 @@ impl Caller {
     pub(super) fn url(&self, path: &str) -> String {
         match &self.origin {
             Some(origin) => format!("{origin}{path}"),
-            None => format!("http://{}{path}", self.ops.client_address()),
+            None => {
+                let scheme = scheme(self.context.connection.is_tls());
+                format!("{scheme}://{}{path}", self.ops.client_address())
+            }
         }
     }
 }
@@ -59,12 +64,13 @@ impl FromRequestParts<Arc<App>> for ClientContext {
 }
 
 fn request_context(request: &Parts, timeout: Duration) -> Result<RequestContext, HttpError> {
+    let (principal, listener_name) = Identity::of(request)?;
     let connection: Peer = request.extensions.get().cloned().unwrap_or_default();
-    Ok(RequestContext::new(
-        ClientListener::Http,
-        connection,
-        timeout,
-    ))
+    Ok(RequestContext {
+        principal,
+        listener_name,
+        ..RequestContext::new(ClientListener::Http, connection, timeout)
+    })
 }
 
 impl FromRequestParts<Arc<App>> for Caller {
@@ -91,11 +97,17 @@ fn origin(request: &Parts) -> Option<String> {
         .or_else(|| request.uri.authority().map(Authority::as_str))
         .or_else(|| headers.get(header::HOST)?.to_str().ok())
         .filter(|host| is_host(host))?;
-    let scheme = forwarded_param(headers, "proto")
+    let forwarded = forwarded_param(headers, "proto")
         .or_else(|| first_header_item(headers, "x-forwarded-proto"));
-    let is_secure = scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("https"));
-    let scheme = if is_secure { "https" } else { "http" };
-    Some(format!("{scheme}://{host}"))
+    let is_secure = match forwarded {
+        Some(scheme) => scheme.eq_ignore_ascii_case("https"),
+        None => request.extensions.get().is_some_and(Peer::is_tls),
+    };
+    Some(format!("{}://{host}", scheme(is_secure)))
+}
+
+const fn scheme(is_secure: bool) -> &'static str {
+    if is_secure { "https" } else { "http" }
 }
 
 fn is_host(text: &str) -> bool {

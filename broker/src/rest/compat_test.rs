@@ -141,7 +141,8 @@ async fn error_status_and_code_follow_the_selected_proxy() {
 #[tokio::test]
 async fn broker_default_applies_to_requests_without_a_compat_header() {
     let broker = TestBroker::serving();
-    let strimzi = compat::with_default_compat(broker.client_routes().router, RestCompat::Strimzi);
+    let router = super::authentication::anonymous_routes(broker.client_routes().router);
+    let strimzi = compat::with_default_compat(router, RestCompat::Strimzi);
     for (proxy, code) in [(None, 404), (Some("confluent"), 40403)] {
         let mut request = Request::get("/topics/none");
         if let Some(proxy) = proxy {

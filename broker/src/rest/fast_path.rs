@@ -1,5 +1,7 @@
 //! [`ClientRoutes`]: the client listener's routes, with a fast path for produce requests.
 //!
+//! Every request is authenticated first, whichever path it then takes.
+//!
 //! The router passes each request through several middleware layers, each of which allocates. For a
 //! small record that costs more than the write itself, so `POST /topics/{topic}` bypasses the
 //! router. It calls the same handler, which identifies the caller and invokes the operation, so it
@@ -11,28 +13,42 @@ use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::body::Body;
-use axum::http::{Method, Request};
+use axum::http::{Method, Request, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::future::RouteFuture;
 use futures_util::future::{BoxFuture, Either};
 use tower::Service as TowerService;
 use trimaran_api::headers;
 
+use super::authentication::{Authenticator, Identity, abort_stream_at};
 use super::content_type::{EmbeddedFormat, set_v2_error_content_type};
-use super::{RestCompat, v2};
+use super::{RestCompat, request_body, v2};
 use crate::ops::App;
 use crate::ops::security::ListenerSecurity;
 
 /// The route pattern of a topic, as it appears in metric labels.
 pub(super) const TOPIC: &str = "/topics/{topic}";
 
-/// The service that the client listener runs. Cheap to clone.
+/// The route under which requests that fail authentication are counted.
+const UNAUTHENTICATED: &str = "unauthenticated";
+
+type ResponseFuture =
+    Either<BoxFuture<'static, Result<Response, Infallible>>, RouteFuture<Infallible>>;
+
+/// The service that a client listener runs. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct ClientRoutes {
     pub(super) router: Router,
-    pub(super) app: Arc<App>,
+    listener: Arc<ListenerState>,
+}
+
+/// What the requests of one listener share.
+#[derive(Debug)]
+struct ListenerState {
+    app: Arc<App>,
+    security: Arc<ListenerSecurity>,
     /// The REST proxy to emulate for requests that do not name one.
-    pub(super) compat: RestCompat,
+    compat: RestCompat,
 }
 
 impl ClientRoutes {
@@ -40,13 +56,59 @@ impl ClientRoutes {
         router: Router,
         app: Arc<App>,
         compat: RestCompat,
-        _security: Arc<ListenerSecurity>,
+        security: Arc<ListenerSecurity>,
     ) -> Self {
-        Self {
-            router,
+        let listener = Arc::new(ListenerState {
             app,
+            security,
             compat,
+        });
+        Self { router, listener }
+    }
+
+    fn authenticator(&self) -> Authenticator<'_> {
+        Authenticator {
+            app: &self.listener.app,
+            listener: &self.listener.security,
         }
+    }
+
+    /// Verifies the request's credentials, and serves it if they are valid.
+    async fn log_in_and_serve(mut self, request: Request<Body>) -> Result<Response, Infallible> {
+        let (head, body) = request.into_parts();
+        match self.authenticator().log_in(&head).await {
+            Ok(identity) => self.serve(Request::from_parts(head, body), identity).await,
+            Err(response) => {
+                request_body::discard(body);
+                let metrics = &self.listener.app.metrics;
+                metrics.count_request(UNAUTHENTICATED, response.status());
+                Ok(*response)
+            }
+        }
+    }
+
+    /// Serves the request of a client that has been identified.
+    pub(super) fn serve(
+        &mut self,
+        mut request: Request<Body>,
+        identity: Identity,
+    ) -> ResponseFuture {
+        // No handler can then log the credentials or relay them to another node.
+        request.headers_mut().remove(header::AUTHORIZATION);
+        let expires_at = identity.expires_at();
+        request.extensions_mut().insert(identity);
+        if self.is_fast_path(&request) {
+            return Either::Left(Box::pin(produce(Arc::clone(&self.listener), request)));
+        }
+        let response = self.router.call(request);
+        let Some(expires_at) = expires_at else {
+            return Either::Right(response);
+        };
+        Either::Left(Box::pin(async move {
+            Ok(response
+                .await?
+                .map(|body| abort_stream_at(expires_at, body)))
+        }))
     }
 
     /// Returns whether the request qualifies for the fast path: a plain `POST /topics/{topic}` that
@@ -54,11 +116,24 @@ impl ClientRoutes {
     fn is_fast_path(&self, request: &Request<Body>) -> bool {
         request.method() == Method::POST
             && plain_topic(request.uri().path()).is_some()
-            && self.app.accepts_requests()
-            && self.compat == RestCompat::default()
+            && self.listener.app.accepts_requests()
+            && self.listener.compat == RestCompat::default()
             && !request.headers().contains_key(headers::REST_COMPAT)
             && EmbeddedFormat::from_accept(request.headers()).is_ok()
     }
+}
+
+/// Serves a request on the fast path.
+async fn produce(
+    listener: Arc<ListenerState>,
+    request: Request<Body>,
+) -> Result<Response, Infallible> {
+    let (head, body) = request.into_parts();
+    let topic = plain_topic(head.uri.path()).unwrap_or_default();
+    let result = v2::produce(&listener.app, (topic, None), &head, body).await;
+    let response = set_v2_error_content_type(result.into_response());
+    listener.app.metrics.count_request(TOPIC, response.status());
+    Ok(response)
 }
 
 /// Returns the topic name of a `/topics/{topic}` path, if it contains no escapes.
@@ -71,24 +146,16 @@ fn plain_topic(path: &str) -> Option<&str> {
 impl TowerService<Request<Body>> for ClientRoutes {
     type Response = Response;
     type Error = Infallible;
-    type Future = Either<BoxFuture<'static, Result<Response, Infallible>>, RouteFuture<Infallible>>;
+    type Future = ResponseFuture;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if !self.is_fast_path(&request) {
-            return Either::Right(self.router.call(request));
+        match self.authenticator().known_identity(&request) {
+            Some(identity) => self.serve(request, identity),
+            None => Either::Left(Box::pin(self.clone().log_in_and_serve(request))),
         }
-        let app = Arc::clone(&self.app);
-        Either::Left(Box::pin(async move {
-            let (head, body) = request.into_parts();
-            let topic = plain_topic(head.uri.path()).unwrap_or_default();
-            let result = v2::produce(&app, (topic, None), &head, body).await;
-            let response = set_v2_error_content_type(result.into_response());
-            app.metrics.count_request(TOPIC, response.status());
-            Ok(response)
-        }))
     }
 }

@@ -22,6 +22,7 @@ use futures_util::stream::{self, StreamExt as _};
 use trimaran_api::{ApiError, ErrorBody, headers, paths, rpc};
 use trimaran_transport::Peer;
 
+use super::authentication::anonymous_routes;
 use super::client_router::coordinated_routes;
 use super::error::HttpResult;
 use super::params::validate_path;
@@ -91,7 +92,7 @@ pub(super) async fn route_to_coordinator(
 /// fail.
 pub(crate) fn routes_for_other_brokers() -> Router<Arc<App>> {
     let run_locally = |request: Request, next: Next| without_forwarding(next.run(request));
-    let routes = coordinated_routes().into_router();
+    let routes = anonymous_routes(coordinated_routes().into_router());
     routes.route_layer(middleware::from_fn(run_locally))
 }
 

@@ -13,11 +13,13 @@
 //!
 //! What the handlers share:
 //!
+//! - `authentication` identifies the client before any handler runs.
 //! - `caller` extracts the request's context, and gives access to the operations.
 //! - `params` and `request_body` read the request, and `content_type` negotiates its media types.
 //! - `record_stream` frames streamed records, and `error` converts errors into responses.
 //! - `compat` holds the differences between the REST proxies that the v2 API can emulate.
 
+pub(crate) mod authentication;
 mod caller;
 mod client_router;
 mod cluster_changes;
@@ -43,6 +45,8 @@ pub(crate) use client_router::client_router;
 pub(crate) use compat::RestCompat;
 pub(crate) use error::{HttpError, HttpResult};
 
+#[cfg(test)]
+mod authentication_test;
 #[cfg(test)]
 mod client_test;
 #[cfg(test)]

@@ -15,10 +15,12 @@ use tower::ServiceExt as _;
 use trimaran_api::rpc::Connector;
 use trimaran_coordinator::CoordinatorSettings;
 use trimaran_metadata::MetadataImage;
-use trimaran_security::SecurityProtocol;
 use trimaran_security::acl::{Acl, Operation, PatternType, Permission, Resource};
+use trimaran_security::users::{ScramCredential, ScramMechanism};
+use trimaran_security::{Principal, SecurityProtocol};
 use trimaran_types::{BrokerId, ClusterId};
 
+use super::authentication::Identity;
 use super::fast_path::ClientRoutes;
 use super::{RestCompat, client_router};
 use crate::cluster::ControllerClient;
@@ -76,6 +78,8 @@ pub(crate) struct TestBroker {
     pub(crate) app: Arc<App>,
     pub(crate) partitions: Arc<FakePartitions>,
     pub(crate) images: watch::Sender<Arc<MetadataImage>>,
+    /// The listener that Kafka test clients connect to.
+    pub(crate) kafka_listener: Arc<ListenerSecurity>,
     client_routes: ClientRoutes,
     inter_node_routes: Router,
 }
@@ -130,6 +134,33 @@ impl TestBroker {
     /// Changes the metadata.
     pub(crate) fn edit_image(&self, edit: impl FnOnce(&mut MetadataImage)) {
         self.images.send_modify(|image| edit(Arc::make_mut(image)));
+    }
+
+    /// Replaces the HTTP listener or the Kafka listener, whichever has the protocol of `listener`.
+    pub(crate) fn with_listener(mut self, listener: Arc<ListenerSecurity>) -> Self {
+        if listener.protocol.is_http() {
+            let app = Arc::clone(&self.app);
+            self.client_routes = client_router(app, RestCompat::default(), listener);
+        } else {
+            self.kafka_listener = listener;
+        }
+        self
+    }
+
+    /// Creates a user with both SCRAM mechanisms, or changes their password.
+    pub(crate) fn add_user(&self, name: &str, password: &str) {
+        for mechanism in ScramMechanism::ALL {
+            let salt = rand::random::<[u8; 32]>().to_vec();
+            let credential =
+                ScramCredential::from_password(mechanism, password.as_bytes(), salt, 16);
+            self.edit_image(|image| image.users.insert(name, mechanism, credential));
+        }
+    }
+
+    pub(crate) fn remove_user(&self, name: &str) {
+        for mechanism in ScramMechanism::ALL {
+            self.edit_image(|image| _ = image.users.remove(name, mechanism));
+        }
     }
 
     /// Adds an ACL that allows `user` the operation. The front ends' user is `ANONYMOUS`.
@@ -255,6 +286,7 @@ impl TestBroker {
                 RestCompat::default(),
                 ListenerSecurity::open(SecurityProtocol::Http),
             ),
+            kafka_listener: ListenerSecurity::open(SecurityProtocol::Plaintext),
             inter_node_routes: listeners::inter_node_router(&app, &peer_server),
             app,
             partitions,
@@ -272,6 +304,18 @@ impl TestBroker {
 
     pub(crate) async fn request(&self, request: Request<Body>) -> TestResponse {
         call_routes(self.client_routes.clone(), request).await
+    }
+
+    /// Sends a request as if `principal` had logged in.
+    pub(crate) async fn request_as(
+        &self,
+        principal: Principal,
+        request: Request<Body>,
+    ) -> TestResponse {
+        let mut routes = self.client_routes.clone();
+        let identity = Identity::assumed(principal, "HTTP".into());
+        let service = tower::service_fn(move |request| routes.serve(request, identity.clone()));
+        call_routes(service, request).await
     }
 
     /// Sends a request to a router derived from this broker's.

@@ -23,7 +23,7 @@ pub mod users;
 pub use principal::{InvalidPrincipal, Principal};
 pub use principal_mapping::{MappingError, PrincipalMapping};
 pub use protocol::SecurityProtocol;
-pub use secret::Secret;
+pub use secret::{Secret, secrets_equal};
 
 #[cfg(test)]
 mod jwt_test;
