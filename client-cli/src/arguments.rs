@@ -1,19 +1,17 @@
-//! [`Arguments`]: the command line definition and the choice of brokers to connect to.
+//! [`Arguments`]: the command line definition.
 
-use std::path::Path;
-
-use clap::{Args, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 
 use crate::broker::BrokerCommand;
+use crate::certs::CertsArguments;
 use crate::completion::{CompletionArguments, ManualArguments};
 use crate::config::ConfigCommand;
-use crate::connection::Connection;
+use crate::connection::ConnectionOptions;
 use crate::consume::ConsumeArguments;
 use crate::demo::DemoArguments;
-use crate::dev::{self, DevArguments};
+use crate::dev::DevArguments;
 use crate::elect::ElectArguments;
 use crate::explain::ExplainCommand;
-use crate::failure::Result;
 use crate::features::FeaturesCommand;
 use crate::group::GroupCommand;
 use crate::health::HealthArguments;
@@ -21,14 +19,11 @@ use crate::log_files::LogCommand;
 use crate::metadata::MetadataCommand;
 use crate::output::OutputFormat;
 use crate::produce::ProduceArguments;
+use crate::profile::ProfileArguments;
 use crate::quorum::QuorumArguments;
 use crate::reassign::ReassignArguments;
 use crate::rebalance::RebalanceArguments;
-use crate::server_address::ServerAddress;
 use crate::topic::TopicCommand;
-
-/// The default address of a broker's HTTP client listener.
-const DEFAULT_SERVER: &str = "127.0.0.1:8082";
 
 /// Runs, uses and inspects a Trimaran cluster.
 #[derive(Debug, Parser)]
@@ -41,11 +36,9 @@ const DEFAULT_SERVER: &str = "127.0.0.1:8082";
     after_help = "Start here:\n  trimaran dev                          three controllers, three brokers, \
          on this machine\n  trimaran topic create orders -p 3     in another terminal\n  echo \
          '{\"id\": 1}' | trimaran produce orders --key-field id\n  trimaran consume \
-         orders\n\nExit codes: 0 success, 1 failure, 2 usage error, 130 interrupted."
+         orders\n\nWith TLS, logins and ACLs: trimaran dev --secure\n\nExit codes: 0 success, 1 failure, 2 usage error, 130 interrupted."
 )]
 pub(crate) struct Arguments {
-    #[command(flatten)]
-    pub(crate) server: ServerArguments,
     /// Output format: tables for people, JSON for programs.
     #[arg(short, long, global = true, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
@@ -54,22 +47,8 @@ pub(crate) struct Arguments {
     json: bool,
     #[command(subcommand)]
     pub(crate) command: Command,
-}
-
-/// The brokers to connect to.
-#[derive(Debug, Args)]
-pub(crate) struct ServerArguments {
-    /// Brokers to connect to, comma-separated; one is enough to reach the whole cluster. Default:
-    /// the development cluster running in this directory, otherwise http://127.0.0.1:8082.
-    #[arg(
-        short,
-        long = "server",
-        global = true,
-        env = "TRIMARAN_SERVER",
-        value_delimiter = ',',
-        value_name = "URL"
-    )]
-    pub(crate) servers: Vec<ServerAddress>,
+    #[command(flatten)]
+    pub(crate) connection: ConnectionOptions,
 }
 
 /// The subcommands.
@@ -117,6 +96,10 @@ pub(crate) enum Command {
     /// Dump or verify partition files offline.
     #[command(subcommand)]
     Log(LogCommand),
+    /// Create a CA, and TLS certificates for nodes and clients.
+    Certs(CertsArguments),
+    /// Store the servers and the credentials of clusters under names.
+    Profile(ProfileArguments),
     /// Print a shell completion script.
     Completion(CompletionArguments),
     /// Write the manual pages of all commands into a directory.
@@ -135,23 +118,6 @@ impl Arguments {
     }
 }
 
-impl ServerArguments {
-    /// Connects to the configured brokers, falling back to a running development cluster and then
-    /// to the default address.
-    pub(crate) fn connect(&self) -> Result<Connection> {
-        let mut addresses: Vec<String> = self
-            .servers
-            .iter()
-            .map(|server| server.authority().to_owned())
-            .collect();
-        if addresses.is_empty() {
-            addresses = dev::running_brokers(Path::new("."))
-                .unwrap_or_else(|| vec![DEFAULT_SERVER.to_owned()]);
-        }
-        Connection::open(addresses)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -164,15 +130,10 @@ mod tests {
 
     #[test]
     fn servers_are_separated_by_commas() {
-        let parsed = Arguments::parse_from(["trimaran", "-s", "http://a:1,b:2", "quorum"]);
-        let servers: Vec<&str> = parsed
-            .server
-            .servers
-            .iter()
-            .map(ServerAddress::authority)
-            .collect();
-        assert_eq!(servers, ["a:1", "b:2"]);
-        assert!(Arguments::try_parse_from(["trimaran", "-s", "https://a:1", "quorum"]).is_err());
+        let parsed = Arguments::parse_from(["trimaran", "-s", "https://a:1,b:2", "quorum"]);
+        let servers = parsed.connection.servers.iter();
+        let urls: Vec<String> = servers.map(|server| server.url()).collect();
+        assert_eq!(urls, ["https://a:1", "http://b:2"]);
     }
 
     #[test]

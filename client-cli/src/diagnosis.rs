@@ -12,7 +12,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
-use trimaran_api::client::{call, http_client};
 use trimaran_api::controller::QuorumStatus;
 use trimaran_api::paths;
 use trimaran_api::problems::ClusterProblemsResponse;
@@ -23,7 +22,7 @@ use trimaran_diagnosis::{
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerId, Timestamp, TopicPartition};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, ServerAddress};
 use crate::failure::{Failure, Result};
 use crate::metadata::{Source, log_page};
 use crate::{broker, dev, features, reassign};
@@ -37,6 +36,9 @@ const DISK_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The note for a failure in which no server responded.
 const CONTROLLER_NOTE: &str =
     "If no broker is running, a controller can report why: --server http://CONTROLLER:PORT";
+/// The same note for a cluster with TLS, whose controllers accept only certificates.
+const TLS_CONTROLLER_NOTE: &str = "If no broker is running, a controller can report why: --server \
+     https://CONTROLLER:PORT --cert-file FILE, with a certificate in the controller's super.users";
 
 /// Returns the health of the cluster.
 pub(crate) async fn health(connection: &Connection) -> Result<Verdict> {
@@ -77,11 +79,12 @@ pub(crate) fn now() -> Timestamp {
 }
 
 fn process_manager(connection: &Connection) -> ProcessManager {
-    let dev_brokers = dev::running_brokers(Path::new(".")).unwrap_or_default();
-    if dev_brokers
-        .iter()
-        .any(|address| connection.addresses().contains(address))
-    {
+    let targets = dev::running_targets(Path::new("."));
+    let is_dev_broker = |address: &ServerAddress| {
+        let brokers = targets.first();
+        brokers.is_some_and(|brokers| brokers.covers(std::slice::from_ref(address)))
+    };
+    if connection.addresses().iter().any(is_dev_broker) {
         ProcessManager::Dev
     } else {
         ProcessManager::Systemd
@@ -96,7 +99,14 @@ async fn request_diagnosis<T: DeserializeOwned>(
 ) -> Result<Option<Diagnosis<T>>> {
     let query = [(ProcessManager::PARAMETER, manager.name().to_owned())];
     match connection.get_optional(path, &query).await {
-        Err(failure) if !failure.is_api_error() => Err(failure.with_note(CONTROLLER_NOTE)),
+        Err(failure) if !failure.is_api_error() && !failure.is_permanent() => {
+            let uses_tls = connection.addresses().iter().any(ServerAddress::uses_tls);
+            Err(failure.with_note(if uses_tls {
+                TLS_CONTROLLER_NOTE
+            } else {
+                CONTROLLER_NOTE
+            }))
+        }
         response => response,
     }
 }
@@ -161,7 +171,7 @@ async fn fetch_progress(
 async fn gather(connection: &Connection, manager: ProcessManager) -> Result<ClusterFacts> {
     let facts = gather_through(connection, manager).await?;
     if facts.active_quorum().is_none()
-        && let Some(other) = broker_with_quorum(&facts.image).await
+        && let Some(other) = broker_with_quorum(connection, &facts.image).await
         && let Ok(newer) = gather_through(&other, manager).await
     {
         return Ok(newer);
@@ -183,7 +193,7 @@ async fn gather_through(
         None => None,
     };
     let (disks, problems) = tokio::join!(
-        fetch_disk_reports(&image),
+        fetch_disk_reports(connection, &image),
         connection.get_optional::<ClusterProblemsResponse>(paths::BROKER_PROBLEMS, &[])
     );
     Ok(ClusterFacts {
@@ -199,9 +209,9 @@ async fn gather_through(
 }
 
 /// Returns a connection to a broker that can reach an active controller, if there is one.
-async fn broker_with_quorum(image: &MetadataImage) -> Option<Connection> {
+async fn broker_with_quorum(connection: &Connection, image: &MetadataImage) -> Option<Connection> {
     let probes = image.brokers.iter().map(|broker| async {
-        let connection = Connection::open(vec![broker.client_address.clone()]).ok()?;
+        let connection = connection.to_broker(&broker.client_address).ok()?;
         let response = connection.try_once(|http, base| {
             let url = format!("{base}{}", paths::QUORUM);
             http.get(url).timeout(QUORUM_TIMEOUT)
@@ -213,16 +223,19 @@ async fn broker_with_quorum(image: &MetadataImage) -> Option<Connection> {
 }
 
 /// Fetches the report of every active broker, omitting those that do not respond.
-async fn fetch_disk_reports(image: &MetadataImage) -> BTreeMap<BrokerId, DiskReport> {
-    let Ok(http) = http_client(DISK_REPORT_TIMEOUT) else {
-        return BTreeMap::new();
-    };
+async fn fetch_disk_reports(
+    connection: &Connection,
+    image: &MetadataImage,
+) -> BTreeMap<BrokerId, DiskReport> {
     let in_service = image.brokers.iter().filter(|broker| broker.is_active());
-    let requests = in_service.map(|broker| {
-        let address = &broker.client_address;
-        let request = http.get(format!("http://{address}{}", paths::READYZ));
-        let response = call::<DiskReport>(request.timeout(DISK_REPORT_TIMEOUT), address);
-        async move { Some((broker.broker_id, response.await.ok()?)) }
+    let requests = in_service.map(|broker| async {
+        let connection = connection.to_broker(&broker.client_address).ok()?;
+        let response = connection.try_once(|http, base| {
+            let url = format!("{base}{}", paths::READYZ);
+            http.get(url).timeout(DISK_REPORT_TIMEOUT)
+        });
+        let report: DiskReport = response.await.ok()?;
+        Some((broker.broker_id, report))
     });
     join_all(requests).await.into_iter().flatten().collect()
 }

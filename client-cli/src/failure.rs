@@ -7,6 +7,7 @@ use trimaran_api::client::CallError;
 use trimaran_api::{ApiError, ErrorBody};
 use trimaran_types::KafkaError;
 
+use crate::connection::{NOT_AUTHORIZED, RequestError};
 use crate::output::OutputFormat;
 
 /// The result of a command or of one of its steps.
@@ -26,6 +27,8 @@ struct Inner {
     note: Option<String>,
     /// Overrides the default exit code of `kind`.
     exit_code: Option<u8>,
+    /// Whether the user must change the TLS options, the login or the permissions.
+    is_permanent: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,6 +82,7 @@ impl Failure {
             body: None,
             note: None,
             exit_code: None,
+            is_permanent: false,
         }))
     }
 
@@ -95,7 +99,7 @@ impl Failure {
     }
 
     /// Converts a failed request and adds a suitable hint.
-    pub(crate) fn from_call_error(error: &CallError) -> Self {
+    fn from_call_error(error: &CallError) -> Self {
         match error {
             CallError::Unreachable { .. } => Self::failed(error.to_string()).try_next(
                 "trimaran dev   (starts a cluster here), or name a running broker: --server http://HOST:PORT",
@@ -113,12 +117,12 @@ impl Failure {
 
     /// Converts a failed read. Reads have no side effects, so the message does not warn about an
     /// unknown outcome.
-    pub(crate) fn from_read_error(error: &CallError) -> Self {
-        match error {
+    pub(crate) fn from_read_error(error: &RequestError) -> Self {
+        match &error.cause {
             CallError::TimedOut { .. } | CallError::Broken { .. } => {
-                Self::failed(error.to_string()).try_next("trimaran health")
+                Self::failed(error.cause.to_string()).try_next("trimaran health")
             }
-            _ => Self::from_call_error(error),
+            _ => error.clone().into(),
         }
     }
 
@@ -134,6 +138,17 @@ impl Failure {
     /// Returns whether the cluster responded with an error.
     pub(crate) fn is_api_error(&self) -> bool {
         self.0.body.is_some()
+    }
+
+    /// Returns whether TLS, the login or a permission is the cause, so that waiting cannot help.
+    pub(crate) fn is_permanent(&self) -> bool {
+        self.0.is_permanent
+    }
+
+    /// Returns whether the caller lacks a permission.
+    pub(crate) fn is_not_authorized(&self) -> bool {
+        let body = self.0.body.as_ref();
+        body.is_some_and(|body| body.error_code == NOT_AUTHORIZED)
     }
 
     /// Returns whether the cluster responded with this Kafka error.
@@ -210,9 +225,12 @@ impl Failure {
     }
 }
 
-impl From<CallError> for Failure {
-    fn from(error: CallError) -> Self {
-        Self::from_call_error(&error)
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        let mut failure = Self::from_call_error(&error.cause);
+        failure.0.is_permanent = error.remedy.is_some();
+        failure.0.try_next = error.remedy.or(failure.0.try_next.take());
+        failure
     }
 }
 
@@ -289,7 +307,7 @@ mod tests {
                 .text()
                 .contains("may or may not have been applied")
         );
-        let read = Failure::from_read_error(&error).text();
+        let read = Failure::from_read_error(&error.into()).text();
         assert!(!read.contains("applied") && read.contains("h:1"), "{read}");
     }
 

@@ -38,7 +38,8 @@ impl HealthArguments {
             let result = diagnosis::health(connection).await;
             let is_healthy =
                 matches!(&result, Ok(verdict) if verdict.state == HealthState::Healthy);
-            if is_healthy || deadline.is_none_or(|deadline| Instant::now() >= deadline) {
+            let is_final = is_healthy || result.as_ref().is_err_and(Failure::is_permanent);
+            if is_final || deadline.is_none_or(|deadline| Instant::now() >= deadline) {
                 break result;
             }
             tokio::time::sleep(POLL_INTERVAL).await;

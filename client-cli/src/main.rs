@@ -6,6 +6,7 @@
 
 mod arguments;
 mod broker;
+mod certs;
 mod completion;
 mod config;
 mod connection;
@@ -17,6 +18,7 @@ mod elect;
 mod explain;
 mod failure;
 mod features;
+mod files;
 mod group;
 mod group_member;
 mod health;
@@ -25,13 +27,13 @@ mod metadata;
 mod one_line;
 mod output;
 mod partition_reader;
+mod password;
 mod produce;
+mod profile;
 mod quorum;
 mod reassign;
 mod rebalance;
 mod record_json;
-mod server_address;
-mod servers;
 mod topic;
 
 use std::process::ExitCode;
@@ -39,6 +41,7 @@ use std::process::ExitCode;
 use clap::Parser as _;
 
 use crate::arguments::{Arguments, Command};
+use crate::connection::ConnectionOptions;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
 
@@ -48,7 +51,7 @@ fn main() -> ExitCode {
     let result = match arguments.command {
         // This replaces the current process, so no runtime may be started first.
         Command::Dev(dev) if dev.launches_node() => dev.launch_node(),
-        command => run(command, &arguments.server, Printer::to_stdout(format)),
+        command => run(command, &arguments.connection, Printer::to_stdout(format)),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -61,7 +64,7 @@ fn main() -> ExitCode {
 
 /// Runs a command on a single thread, because nodes started by `dev` exit when the thread that
 /// spawned them exits.
-fn run(command: Command, server: &arguments::ServerArguments, printer: Printer) -> Result {
+fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Result {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -71,22 +74,24 @@ fn run(command: Command, server: &arguments::ServerArguments, printer: Printer) 
             Command::Dev(dev) => Box::pin(dev.run(printer)).await,
             Command::Demo(demo) => Box::pin(demo.run(printer)).await,
             Command::Log(log) => log.run(printer),
+            Command::Certs(certs) => certs.run(printer),
+            Command::Profile(profile) => profile.run(options, printer),
             Command::Completion(completion) => completion.run(printer),
             Command::Manual(manual) => manual.run(),
-            Command::Quorum(quorum) => quorum.run(&server.connect()?, printer).await,
-            Command::Health(health) => health.run(&server.connect()?, printer).await,
-            Command::Explain(explain) => explain.run(&server.connect()?, printer).await,
-            Command::Features(features) => features.run(&server.connect()?, printer).await,
-            Command::Broker(broker) => broker.run(&server.connect()?, printer).await,
-            Command::Elect(elect) => elect.run(&server.connect()?, printer).await,
-            Command::Reassign(reassign) => reassign.run(&server.connect()?, printer).await,
-            Command::Rebalance(rebalance) => rebalance.run(&server.connect()?, printer).await,
-            Command::Config(config) => config.run(&server.connect()?, printer).await,
-            Command::Topic(topic) => topic.run(&server.connect()?, printer).await,
-            Command::Group(group) => group.run(&server.connect()?, printer).await,
-            Command::Produce(produce) => Box::pin(produce.run(&server.connect()?, printer)).await,
-            Command::Consume(consume) => consume.run(&server.connect()?, printer).await,
-            Command::Metadata(metadata) => metadata.run(&server.connect()?, printer).await,
+            Command::Quorum(quorum) => quorum.run(&options.connect()?, printer).await,
+            Command::Health(health) => health.run(&options.connect()?, printer).await,
+            Command::Explain(explain) => explain.run(&options.connect()?, printer).await,
+            Command::Features(features) => features.run(&options.connect()?, printer).await,
+            Command::Broker(broker) => broker.run(&options.connect()?, printer).await,
+            Command::Elect(elect) => elect.run(&options.connect()?, printer).await,
+            Command::Reassign(reassign) => reassign.run(&options.connect()?, printer).await,
+            Command::Rebalance(rebalance) => rebalance.run(&options.connect()?, printer).await,
+            Command::Config(config) => config.run(&options.connect()?, printer).await,
+            Command::Topic(topic) => topic.run(&options.connect()?, printer).await,
+            Command::Group(group) => group.run(&options.connect()?, printer).await,
+            Command::Produce(produce) => Box::pin(produce.run(&options.connect()?, printer)).await,
+            Command::Consume(consume) => consume.run(&options.connect()?, printer).await,
+            Command::Metadata(metadata) => metadata.run(&options.connect()?, printer).await,
         }
     })
 }

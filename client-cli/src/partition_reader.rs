@@ -12,7 +12,7 @@ use trimaran_api::replica::Isolation;
 use trimaran_api::rest::{FetchedRecord, OffsetsAtTimeV2, OffsetsV2};
 use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicName};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, RequestError};
 use crate::failure::{Failure, Result};
 
 /// The media type that encodes keys and values as base64, so that any bytes can be read.
@@ -137,9 +137,9 @@ impl<'a> PartitionReader<'a> {
         Ok(records)
     }
 
-    fn to_failure(&self, error: &CallError) -> Failure {
+    fn to_failure(&self, error: &RequestError) -> Failure {
         let failure = Failure::from_read_error(error);
-        match error {
+        match &error.cause {
             CallError::Refused(api_error)
                 if api_error.body.kafka_error == Some(KafkaError::OffsetOutOfRange) =>
             {

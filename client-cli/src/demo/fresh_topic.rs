@@ -44,7 +44,8 @@ pub(super) async fn create(
 async fn wait_for_deletion(connection: &Connection, topic: &TopicName) -> Result {
     let deadline = Instant::now() + TIMEOUT;
     for address in connection.addresses() {
-        let broker = Connection::open(vec![address.clone()])?;
+        let address = address.authority();
+        let broker = connection.to_broker(address)?;
         loop {
             match broker.get::<TopicV2>(&format!("topics/{topic}"), &[]).await {
                 Err(failure) if failure.has_kafka_error(KafkaError::UnknownTopicOrPartition) => {

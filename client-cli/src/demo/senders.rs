@@ -69,7 +69,7 @@ pub(super) async fn produce<T>(
     };
     let mut connections = Vec::with_capacity(SENDERS);
     for index in 0..SENDERS {
-        connections.push(connection.starting_at(index)?);
+        connections.push(connection.starting_at(index));
     }
     let senders = connections
         .iter()

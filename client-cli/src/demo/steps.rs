@@ -50,7 +50,7 @@ pub(super) async fn run(
             format_elapsed(cluster.started())
         ),
     )?;
-    let connection = Connection::open(cluster.layout().broker_addresses())?;
+    let connection = Connection::to_target(&cluster.layout().broker_target())?;
     let topic = TopicName::new(TOPIC).map_err(|error| Failure::failed(error.to_string()))?;
     let status = fresh_topic::create(&connection, &topic, PARTITIONS, REPLICAS).await?;
     let (victim, led) = broker_with_most_leaders(&status)?;
@@ -147,16 +147,11 @@ pub(super) fn print_next_steps(
     if printer.format() == OutputFormat::Json {
         return Ok(());
     }
-    let first = cluster
-        .layout()
-        .broker_addresses()
-        .into_iter()
-        .next()
-        .unwrap_or_default();
+    let curl = crate::dev::curl_command(cluster.layout());
     printer.line(&format!(
         "\nThe cluster runs until Ctrl-C. In another terminal, in this directory:\n  trimaran \
-         consume {TOPIC} --count 3 --format json\n  trimaran topic describe {TOPIC}\n  curl -s \
-         http://{first}/topics/{TOPIC}\n  trimaran dev kill broker-1 --data {}\nKafka clients: \
+         consume {TOPIC} --count 3 --format json\n  trimaran topic describe {TOPIC}\n  \
+         {curl}/topics/{TOPIC}\n  trimaran dev kill broker-1 --data {}\nKafka clients: \
          bootstrap.servers={}\nFrom elsewhere: export TRIMARAN_SERVER={}",
         directory.display(),
         cluster.layout().bootstrap_servers(),

@@ -4,22 +4,18 @@ use std::fs::{File, TryLockError};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use trimaran_api::client::http_client;
-
 use super::control_server;
 use super::layout::Layout;
 use super::node_name::{NodeName, NodeRole};
 use super::node_view::{NodeState, NodeView};
 use super::programs::Programs;
 use super::progress::Progress;
+use super::readiness::ProbeClients;
 use super::supervisor::{Supervisor, SupervisorHandle};
 use crate::failure::{Failure, Result};
 
 /// How long to wait for all nodes to become ready.
 pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(180);
-
-/// Connect timeout of a readiness probe.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A running development cluster. Only one process at a time may run the cluster in a directory.
 #[derive(Debug)]
@@ -35,10 +31,9 @@ impl Cluster {
     /// Starts every node of `layout`.
     pub(crate) async fn start(layout: Layout, programs: Programs) -> Result<Self> {
         let lock = lock(layout.directory())?;
-        let http = http_client(CONNECT_TIMEOUT)
-            .map_err(|error| Failure::failed(format!("cannot create an HTTP client: {error}")))?;
+        let probes = ProbeClients::new(&layout)?;
         let started = Instant::now();
-        let nodes = Supervisor::spawn(layout.clone(), programs, http);
+        let nodes = Supervisor::spawn(layout.clone(), programs, probes);
         control_server::spawn(layout.directory(), nodes.clone())?;
         for node in layout.nodes() {
             nodes.start(node).await.map_err(Failure::failed)?;

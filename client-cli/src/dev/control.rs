@@ -7,8 +7,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::layout::Layout;
-use super::node_name::NodeName;
+use super::node_name::{NodeName, NodeRole};
 use super::node_view::NodeView;
+use crate::connection::Target;
 
 /// Maximum size of one line, in bytes.
 pub(super) const LINE_BYTES_MAX: u64 = 256 * 1024;
@@ -43,17 +44,18 @@ pub(super) fn socket_path(directory: &Path) -> PathBuf {
     directory.join("dev.sock")
 }
 
-/// Returns the broker addresses of a development cluster that runs in `directory` or one of its
-/// default subdirectories.
+/// Returns the brokers and then the controllers of a development cluster that runs in `directory`
+/// or one of its default subdirectories.
 ///
 /// A stopped cluster is ignored, because another program may now use its ports.
-pub(crate) fn running_brokers(directory: &Path) -> Option<Vec<String>> {
+pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
     ["", super::DEFAULT_DIRECTORY, crate::demo::DEFAULT_DIRECTORY]
         .iter()
         .map(|candidate| directory.join(candidate))
         .filter(|candidate| std::os::unix::net::UnixStream::connect(socket_path(candidate)).is_ok())
         .find_map(|candidate| Layout::open(&candidate).ok().flatten())
-        .map(|layout| layout.broker_addresses())
+        .map(|layout| vec![layout.broker_target(), layout.target(NodeRole::Controller)])
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -73,20 +75,18 @@ mod tests {
     }
 
     #[test]
-    fn running_brokers_ignores_a_stopped_cluster() {
+    fn running_targets_ignores_a_stopped_cluster() {
         let directory = tempfile::tempdir().unwrap();
         let options = super::super::layout::LayoutOptions {
             controllers: Some(1),
             brokers: Some(2),
             base_port: None,
+            secure: false,
         };
         let layout = Layout::open_or_create(directory.path(), options).unwrap();
-        assert_eq!(running_brokers(directory.path()), None);
+        assert_eq!(running_targets(directory.path()), []);
         let _socket =
             std::os::unix::net::UnixListener::bind(socket_path(directory.path())).unwrap();
-        assert_eq!(
-            running_brokers(directory.path()),
-            Some(layout.broker_addresses())
-        );
+        assert_eq!(running_targets(directory.path())[0], layout.broker_target());
     }
 }

@@ -7,11 +7,16 @@ use serde::{Deserialize, Serialize};
 use trimaran_api::describe_json_error;
 
 use super::node_name::{NodeName, NodeRole};
+use super::security::SecurityFiles;
 use super::{node_config, ports};
+use crate::connection::{Material, Scheme, ServerAddress, Target};
 use crate::failure::{Failure, Result};
 
 /// The version of the layout file format.
 const FORMAT_VERSION: u32 = 1;
+/// The version of a secure cluster's file. Earlier releases reject it, instead of starting the
+/// cluster without security.
+const SECURE_FORMAT_VERSION: u32 = 2;
 
 /// Maximum number of nodes per role.
 pub(super) const NODES_MAX: u32 = 20;
@@ -25,6 +30,8 @@ pub(crate) struct LayoutOptions {
     pub(crate) controllers: Option<u32>,
     pub(crate) brokers: Option<u32>,
     pub(crate) base_port: Option<u16>,
+    /// Whether the cluster must be secure. An existing secure cluster stays secure without this.
+    pub(crate) secure: bool,
 }
 
 /// The directory, nodes and ports of a development cluster.
@@ -72,6 +79,7 @@ impl Layout {
             Some(layout) => layout.validate_options(options)?.with_kafka_ports()?,
             None => Self::create(directory, options)?,
         };
+        layout.write_security_files()?;
         layout.write_configs()?;
         Ok(layout)
     }
@@ -95,7 +103,7 @@ impl Layout {
         };
         let file: LayoutFile =
             serde_json::from_str(&text).map_err(|error| unusable(describe_json_error(&error)))?;
-        if file.format != FORMAT_VERSION {
+        if ![FORMAT_VERSION, SECURE_FORMAT_VERSION].contains(&file.format) {
             return Err(unusable(format!("unknown format version {}", file.format)));
         }
         let directory =
@@ -114,7 +122,11 @@ impl Layout {
         let inter_node_ports = take_ports(brokers);
         let controller_ports = take_ports(controllers);
         let file = LayoutFile {
-            format: FORMAT_VERSION,
+            format: if options.secure {
+                SECURE_FORMAT_VERSION
+            } else {
+                FORMAT_VERSION
+            },
             controllers: (1..)
                 .zip(controller_ports)
                 .map(|(id, port)| ControllerEntry { id, port })
@@ -169,6 +181,7 @@ impl Layout {
         let mut updated = self.clone();
         updated.file.brokers.push(entry);
         let node = NodeName::broker(id);
+        updated.write_security_files()?;
         updated.write_config(node)?;
         updated.save()?;
         *self = updated;
@@ -223,6 +236,13 @@ impl Layout {
     }
 
     fn validate_options(self, options: LayoutOptions) -> Result<Self> {
+        if options.secure && !self.is_secure() {
+            return Err(Failure::failed(format!(
+                "{} holds a cluster that was created without --secure",
+                self.directory.display()
+            ))
+            .try_next("another directory: trimaran dev --secure --data DIR"));
+        }
         let existing = (self.file.controllers.len(), self.file.brokers.len());
         let initial_brokers = self.file.brokers.iter().filter(|entry| !entry.added);
         let initial_brokers = initial_brokers.count();
@@ -260,6 +280,15 @@ impl Layout {
             .and_then(|bytes| write_atomically(&path, &bytes));
         written
             .map_err(|error| Failure::failed(format!("cannot write {}: {error}", path.display())))
+    }
+
+    fn write_security_files(&self) -> Result {
+        self.security().map_or(Ok(()), |security| {
+            security.write(
+                &self.nodes(),
+                &node_config::on_localhost(&self.bootstrap_servers()),
+            )
+        })
     }
 
     fn write_configs(&self) -> Result {
@@ -342,6 +371,47 @@ impl Layout {
             .collect()
     }
 
+    /// Returns whether the cluster uses TLS, logins and ACLs.
+    pub(crate) const fn is_secure(&self) -> bool {
+        self.file.format == SECURE_FORMAT_VERSION
+    }
+
+    /// Returns the paths of the certificates and the client files, if the cluster is secure.
+    pub(super) fn security(&self) -> Option<SecurityFiles> {
+        self.is_secure()
+            .then(|| SecurityFiles::new(&self.directory))
+    }
+
+    /// Returns the HTTP listener of a node, with its scheme.
+    pub(super) fn server(&self, node: NodeName) -> ServerAddress {
+        let scheme = if self.is_secure() {
+            Scheme::Https
+        } else {
+            Scheme::Http
+        };
+        ServerAddress::from_authority(&self.address(node)).with_default_scheme(scheme)
+    }
+
+    /// Returns the nodes of `role`, with the credentials of a super user.
+    pub(super) fn target(&self, role: NodeRole) -> Target {
+        let nodes = self.nodes().into_iter().filter(|node| node.role == role);
+        let mut target = Target {
+            servers: nodes.map(|node| self.server(node)).collect(),
+            ..Target::default()
+        };
+        if let Some(security) = self.security() {
+            target.credentials = security.credentials(role);
+            target.origin = Some(security.password_file.display().to_string());
+            target.authorities = Some(Material::File(security.ca_file));
+        }
+        target
+    }
+
+    /// Returns the brokers, with the administrator's credentials.
+    pub(crate) fn broker_target(&self) -> Target {
+        self.target(NodeRole::Broker)
+    }
+
     /// Returns the absolute path of the cluster's directory.
     pub(crate) fn directory(&self) -> &Path {
         &self.directory
@@ -360,6 +430,11 @@ impl Layout {
     /// Returns the path of the node's log file.
     pub(super) fn log_path(&self, node: NodeName) -> PathBuf {
         self.directory.join("logs").join(format!("{node}.log"))
+    }
+
+    /// Returns the path of the node's audit log.
+    pub(super) fn audit_log_path(&self, node: NodeName) -> PathBuf {
+        self.log_path(node).with_extension("audit.log")
     }
 }
 

@@ -9,6 +9,7 @@ fn a_second_start_finds_the_same_cluster() {
         controllers: Some(2),
         brokers: Some(2),
         base_port: None,
+        secure: false,
     };
     let created = Layout::open_or_create(directory.path(), options).unwrap();
     let reopened = Layout::open_or_create(directory.path(), LayoutOptions::default()).unwrap();
@@ -39,6 +40,7 @@ fn added_broker_persists_across_starts() {
         controllers: Some(1),
         brokers: Some(2),
         base_port: None,
+        secure: false,
     };
     let mut layout = Layout::open_or_create(directory.path(), options).unwrap();
     let added = layout.add_broker().unwrap();
@@ -63,6 +65,7 @@ fn different_node_count_is_rejected() {
         controllers: Some(1),
         brokers: Some(1),
         base_port: None,
+        secure: false,
     };
     Layout::open_or_create(directory.path(), options).unwrap();
     let other = LayoutOptions {
@@ -96,4 +99,40 @@ fn corrupt_layout_file_is_reported() {
             .message()
             .contains("format version 9")
     );
+}
+
+#[test]
+fn secure_cluster_resumes_without_the_flag_and_secures_an_added_broker() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = LayoutOptions {
+        controllers: Some(1),
+        brokers: Some(1),
+        base_port: None,
+        secure: true,
+    };
+    Layout::open_or_create(directory.path(), options).unwrap();
+    let mut layout = Layout::open_or_create(directory.path(), LayoutOptions::default()).unwrap();
+    let added = layout.add_broker().unwrap();
+    let security = layout.security().unwrap();
+    assert!(security.certificates.keystore_path("broker-2").is_file());
+    let kcat = fs::read_to_string(security.kcat_config).unwrap();
+    assert!(kcat.contains(&node_config::on_localhost(&layout.kafka_address(added.id))));
+    for role in [NodeRole::Broker, NodeRole::Controller] {
+        let target = layout.target(role);
+        assert!(target.servers.iter().all(ServerAddress::uses_tls));
+        crate::connection::http_client(&target).unwrap();
+    }
+}
+
+#[test]
+fn plaintext_cluster_rejects_the_secure_flag() {
+    let directory = tempfile::tempdir().unwrap();
+    let plaintext = LayoutOptions::default();
+    Layout::open_or_create(directory.path(), plaintext).unwrap();
+    let secure = LayoutOptions {
+        secure: true,
+        ..plaintext
+    };
+    let failure = Layout::open_or_create(directory.path(), secure).unwrap_err();
+    assert!(failure.message().ends_with("created without --secure"));
 }

@@ -1,6 +1,7 @@
 //! `trimaran dev`: runs a local multi-process cluster for experiments and fault injection.
 
 mod add_broker;
+mod banner;
 mod child;
 mod cluster;
 mod control;
@@ -16,6 +17,7 @@ mod ports;
 mod programs;
 mod progress;
 mod readiness;
+mod security;
 mod signals;
 mod supervisor;
 mod up;
@@ -25,8 +27,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+pub(crate) use banner::curl_command;
 pub(crate) use cluster::Cluster;
-pub(crate) use control::running_brokers;
+pub(crate) use control::running_targets;
 pub(crate) use layout::{Layout, LayoutOptions};
 pub(crate) use node_name::NodeName;
 pub(crate) use programs::{Programs, controller_program};
@@ -66,6 +69,10 @@ pub(crate) struct UpArguments {
     /// First of the consecutive ports to use. Default: free ports, starting at 8082 if possible.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     base_port: Option<u16>,
+    /// Use TLS, logins, ACLs and audit logs, and write client configurations into DIR/client. A
+    /// secure cluster stays secure when it is resumed.
+    #[arg(long)]
+    secure: bool,
 }
 
 /// Commands that control a running cluster from another terminal.
@@ -115,6 +122,7 @@ impl UpArguments {
             controllers: self.controllers,
             brokers: self.brokers,
             base_port: self.base_port,
+            secure: self.secure,
         }
     }
 }

@@ -1,8 +1,12 @@
 //! Generates a node's configuration file, which contains only the settings that differ from the
 //! defaults.
 
+use std::path::Path;
+
 use super::layout::Layout;
 use super::node_name::{NodeName, NodeRole};
+use super::security::{OPERATOR, SecurityFiles};
+use crate::certs::COMMON_NAME_RULES;
 
 /// Returns the TOML configuration of `node`.
 pub(super) fn render_toml(layout: &Layout, node: NodeName) -> String {
@@ -13,13 +17,16 @@ pub(super) fn render_toml(layout: &Layout, node: NodeName) -> String {
         .collect();
     let data = quoted(&layout.data_path(node).to_string_lossy());
     let head = "# Written by `trimaran dev` at each start: changes made here are lost.\n";
+    let security = layout.security();
+    let security =
+        security.map_or_else(String::new, |files| security_settings(layout, &files, node));
     match node.role {
         NodeRole::Controller => {
             let voters = controllers
                 .iter()
                 .map(|voter| quoted(&format!("{}@{}", voter.id, layout.address(*voter))));
             format!(
-                "{head}node.id = {}\nmetadata.log.dir = {data}\ncontroller.quorum.voters = [{}]\n",
+                "{head}node.id = {}\nmetadata.log.dir = {data}\ncontroller.quorum.voters = [{}]\n{security}",
                 node.id,
                 joined(voters),
             )
@@ -30,20 +37,62 @@ pub(super) fn render_toml(layout: &Layout, node: NodeName) -> String {
                 .map(|server| quoted(&layout.address(*server)));
             format!(
                 "{head}node.id = {}\nlog.dirs = {data}\n\
-                 controller.quorum.bootstrap.servers = [{}]\n\
-                 listeners.client = {}\nlisteners.inter_node = {}\nlisteners.kafka = {}\n",
+                 controller.quorum.bootstrap.servers = [{}]\n{}{security}",
                 node.id,
                 joined(servers),
-                quoted(&on_localhost(&layout.address(node))),
-                quoted(&layout.inter_node_address(node.id)),
-                quoted(&on_localhost(&layout.kafka_address(node.id))),
+                listener_settings(layout, node),
             )
         }
     }
 }
 
+fn listener_settings(layout: &Layout, broker: NodeName) -> String {
+    let client = on_localhost(&layout.address(broker));
+    let inter_node = layout.inter_node_address(broker.id);
+    let kafka = on_localhost(&layout.kafka_address(broker.id));
+    if layout.is_secure() {
+        format!("listeners = \"SASL_SSL://{kafka},HTTPS://{client},INTER_NODE://{inter_node}\"\n")
+    } else {
+        format!(
+            "listeners.client = \"{client}\"\nlisteners.inter_node = \"{inter_node}\"\n\
+             listeners.kafka = \"{kafka}\"\n"
+        )
+    }
+}
+
+fn security_settings(layout: &Layout, files: &SecurityFiles, node: NodeName) -> String {
+    let path = |path: &Path| quoted(&path.to_string_lossy());
+    let mut settings = vec![
+        (
+            "ssl.keystore.location",
+            path(&files.certificates.keystore_path(&node.to_string())),
+        ),
+        (
+            "ssl.truststore.location",
+            path(&files.certificates.authority_path()),
+        ),
+        ("audit.log", path(&layout.audit_log_path(node))),
+    ];
+    match node.role {
+        NodeRole::Controller => {
+            settings.push(("super.users", quoted(&format!("User:CN={OPERATOR}"))))
+        }
+        NodeRole::Broker => settings.extend([
+            ("listener.name.https.ssl.client.auth", quoted("requested")),
+            ("ssl.principal.mapping.rules", quoted(COMMON_NAME_RULES)),
+            ("authorizer.mode", quoted("enforce")),
+            ("bootstrap.admin.user", quoted(files.user)),
+            ("bootstrap.admin.password.file", path(&files.password_file)),
+        ]),
+    }
+    let lines = settings
+        .into_iter()
+        .map(|(key, value)| format!("{key} = {value}\n"));
+    lines.collect()
+}
+
 /// Uses `localhost`, because clients connect by that name over either IPv4 or IPv6.
-fn on_localhost(address: &str) -> String {
+pub(super) fn on_localhost(address: &str) -> String {
     address.replace("127.0.0.1", "localhost")
 }
 
@@ -77,6 +126,7 @@ mod tests {
             controllers: Some(3),
             brokers: Some(2),
             base_port: None,
+            secure: false,
         };
         let layout = Layout::open_or_create(&directory, options).unwrap();
         let parse = |node| render_toml(&layout, node).parse::<toml::Table>().unwrap();
@@ -98,5 +148,28 @@ mod tests {
             value(&broker, "log.dirs").as_str(),
             layout.data_path(NodeName::broker(2)).to_str()
         );
+    }
+
+    #[test]
+    fn secure_broker_has_only_tls_listeners_and_no_inline_secret() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = LayoutOptions {
+            secure: true,
+            ..LayoutOptions::default()
+        };
+        let layout = Layout::open_or_create(directory.path(), options).unwrap();
+        let text = render_toml(&layout, NodeName::broker(2));
+        let table = text.parse::<toml::Table>().unwrap();
+        let setting = |key| value(&table, key).as_str().unwrap().to_owned();
+        let listeners = setting("listeners");
+        let names = listeners.split(',').map(|it| it.split(':').next().unwrap());
+        assert_eq!(
+            names.collect::<Vec<_>>(),
+            ["SASL_SSL", "HTTPS", "INTER_NODE"]
+        );
+        assert!(setting("ssl.keystore.location").ends_with("/certs/broker-2.pem"));
+        assert!(setting("audit.log").ends_with("/logs/broker-2.audit.log"));
+        let password = std::fs::read_to_string(setting("bootstrap.admin.password.file")).unwrap();
+        assert!(!text.contains(password.trim()));
     }
 }

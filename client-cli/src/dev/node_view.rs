@@ -49,6 +49,9 @@ pub(crate) struct NodeView {
     pub(crate) pid: Option<u32>,
     /// The node's HTTP address.
     pub(crate) address: String,
+    /// Whether that address uses TLS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) tls: bool,
     /// The path of the node's log file.
     pub(crate) log: PathBuf,
 }
@@ -61,7 +64,11 @@ pub(crate) fn row(view: &NodeView) -> Vec<String> {
     vec![
         view.node.to_string(),
         view.state.text().to_owned(),
-        format!("http://{}", view.address),
+        format!(
+            "{}://{}",
+            if view.tls { "https" } else { "http" },
+            view.address
+        ),
         view.pid
             .map_or_else(|| "-".to_owned(), |pid| pid.to_string()),
         view.detail.clone().unwrap_or_default(),

@@ -3,9 +3,14 @@
 use std::time::Duration;
 
 use tokio::sync::mpsc;
+use trimaran_api::client::TlsFailure;
 use trimaran_api::paths;
 
 use super::event::{Event, NodeRun};
+use super::layout::Layout;
+use super::node_name::NodeRole;
+use crate::connection::http_client;
+use crate::failure::Result;
 
 /// The poll interval while the node starts. It is short because start-up takes milliseconds.
 const STARTING_PAUSE: Duration = Duration::from_millis(10);
@@ -27,16 +32,44 @@ pub(super) enum Readiness {
     NotReady(String),
 }
 
-/// Polls the node at `address` and sends each change, until the event channel closes.
+/// The HTTP clients that probe the nodes.
+#[derive(Debug)]
+pub(super) struct ProbeClients {
+    broker: reqwest::Client,
+    controller: reqwest::Client,
+}
+
+impl ProbeClients {
+    /// Creates clients that trust the cluster's CA, if it has one.
+    pub(super) fn new(layout: &Layout) -> Result<Self> {
+        let mut brokers = layout.target(NodeRole::Broker);
+        // A broker cannot verify a password before it is ready, and would audit each failure.
+        brokers.credentials.login = None;
+        Ok(Self {
+            broker: http_client(&brokers)?,
+            controller: http_client(&layout.target(NodeRole::Controller))?,
+        })
+    }
+
+    /// Returns the client for nodes of `role`.
+    pub(super) fn for_role(&self, role: NodeRole) -> reqwest::Client {
+        match role {
+            NodeRole::Broker => self.broker.clone(),
+            NodeRole::Controller => self.controller.clone(),
+        }
+    }
+}
+
+/// Polls the node at `base_url` and sends each change, until the event channel closes.
 pub(super) async fn watch(
     http: reqwest::Client,
-    address: String,
+    base_url: String,
     run: NodeRun,
     events: mpsc::Sender<Event>,
 ) {
     let mut last = None;
     loop {
-        let now = probe(&http, &address).await;
+        let now = probe(&http, &base_url).await;
         let pause = if now == Readiness::Ready {
             READY_PAUSE
         } else {
@@ -56,14 +89,17 @@ pub(super) async fn watch(
     }
 }
 
-async fn probe(http: &reqwest::Client, address: &str) -> Readiness {
-    let url = format!("http://{address}{}", paths::READYZ);
+async fn probe(http: &reqwest::Client, base_url: &str) -> Readiness {
+    let url = format!("{base_url}{}", paths::READYZ);
     let response = match http.get(url).timeout(PROBE_TIMEOUT).send().await {
         Ok(response) => response,
-        Err(error) if error.is_connect() => {
-            return Readiness::NotReady("not listening yet".to_owned());
+        Err(error) => {
+            return Readiness::NotReady(match TlsFailure::of(&error) {
+                Some(failure) => failure.to_string(),
+                None if error.is_connect() => "not listening yet".to_owned(),
+                None => "not responding".to_owned(),
+            });
         }
-        Err(_) => return Readiness::NotReady("not responding".to_owned()),
     };
     if response.status().is_success() {
         return Readiness::Ready;

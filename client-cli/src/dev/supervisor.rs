@@ -11,7 +11,7 @@ use super::layout::Layout;
 use super::node_name::NodeName;
 use super::node_view::{NodeState, NodeView};
 use super::programs::Programs;
-use super::readiness::{self, Readiness};
+use super::readiness::{self, ProbeClients, Readiness};
 
 /// The capacity of the event queue. Senders wait while it is full.
 const EVENTS_MAX: usize = 256;
@@ -83,7 +83,7 @@ impl SupervisorHandle {
 pub(super) struct Supervisor {
     layout: Layout,
     programs: Programs,
-    http: reqwest::Client,
+    probes: ProbeClients,
     slots: BTreeMap<NodeName, NodeSlot>,
     run_count: u64,
     events: mpsc::Sender<Event>,
@@ -122,7 +122,7 @@ impl Supervisor {
     pub(super) fn spawn(
         layout: Layout,
         programs: Programs,
-        http: reqwest::Client,
+        probes: ProbeClients,
     ) -> SupervisorHandle {
         let (events, mut received) = mpsc::channel(EVENTS_MAX);
         let nodes = layout.nodes().into_iter();
@@ -131,7 +131,7 @@ impl Supervisor {
         let mut supervisor = Self {
             layout,
             programs,
-            http,
+            probes,
             slots,
             run_count: 0,
             events: events.clone(),
@@ -227,8 +227,8 @@ impl Supervisor {
         let child = Child::start(&self.layout, &self.programs, run, self.events.clone())
             .map_err(|error| format!("cannot start {node}: {error}"))?;
         let watching = readiness::watch(
-            self.http.clone(),
-            self.layout.address(node),
+            self.probes.for_role(node.role),
+            self.layout.server(node).url(),
             run,
             self.events.clone(),
         );
@@ -300,6 +300,7 @@ impl Supervisor {
                 .and_then(|slot| slot.running.as_ref())
                 .map(|running| running.child.pid),
             address: self.layout.address(node),
+            tls: self.layout.is_secure(),
             log: self.layout.log_path(node),
         }
     }

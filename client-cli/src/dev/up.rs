@@ -10,9 +10,10 @@ use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_api::paths;
 
 use super::UpArguments;
+use super::banner;
 use super::cluster::{Cluster, not_running};
 use super::layout::Layout;
-use super::node_name::{NodeName, NodeRole};
+use super::node_name::NodeName;
 use super::node_view::{HEADER, NodeState, NodeView, row};
 use super::programs::Programs;
 use super::signals::Signals;
@@ -53,7 +54,7 @@ pub(super) async fn run(arguments: UpArguments, mut printer: Printer) -> Result 
 /// this release.
 async fn upgrade_metadata_version(cluster: &Cluster) {
     let upgrade = async {
-        let connection = Connection::open(cluster.layout().broker_addresses())?;
+        let connection = Connection::to_target(&cluster.layout().broker_target())?;
         let request = UpdateFeaturesRequest::default();
         let result = connection.send_mutation(Method::POST, paths::FEATURES, Some(&request));
         result.await
@@ -80,47 +81,25 @@ fn print_summary(
     printer: &mut Printer,
 ) -> Result {
     let startup_time = cluster.started().elapsed();
-    let result = json!({
-        "data": cluster.layout().directory(),
+    let layout = cluster.layout();
+    let mut result = json!({
+        "data": layout.directory(),
         "ready_seconds": startup_time.as_secs_f64(),
         "nodes": views,
-        "bootstrap_servers": cluster.layout().bootstrap_servers(),
+        "bootstrap_servers": layout.bootstrap_servers(),
     });
+    if let Some(security) = layout.security() {
+        result["security"] = json!(security);
+    }
     printer.result(&result, |_| {
-        let first = views.iter().find(|view| view.node.role == NodeRole::Broker);
-        let first = first.map_or("127.0.0.1:8082", |view| view.address.as_str());
-        let server = if data == Path::new(super::DEFAULT_DIRECTORY) {
-            String::new()
-        } else {
-            format!(
-                "  export TRIMARAN_SERVER={}\n",
-                cluster.layout().broker_addresses().join(",")
-            )
-        };
         format!(
-            "{}\n\nReady in {}. Data: {}\nKafka clients: bootstrap.servers={kafka}\n\nTry, in another terminal:\n{server}  \
-             trimaran topic create orders --partitions 3\n  \
-             echo '{{\"id\": 1}}' | trimaran produce orders --key-field id\n  \
-             trimaran consume orders --follow\n  \
-             trimaran quorum\n  \
-             curl -s http://{first}/topics\n  \
-             trimaran dev kill broker-1{data_option}     (SIGKILL; then: trimaran broker list)\n\n\
-             Ctrl-C stops the cluster; the same command resumes it.",
+            "{}\n\nReady in {}. Data: {}\n{}\n\nCtrl-C stops the cluster; the same command resumes it.",
             table(&HEADER, views.iter().map(row).collect()),
             milliseconds(startup_time),
-            cluster.layout().directory().display(),
-            kafka = cluster.layout().bootstrap_servers(),
-            data_option = data_option(data),
+            layout.directory().display(),
+            banner::instructions(layout, data),
         )
     })
-}
-
-fn data_option(data: &Path) -> String {
-    if data == Path::new(super::DEFAULT_DIRECTORY) {
-        String::new()
-    } else {
-        format!(" --data {}", data.display())
-    }
 }
 
 /// Reports nodes that exit unexpectedly, until a shutdown signal arrives.

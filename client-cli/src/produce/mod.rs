@@ -68,7 +68,7 @@ impl ProduceArguments {
                 Some(Ok(mut batch)) => {
                     if let Err(failure) = partition_mapper.map_partitions(&mut batch.records).await
                     {
-                        break StopReason::PartitionLookupFailed(failure);
+                        break StopReason::Failed(failure);
                     }
                     let interrupt = signals.next();
                     if !await_outcomes(sender.send(&batch.records), interrupt, &batch, &mut summary)
@@ -79,6 +79,9 @@ impl ProduceArguments {
                 }
             }
             progress.show(&summary);
+            if let Some(failure) = sender.take_permanent_failure() {
+                break StopReason::Failed(failure);
+            }
             if summary.check_abort() {
                 break StopReason::Input;
             }
@@ -88,7 +91,7 @@ impl ProduceArguments {
         printer.result(&summary, Summary::text)?;
         match stop_reason {
             StopReason::Input => summary.to_result(),
-            StopReason::PartitionLookupFailed(failure) => Err(failure),
+            StopReason::Failed(failure) => Err(failure),
             StopReason::Interrupted => Err(Failure::interrupted(format!(
                 "interrupted: the {} records counted above were sent, the remaining records were \
                  not",
@@ -143,8 +146,8 @@ enum StopReason {
     Input,
     /// A line could not be parsed as a record.
     BadLine(BadLine),
-    /// The topic's partitions could not be fetched.
-    PartitionLookupFailed(Failure),
+    /// The topic's partitions could not be fetched, or the cluster denies access.
+    Failed(Failure),
     /// The process received a termination signal.
     Interrupted,
 }

@@ -1,10 +1,10 @@
 //! [`Sender`] sends a batch to the cluster and retries until every record has an outcome.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use serde::Serialize;
 use tokio::time::Instant;
-use trimaran_api::client::CallError;
 use trimaran_api::headers::IDEMPOTENCY_KEY;
 use trimaran_api::rest::ProduceResponseV2;
 use trimaran_types::TopicName;
@@ -12,7 +12,8 @@ use uuid::Uuid;
 
 use super::outcome::{self, AttemptResult};
 use super::{EmbeddedFormat, Outcome, ProduceRecord};
-use crate::connection::Connection;
+use crate::connection::{Connection, RequestError};
+use crate::failure::Failure;
 
 /// Timeout of one request. It is longer than the broker's own timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(45);
@@ -35,6 +36,7 @@ pub(crate) struct Sender<'a> {
     /// The delay after which retries are reported, and the callback that reports them once per
     /// batch.
     progress: Option<(Duration, ProgressCallback<'a>)>,
+    permanent_failure: Cell<Option<Failure>>,
 }
 
 #[derive(Serialize)]
@@ -50,6 +52,7 @@ impl<'a> Sender<'a> {
             topic,
             timeout,
             progress: None,
+            permanent_failure: Cell::new(None),
         }
     }
 
@@ -57,6 +60,12 @@ impl<'a> Sender<'a> {
     pub(crate) fn with_progress(self, delay: Duration, report: ProgressCallback<'a>) -> Self {
         let progress = Some((delay, report));
         Self { progress, ..self }
+    }
+
+    /// Returns the TLS, login or permission failure that rejected a batch, if there was one. It
+    /// would also reject every later batch.
+    pub(crate) fn take_permanent_failure(&self) -> Option<Failure> {
+        self.permanent_failure.take()
     }
 
     /// Sends `records`, which must share one format, and returns their outcomes in order. Retries
@@ -86,7 +95,8 @@ impl<'a> Sender<'a> {
         let mut backoff = INITIAL_BACKOFF;
         let mut progress = self.progress;
         loop {
-            let verdicts = self.try_once(&request).await;
+            let (verdicts, retry_after) = self.try_once(&request).await;
+            let delay = backoff.max(retry_after.unwrap_or_default());
             let elapsed = started.elapsed();
             let cause = verdicts
                 .iter()
@@ -106,22 +116,23 @@ impl<'a> Sender<'a> {
                 break;
             }
             if let (Some(cause), Some((_, report))) =
-                (cause, progress.take_if(|it| elapsed >= it.0))
+                (cause, progress.take_if(|it| elapsed + delay >= it.0))
             {
                 let timeout = self.timeout.as_secs();
                 report(&format!(
                     "retrying for up to {timeout} s (--timeout-s): {cause}"
                 ));
             }
-            tokio::time::sleep(backoff).await;
+            tokio::time::sleep(delay).await;
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
         deliveries.into_iter().map(Delivery::outcome).collect()
     }
 
-    /// Sends the request once and returns a verdict for each record.
-    async fn try_once(&self, request: &KeyedRequest) -> Vec<AttemptResult> {
-        let response: Result<ProduceResponseV2, CallError> = self
+    /// Sends the request once and returns a verdict for each record, and the `Retry-After` of a
+    /// throttled request.
+    async fn try_once(&self, request: &KeyedRequest) -> (Vec<AttemptResult>, Option<Duration>) {
+        let response: Result<ProduceResponseV2, RequestError> = self
             .connection
             .try_once(|http, base| {
                 http.post(format!("{base}/topics/{}", self.topic))
@@ -131,7 +142,8 @@ impl<'a> Sender<'a> {
                     .body(request.body.clone())
             })
             .await;
-        match response {
+        let retry_after = response.as_ref().err().and_then(|error| error.retry_after);
+        let verdicts = match response {
             Ok(response) if response.offsets.len() == request.records => response
                 .offsets
                 .iter()
@@ -143,8 +155,14 @@ impl<'a> Sender<'a> {
                     format!("the response has {result_count} results for {records} records");
                 vec![AttemptResult::Final(Outcome::Unknown { reason }); records]
             }
-            Err(error) => vec![outcome::classify_failure(&error); request.records],
-        }
+            Err(error) if error.remedy.is_some() => {
+                let reason = error.cause.to_string();
+                self.permanent_failure.set(Some(error.into()));
+                vec![AttemptResult::Final(Outcome::Rejected { reason }); request.records]
+            }
+            Err(error) => vec![outcome::classify_failure(&error.cause); request.records],
+        };
+        (verdicts, retry_after)
     }
 }
 
@@ -224,7 +242,8 @@ mod tests {
                 }
                 requests.push(text);
                 let head = format!(
-                    "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
+                    "HTTP/1.1 {status} X\r\nconnection: close\r\nretry-after: 1\r\n\
+                     content-length: {}\r\n\r\n",
                     response.len()
                 );
                 stream.write_all(head.as_bytes()).await.unwrap();
@@ -319,6 +338,33 @@ mod tests {
             matches!(messages.as_slice(), [one] if one.contains("no leader")),
             "{messages:?}"
         );
+    }
+
+    #[tokio::test]
+    async fn throttled_batch_is_resent_after_retry_after() {
+        let throttled = r#"{"error_code":42901,"message":"x","retriable":true}"#;
+        let responses = vec![(429, throttled.to_owned()), produce_response(&[ACKED])];
+        let (address, _server) = spawn_mock_server(responses).await;
+        let connection = Connection::open(vec![address]).unwrap();
+        let topic = TopicName::new("t").unwrap();
+        let sender = Sender::new(&connection, &topic, Duration::from_secs(10));
+        let started = Instant::now();
+        let outcomes = sender.send(&records(&["1"])).await;
+        assert!(matches!(outcomes[..], [Outcome::Acknowledged { .. }]));
+        assert!(started.elapsed() >= Duration::from_secs(1));
+    }
+
+    #[tokio::test]
+    async fn denied_batch_is_rejected_with_a_permanent_failure() {
+        let denied = r#"{"error_code":40301,"message":"x"}"#;
+        let (address, _server) = spawn_mock_server(vec![(403, denied.to_owned())]).await;
+        let connection = Connection::open(vec![address]).unwrap();
+        let topic = TopicName::new("t").unwrap();
+        let sender = Sender::new(&connection, &topic, Duration::from_secs(10));
+        let outcomes = sender.send(&records(&["1"])).await;
+        assert!(matches!(outcomes[..], [Outcome::Rejected { .. }]));
+        let failure = sender.take_permanent_failure().unwrap();
+        assert!(failure.text().contains("trimaran acl add"), "{failure:?}");
     }
 
     #[test]

@@ -53,20 +53,7 @@ impl TopicCommand {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         match self {
             Self::Create(arguments) => {
-                let data = arguments.create(connection).await?;
-                if let Some(warning) = create::min_isr_warning(&arguments.configs, &data) {
-                    notice(&warning);
-                }
-                let created = describe_created(connection, &arguments.topic).await?;
-                if !arguments.configs.is_empty() {
-                    let resource = ConfigResource::Topic(arguments.topic.clone());
-                    let settings = resource.settings(connection).await?;
-                    settings
-                        .iter()
-                        .filter_map(setting_warning)
-                        .for_each(|it| notice(&it));
-                }
-                printer.result(&created, description)
+                create_and_describe(&arguments, connection, &mut printer).await
             }
             Self::List => printer.result(&list::fetch_all(connection).await?, list::format_topics),
             Self::Describe(arguments) => arguments.run(connection, &mut printer).await,
@@ -89,4 +76,36 @@ impl TopicCommand {
             ),
         }
     }
+}
+
+/// Creates a topic, and describes it as far as the caller's permissions allow.
+async fn create_and_describe(
+    arguments: &CreateArguments,
+    connection: &Connection,
+    printer: &mut Printer,
+) -> Result {
+    let topic = &arguments.topic;
+    let data = arguments.create(connection).await?;
+    if let Some(warning) = create::min_isr_warning(&arguments.configs, &data) {
+        notice(&warning);
+    }
+    let created = match describe_created(connection, topic).await {
+        Err(failure) if failure.is_not_authorized() => {
+            let created = serde_json::json!({ "name": topic });
+            return printer.result(&created, |_| format!("topic '{topic}' was created"));
+        }
+        created => created?,
+    };
+    if !arguments.configs.is_empty() {
+        let settings = match ConfigResource::Topic(topic.clone())
+            .settings(connection)
+            .await
+        {
+            Err(failure) if failure.is_not_authorized() => Vec::new(),
+            settings => settings?,
+        };
+        let warnings = settings.iter().filter_map(setting_warning);
+        warnings.for_each(|warning| notice(&warning));
+    }
+    printer.result(&created, description)
 }

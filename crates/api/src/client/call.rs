@@ -22,7 +22,21 @@ pub async fn call_with_headers<T: DeserializeOwned>(
     request: reqwest::RequestBuilder,
     address: &str,
 ) -> Result<(HeaderMap, T), CallError> {
-    let mut response = call_bytes(request, address).await?;
+    let response = request.send().await;
+    let response = response.map_err(|error| CallError::of(&error, address))?;
+    decode_response(response, address).await
+}
+
+/// Returns the headers and the decoded body of a response from `address`.
+///
+/// # Errors
+/// Returns [`CallError::Refused`] for an error status, and another [`CallError`] if the body cannot
+/// be read or is not a `T`.
+pub async fn decode_response<T: DeserializeOwned>(
+    response: reqwest::Response,
+    address: &str,
+) -> Result<(HeaderMap, T), CallError> {
+    let mut response = require_success(response, address).await?;
     let response_headers = std::mem::take(response.headers_mut());
     let bytes = read_body(response, address).await?;
     let decoded = decode_body(&response_headers, &bytes, address);
@@ -43,6 +57,13 @@ pub async fn call_bytes(
         .send()
         .await
         .map_err(|error| CallError::of(&error, address))?;
+    require_success(response, address).await
+}
+
+async fn require_success(
+    response: reqwest::Response,
+    address: &str,
+) -> Result<reqwest::Response, CallError> {
     if response.status().is_success() || response.status() == StatusCode::SWITCHING_PROTOCOLS {
         return Ok(response);
     }
@@ -81,7 +102,7 @@ impl CallError {
     }
 }
 
-fn root_cause(error: &dyn std::error::Error) -> String {
+pub(super) fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(source) = cause.source() {
         cause = source;

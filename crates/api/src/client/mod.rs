@@ -3,8 +3,12 @@
 
 mod call;
 mod http_client;
+mod tls_failure;
 
-pub use call::{call, call_bytes, call_with_headers, read_body};
-pub use http_client::http_client;
+pub use call::{call, call_bytes, call_with_headers, decode_response, read_body};
+pub use http_client::{
+    ClientError, ClientSecurity, basic_authorization, http_client, secure_http_client,
+};
+pub use tls_failure::TlsFailure;
 
 pub use crate::rpc::CallError;

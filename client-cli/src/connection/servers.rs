@@ -1,0 +1,163 @@
+//! [`Servers`]: the addresses of a cluster's brokers, and the one that the next request goes to.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::{Client, RequestBuilder, Response, StatusCode};
+use serde::de::DeserializeOwned;
+use trimaran_api::client::{CallError, TlsFailure, decode_response, http_client};
+use trimaran_api::paths;
+
+use super::{RequestError, ServerAddress};
+
+/// The timeout of a request that finds out whether a server uses TLS.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest `Retry-After` that is honoured in full.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+
+/// Stays with the server that responded last, so a healthy cluster needs only one connection.
+#[derive(Debug)]
+pub(super) struct Servers {
+    http: Client,
+    addresses: Vec<ServerAddress>,
+    preferred: AtomicUsize,
+    /// Whether a server has responded, which shows that the scheme is right.
+    has_response: AtomicBool,
+}
+
+impl Servers {
+    /// Creates a client for these addresses, of which there must be at least one.
+    pub(super) fn new(http: Client, addresses: Vec<ServerAddress>) -> Self {
+        Self {
+            http,
+            addresses,
+            preferred: AtomicUsize::new(0),
+            has_response: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns a client with the same credentials for other addresses.
+    pub(super) fn with_addresses(&self, addresses: Vec<ServerAddress>) -> Self {
+        Self::new(self.http.clone(), addresses)
+    }
+
+    /// Returns the addresses of all servers.
+    pub(super) fn addresses(&self) -> &[ServerAddress] {
+        &self.addresses
+    }
+
+    /// Sends one request to the preferred address. After a retriable error other than throttling,
+    /// the next request goes to another address.
+    ///
+    /// After a TLS failure the other addresses are tried at once, because the certificate of a
+    /// single broker may be at fault. `request` receives the client and the base URL.
+    pub(super) async fn try_once<T: DeserializeOwned>(
+        &self,
+        request: impl Fn(&Client, &str) -> RequestBuilder,
+    ) -> Result<(HeaderMap, T), RequestError> {
+        let mut tls_error = None;
+        let mut untried = self.addresses.len();
+        loop {
+            let index = self.preferred.load(Ordering::Relaxed);
+            let server = &self.addresses[index];
+            let error = match self.send(request(&self.http, &server.url()), server).await {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            if error.cause.is_retriable() && error.retry_after.is_none() {
+                self.avoid(index);
+            }
+            if !error.is_unreachable() || (error.remedy.is_none() && tls_error.is_none()) {
+                return Err(error);
+            }
+            let first = tls_error.take().unwrap_or(error);
+            untried -= 1;
+            if untried == 0 {
+                return Err(first);
+            }
+            tls_error = Some(first);
+        }
+    }
+
+    /// Moves on to the next address, if the one at `index` is still the preferred one.
+    fn avoid(&self, index: usize) {
+        if self.preferred.load(Ordering::Relaxed) == index {
+            let next = (index + 1) % self.addresses.len();
+            self.preferred.store(next, Ordering::Relaxed);
+        }
+    }
+
+    async fn send<T: DeserializeOwned>(
+        &self,
+        request: RequestBuilder,
+        server: &ServerAddress,
+    ) -> Result<(HeaderMap, T), RequestError> {
+        let response = match request.send().await {
+            Ok(response) => response,
+            Err(error) => return Err(Box::pin(self.classify(&error, server)).await),
+        };
+        self.has_response.store(true, Ordering::Relaxed);
+        let retry_after = retry_after(&response);
+        let decoded = decode_response(response, server.authority()).await;
+        decoded.map_err(|cause| match cause {
+            CallError::Refused(error) if demands_tls(&error) && !server.uses_tls() => {
+                RequestError::tls_required(server)
+            }
+            cause => RequestError {
+                retry_after,
+                ..cause.into()
+            },
+        })
+    }
+
+    /// Finds the cause of a request that got no response.
+    async fn classify(&self, error: &reqwest::Error, server: &ServerAddress) -> RequestError {
+        if let Some(failure) = TlsFailure::of(error) {
+            return RequestError::tls(server, &failure);
+        }
+        let cause = CallError::of(error, server.authority());
+        if error.is_timeout() || self.has_response.load(Ordering::Relaxed) {
+            return cause.into();
+        }
+        // A server may close the connection without a response if it expects the other protocol.
+        match (server.uses_tls(), &cause) {
+            (true, CallError::Unreachable { .. }) if serves(server, "http").await => {
+                RequestError::tls(server, &TlsFailure::NotTls)
+            }
+            (false, CallError::Broken { .. }) if serves(server, "https").await => {
+                RequestError::tls_required(server)
+            }
+            _ => cause.into(),
+        }
+    }
+}
+
+/// Returns whether `server` serves `scheme`. The probe carries no credentials.
+async fn serves(server: &ServerAddress, scheme: &str) -> bool {
+    let Ok(http) = http_client(PROBE_TIMEOUT) else {
+        return false;
+    };
+    let url = format!("{scheme}://{}{}", server.authority(), paths::HEALTHZ);
+    match http.get(url).timeout(PROBE_TIMEOUT).send().await {
+        Ok(response) => response.status().is_success(),
+        // The probe trusts no CA, so a server with TLS always causes a certificate error.
+        Err(error) => TlsFailure::of(&error).is_some_and(|failure| failure != TlsFailure::NotTls),
+    }
+}
+
+/// Returns whether this is the response of a broker or a proxy to plaintext at its TLS port.
+fn demands_tls(error: &trimaran_api::ApiError) -> bool {
+    let phrases = ["use https://", "sent to HTTPS port", "to an HTTPS server"];
+    error.status == StatusCode::BAD_REQUEST
+        && phrases.iter().any(|it| error.body.message.contains(it))
+}
+
+/// Returns the delay that a response with status 429 asks for.
+fn retry_after(response: &Response) -> Option<Duration> {
+    if response.status() != StatusCode::TOO_MANY_REQUESTS {
+        return None;
+    }
+    let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?;
+    Some(Duration::from_secs(seconds.parse().ok()?).min(RETRY_AFTER_MAX))
+}

@@ -1,0 +1,127 @@
+//! The instructions and example commands that `trimaran dev` prints when the cluster is ready.
+
+use std::path::Path;
+
+use super::layout::Layout;
+use super::node_name::NodeName;
+use super::security::SecurityFiles;
+use crate::connection::ServerAddress;
+
+/// Returns how to connect to the cluster, and commands to paste. `data` is the directory as the
+/// user named it.
+pub(super) fn instructions(layout: &Layout, data: &Path) -> String {
+    let is_default = data == Path::new(super::DEFAULT_DIRECTORY);
+    let security = layout.security();
+    let mut lines = vec![format!(
+        "Kafka clients: bootstrap.servers={}",
+        layout.bootstrap_servers()
+    )];
+    if let Some(files) = &security {
+        lines.push(format!(
+            "TLS, logins and ACLs are on. The super user is '{}', with the password in {}",
+            files.user,
+            files.password_file.display()
+        ));
+        lines.push(format!(
+            "Kafka's Java tools: --command-config {}",
+            shell_word(&files.client_properties)
+        ));
+    }
+    lines.push("\nTry, in another terminal:".to_owned());
+    let mut commands = Vec::new();
+    if !is_default {
+        commands.push(export_command(layout, security.as_ref()));
+    }
+    commands.extend(
+        [
+            "trimaran topic create orders --partitions 3",
+            r#"echo '{"id": 1}' | trimaran produce orders --key-field id"#,
+            "trimaran consume orders --follow",
+            "trimaran quorum",
+        ]
+        .map(str::to_owned),
+    );
+    commands.push(format!("{}/topics", curl_command(layout)));
+    if let Some(files) = &security {
+        commands.push(format!(
+            "kcat -F {} -C -e -t orders",
+            shell_word(&files.kcat_config)
+        ));
+        commands.push("trimaran user create alice --generate".to_owned());
+        commands.push("trimaran acl add --principal alice --producer --topic orders".to_owned());
+    }
+    let data_option = if is_default {
+        String::new()
+    } else {
+        format!(" --data {}", shell_word(data))
+    };
+    commands.push(format!(
+        "trimaran dev kill broker-1{data_option}     (SIGKILL; then: trimaran broker list)"
+    ));
+    lines.extend(commands.iter().map(|command| format!("  {command}")));
+    lines.join("\n")
+}
+
+/// Returns a curl command that ends with the base URL of the first broker.
+pub(crate) fn curl_command(layout: &Layout) -> String {
+    let url = layout.server(NodeName::broker(1)).url();
+    match layout.security() {
+        Some(files) => format!("curl -s -K {} {url}", shell_word(&files.curl_config)),
+        None => format!("curl -s {url}"),
+    }
+}
+
+/// Returns the command that selects the cluster in any directory.
+fn export_command(layout: &Layout, security: Option<&SecurityFiles>) -> String {
+    let Some(files) = security else {
+        return format!(
+            "export TRIMARAN_SERVER={}",
+            layout.broker_addresses().join(",")
+        );
+    };
+    let servers = layout.broker_target().servers;
+    let urls: Vec<String> = servers.iter().map(ServerAddress::url).collect();
+    format!(
+        "export TRIMARAN_SERVER={} TRIMARAN_CA_FILE={} TRIMARAN_USER={} TRIMARAN_PASSWORD_FILE={}",
+        urls.join(","),
+        shell_word(&files.ca_file),
+        files.user,
+        shell_word(&files.password_file)
+    )
+}
+
+/// Quotes a path for a POSIX shell, if it needs quoting.
+fn shell_word(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    if text
+        .chars()
+        .all(|c| c.is_alphanumeric() || "/._-".contains(c))
+    {
+        text.into_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dev::LayoutOptions;
+
+    #[test]
+    fn secure_instructions_quote_paths_and_omit_the_password() {
+        let temporary = tempfile::tempdir().unwrap();
+        let data = temporary.path().join("it's");
+        let options = LayoutOptions {
+            secure: true,
+            ..LayoutOptions::default()
+        };
+        let layout = Layout::open_or_create(&data, options).unwrap();
+        let text = instructions(&layout, &data);
+        assert!(text.contains(r"/it'\''s/client/kcat.conf' -C"), "{text}");
+        assert!(text.contains("curl.conf' https://127.0.0.1:"), "{text}");
+        assert!(text.contains("export TRIMARAN_SERVER=https://"), "{text}");
+        let password = crate::files::read_value(&layout.security().unwrap().password_file);
+        assert!(!text.contains(&password.unwrap()));
+    }
+}
