@@ -2,8 +2,10 @@
 
 use clap::{Parser, Subcommand};
 
+use crate::acl::AclArguments;
 use crate::broker::BrokerCommand;
 use crate::certs::CertsArguments;
+use crate::clients::ClientsArguments;
 use crate::completion::{CompletionArguments, ManualArguments};
 use crate::config::ConfigCommand;
 use crate::connection::ConnectionOptions;
@@ -21,9 +23,11 @@ use crate::output::OutputFormat;
 use crate::produce::ProduceArguments;
 use crate::profile::ProfileArguments;
 use crate::quorum::QuorumArguments;
+use crate::quota::QuotaArguments;
 use crate::reassign::ReassignArguments;
 use crate::rebalance::RebalanceArguments;
 use crate::topic::TopicCommand;
+use crate::user::UserArguments;
 
 /// Runs, uses and inspects a Trimaran cluster.
 #[derive(Debug, Parser)]
@@ -96,6 +100,16 @@ pub(crate) enum Command {
     /// Dump or verify partition files offline.
     #[command(subcommand)]
     Log(LogCommand),
+    /// Create and delete users, and set their passwords.
+    User(UserArguments),
+    /// Allow or deny access, and check what a principal may do.
+    Acl(AclArguments),
+    /// Limit the bytes and the request time of users and client ids.
+    Quota(QuotaArguments),
+    /// Show the principal that this command logs in as.
+    Whoami,
+    /// List the connected clients, and whether they use TLS.
+    Clients(ClientsArguments),
     /// Create a CA, and TLS certificates for nodes and clients.
     Certs(CertsArguments),
     /// Store the servers and the credentials of clusters under names.
@@ -167,6 +181,18 @@ mod tests {
             vec!["trimaran", "group", "seek", "g", "-t", "t"],
             vec!["trimaran", "dev", "kill", "cat-1"],
             vec!["trimaran", "dev", "--brokers", "0"],
+            vec!["trimaran", "user", "create", "a", "--password", "p"],
+            vec![
+                "trimaran",
+                "user",
+                "create",
+                "a",
+                "--generate",
+                "--password-stdin",
+            ],
+            vec!["trimaran", "quota", "set", "--user", "a", "--fetch", "1MiB"],
+            vec!["trimaran", "quota", "set", "--for-user", "a"],
+            vec!["trimaran", "acl", "add", "--operation", "any"],
             vec!["trimaran", "-o", "yaml", "quorum"],
         ] {
             let error = Arguments::try_parse_from(&line).unwrap_err();

@@ -4,9 +4,11 @@
 //! module. Commands call brokers through `Connection` and write results through `Printer`. A failed
 //! command returns a `Failure`, which determines the error message and the exit code.
 
+mod acl;
 mod arguments;
 mod broker;
 mod certs;
+mod clients;
 mod completion;
 mod config;
 mod connection;
@@ -31,10 +33,13 @@ mod password;
 mod produce;
 mod profile;
 mod quorum;
+mod quota;
 mod reassign;
 mod rebalance;
 mod record_json;
 mod topic;
+mod user;
+mod whoami;
 
 use std::process::ExitCode;
 
@@ -78,6 +83,11 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Profile(profile) => profile.run(options, printer),
             Command::Completion(completion) => completion.run(printer),
             Command::Manual(manual) => manual.run(),
+            Command::User(user) => user.run(options, printer).await,
+            Command::Acl(acl) => acl.run(options, printer).await,
+            Command::Quota(quota) => quota.run(options, printer).await,
+            Command::Whoami => whoami::run(&options.connect()?, printer).await,
+            Command::Clients(clients) => clients.run(&options.connect()?, printer).await,
             Command::Quorum(quorum) => quorum.run(&options.connect()?, printer).await,
             Command::Health(health) => health.run(&options.connect()?, printer).await,
             Command::Explain(explain) => explain.run(&options.connect()?, printer).await,

@@ -266,20 +266,35 @@ impl Connection {
         B: Serialize + ?Sized,
         T: DeserializeOwned,
     {
+        let request = |http: &Client, base: &str| {
+            let request = http.request(method.clone(), url(base, path));
+            match body {
+                Some(body) => request.json(body),
+                None => request,
+            }
+        };
+        self.send_at_most_once(request).await
+    }
+
+    /// Sends a `DELETE` with `query`, as [`Connection::send_mutation`] does.
+    pub(crate) async fn delete_matching<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, String)],
+    ) -> Result<T> {
+        self.send_at_most_once(|http, base| http.delete(url(base, path)).query(query))
+            .await
+    }
+
+    async fn send_at_most_once<T: DeserializeOwned>(
+        &self,
+        request: impl Fn(&Client, &str) -> RequestBuilder,
+    ) -> Result<T> {
         let (mut tries, mut throttles) = (0_usize, 0_usize);
         loop {
-            let response = self
-                .try_once(|http, base| {
-                    let request = http
-                        .request(method.clone(), url(base, path))
-                        .timeout(MUTATION_TIMEOUT);
-                    match body {
-                        Some(body) => request.json(body),
-                        None => request,
-                    }
-                })
-                .await;
-            let error = match response {
+            let response =
+                self.try_once(|http, base| request(http, base).timeout(MUTATION_TIMEOUT));
+            let error = match response.await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };

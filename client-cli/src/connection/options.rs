@@ -17,7 +17,7 @@ use crate::profile::ProfileFile;
 // Only `--server` lets clap read its variable. The others depend on each other, and clap would show
 // their values in `--help`.
 #[derive(Debug, Default, Args)]
-#[command(next_help_heading = "Connection options", next_display_order = 900)]
+#[command(next_help_heading = "Connection options")]
 pub(crate) struct ConnectionOptions {
     /// Brokers to connect to, comma-separated; one is enough to reach the whole cluster. Default:
     /// those of --profile, of the development cluster running in this directory or of the default

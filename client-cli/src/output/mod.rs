@@ -8,5 +8,5 @@ mod tables;
 pub(crate) use ages::{milliseconds, timestamp};
 pub(crate) use format::OutputFormat;
 pub(crate) use printer::{Printer, notice};
-pub(crate) use tables::table;
+pub(crate) use tables::{printable, table};
 pub(crate) use trimaran_diagnosis::text::{age, grouped, list};

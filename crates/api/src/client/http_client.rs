@@ -111,7 +111,10 @@ fn add_credentials(
     Ok(builder)
 }
 
-#[expect(deprecated, reason = "ring lacks post-quantum key exchange, but builds much faster than the alternative")]
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange, but builds much faster than the alternative"
+)]
 fn builder(connect_timeout: Duration) -> ClientBuilder {
     // reqwest is built without a cryptography provider, and panics unless the process has one.
     static INSTALL_PROVIDER: Once = Once::new();
