@@ -93,7 +93,7 @@ impl Overrides {
         }
         target.authorities = self.authorities.or(target.authorities);
         let has_own_login = self.credentials.login.is_some();
-        if !self.credentials.is_empty() {
+        if !self.credentials.is_empty() || self.password.is_some() {
             target.origin = None;
         }
         target.credentials = merge(self.credentials, self.password, target.credentials);

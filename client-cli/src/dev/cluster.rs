@@ -10,7 +10,7 @@ use super::node_name::{NodeName, NodeRole};
 use super::node_view::{NodeState, NodeView};
 use super::programs::Programs;
 use super::progress::Progress;
-use super::readiness::ProbeClients;
+use super::readiness::probe_client;
 use super::supervisor::{Supervisor, SupervisorHandle};
 use crate::failure::{Failure, Result};
 
@@ -31,9 +31,9 @@ impl Cluster {
     /// Starts every node of `layout`.
     pub(crate) async fn start(layout: Layout, programs: Programs) -> Result<Self> {
         let lock = lock(layout.directory())?;
-        let probes = ProbeClients::new(&layout)?;
+        let http = probe_client(&layout)?;
         let started = Instant::now();
-        let nodes = Supervisor::spawn(layout.clone(), programs, probes);
+        let nodes = Supervisor::spawn(layout.clone(), programs, http);
         control_server::spawn(layout.directory(), nodes.clone())?;
         for node in layout.nodes() {
             nodes.start(node).await.map_err(Failure::failed)?;

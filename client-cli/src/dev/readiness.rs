@@ -8,7 +8,6 @@ use trimaran_api::paths;
 
 use super::event::{Event, NodeRun};
 use super::layout::Layout;
-use super::node_name::NodeRole;
 use crate::connection::http_client;
 use crate::failure::Result;
 
@@ -32,32 +31,12 @@ pub(super) enum Readiness {
     NotReady(String),
 }
 
-/// The HTTP clients that probe the nodes.
-#[derive(Debug)]
-pub(super) struct ProbeClients {
-    broker: reqwest::Client,
-    controller: reqwest::Client,
-}
-
-impl ProbeClients {
-    /// Creates clients that trust the cluster's CA, if it has one.
-    pub(super) fn new(layout: &Layout) -> Result<Self> {
-        let mut brokers = layout.target(NodeRole::Broker);
-        // A broker cannot verify a password before it is ready, and would audit each failure.
-        brokers.credentials.login = None;
-        Ok(Self {
-            broker: http_client(&brokers)?,
-            controller: http_client(&layout.target(NodeRole::Controller))?,
-        })
-    }
-
-    /// Returns the client for nodes of `role`.
-    pub(super) fn for_role(&self, role: NodeRole) -> reqwest::Client {
-        match role {
-            NodeRole::Broker => self.broker.clone(),
-            NodeRole::Controller => self.controller.clone(),
-        }
-    }
+/// Creates the client that probes all nodes. It does not log in, because readiness is public and a
+/// broker cannot verify a password before it is ready.
+pub(super) fn probe_client(layout: &Layout) -> Result<reqwest::Client> {
+    let mut target = layout.broker_target();
+    target.credentials.login = None;
+    http_client(&target)
 }
 
 /// Polls the node at `base_url` and sends each change, until the event channel closes.

@@ -11,7 +11,7 @@ use super::layout::Layout;
 use super::node_name::NodeName;
 use super::node_view::{NodeState, NodeView};
 use super::programs::Programs;
-use super::readiness::{self, ProbeClients, Readiness};
+use super::readiness::{self, Readiness};
 
 /// The capacity of the event queue. Senders wait while it is full.
 const EVENTS_MAX: usize = 256;
@@ -83,7 +83,7 @@ impl SupervisorHandle {
 pub(super) struct Supervisor {
     layout: Layout,
     programs: Programs,
-    probes: ProbeClients,
+    http: reqwest::Client,
     slots: BTreeMap<NodeName, NodeSlot>,
     run_count: u64,
     events: mpsc::Sender<Event>,
@@ -122,7 +122,7 @@ impl Supervisor {
     pub(super) fn spawn(
         layout: Layout,
         programs: Programs,
-        probes: ProbeClients,
+        http: reqwest::Client,
     ) -> SupervisorHandle {
         let (events, mut received) = mpsc::channel(EVENTS_MAX);
         let nodes = layout.nodes().into_iter();
@@ -131,7 +131,7 @@ impl Supervisor {
         let mut supervisor = Self {
             layout,
             programs,
-            probes,
+            http,
             slots,
             run_count: 0,
             events: events.clone(),
@@ -227,7 +227,7 @@ impl Supervisor {
         let child = Child::start(&self.layout, &self.programs, run, self.events.clone())
             .map_err(|error| format!("cannot start {node}: {error}"))?;
         let watching = readiness::watch(
-            self.probes.for_role(node.role),
+            self.http.clone(),
             self.layout.server(node).url(),
             run,
             self.events.clone(),

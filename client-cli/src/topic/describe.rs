@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use trimaran_api::controller::{PartitionStatus, TopicStatus};
 use trimaran_api::paths;
+use trimaran_api::rest::TopicData;
+use trimaran_api::rest::security::AclOperation;
 use trimaran_types::{KafkaError, TopicName};
 
 use super::list::{health, is_unhealthy};
@@ -38,8 +40,34 @@ impl DescribeArguments {
             topic.partitions.retain(is_unhealthy);
         }
         let shows_all = !self.under_replicated && (self.all || shows_all_by_default(&topic));
-        printer.result(&topic, |topic| format_topic(topic, shows_all))
+        print(connection, &topic, shows_all, printer).await
     }
+}
+
+/// Prints the topic, and does not present settings that the caller may not read as defaults.
+pub(super) async fn print(
+    connection: &Connection,
+    topic: &TopicStatus,
+    shows_all: bool,
+    printer: &mut Printer,
+) -> Result {
+    let hides_settings = printer.format() == OutputFormat::Table
+        && topic.configs.is_empty()
+        && may_describe_configs(connection, &topic.name).await == Some(false);
+    printer.result(topic, |topic| {
+        format_topic(topic, shows_all, hides_settings)
+    })
+}
+
+/// Returns `None` if the server does not report permissions, as a controller or an earlier release.
+async fn may_describe_configs(connection: &Connection, topic: &TopicName) -> Option<bool> {
+    let cluster_id = connection.cluster_id().await.ok()?;
+    let path = format!("v3/clusters/{cluster_id}/topics/{topic}");
+    let query = [("include_authorized_operations", true.to_string())];
+    let data: TopicData = connection.get(&path, &query).await.ok()?;
+    let operations = data.authorized_operations;
+    let required = AclOperation::DescribeConfigs.name();
+    (!operations.is_empty()).then(|| operations.iter().any(|name| name == required))
 }
 
 /// Fetches the topic's status from the controllers.
@@ -73,18 +101,18 @@ pub(crate) async fn describe_created(
 
 /// Returns whether to list all partitions by default: true if there are few, or if the output is
 /// not a terminal.
-fn shows_all_by_default(topic: &TopicStatus) -> bool {
+pub(super) fn shows_all_by_default(topic: &TopicStatus) -> bool {
     topic.partitions.len() <= LISTED_PARTITIONS_MAX || !std::io::stdout().is_terminal()
 }
 
 /// Formats the topic and its partitions. On a terminal, omits the healthy partitions of a large
 /// topic.
 pub(crate) fn text(topic: &TopicStatus) -> String {
-    format_topic(topic, shows_all_by_default(topic))
+    format_topic(topic, shows_all_by_default(topic), false)
 }
 
 /// Formats the topic with all its partitions, or with only the unhealthy ones.
-fn format_topic(topic: &TopicStatus, shows_all: bool) -> String {
+fn format_topic(topic: &TopicStatus, shows_all: bool, hides_settings: bool) -> String {
     let settings: Vec<String> = topic
         .configs
         .iter()
@@ -96,7 +124,9 @@ fn format_topic(topic: &TopicStatus, shows_all: bool) -> String {
         topic.topic_id,
         topic.partitions.len(),
         health(topic),
-        if settings.is_empty() {
+        if hides_settings {
+            "not shown without the permission DESCRIBE_CONFIGS".to_owned()
+        } else if settings.is_empty() {
             "defaults".to_owned()
         } else {
             settings.join(" ")
@@ -195,14 +225,14 @@ mod tests {
         let mut mixed = topic(Some(2), &[2, 3]);
         let healthy = topic(Some(2), &[1, 2, 3]);
         mixed.partitions.extend(healthy.partitions.iter().cloned());
-        let text = format_topic(&mixed, false);
+        let text = format_topic(&mixed, false, false);
         assert!(text.contains("2,3  -         broker-fenced"), "{text}");
         assert!(
             text.ends_with("all replicas in sync: 1 more; --all shows them"),
             "{text}"
         );
-        assert!(!format_topic(&mixed, true).contains("--all"));
-        let text = format_topic(&healthy, false);
+        assert!(!format_topic(&mixed, true, false).contains("--all"));
+        let text = format_topic(&healthy, false, false);
         assert!(!text.contains("PARTITION "), "{text}");
     }
 

@@ -107,5 +107,6 @@ async fn create_and_describe(
         let warnings = settings.iter().filter_map(setting_warning);
         warnings.for_each(|warning| notice(&warning));
     }
-    printer.result(&created, description)
+    let shows_all = describe::shows_all_by_default(&created);
+    describe::print(connection, &created, shows_all, printer).await
 }
