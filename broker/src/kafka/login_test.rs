@@ -188,11 +188,11 @@ async fn other_requests_after_the_handshake_close_the_connection() {
 async fn sasl_requests_outside_a_login_fail_and_keep_the_connection() {
     let logged_in = Client::logged_in(TestBroker::serving(), "alice").await;
     for mut client in [Client::connected().await, logged_in] {
-        let response = client.handshake(1, "PLAIN").await;
-        assert_eq!(
-            (response.error_code, response.mechanisms.len()),
-            (ILLEGAL_SASL_STATE, 0)
-        );
+        for version in [0, 1] {
+            let response = client.handshake(version, "PLAIN").await;
+            assert_eq!(response.error_code, ILLEGAL_SASL_STATE);
+            assert!(response.mechanisms.is_empty());
+        }
         assert_eq!(
             client.authenticate(ALICE).await.error_code,
             ILLEGAL_SASL_STATE

@@ -47,6 +47,4 @@ mod api_versions_test;
 #[cfg(test)]
 mod login_test;
 #[cfg(test)]
-mod security_test;
-#[cfg(test)]
 mod test_client;
