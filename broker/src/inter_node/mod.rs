@@ -1,5 +1,6 @@
 //! The front end for the requests of other nodes that need the operations.
 //!
+//! - `access` checks the certificate of every caller of the listener.
 //! - `forwarded` runs the operations on groups and consumers that another broker forwards to their
 //!   coordinator.
 //! - `queries` reports the state that only this broker has, such as its settings and its groups.
@@ -7,6 +8,7 @@
 //! The requests for this broker's partitions are served by `peer::server` instead, on the same
 //! listener. Requests are never forwarded from here.
 
+mod access;
 mod forwarded;
 mod queries;
 
@@ -21,6 +23,7 @@ use serde::Serialize;
 use trimaran_api::{ApiError, body, headers};
 
 use crate::ops::{App, Ops};
+pub(crate) use access::require_node;
 pub(crate) use queries::open_routes;
 
 /// Returns the routes that only the nodes of this cluster may call.

@@ -16,7 +16,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The client for all requests to other brokers. Each request names the cluster and the broker that it
-/// is meant for, so that any other process at the address rejects it. Clones share their connections.
+/// is meant for, so that any other process at the address rejects it. With TLS, the request is sent only
+/// to the holder of that broker's certificate. Clones share their connections.
 #[derive(Debug, Clone)]
 pub(crate) struct PeerClient {
     connector: Connector,

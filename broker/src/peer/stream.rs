@@ -94,6 +94,9 @@ pub(super) enum MessageError {
     /// The frame is not a valid replica fetch request or response.
     #[error(transparent)]
     Fetch(#[from] FetchFrameError),
+    /// The message names another sender than the connection's certificate does.
+    #[error(transparent)]
+    Denied(ApiError),
 }
 
 /// The output buffer retains up to this capacity between messages, enough for a fetch response with

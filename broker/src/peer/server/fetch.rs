@@ -9,6 +9,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
+use trimaran_api::paths;
 use trimaran_api::replica::fetch_stream::{
     INTERRUPT, PROTOCOL, decode_request, encode_response_header,
 };
@@ -16,6 +17,7 @@ use trimaran_api::replica::{REPLICA_FETCH_PROTOCOL, ReplicaFetchResponse};
 use trimaran_data_plane::replicas::{FetchInterrupt, FollowerSession};
 
 use super::PeerServer;
+use super::caller::CallingBroker;
 use super::error::PeerResult;
 use crate::peer::routing::LocalPartitions;
 use crate::peer::stream::{
@@ -30,14 +32,19 @@ const REQUEST_BYTES_MAX: usize = 16 * 1024 * 1024;
 const INPUT_BYTES: usize = 16 * 1024;
 
 /// Upgrades the connection to a fetch stream, in the protocol version that the follower requests.
-pub(super) async fn open(State(server): State<Arc<PeerServer>>, request: Request) -> PeerResult {
+pub(super) async fn open(
+    State(server): State<Arc<PeerServer>>,
+    caller: CallingBroker,
+    request: Request,
+) -> PeerResult {
     let broker = server.broker()?;
     let (stream_permits, local) = (&server.streams, Arc::clone(&broker.partitions));
     let accepted = if requests_upgrade(request.headers(), REPLICA_FETCH_PROTOCOL) {
-        let serve = |stream| async move { end_reason(serve_legacy(stream, &*local).await) };
+        let serve =
+            |stream| async move { end_reason(serve_legacy(stream, &*local, &caller).await) };
         accept(request, REPLICA_FETCH_PROTOCOL, stream_permits, serve)
     } else {
-        let serve = |stream| async move { end_reason(serve(stream, &*local).await) };
+        let serve = |stream| async move { end_reason(serve(stream, &*local, &caller).await) };
         accept(request, PROTOCOL, stream_permits, serve)
     };
     Ok(accepted?)
@@ -53,6 +60,7 @@ fn end_reason(served: Result<Infallible, MessageError>) -> String {
 async fn serve(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     local: &dyn LocalPartitions,
+    caller: &CallingBroker,
 ) -> Result<Infallible, MessageError> {
     let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
     let mut follower = FollowerSession::default();
@@ -64,6 +72,9 @@ async fn serve(
             continue;
         }
         let fetch_request = decode_request(fetch_request, follower.partitions())?;
+        caller
+            .require(fetch_request.replica_id, paths::REPLICA_FETCH)
+            .map_err(MessageError::Denied)?;
         let interrupt = follower.interrupt_handle();
         let fetching = local.fetch(&mut follower, fetch_request);
         let response = await_response(&mut stream, &mut input, &interrupt, fetching).await?;
@@ -79,6 +90,7 @@ async fn serve(
 async fn serve_legacy(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     local: &dyn LocalPartitions,
+    caller: &CallingBroker,
 ) -> Result<Infallible, MessageError> {
     let (mut input, mut output) = (BytesMut::new(), Vec::new());
     let mut follower = FollowerSession::default();
@@ -86,6 +98,9 @@ async fn serve_legacy(
         reserve_input(&mut input, INPUT_BYTES);
         let request = read_message(&mut stream, &mut input, REQUEST_BYTES_MAX).await?;
         let fetch_request = follower.to_incremental(request);
+        caller
+            .require(fetch_request.replica_id, paths::REPLICA_FETCH)
+            .map_err(MessageError::Denied)?;
         let interrupt = follower.interrupt_handle();
         let fetching = local.fetch(&mut follower, fetch_request);
         let response = await_response(&mut stream, &mut input, &interrupt, fetching).await?;

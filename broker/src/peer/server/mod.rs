@@ -4,6 +4,7 @@
 //! up the leader again.
 
 mod append;
+mod caller;
 mod error;
 mod fetch;
 mod partitions;

@@ -16,10 +16,11 @@ use trimaran_api::replica::{
     LEADER_EPOCH, LOG_START, LeadershipsQuery, LeadershipsResponse, OffsetsQuery, ReadQuery,
     ReplicaEnd,
 };
-use trimaran_api::{ApiError, headers};
+use trimaran_api::{ApiError, headers, paths};
 use trimaran_types::TopicIdPartition;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
+use super::caller::CallingBroker;
 use super::error::PeerResult;
 use super::{PartitionPath, PeerServer, TIMEOUT_MAX, msgpack_response, parse_partition};
 use crate::response_body::{budgeted_body, reserve_response};
@@ -109,10 +110,12 @@ pub(super) async fn delete_records(
 /// Lists the partitions that the caller leads, if this broker has newer metadata than the caller.
 pub(super) async fn leaderships(
     State(server): State<Arc<PeerServer>>,
+    caller: CallingBroker,
     query: Result<Query<LeadershipsQuery>, QueryRejection>,
 ) -> PeerResult<Json<LeadershipsResponse>> {
     let broker = server.broker()?;
     let Query(query) = query?;
+    caller.require(query.leader, paths::REPLICA_LEADERSHIPS)?;
     let image = Arc::clone(&broker.images.borrow());
     let newer = (image.position.next_offset > query.metadata_end).then(|| {
         let led_partitions = image.partitions_led_by(query.leader);

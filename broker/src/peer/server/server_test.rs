@@ -11,22 +11,29 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, STREAMED_BYTES_MAX};
-use trimaran_api::replica::{Isolation, ReadQuery, RequiredAcks};
+use trimaran_api::replica::{
+    IncrementalFetchRequest, Isolation, LeadershipsQuery, REPLICA_FETCH_PROTOCOL, ReadQuery,
+    ReplicaFetchRequest, RequiredAcks, fetch_stream,
+};
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::rpc::{CallError, Connector, Request};
 use trimaran_api::{ApiError, paths, write_outcome};
+use trimaran_certificates::{Authority, valid_for_days};
 use trimaran_data_plane::byte_budget::ByteBudget;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_data_plane::partition::not_serving;
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType};
-use trimaran_transport::{Limits, bind, serve};
-use trimaran_types::{BrokerId, ClusterId, KafkaError, Offset, Timestamp};
+use trimaran_transport::{Limits, NodeName, NodeRole, Tls, TlsSettings, bind, serve};
+use trimaran_types::{
+    BrokerEpoch, BrokerId, ClusterId, KafkaError, MetadataOffset, Offset, Timestamp,
+};
 
 use super::append::serve_stream;
 use super::{LocalBroker, PeerServer};
 use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;
 use crate::peer::routing::fake::{FakePartitions, image, partition, uuid, with_address};
+use crate::peer::stream::{read_frame, write_message};
 
 fn batch(value: &str) -> RecordBatch {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
@@ -51,7 +58,7 @@ struct Leader {
 }
 
 impl Leader {
-    async fn starting() -> Self {
+    async fn starting(tls: Option<Tls>) -> Self {
         let budget = || ByteBudget::new(64 * 1024 * 1024);
         let server = PeerServer::new(budget(), budget(), || ApiError::new(503, "starting"));
         let listener = bind("127.0.0.1:0", false).await.unwrap();
@@ -60,7 +67,10 @@ impl Leader {
         tokio::spawn(serve(
             listener,
             routes,
-            Limits::default(),
+            Limits {
+                tls,
+                ..Limits::default()
+            },
             CancellationToken::new(),
         ));
         Self {
@@ -71,7 +81,11 @@ impl Leader {
     }
 
     async fn serving() -> Self {
-        let leader = Self::starting().await;
+        Self::serving_with(None).await
+    }
+
+    async fn serving_with(tls: Option<Tls>) -> Self {
+        let leader = Self::starting(tls).await;
         leader.server.start(LocalBroker {
             broker_id: BrokerId(1),
             cluster_id: cluster_id(),
@@ -166,7 +180,7 @@ async fn stream_requires_the_cluster_id_and_an_upgrade_header() {
 
 #[tokio::test]
 async fn requests_are_rejected_until_the_server_is_started() {
-    let leader = Leader::starting().await;
+    let leader = Leader::starting(None).await;
     let error = leader.rejection(cluster_id(), paths::REPLICA_FETCH).await;
     assert_eq!(error, ApiError::new(503, "starting"));
 }
@@ -236,4 +250,81 @@ async fn corrupt_batch_is_rejected_and_an_invalid_frame_ends_the_stream() {
     assert_eq!(error.body.kafka_error, Some(KafkaError::CorruptMessage));
     assert_eq!(write_outcome(&error), WriteOutcome::NothingWritten);
     assert!(cause.contains("exceeds the limit"), "{cause}");
+}
+
+/// Starts a leader with mutual TLS, and returns it with the client of broker 2.
+async fn tls_leader_and_follower() -> (Leader, PeerClient) {
+    let authority = Authority::create("CA", valid_for_days(1)).unwrap();
+    let [leader, follower] = [1, 2].map(NodeName::broker).map(|name| {
+        let issued = authority.issue_node(&[name], &[], valid_for_days(1));
+        let keystore = issued.unwrap().keystore_pem();
+        let settings = TlsSettings::from_pem(&keystore, Some(authority.certificate_pem()));
+        Tls::load_for_node(&settings, name).unwrap()
+    });
+    let connector = connector().with_tls(Some(follower), NodeRole::Broker);
+    let peers = PeerClient::new(connector, cluster_id());
+    (Leader::serving_with(Some(leader)).await, peers)
+}
+
+#[tokio::test]
+async fn fetch_in_another_brokers_name_ends_the_stream() {
+    let (leader, peers) = tls_leader_and_follower().await;
+    for protocol in [fetch_stream::PROTOCOL, REPLICA_FETCH_PROTOCOL] {
+        let path = paths::REPLICA_FETCH;
+        let opening = peers.open_stream(BrokerId(1), &leader.address, path, protocol);
+        let (mut stream, mut input) = (opening.await.unwrap(), BytesMut::new());
+        for (replica_id, is_served) in [(BrokerId(2), true), (BrokerId(3), false)] {
+            let (broker_epoch, wait_ms, bytes_max) = (BrokerEpoch(1), 0, 1);
+            if protocol == REPLICA_FETCH_PROTOCOL {
+                let request = ReplicaFetchRequest {
+                    replica_id,
+                    broker_epoch,
+                    wait_ms,
+                    bytes_max,
+                    partitions: Vec::new(),
+                };
+                let written = write_message(&mut stream, &mut Vec::new(), &request).await;
+                written.unwrap();
+            } else {
+                let request = IncrementalFetchRequest {
+                    replica_id,
+                    broker_epoch,
+                    wait_ms,
+                    bytes_max,
+                    first_partition: None,
+                    changed: Vec::new(),
+                    removed: Vec::new(),
+                };
+                let mut wire = BytesMut::new();
+                fetch_stream::encode_request(&request, &mut wire);
+                stream.write_all(&wire).await.unwrap();
+            }
+            let response = read_frame(&mut stream, &mut input, 1024).await;
+            assert_eq!(response.is_ok(), is_served, "{protocol} {replica_id}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn both_ends_of_a_request_must_be_the_named_brokers() {
+    let (leader, peers) = tls_leader_and_follower().await;
+    let send = async |callee, caller| {
+        let query = LeadershipsQuery {
+            leader: BrokerId(caller),
+            metadata_end: MetadataOffset(0),
+        };
+        let request = Request::get(paths::REPLICA_LEADERSHIPS).query(&query);
+        peers.send(BrokerId(callee), &leader.address, request).await
+    };
+    send(1, 2).await.unwrap();
+    let wrong_caller = send(1, 3).await.unwrap_err();
+    assert!(
+        matches!(&wrong_caller, CallError::Refused(error) if error.status == 403),
+        "{wrong_caller}"
+    );
+    let wrong_callee = send(3, 2).await.unwrap_err();
+    assert!(
+        matches!(wrong_callee, CallError::Unreachable { .. }),
+        "{wrong_callee}"
+    );
 }
