@@ -7,7 +7,7 @@ use std::str::FromStr;
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
 use trimaran_certificates::{KEYSTORE_CONVERSION, TRUSTSTORE_CONVERSION};
-use trimaran_config::{ConfigError, Settings};
+use trimaran_config::{ConfigError, Settings, listener_prefix};
 
 const KEYSTORE_LOCATION: &str = "ssl.keystore.location";
 const KEYSTORE_KEY: &str = "ssl.keystore.key";
@@ -18,9 +18,6 @@ const TRUSTSTORE_CERTIFICATES: &str = "ssl.truststore.certificates";
 const PROTOCOLS: &str = "ssl.enabled.protocols";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const ALLOW_PLAINTEXT: &str = "ssl.allow.plaintext";
-
-/// Replaces a secret value in errors and debug output.
-const HIDDEN: &str = "[hidden]";
 
 /// Whether a listener asks its clients for a certificate. An invalid one always fails the handshake.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -53,7 +50,7 @@ pub(super) struct Hidden(pub(super) String);
 
 impl fmt::Debug for Hidden {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(HIDDEN)
+        formatter.write_str("[hidden]")
     }
 }
 
@@ -104,7 +101,7 @@ impl TlsSettings {
     /// # Errors
     /// Fails if a value is invalid, settings contradict each other, or a store is not PEM.
     pub fn from_settings(settings: &Settings, listener: &str) -> Result<Option<Self>, ConfigError> {
-        let prefix = format!("listener.name.{}.", listener.to_ascii_lowercase());
+        let prefix = listener_prefix(listener);
         let keys = ListenerKeys { settings, prefix };
         keys.require_pem("ssl.keystore", KEYSTORE_CONVERSION)?;
         keys.require_pem("ssl.truststore", TRUSTSTORE_CONVERSION)?;
@@ -192,11 +189,11 @@ impl ListenerKeys<'_> {
             return Err(entry.invalid(format!("only PEM is supported; {conversion}")));
         }
         if let Some(Entry { key, .. }) = self.text(&format!("{store}.password"))? {
-            let value = HIDDEN.to_owned();
-            return Err(Entry { key, value }.invalid(format!(
+            let cause = format!(
                 "only PEM is supported, which has no store password ({KEY_PASSWORD} decrypts an \
                  encrypted key); remove the setting, and {conversion}"
-            )));
+            );
+            return Err(ConfigError::Unusable { key, cause });
         }
         Ok(())
     }
@@ -228,9 +225,8 @@ impl ListenerKeys<'_> {
         let names = names.join(" and ");
         match (self.entry(format!("{prefix}{location}"))?, missing) {
             (Some(Entry { key, value }), _) if value.contains("-----BEGIN") => {
-                let value = HIDDEN.to_owned();
                 let cause = format!("expected a path; PEM text belongs in {}", inline_keys[0]);
-                Err(Entry { key, value }.invalid(cause))
+                Err(ConfigError::Unusable { key, cause })
             }
             (file, _) if texts.is_empty() => Ok(file.map(|file| Source::File(file.value.into()))),
             (Some(file), _) => Err(file.invalid(format!(
@@ -300,7 +296,10 @@ mod tests {
                 "ssl.keystore.key=sesame\nssl.keystore.location=/a",
                 "keep one of the two forms",
             ),
-            ("ssl.keystore.location=-----BEGIN sesame", "expected a path"),
+            (
+                "ssl.keystore.location='-----BEGIN A----- sesame -----END A-----'",
+                "expected a path",
+            ),
             ("ssl.enabled.protocols=TLSv1.1,TLSv1.2", "only TLSv1.2 and"),
             ("ssl.client.auth=always", "none, requested or required"),
         ] {
