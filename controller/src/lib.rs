@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `server` | Starts and stops the controller, and connects the layers. |
 //! | `recovery` | Restores a quorum that has lost its majority, on a stopped controller. |
-//! | `http` | Decodes requests, forwards them to the active controller and handles them. |
+//! | `http` | Authorises and decodes requests, forwards them to the active controller and handles them. |
 //! | `sessions` | Tracks which brokers are alive, and fences the others. |
 //! | `proposer` | Runs decisions one at a time on the pending image, and batches their records. |
 //! | `raft` | Replicates the log, applies it, and publishes the image and the feed. |
@@ -31,6 +31,6 @@ mod server;
 mod sessions;
 
 pub use bootstrap::DirectoryError;
-pub use config::{ControllerConfig, InvalidVoterAddress, VoterAddress};
+pub use config::{ControllerConfig, InvalidVoterAddress, SecurityConfig, VoterAddress};
 pub use recovery::{RecoverArguments, RecoveryError, recover};
 pub use server::{Controller, EXIT_NEEDS_OPERATOR, Fatal, StartError, run};

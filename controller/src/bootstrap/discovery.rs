@@ -12,7 +12,7 @@ use trimaran_types::ClusterId;
 use uuid::Uuid;
 
 use super::state::{AdoptError, BootstrapState};
-use crate::config::{ControllerConfig, VoterAddress};
+use crate::config::{ControllerConfig, VoterAddress, controller_name, pinning_headers};
 
 /// Interval between rounds of status requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -115,7 +115,12 @@ async fn fetch_bootstrap_statuses<'a>(
     connector: &Connector,
 ) -> Vec<VoterResponse<'a>> {
     join_all(other_voters(config).map(|voter| async move {
-        let request = Request::get(paths::BOOTSTRAP).timeout(REQUEST_TIMEOUT);
+        let request = Request::get(paths::BOOTSTRAP)
+            .headers(pinning_headers(
+                connector,
+                controller_name(voter.controller_id.0),
+            ))
+            .timeout(REQUEST_TIMEOUT);
         let response = request
             .call::<BootstrapStatus>(connector, &voter.address)
             .await;
@@ -141,7 +146,12 @@ async fn fetch_quorum_statuses(
     connector: &Connector,
 ) -> Vec<QuorumStatus> {
     let responses = join_all(other_voters(config).map(|voter| async move {
-        let request = Request::get(paths::QUORUM).timeout(REQUEST_TIMEOUT);
+        let request = Request::get(paths::QUORUM)
+            .headers(pinning_headers(
+                connector,
+                controller_name(voter.controller_id.0),
+            ))
+            .timeout(REQUEST_TIMEOUT);
         request.call(connector, &voter.address).await
     }));
     responses.await.into_iter().filter_map(Result::ok).collect()
@@ -262,6 +272,10 @@ async fn broadcast_bootstrap_record(
 ) {
     join_all(other_voters(config).map(|voter| async move {
         let request = Request::post(paths::BOOTSTRAP)
+            .headers(pinning_headers(
+                connector,
+                controller_name(voter.controller_id.0),
+            ))
             .json(record)
             .timeout(REQUEST_TIMEOUT);
         if let Err(error) = request

@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use trimaran_config::{Address, ConfigError, Settings};
+use trimaran_config::{Address, ConfigError, Settings, split_scheme};
 use trimaran_transport::AllowedHost;
 use trimaran_types::{ClusterId, ControllerId};
 
+use super::security::SecurityConfig;
 use super::voter_address::{PORT_DEFAULT, VoterAddress};
 
 /// The settings of one controller. A setting that has Kafka's meaning uses Kafka's key.
@@ -22,8 +23,10 @@ pub struct ControllerConfig {
     pub listen_address: Address,
     /// `cluster.id`: the cluster's id; by default generated at the cluster's first start.
     pub cluster_id: Option<ClusterId>,
-    /// `allow_insecure`: permits listening on a non-loopback address without TLS or authentication.
+    /// `allow_insecure`: permits listening on a non-loopback address that accepts plaintext.
     pub allow_insecure: bool,
+    /// TLS, super users and the audit log.
+    pub security: SecurityConfig,
     /// `http.allowed.hosts`: further host names under which browsers may reach the listener.
     pub allowed_hosts: Vec<AllowedHost>,
     /// `controller.quorum.heartbeat.interval.ms`: the interval between leader heartbeats, and the
@@ -87,6 +90,7 @@ impl ControllerConfig {
             listen_address,
             cluster_id: settings.optional("cluster.id")?,
             allow_insecure: settings.or("allow_insecure", false)?,
+            security: SecurityConfig::from_settings(&settings, node_id)?,
             allowed_hosts: settings.list("http.allowed.hosts")?,
             raft_heartbeat: milliseconds(
                 "controller.quorum.heartbeat.interval.ms",
@@ -165,6 +169,8 @@ fn default_heartbeat_ms(election_timeout: Duration) -> u64 {
 fn apply_kafka_aliases(settings: &mut Settings) -> Result<(), ConfigError> {
     settings.unset_if_empty(&[
         "cluster.id",
+        "controller.listener.names",
+        "listener.security.protocol.map",
         "listeners",
         "log.dir",
         "log.dirs",
@@ -197,11 +203,14 @@ fn listen_address(settings: &Settings, own: &str) -> Result<Address, ConfigError
     let key = "listeners";
     let configured: Option<String> = settings.optional(key)?;
     let text = configured.as_deref().unwrap_or(own);
+    // `SecurityConfig` interprets the scheme.
     let port = own.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-    Address::parse_listen(text, port.unwrap_or(PORT_DEFAULT)).map_err(|cause| ConfigError::Value {
-        key: key.to_owned(),
-        value: text.to_owned(),
-        cause: cause.to_string(),
+    Address::parse_listen(split_scheme(text).1, port.unwrap_or(PORT_DEFAULT)).map_err(|cause| {
+        ConfigError::Value {
+            key: key.to_owned(),
+            value: text.to_owned(),
+            cause: cause.to_string(),
+        }
     })
 }
 
@@ -305,7 +314,6 @@ mod tests {
             ("broker.session.timeout.ms = 1", "must lie between"),
             ("process.roles = 'broker,controller'", "trimaran-broker"),
             ("num.partitions = 3", "the broker configuration"),
-            ("listeners = 'SSL://:9093'", "not supported yet"),
         ];
         for (line, expected) in cases {
             let error = read(&format!("{MINIMAL_CONFIG}{line}\n"))

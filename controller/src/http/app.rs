@@ -8,6 +8,7 @@ use tokio::sync::Notify;
 use trimaran_api::ApiError;
 use trimaran_api::rpc::Connector;
 
+use super::access::AccessControl;
 use crate::bootstrap::BootstrapState;
 use crate::config::ControllerConfig;
 use crate::proposer::{Proposer, UncleanElections};
@@ -23,17 +24,19 @@ const START_WAIT: Duration = Duration::from_millis(500);
 pub(crate) struct App {
     name: String,
     bootstrap: Arc<BootstrapState>,
+    access: AccessControl,
     node: OnceLock<Arc<Node>>,
     started: Notify,
 }
 
 impl App {
     /// Creates the state for a controller whose node is not running yet.
-    pub(crate) fn new(bootstrap: Arc<BootstrapState>) -> Self {
+    pub(crate) fn new(bootstrap: Arc<BootstrapState>, access: AccessControl) -> Self {
         let name = format!("controller-{}", bootstrap.controller_id());
         Self {
             name,
             bootstrap,
+            access,
             node: OnceLock::new(),
             started: Notify::new(),
         }
@@ -46,6 +49,11 @@ impl App {
 
     pub(super) fn bootstrap(&self) -> &BootstrapState {
         &self.bootstrap
+    }
+
+    /// Returns the listener's access control, which also holds its certificates and audit log.
+    pub(crate) const fn access(&self) -> &AccessControl {
+        &self.access
     }
 
     /// Makes the started node available to handlers, and wakes those waiting for it.

@@ -11,11 +11,13 @@ use trimaran_api::controller::{
 };
 use trimaran_api::{paths, rpc};
 use trimaran_metadata::MetadataVersion;
+use trimaran_transport::NodeName;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId};
 
 use super::app::{App, Node};
 use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
+use crate::config::{broker_name, controller_name, pinning_headers};
 use crate::decide::features::{SupportedLevels, highest_common_level, update_features};
 use crate::proposer::Confirm;
 use crate::raft::quorum_status;
@@ -63,6 +65,15 @@ enum QueriedNode {
     Broker(BrokerId, BrokerEpoch),
 }
 
+impl QueriedNode {
+    fn name(self) -> NodeName {
+        match self {
+            Self::Controller(id) => controller_name(id.0),
+            Self::Broker(id, _) => broker_name(id),
+        }
+    }
+}
+
 /// A node and its status, if it responded.
 struct NodeReport {
     target: QueriedNode,
@@ -99,7 +110,9 @@ async fn query_all_nodes(node: &Node) -> Vec<NodeReport> {
         (target, broker.inter_node_address.clone())
     });
     let queries = voters.chain(brokers).map(|(target, address)| async move {
-        let request = rpc::Request::get(paths::CLUSTER).timeout(QUERY_TIMEOUT);
+        let request = rpc::Request::get(paths::CLUSTER)
+            .headers(pinning_headers(&node.connector, target.name()))
+            .timeout(QUERY_TIMEOUT);
         let response = request.call::<ClusterStatus>(&node.connector, &address);
         let own = node.raft.identity().cluster_id;
         // Ignore a response from another cluster.

@@ -22,6 +22,7 @@ use trimaran_types::{Backoff, KafkaError};
 
 use super::app::{App, Node};
 use super::codec::{HandlerResult, HttpError, decode_body, encode_response, read_body};
+use crate::config::{controller_name, pinning_headers};
 use crate::decide::{Decision, DecisionError, FollowUp};
 use crate::proposer::{Confirm, ProposeError};
 use crate::raft::VOTER_PROBE_TIMEOUT;
@@ -71,9 +72,10 @@ where
         let outcome = if node.raft.is_leader() && !node.raft.has_lost_quorum() {
             let call = LeaderCall::new(&node, &parts.headers, &body, remaining);
             handle(call).await
-        } else if let Some((_, address)) = node.raft.leader().filter(|_| !is_forwarded) {
+        } else if let Some((leader, address)) = node.raft.leader().filter(|_| !is_forwarded) {
             let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
             let request = rpc::Request::new(parts.method.clone(), path)
+                .headers(pinning_headers(&node.connector, controller_name(leader)))
                 .headers(forwarded_headers(&parts.headers, remaining))
                 .timeout(remaining)
                 .body(body.clone());

@@ -17,6 +17,7 @@ use trimaran_api::controller::{
 };
 use trimaran_api::{ApiError, describe_query_error, headers};
 use trimaran_metadata::{MetadataImage, MetadataRecord, Snapshot};
+use trimaran_transport::Peer;
 use trimaran_types::{ClusterId, KafkaError};
 
 use super::app::App;
@@ -31,8 +32,8 @@ enum Credentials {
 }
 
 impl Credentials {
-    fn for_request(request_headers: &HeaderMap) -> Self {
-        if request_headers.contains_key(headers::WITH_CREDENTIALS) {
+    fn for_request(app: &App, peer: &Peer, request_headers: &HeaderMap) -> Self {
+        if request_headers.contains_key(headers::WITH_CREDENTIALS) && app.access().is_node(peer) {
             Self::Included
         } else {
             Self::Blank
@@ -43,13 +44,14 @@ impl Credentials {
 /// Returns a page of the committed log, waiting for new entries if there are none yet.
 pub(super) async fn log(
     State(app): State<Arc<App>>,
+    peer: Peer,
     headers: HeaderMap,
     query: Result<Query<MetadataLogQuery>, QueryRejection>,
 ) -> HandlerResult {
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
     let mut page = read_page(&node.raft, &query).await?;
-    if Credentials::for_request(&headers) == Credentials::Blank {
+    if Credentials::for_request(&app, &peer, &headers) == Credentials::Blank {
         let records = page.entries.iter_mut().flat_map(|entry| &mut entry.records);
         records.for_each(MetadataRecord::blank_credential);
     }
@@ -60,6 +62,7 @@ pub(super) async fn log(
 /// streamed if the caller accepts a stream, and is sent as one message otherwise.
 pub(super) async fn snapshot(
     State(app): State<Arc<App>>,
+    peer: Peer,
     headers: HeaderMap,
     query: Result<Query<MetadataSnapshotQuery>, QueryRejection>,
 ) -> HandlerResult {
@@ -70,7 +73,7 @@ pub(super) async fn snapshot(
         None => node.raft.published().image(),
     };
     let cluster_id = node.raft.identity().cluster_id;
-    let credentials = Credentials::for_request(&headers);
+    let credentials = Credentials::for_request(&app, &peer, &headers);
     if accepts_stream(&headers) {
         return Ok(stream_snapshot(cluster_id, image, credentials));
     }

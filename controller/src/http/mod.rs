@@ -1,9 +1,12 @@
 //! The controller's HTTP API, for brokers, tools and the other controllers.
 //!
-//! `router` lists the routes, `forward` brings a request to the active controller, and `app` holds
-//! the state that the handlers share. The handlers have one file for each group of resources.
+//! `router` lists the routes, `access` admits their callers, `audit` records operators' changes,
+//! `forward` brings a request to the active controller, and `app` holds the state that the handlers
+//! share. The handlers have one file for each group of resources.
 
+mod access;
 mod app;
+mod audit;
 mod brokers;
 mod codec;
 mod features;
@@ -18,5 +21,6 @@ mod security;
 mod status;
 mod topics;
 
+pub(crate) use access::AccessControl;
 pub(crate) use app::{App, Node};
 pub(crate) use router::router;

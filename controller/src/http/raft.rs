@@ -4,12 +4,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use axum::routing::{get, post};
 use bytes::Bytes;
 use futures_util::stream;
 use openraft::errors::RaftError;
@@ -18,17 +16,20 @@ use openraft::raft::{
     VoteRequest,
 };
 use openraft::storage::Snapshot as RaftSnapshot;
+use openraft::type_config::alias::VoteOf;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use trimaran_api::{ApiError, body};
+use trimaran_transport::Peer;
 use trimaran_types::KafkaError;
 
 use super::app::App;
 use super::codec::{HandlerResult, HttpError, msgpack_response};
+use crate::config::controller_name;
 use crate::raft::{
-    APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, PRESENCE_PATH, Raft, RaftNode,
-    SNAPSHOT_PATH, TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, is_heartbeat,
-    read_image, receive_snapshot,
+    APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, Raft, RaftNode, SNAPSHOT_PATH,
+    TRANSFER_LEADER_PATH, TransferError, TypeConfig, VOTE_PATH, is_heartbeat, read_image,
+    receive_snapshot,
 };
 
 /// The size limit of an append. An append carries one log read of up to 4 MiB, or one entry of up
@@ -43,17 +44,6 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 type C = TypeConfig;
 
-/// Builds the router for the Raft routes.
-pub(super) fn router() -> Router<Arc<App>> {
-    Router::new()
-        .route(APPEND_PATH, post(append))
-        .route(VOTE_PATH, post(vote))
-        .route(PRE_VOTE_PATH, post(pre_vote))
-        .route(SNAPSHOT_PATH, post(snapshot))
-        .route(TRANSFER_LEADER_PATH, post(transfer_leader))
-        .route(PRESENCE_PATH, get(presence))
-}
-
 /// Returns the Raft node after checking that the request is addressed to it.
 async fn checked_node(app: &App, headers: &HeaderMap) -> Result<Arc<RaftNode>, HttpError> {
     let node = Arc::clone(&app.wait_for_node().await?.raft);
@@ -62,6 +52,13 @@ async fn checked_node(app: &App, headers: &HeaderMap) -> Result<Arc<RaftNode>, H
         return Err(raft_stopped_error("it is stopping"));
     }
     Ok(node)
+}
+
+/// Checks that the caller is the leader or candidate that `vote` names, so that no controller can act
+/// as another.
+fn require_own_vote(app: &App, peer: &Peer, path: &str, vote: &VoteOf<C>) -> Result<(), HttpError> {
+    let sender = controller_name(vote.leader_id.voted_for);
+    app.access().require_node(peer, path, sender)
 }
 
 async fn decode_request<T: DeserializeOwned + Send + 'static>(
@@ -108,9 +105,15 @@ fn raft_stopped_error(error: impl std::fmt::Display) -> HttpError {
         .into()
 }
 
-async fn append(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+pub(super) async fn append(
+    State(app): State<Arc<App>>,
+    peer: Peer,
+    headers: HeaderMap,
+    request: Body,
+) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
     let rpc: AppendEntriesRequest<C> = decode_request(request, APPEND_BYTES_MAX).await?;
+    require_own_vote(&app, &peer, APPEND_PATH, &rpc.vote)?;
     node.message_bounds()
         .check_append_request(&rpc)
         .map_err(bounds_error)?;
@@ -131,9 +134,15 @@ async fn append(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) 
     msgpack_response(&response)
 }
 
-async fn vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+pub(super) async fn vote(
+    State(app): State<Arc<App>>,
+    peer: Peer,
+    headers: HeaderMap,
+    request: Body,
+) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
     let rpc: VoteRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    require_own_vote(&app, &peer, VOTE_PATH, &rpc.vote)?;
     node.message_bounds()
         .check_vote_request(&rpc)
         .map_err(bounds_error)?;
@@ -141,9 +150,15 @@ async fn vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) ->
     msgpack_response(&response)
 }
 
-async fn pre_vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+pub(super) async fn pre_vote(
+    State(app): State<Arc<App>>,
+    peer: Peer,
+    headers: HeaderMap,
+    request: Body,
+) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
     let rpc: VoteRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    require_own_vote(&app, &peer, PRE_VOTE_PATH, &rpc.vote)?;
     node.message_bounds()
         .check_vote_request(&rpc)
         .map_err(bounds_error)?;
@@ -155,13 +170,15 @@ async fn pre_vote(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
     msgpack_response(&response)
 }
 
-async fn transfer_leader(
+pub(super) async fn transfer_leader(
     State(app): State<Arc<App>>,
+    peer: Peer,
     headers: HeaderMap,
     request: Body,
 ) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
     let rpc: TransferLeaderRequest<C> = decode_request(request, VOTE_BYTES_MAX).await?;
+    require_own_vote(&app, &peer, TRANSFER_LEADER_PATH, rpc.from_leader())?;
     node.message_bounds()
         .check_transfer_request(&rpc)
         .map_err(bounds_error)?;
@@ -175,7 +192,12 @@ async fn transfer_leader(
 
 /// Receives, verifies and decodes a snapshot before passing it to Raft, for which an unreadable
 /// snapshot would be fatal. The leader retries a failed transfer.
-async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body) -> HandlerResult {
+pub(super) async fn snapshot(
+    State(app): State<Arc<App>>,
+    peer: Peer,
+    headers: HeaderMap,
+    request: Body,
+) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
     let stream = request.into_data_stream();
     let (head, body) = receive_snapshot(stream, node.snapshots()).await.map_err(|error| {
@@ -188,6 +210,7 @@ async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
             other => ApiError::kafka(KafkaError::CorruptMessage, other.to_string()).into(),
         }
     })?;
+    require_own_vote(&app, &peer, SNAPSHOT_PATH, &head.vote)?;
     node.message_bounds()
         .check_snapshot_request(&head)
         .map_err(bounds_error)?;
@@ -222,7 +245,7 @@ async fn snapshot(State(app): State<Arc<App>>, headers: HeaderMap, request: Body
 }
 
 /// Streams keep-alives until this node stops. A follower holds this stream open to its leader.
-async fn presence(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
+pub(super) async fn presence(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
     let node = checked_node(&app, &headers).await?;
     let lines = stream::unfold((node.stopping(), true), |(stop, is_first)| async move {
         let pause = if is_first {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use axum::Json;
 use axum::extract::State;
@@ -11,13 +11,17 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use serde_json::json;
-use trimaran_api::controller::ClusterStatus;
+use trimaran_api::controller::{CertificateStatus, ClusterStatus};
 use trimaran_api::exposition;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
+use trimaran_transport::{CertificateInfo, TlsStatus};
+use trimaran_types::Timestamp;
 
+use super::access::LISTENER_NAME;
 use super::app::{App, Node};
 use super::codec::{HandlerResult, encode_response};
 
@@ -28,9 +32,38 @@ pub(super) async fn cluster(State(app): State<Arc<App>>, headers: HeaderMap) -> 
         node: app.name().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         metadata_version_max: MetadataVersion::LATEST,
-        certificate: None,
+        certificate: app
+            .access()
+            .tls()
+            .map(|tls| certificate_status(&tls.status())),
     };
     encode_response(&headers, &status)
+}
+
+fn certificate_status(status: &TlsStatus) -> CertificateStatus {
+    let own = &status.certificate;
+    let authority =
+        earliest_authority(status).filter(|authority| authority.not_after < own.not_after);
+    let earliest = authority.unwrap_or(own);
+    CertificateStatus {
+        expires_at: Timestamp(expiry_seconds(earliest).saturating_mul(1_000)),
+        subject: earliest.subject.clone(),
+        is_authority: authority.is_some(),
+        reload_error: status.reload_error.clone(),
+    }
+}
+
+fn earliest_authority(status: &TlsStatus) -> Option<&CertificateInfo> {
+    status
+        .authorities
+        .iter()
+        .min_by_key(|authority| authority.not_after)
+}
+
+/// Returns a certificate's expiry in seconds since the Unix epoch.
+fn expiry_seconds(certificate: &CertificateInfo) -> i64 {
+    let since_epoch = certificate.not_after.duration_since(UNIX_EPOCH);
+    i64::try_from(since_epoch.unwrap_or_default().as_secs()).unwrap_or(i64::MAX)
 }
 
 /// Reports that the process is alive.
@@ -82,14 +115,49 @@ fn not_ready_reasons(node: &Node) -> Vec<String> {
 
 /// Returns the metrics. They are computed from the node's state at scrape time.
 pub(super) async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
-    let text = render_metrics(app.node()?.as_ref());
+    let text = render_metrics(&app, app.node()?.as_ref());
     let (content_type, text) = exposition(&headers, text);
     Ok(([(header::CONTENT_TYPE, content_type)], text).into_response())
 }
 
 /// Renders the current metrics as OpenMetrics text.
-fn render_metrics(node: &Node) -> String {
-    let mut registry = Registry::with_prefix("trimaran_controller");
+fn render_metrics(app: &App, node: &Node) -> String {
+    let mut registry = Registry::with_prefix("trimaran");
+    register_controller_metrics(registry.sub_registry_with_prefix("controller"), node);
+    if let Some(tls) = app.access().tls() {
+        register_expiry_metrics(&mut registry, &tls.status());
+    }
+    let mut text = String::new();
+    if let Err(error) = encode(&mut text, &registry) {
+        tracing::error!(%error, "cannot encode the metrics");
+    }
+    text
+}
+
+/// Registers the expiry of the listener's certificates, under the name that brokers use too.
+fn register_expiry_metrics(registry: &mut Registry, status: &TlsStatus) {
+    let expiry: Family<[(&'static str, &'static str); 2], Gauge> = Family::default();
+    let certificates = [
+        ("own", Some(&status.certificate)),
+        ("authority", earliest_authority(status)),
+    ];
+    for (kind, certificate) in certificates {
+        if let Some(certificate) = certificate {
+            let labels = [("listener", LISTENER_NAME), ("certificate", kind)];
+            expiry
+                .get_or_create(&labels)
+                .set(expiry_seconds(certificate));
+        }
+    }
+    registry.register(
+        "tls_certificate_expiry_timestamp_seconds",
+        "When a listener's own certificate, or the first of its trusted authorities, expires",
+        expiry,
+    );
+}
+
+/// Registers the metrics of Raft and of the metadata image.
+fn register_controller_metrics(registry: &mut Registry, node: &Node) {
     let mut gauge = |name: &str, help: &str, value: u64| {
         let gauge: Gauge<u64, AtomicU64> = Gauge::default();
         gauge.set(value);
@@ -153,12 +221,7 @@ fn render_metrics(node: &Node) -> String {
          adding",
         under_replicated,
     );
-    register_health_metrics(&mut registry, node, &image);
-    let mut text = String::new();
-    if let Err(error) = encode(&mut text, &registry) {
-        tracing::error!(%error, "cannot encode the metrics");
-    }
-    text
+    register_health_metrics(registry, node, &image);
 }
 
 /// Registers the unclean election, sync duration and heartbeat age metrics.

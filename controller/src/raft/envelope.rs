@@ -6,6 +6,7 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use trimaran_api::{ApiError, headers};
+use trimaran_transport::NodeName;
 use trimaran_types::{ClusterId, ControllerId, DirectoryId, KafkaError};
 
 /// The route for appends and heartbeats.
@@ -43,6 +44,11 @@ pub(super) fn mark_heartbeat(map: &mut HeaderMap) {
 /// Returns whether a request is a heartbeat.
 pub(crate) fn is_heartbeat(map: &HeaderMap) -> bool {
     map.contains_key(HEARTBEAT_HEADER)
+}
+
+/// Returns the node that a request names as its sender.
+pub(crate) fn source_node(map: &HeaderMap) -> Option<NodeName> {
+    map.get(SOURCE_NODE)?.to_str().ok()?.parse().ok()
 }
 
 /// The identity of a controller, sent with its requests and checked against incoming ones.

@@ -25,6 +25,7 @@ use trimaran_api::rpc::Request;
 use super::envelope::PRESENCE_PATH;
 use super::node::RaftNode;
 use super::probe::is_refused;
+use crate::config::{controller_name, pinning_headers};
 
 /// The delay before reconnecting to the leader.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -169,7 +170,9 @@ fn candidate_rank(own: Candidate, others: &[Candidate]) -> u32 {
 /// Queries voter `id` for its log end. Returns `None` if it does not respond in time.
 async fn query_candidate(node: &RaftNode, id: u64) -> Option<Candidate> {
     let address = node.address_of(id)?;
-    let request = Request::get(paths::QUORUM).timeout(LOG_END_QUERY_TIMEOUT);
+    let request = Request::get(paths::QUORUM)
+        .headers(pinning_headers(node.connector(), controller_name(id)))
+        .timeout(LOG_END_QUERY_TIMEOUT);
     let status: QuorumStatus = request.call(node.connector(), &address).await.ok()?;
     let voter_status = status
         .voters

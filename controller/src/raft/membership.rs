@@ -26,6 +26,7 @@ use super::handover::transfer_leadership;
 use super::node::RaftNode;
 use super::probe::is_refused;
 use super::types::{ControllerNode, TypeConfig};
+use crate::config::{controller_name, pinning_headers};
 
 /// The timeout for querying the identity of a new controller.
 const IDENTITY_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -163,7 +164,11 @@ async fn validate_new_controller(
     request: &AddControllerRequest,
 ) -> Result<ControllerNode, ApiError> {
     let (id, address) = (request.controller_id, &request.address);
-    let get = |path: &str| Request::get(path).timeout(IDENTITY_QUERY_TIMEOUT);
+    let get = |path: &str| {
+        Request::get(path)
+            .headers(pinning_headers(node.connector(), controller_name(id.0)))
+            .timeout(IDENTITY_QUERY_TIMEOUT)
+    };
     // Do not pass the error on: it may contain the response of an unrelated service at that
     // address.
     let unreachable_error = |error| {
@@ -424,6 +429,10 @@ async fn await_voters(node: &RaftNode, voters: &[BootstrapVoter]) {
             continue;
         };
         while Request::get(paths::QUORUM)
+            .headers(pinning_headers(
+                node.connector(),
+                controller_name(voter.controller_id.0),
+            ))
             .send(node.connector(), &address)
             .await
             .is_err()

@@ -32,7 +32,7 @@ pub(crate) use clock::Clock;
 pub(crate) use downgrade::follow_downgrades;
 pub(crate) use envelope::{
     APPEND_PATH, Identity, PRE_VOTE_PATH, PRESENCE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH,
-    VOTE_PATH, is_heartbeat,
+    VOTE_PATH, is_heartbeat, source_node,
 };
 pub(crate) use failover::watch_leader;
 pub(crate) use feed::{image_at, read_page, replay_to};

@@ -1,7 +1,7 @@
 //! The errors that prevent a controller from starting or terminate it, and their exit statuses.
 
 use trimaran_raft_store::{OpenError, StoreFault, WriteError};
-use trimaran_transport::BindError;
+use trimaran_transport::{BindError, TlsError};
 
 use crate::bootstrap::{AdoptError, BootstrapError, DirectoryError};
 use crate::raft::RaftStartError;
@@ -15,6 +15,19 @@ pub enum StartError {
     /// Its listener cannot be opened.
     #[error(transparent)]
     Bind(#[from] BindError),
+    /// Its certificates cannot be used.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// Its audit log cannot be opened.
+    #[error(
+        "cannot open the audit log {destination}: {cause}; correct audit.log, or set it to off"
+    )]
+    AuditLog {
+        /// The value of `audit.log`.
+        destination: String,
+        /// The operating system's error.
+        cause: std::io::Error,
+    },
     /// The runtime is shutting down.
     #[error("startup was interrupted")]
     Interrupted,
@@ -26,6 +39,7 @@ impl StartError {
         match self {
             Self::Directory(error) => error.needs_operator(),
             Self::Bind(error) => error.needs_operator(),
+            Self::Tls(_) | Self::AuditLog { .. } => true,
             Self::Interrupted => false,
         }
     }

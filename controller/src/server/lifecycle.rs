@@ -10,13 +10,16 @@ use std::sync::Arc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
-use trimaran_transport::{AllowedHost, BindError, BrowserPolicy, Limits, Listener};
+use trimaran_logging::AuditLog;
+use trimaran_transport::{
+    AllowedHost, BindError, BrowserPolicy, Limits, Listener, NodeRole, RejectionObserver, Tls,
+};
 
 use super::error::{Fatal, StartError};
 use super::running::{RunningNode, open_store};
 use crate::bootstrap::{BootstrapState, MetadataDirectory, bootstrap_cluster};
-use crate::config::ControllerConfig;
-use crate::http::{App, router};
+use crate::config::{ControllerConfig, controller_name};
+use crate::http::{AccessControl, App, router};
 use crate::raft::SyncTimes;
 
 /// The kind of shutdown that was requested.
@@ -39,23 +42,24 @@ impl Controller {
     /// Opens the listener and the directory, then runs the controller in a background task.
     ///
     /// # Errors
-    /// Fails if the directory or the listener cannot be opened.
+    /// Fails if the directory, the listener, the certificates or the audit log cannot be opened.
     pub async fn start(config: ControllerConfig) -> Result<Self, StartError> {
+        let allow_open = config.allow_insecure || config.security.requires_tls();
         let listener =
-            trimaran_transport::bind(&config.listen_address.to_string(), config.allow_insecure)
-                .await?;
+            trimaran_transport::bind(&config.listen_address.to_string(), allow_open).await?;
         Self::start_on(config, listener).await
     }
 
     /// Starts a controller on a listener that is already bound.
     ///
     /// # Errors
-    /// Fails if the directory cannot be opened.
+    /// Fails if the directory, the certificates or the audit log cannot be opened.
     pub async fn start_on(
         config: ControllerConfig,
         listener: impl Into<Listener>,
     ) -> Result<Self, StartError> {
         let listener = listener.into();
+        let access = open_access_control(&config)?;
         let (path, node_id, cluster_id) = (
             config.metadata_directory.clone(),
             config.node_id,
@@ -70,9 +74,13 @@ impl Controller {
             address: config.listen_address.to_string(),
             cause: cause.to_string(),
         })?;
-        let connector = Connector::new(config.election_timeout);
+        if !address.ip().to_canonical().is_loopback() && !config.security.requires_tls() {
+            tracing::warn!(%address, "INSECURE: listening beyond loopback without TLS or authentication");
+        }
+        let connector = Connector::new(config.election_timeout)
+            .with_tls(access.tls().cloned(), NodeRole::Controller);
         let bootstrap = Arc::new(BootstrapState::new(&config, directory));
-        let app = Arc::new(App::new(Arc::clone(&bootstrap)));
+        let app = Arc::new(App::new(Arc::clone(&bootstrap), access));
         let stop = tokio::sync::watch::Sender::new(None);
         tracing::info!(controller = %node_id, %address, "controller starts");
         let task = tokio::spawn(run_controller(
@@ -122,8 +130,41 @@ impl Controller {
     }
 }
 
+/// Loads the certificates and opens the audit log.
+fn open_access_control(config: &ControllerConfig) -> Result<AccessControl, StartError> {
+    let security = &config.security;
+    let load = |settings| Tls::load_for_node(settings, controller_name(config.node_id.0));
+    let tls = security.tls.as_ref().map(load).transpose()?;
+    let audit_log = AuditLog::open(
+        &security.audit_log,
+        &format!("controller-{}", config.node_id),
+    );
+    let audit_log = audit_log.map_err(|cause| StartError::AuditLog {
+        destination: security.audit_log.to_string(),
+        cause,
+    })?;
+    Ok(AccessControl::new(security, tls, audit_log))
+}
+
+/// Serves the listener and reloads its certificates until `stop` is cancelled, and then flushes the
+/// audit log.
+async fn serve(listener: Listener, app: Arc<App>, limits: Limits, stop: CancellationToken) {
+    let serving = trimaran_transport::serve(listener, router(Arc::clone(&app)), limits, stop);
+    // A task of its own keeps a slow file system from delaying the accept loop.
+    let reloading = app
+        .access()
+        .tls()
+        .map(|tls| tokio::spawn(tls.clone().reload_on_change()));
+    serving.await;
+    if let Some(reloading) = reloading {
+        reloading.abort();
+    }
+    // This fails only if the runtime is shutting down.
+    drop(tokio::task::spawn_blocking(move || app.access().audit_log().flush()).await);
+}
+
 /// Browsers may use the controller's own names and those in `http.allowed.hosts`, but no foreign origin.
-fn listener_limits(config: &ControllerConfig) -> Limits {
+fn listener_limits(config: &ControllerConfig, app: &Arc<App>) -> Limits {
     let own = [config.listen_address.host(), config.own_address()];
     let own = own.into_iter().filter_map(AllowedHost::from_address);
     let policy = BrowserPolicy {
@@ -132,8 +173,14 @@ fn listener_limits(config: &ControllerConfig) -> Limits {
         // Opening and closing a broker's session connection affects its fencing.
         get_changes_state: |path| path.ends_with("/session"),
     };
+    let observer = Arc::clone(app);
+    let on_rejected = RejectionObserver::new(move |address: SocketAddr, cause: &str| {
+        observer.access().audit_failed_handshake(address, cause);
+    });
     Limits {
         browser_policy: Arc::new(policy),
+        tls: app.access().tls().cloned(),
+        on_rejected: Some(on_rejected),
         ..Limits::default()
     }
 }
@@ -148,10 +195,10 @@ async fn run_controller(
     mut stop: tokio::sync::watch::Receiver<Option<StopMode>>,
 ) -> Result<(), Fatal> {
     let listener_stop = CancellationToken::new();
-    let serving = tokio::spawn(trimaran_transport::serve(
+    let serving = tokio::spawn(serve(
         listener,
-        router(Arc::clone(&app)),
-        listener_limits(&config),
+        Arc::clone(&app),
+        listener_limits(&config, &app),
         listener_stop.clone(),
     ));
     let result = async {
