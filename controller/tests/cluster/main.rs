@@ -10,5 +10,6 @@ mod first_start;
 mod forged;
 mod lost_data;
 mod membership;
+mod mutual_tls;
 mod recovery;
 mod support;

@@ -18,7 +18,10 @@ pub(crate) struct Cluster {
     pub(crate) controllers: Vec<Option<Controller>>,
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) http: reqwest::Client,
-    settings: String,
+    /// The scheme with which `http` reaches the controllers.
+    pub(crate) scheme: &'static str,
+    /// The settings of the next start. `{id}` stands for the controller's id.
+    pub(crate) settings: String,
     temp_dir: TempDir,
 }
 
@@ -87,6 +90,15 @@ pub(crate) fn init_logging() {
 
 impl Cluster {
     pub(crate) async fn start(count: usize, settings: &str) -> Self {
+        Self::start_with_client(count, settings, "http", http()).await
+    }
+
+    pub(crate) async fn start_with_client(
+        count: usize,
+        settings: &str,
+        scheme: &'static str,
+        http: reqwest::Client,
+    ) -> Self {
         init_logging();
         let listeners = listeners(count).await;
         let addresses = addresses(&listeners);
@@ -94,7 +106,8 @@ impl Cluster {
         let mut cluster = Self {
             controllers: Vec::new(),
             addresses,
-            http: http(),
+            http,
+            scheme,
             settings: settings.to_owned(),
             temp_dir,
         };
@@ -119,7 +132,7 @@ impl Cluster {
             index,
             &self.addresses,
             &self.directory(index),
-            &self.settings,
+            &self.settings.replace("{id}", &(index + 1).to_string()),
         )
     }
 
@@ -153,13 +166,17 @@ impl Cluster {
         self.controllers[index] = Some(controller);
     }
 
+    pub(crate) fn url(&self, index: usize, path: &str) -> String {
+        format!("{}://{}{path}", self.scheme, self.addresses[index])
+    }
+
     pub(crate) async fn get(&self, index: usize, path: &str) -> JsonResponse {
-        let url = format!("http://{}{path}", self.addresses[index]);
+        let url = self.url(index, path);
         send_request(self.with_cluster_id(self.http.get(url))).await
     }
 
     pub(crate) async fn post(&self, index: usize, path: &str, body: &Value) -> JsonResponse {
-        let url = format!("http://{}{path}", self.addresses[index]);
+        let url = self.url(index, path);
         send_request(self.with_cluster_id(self.http.post(url).json(body))).await
     }
 
