@@ -26,7 +26,7 @@ struct Arguments {
     /// Overrides a setting of the file; may be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = key_and_value)]
     settings: Vec<(String, String)>,
-    /// Checks the configuration and exits.
+    /// Checks the configuration and its certificate files, and exits.
     #[arg(long)]
     check_config: bool,
 }
@@ -74,6 +74,7 @@ fn start(arguments: &Arguments) -> anyhow::Result<()> {
     let config = BrokerConfig::load(&arguments.config, &arguments.settings)
         .with_context(|| format!("cannot use {}", arguments.config.display()))?;
     if arguments.check_config {
+        server::check_certificates(&config)?;
         println!("{} is usable", arguments.config.display());
         return Ok(());
     }

@@ -32,6 +32,17 @@ pub(super) async fn advertised_address(
     Ok(address.to_string())
 }
 
+/// Returns whether a certificate for `hosts` is valid for the address `host:port`.
+pub(super) fn is_certified(address: &str, hosts: &[String]) -> bool {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let host = host.trim_matches(['[', ']']);
+    let wildcard = host
+        .split_once('.')
+        .map(|(_, domain)| format!("*.{domain}"));
+    let is_certified = |name: &str| hosts.iter().any(|it| it.eq_ignore_ascii_case(name));
+    is_certified(host) || wildcard.is_some_and(|wildcard| is_certified(&wildcard))
+}
+
 /// Returns the advertised address that follows from the configuration, or `None` for a wildcard
 /// listener. A host name is preferred to the IP address that it currently resolves to.
 fn resolve(
@@ -71,7 +82,7 @@ async fn detect_address(bound: SocketAddr, controllers: &[String]) -> Result<Add
             listener = %bound,
             advertised = %ip,
             "only a loopback address was found for this machine; for clients on other machines, \
-             set advertised.listeners.client and advertised.listeners.inter_node"
+             set advertised.listeners and advertised.listeners.inter_node"
         );
     } else {
         tracing::info!(
@@ -151,6 +162,20 @@ mod tests {
             let configured = Address::parse_advertised(text, 9092).unwrap();
             let address = advertised_address(Some(&configured), &listening, bound, &[]).await;
             assert_eq!(address.unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn certificate_must_name_the_advertised_host() {
+        let hosts = ["::1", "Broker", "*.example.com"].map(str::to_owned);
+        for (address, expected) in [
+            ("[::1]:9092", true),
+            ("broker:9092", true),
+            ("b1.example.com:9092", true),
+            ("b1.eu.example.com:9092", false),
+            ("127.0.0.1:9092", false),
+        ] {
+            assert_eq!(is_certified(address, &hosts), expected, "{address}");
         }
     }
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use trimaran_commit_log::LogDirError;
 use trimaran_config::directory_advice;
 use trimaran_data_plane::replicas::OpenAllError;
-use trimaran_transport::BindError;
+use trimaran_transport::{BindError, TlsError};
 
 use crate::cluster::metadata_follower::FollowerError;
 use crate::cluster::session::SessionError;
@@ -23,11 +23,60 @@ pub enum Fatal {
         /// The bind error.
         error: BindError,
     },
+    /// The host name of a listener without TLS or authentication resolves to a non-loopback address.
+    #[error(
+        "{key}: {address} is not loopback, and {weakness}. Alternatively, listen on localhost, or \
+         set allow_insecure = true to accept the risk"
+    )]
+    Insecure {
+        /// The setting that configures the listener.
+        key: &'static str,
+        /// The resolved address.
+        address: SocketAddr,
+        /// What the listener lacks, and the remedy.
+        weakness: String,
+    },
+    /// The certificates of a client listener cannot be used.
+    #[error("listener {listener}: {error}")]
+    Tls {
+        /// The listener's name.
+        listener: String,
+        /// The cause and the remedy.
+        error: TlsError,
+    },
+    /// The certificates for the connections between nodes cannot be used.
+    #[error(
+        "TLS between nodes: {0}\nIf these files are meant only for clients, give the nodes their own \
+         under listener.name.inter_node.ssl.*, or set security.inter.broker.protocol = PLAINTEXT"
+    )]
+    NodeTls(TlsError),
+    /// The audit log cannot be opened.
+    #[error(
+        "audit.log: cannot open {destination}: {cause}; choose a file that the broker's user can \
+         write, or stdout"
+    )]
+    AuditLog {
+        /// The value of `audit.log`.
+        destination: String,
+        /// The I/O error.
+        cause: io::Error,
+    },
+    /// A host in `max.connections.per.ip.overrides` does not resolve.
+    #[error(
+        "max.connections.per.ip.overrides: cannot resolve {host}: {cause}; correct the name, or use \
+         an IP address"
+    )]
+    UnknownHost {
+        /// The host name.
+        host: String,
+        /// The resolver's error.
+        cause: io::Error,
+    },
     /// No advertised address can be determined for a wildcard listener.
     #[error(
         "cannot determine an address to advertise for the wildcard listener {listener}: neither \
          the controllers' host names nor this machine's resolve to a usable address; set \
-         advertised.listeners.client and advertised.listeners.inter_node"
+         advertised.listeners and advertised.listeners.inter_node"
     )]
     NoAddress {
         /// The listener.
@@ -96,11 +145,14 @@ impl Fatal {
         match self {
             Self::Bind { error, .. } => error.needs_operator(),
             Self::Forbidden { .. } | Self::Metadata(_) | Self::Session(_) => true,
+            Self::Insecure { .. } | Self::Tls { .. } | Self::NodeTls(_) => true,
+            Self::AuditLog { cause, .. } => cause.kind() != io::ErrorKind::StorageFull,
             Self::Directory(error) => is_foreign(error),
             Self::Logs(OpenAllError::DuplicateLog { .. }) => true,
             Self::Logs(OpenAllError::Dir(error)) => is_foreign(error),
             Self::Logs(OpenAllError::Log(_))
             | Self::NoAddress { .. }
+            | Self::UnknownHost { .. }
             | Self::System { .. }
             | Self::TaskEnded { .. } => false,
         }

@@ -3,29 +3,38 @@
 //! The listeners open first, because their ports are part of the registration. They serve only
 //! health checks until the logs are open.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use tokio::net::lookup_host;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::paths;
-use trimaran_config::Address;
-use trimaran_security::SecurityProtocol;
-use trimaran_transport::{AllowedHost, BindError, BrowserPolicy, Limits, Listener, bind, serve};
+use trimaran_metadata::ListenerEndpoint;
+use trimaran_transport::{
+    AddressLimits, AllowedHost, BindError, BrowserPolicy, CertificateInfo, Limits, Listener,
+    RejectionObserver, Tls, bind, serve,
+};
 
 use super::Fatal;
-use super::advertised::advertised_address;
+use super::advertised::{advertised_address, is_certified};
+use super::security::ListenerGuards;
 use super::tasks::Tasks;
 use crate::inter_node;
 use crate::kafka;
-use crate::ops::security::ListenerSecurity;
+use crate::ops::security::LoginAttempt;
 use crate::ops::{App, Ops};
 use crate::peer::server::PeerServer;
 use crate::rest::{client_router, common_routes, group_forwarding};
-use crate::server::config::{BrokerConfig, ListenersConfig};
+use crate::server::config::{
+    AddressLimitsConfig, BrokerConfig, ClientListenerConfig, INTER_NODE, ListenerAddresses,
+    ListenersConfig,
+};
 
 /// How long a closing listener still responds, to make its clients disconnect.
 const LINGER: Duration = Duration::from_millis(200);
@@ -33,40 +42,91 @@ const LINGER: Duration = Duration::from_millis(200);
 /// The advertised addresses of this broker.
 #[derive(Debug, Clone)]
 pub(super) struct Addresses {
+    /// The address of the first HTTP listener.
     pub(super) client: String,
     pub(super) inter_node: String,
+    /// The address of the first Kafka listener.
     pub(super) kafka: String,
+    /// All client listeners, or none if the addresses above are for clients of any listener.
+    pub(super) named: Vec<ListenerEndpoint>,
+}
+
+/// A bound port and the address under which it is advertised.
+#[derive(Debug)]
+struct BoundListener {
+    listener: Listener,
+    advertised: String,
 }
 
 /// Opens the listeners and serves them until `stop`.
 pub(super) async fn open(
     broker: &BrokerConfig,
     app: &Arc<App>,
+    guards: &ListenerGuards,
     inter_node_routes: Router,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<Addresses, Fatal> {
-    let (config, controllers) = (&broker.listeners, &broker.controllers);
-    let client = bind_listener("listeners.client", &config.client, config).await?;
-    let inter_node = bind_listener("listeners.inter_node", &config.inter_node, config).await?;
-    let kafka_listener = bind_kafka_listener(config).await?;
-    let resolve_advertised =
-        async |configured: &Option<Address>, listening, listener: &Listener| {
-            let bound = listener.local_addr().map_err(|cause| Fatal::System {
-                what: "the address of a listener",
-                cause,
-            })?;
-            advertised_address(configured.as_ref(), listening, bound, controllers).await
-        };
-    let addresses = Addresses {
-        client: resolve_advertised(&config.advertised_client, &config.client, &client).await?,
-        inter_node: resolve_advertised(
-            &config.advertised_inter_node,
-            &config.inter_node,
-            &inter_node,
-        )
-        .await?,
-        kafka: resolve_advertised(&config.advertised_kafka, &config.kafka, &kafka_listener).await?,
+    let config = &broker.listeners;
+    let per_address = match &config.per_address {
+        Some(limits) => Some(Arc::new(resolve_address_limits(limits).await?)),
+        None => None,
+    };
+    let (addresses, clients, inter_node) = bind_all(broker).await?;
+    let run = |task, serving: BoxFuture<'static, ()>| {
+        tasks.run(task, stop, async move {
+            serving.await;
+            Ok::<(), Fatal>(())
+        });
+    };
+    for ((client, guard), bound) in config.clients().zip(&guards.clients).zip(clients) {
+        log_client_listener(client, guard.tls.as_ref(), &bound.advertised);
+        let mut limits = limits(config, app, &client.name, guard.tls.as_ref());
+        limits.per_address.clone_from(&per_address);
+        let (app, security) = (Arc::clone(app), Arc::clone(&guard.security));
+        if client.protocol.is_http() {
+            // Only clients may half-close. Between nodes, a closed connection means that the peer is down.
+            limits.half_close = true;
+            limits.browser_policy = Arc::new(client_browser_policy(config, client, &bound));
+            let routes = client_router(app, broker.rest_compat, security);
+            run(
+                "client listener",
+                serve(bound.listener, routes, limits, stop.clone()).boxed(),
+            );
+        } else {
+            let serving = kafka::serve(bound.listener, app, security, limits, stop.clone());
+            run("Kafka listener", serving.boxed());
+        }
+    }
+    let mut limits = limits(config, app, INTER_NODE, guards.node_tls.as_ref());
+    limits.browser_policy = Arc::new(inter_node_browser_policy(config, &inter_node));
+    let routes = restrict_to_nodes(inter_node_routes, config, app);
+    run(
+        "inter-node listener",
+        serve(inter_node.listener, routes, limits, stop.clone()).boxed(),
+    );
+    Ok(addresses)
+}
+
+/// Binds the client listeners, in the order of `ListenersConfig::clients`, and the inter-node listener.
+async fn bind_all(
+    broker: &BrokerConfig,
+) -> Result<(Addresses, Vec<BoundListener>, BoundListener), Fatal> {
+    let config = &broker.listeners;
+    let http = bind_listener(broker, &config.http.addresses, config.http.weakness()).await?;
+    let weakness = config.node_security.weakness();
+    let inter_node = bind_listener(broker, &config.inter_node, weakness).await?;
+    let mut others = Vec::new();
+    for other in &config.others {
+        others.push(bind_listener(broker, &other.addresses, other.weakness()).await?);
+    }
+    // This listener is last, because it is the one that can move to another port.
+    let kafka = bind_first_kafka_listener(broker).await?;
+    let mut addresses = Addresses {
+        client: http.advertised.clone(),
+        inter_node: inter_node.advertised.clone(),
+        kafka: kafka.advertised.clone(),
+        named: Vec::new(),
     };
     tracing::info!(
         client = addresses.client,
@@ -74,66 +134,170 @@ pub(super) async fn open(
         inter_node = addresses.inter_node,
         "listening"
     );
-    let limits = Limits {
-        connections_max: config.connections_max,
-        linger: LINGER,
-        browser_policy: Arc::new(inter_node_browser_policy(config, &addresses)),
-        ..Limits::default()
-    };
-    // Only clients may half-close. Between nodes, a closed connection means that the peer is down.
-    let client_limits = Limits {
-        half_close: true,
-        browser_policy: Arc::new(client_browser_policy(config, &addresses)),
-        ..limits.clone()
-    };
-    let run = |task, serving: BoxFuture<'static, ()>| {
-        tasks.run(task, stop, async move {
-            serving.await;
-            Ok::<(), Fatal>(())
-        });
-    };
-    let clients = client_router(
-        Arc::clone(app),
-        broker.rest_compat,
-        ListenerSecurity::open(SecurityProtocol::Http),
-    );
-    run(
-        "client listener",
-        serve(client, clients, client_limits, stop.clone()).boxed(),
-    );
-    run(
-        "inter-node listener",
-        serve(inter_node, inter_node_routes, limits.clone(), stop.clone()).boxed(),
-    );
-    run(
-        "Kafka listener",
-        kafka::serve(
-            kafka_listener,
-            Arc::clone(app),
-            ListenerSecurity::open(SecurityProtocol::Plaintext),
-            limits,
-            stop.clone(),
-        )
-        .boxed(),
-    );
-    Ok(addresses)
+    let clients: Vec<_> = [http, kafka].into_iter().chain(others).collect();
+    if !config.matches_any_listener_name() {
+        let listeners = config.clients().zip(&clients);
+        addresses
+            .named
+            .extend(listeners.map(|(client, bound)| ListenerEndpoint {
+                name: client.name.clone(),
+                address: bound.advertised.clone(),
+                protocol: client.protocol,
+            }));
+    }
+    Ok((addresses, clients, inter_node))
 }
 
-fn client_browser_policy(config: &ListenersConfig, addresses: &Addresses) -> BrowserPolicy {
+/// Binds one listener. `weakness` explains why it is unsafe beyond loopback, if it is.
+async fn bind_listener(
+    broker: &BrokerConfig,
+    addresses: &ListenerAddresses,
+    weakness: Option<String>,
+) -> Result<BoundListener, Fatal> {
+    let ListenerAddresses {
+        key,
+        listen,
+        advertised,
+        ..
+    } = addresses;
+    let may_be_exposed = broker.listeners.allow_insecure || weakness.is_none();
+    let bound = bind(&listen.to_string(), may_be_exposed).await;
+    let listener = bound.map_err(|error| match (error, weakness.clone()) {
+        (BindError::NotLoopback { address }, Some(weakness)) => Fatal::Insecure {
+            key,
+            address,
+            weakness,
+        },
+        (error, _) => Fatal::Bind { key, error },
+    })?;
+    let system_error = |cause| Fatal::System {
+        what: "the address of a listener",
+        cause,
+    };
+    let is_exposed = |address: &SocketAddr| !address.ip().to_canonical().is_loopback();
+    let exposed = listener
+        .addresses()
+        .map_err(system_error)?
+        .into_iter()
+        .find(is_exposed);
+    if let (Some(address), Some(weakness)) = (exposed, weakness) {
+        tracing::warn!(%address, "INSECURE: listening beyond loopback, although {weakness}");
+    }
+    let bound = listener.local_addr().map_err(system_error)?;
+    let advertised = advertised_address(advertised.as_ref(), listen, bound, &broker.controllers);
+    Ok(BoundListener {
+        advertised: advertised.await?,
+        listener,
+    })
+}
+
+/// Binds the first Kafka listener. If its port is not configured and the default is in use, a free
+/// port is chosen, so that several brokers can run on one machine.
+async fn bind_first_kafka_listener(broker: &BrokerConfig) -> Result<BoundListener, Fatal> {
+    let kafka = &broker.listeners.kafka;
+    match bind_listener(broker, &kafka.addresses, kafka.weakness()).await {
+        Err(error) if kafka.addresses.is_default && is_address_in_use(&error) => {
+            tracing::warn!(
+                %error,
+                "the default Kafka port is in use, so a free port is used instead; set \
+                 listeners.kafka to choose the port"
+            );
+            let any_port = ListenerAddresses {
+                listen: kafka.addresses.listen.with_port(0),
+                ..kafka.addresses.clone()
+            };
+            bind_listener(broker, &any_port, kafka.weakness()).await
+        }
+        bound => bound,
+    }
+}
+
+/// Logs a client listener, and warns if clients would reject its certificate.
+fn log_client_listener(client: &ClientListenerConfig, tls: Option<&Tls>, advertised: &str) {
+    let listener = client.name.as_str();
+    tracing::info!(listener, protocol = %client.protocol, advertised, "opened a client listener");
+    let hosts = tls.map(|tls| tls.status().certificate.hosts);
+    if let Some(hosts) = hosts.filter(|hosts| !is_certified(advertised, hosts)) {
+        tracing::warn!(
+            listener,
+            advertised,
+            ?hosts,
+            "the certificate does not name the advertised host, so clients that verify host names \
+             will reject it; change advertised.listeners, or add the host with 'trimaran certs \
+             create-node --host'"
+        );
+    }
+}
+
+/// Returns the limits that all kinds of listener share. Failed TLS handshakes count as failed logins.
+fn limits(config: &ListenersConfig, app: &App, name: &str, tls: Option<&Tls>) -> Limits {
+    let (security, name) = (Arc::clone(&app.security), name.to_owned());
+    let audit = move |address, cause: &str| {
+        let attempt = LoginAttempt {
+            listener: &name,
+            address: Some(address),
+            mechanism: "tls",
+            user: None,
+            client_id: None,
+        };
+        security.audit_login(attempt, Err(cause));
+    };
+    Limits {
+        connections_max: config.connections_max,
+        linger: LINGER,
+        tls: tls.cloned(),
+        on_rejected: tls.map(|_| RejectionObserver::new(audit)),
+        ..Limits::default()
+    }
+}
+
+/// Resolves the host names among the overrides. As in Kafka, this happens once.
+async fn resolve_address_limits(config: &AddressLimitsConfig) -> Result<AddressLimits, Fatal> {
+    let mut overrides = BTreeMap::new();
+    for (host, limit) in &config.overrides {
+        let addresses = lookup_host((host.as_str(), 0)).await;
+        let addresses = addresses.map_err(|cause| Fatal::UnknownHost {
+            host: host.clone(),
+            cause,
+        })?;
+        overrides.extend(addresses.map(|address| (address.ip().to_canonical(), *limit)));
+    }
+    Ok(AddressLimits::new(config.default, overrides))
+}
+
+/// Admits only other nodes and super users to the inter-node routes, if the listener has TLS.
+fn restrict_to_nodes(routes: Router, config: &ListenersConfig, app: &App) -> Router {
+    if config.node_security.tls.is_none() {
+        return routes;
+    }
+    let mapping = config.node_security.principal_mapping.clone();
+    let security = Arc::clone(&app.security);
+    let is_super_user = move |certificate: &CertificateInfo| {
+        let principal = mapping.principal(&certificate.subject);
+        principal.is_some_and(|it| !it.is_anonymous() && security.policy.is_super_user(&it))
+    };
+    inter_node::require_node(routes, is_super_user, app.security.audit.clone())
+}
+
+fn client_browser_policy(
+    config: &ListenersConfig,
+    client: &ClientListenerConfig,
+    bound: &BoundListener,
+) -> BrowserPolicy {
     BrowserPolicy {
         origins: config.allowed_origins.clone(),
-        hosts: allowed_hosts(config, [config.client.host(), &addresses.client]),
+        hosts: allowed_hosts(config, [client.addresses.listen.host(), &bound.advertised]),
         // A poll moves the consumer's position, and may commit it.
         get_changes_state: |path| path.starts_with("/consumers/"),
     }
 }
 
 /// Returns the browser policy of the inter-node listener. It rejects all cross-origin requests,
-/// regardless of the origins allowed on the client listener.
-fn inter_node_browser_policy(config: &ListenersConfig, addresses: &Addresses) -> BrowserPolicy {
+/// regardless of the origins allowed on the client listeners.
+fn inter_node_browser_policy(config: &ListenersConfig, bound: &BoundListener) -> BrowserPolicy {
     BrowserPolicy {
         origins: Vec::new(),
-        hosts: allowed_hosts(config, [config.inter_node.host(), &addresses.inter_node]),
+        hosts: allowed_hosts(config, [config.inter_node.listen.host(), &bound.advertised]),
         get_changes_state: |path| path.starts_with("/v1/"),
     }
 }
@@ -146,32 +310,6 @@ fn allowed_hosts(config: &ListenersConfig, own_addresses: [&str; 2]) -> Vec<Allo
     own_hosts
         .chain(config.allowed_hosts.iter().cloned())
         .collect()
-}
-
-async fn bind_listener(
-    key: &'static str,
-    address: &Address,
-    config: &ListenersConfig,
-) -> Result<Listener, Fatal> {
-    let bound = bind(&address.to_string(), config.allow_insecure).await;
-    bound.map_err(|error| Fatal::Bind { key, error })
-}
-
-/// Binds the Kafka listener. If its port is not configured and the default is in use, a free port
-/// is chosen, so that several brokers can run on one machine.
-async fn bind_kafka_listener(config: &ListenersConfig) -> Result<Listener, Fatal> {
-    let key = "listeners.kafka";
-    match bind_listener(key, &config.kafka, config).await {
-        Err(error) if config.is_kafka_port_default && is_address_in_use(&error) => {
-            tracing::warn!(
-                %error,
-                "the default Kafka port is in use, so a free port is used instead; set \
-                 listeners.kafka to choose the port"
-            );
-            bind_listener(key, &config.kafka.with_port(0), config).await
-        }
-        bound => bound,
-    }
 }
 
 fn is_address_in_use(error: &Fatal) -> bool {

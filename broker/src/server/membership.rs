@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
 use trimaran_commit_log::LogDir;
 use trimaran_metadata::MetadataImage;
+use trimaran_transport::{NodeRole, Tls};
 use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, IncarnationId};
 use uuid::Uuid;
 
@@ -54,12 +55,13 @@ pub(super) struct RegisteredBroker {
 pub(super) async fn join(
     config: &BrokerConfig,
     addresses: Addresses,
+    tls: Option<&Tls>,
     readiness: &Arc<Readiness>,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<RegisteredBroker, Fatal> {
-    let connector = Connector::new(CONNECT_TIMEOUT);
-    let controller_client = || ControllerClient::new(connector.clone(), config.controllers.clone());
+    let shared = connector(tls, NodeRole::Controller);
+    let controller_client = || ControllerClient::new(shared.clone(), config.controllers.clone());
     let feed_client = Arc::new(controller_client().following_active());
     let log_dirs = &config.logs.dirs;
     let stored_cluster = directory::stored_cluster_id(log_dirs)?;
@@ -96,7 +98,7 @@ pub(super) async fn join(
     let (damage, damage_reported) = watch::channel(Arc::default());
     let controllers = Arc::new(controller_client());
     let session = Session::new(SessionStart {
-        controllers: session_client(&controllers),
+        controllers: session_client(&controllers, tls),
         identity,
         cluster_id,
         state: SessionState::registered(registered.broker_epoch),
@@ -112,7 +114,7 @@ pub(super) async fn join(
     tasks.run("session", stop, session.run_on_own_thread());
     Ok(RegisteredBroker {
         cluster_id,
-        peers: PeerClient::new(connector, cluster_id),
+        peers: PeerClient::new(connector(tls, NodeRole::Broker), cluster_id),
         controllers,
         locked_dirs,
         image,
@@ -126,12 +128,17 @@ pub(super) async fn join(
     })
 }
 
+/// Creates a connector that, with TLS, accepts only nodes of `role` at the other end.
+fn connector(tls: Option<&Tls>, role: NodeRole) -> Connector {
+    Connector::new(CONNECT_TIMEOUT).with_tls(tls.cloned(), role)
+}
+
 /// Creates the session's controller client. It has its own connector, because a shared connection hangs if
 /// the thread that opened it is blocked. Heartbeats discover a new active controller first, so the client
 /// shares that address with `controllers`.
-fn session_client(controllers: &Arc<ControllerClient>) -> Arc<ControllerClient> {
+fn session_client(controllers: &Arc<ControllerClient>, tls: Option<&Tls>) -> Arc<ControllerClient> {
     let addresses = controllers.addresses().to_vec();
-    let client = ControllerClient::new(Connector::new(CONNECT_TIMEOUT), addresses);
+    let client = ControllerClient::new(connector(tls, NodeRole::Controller), addresses);
     Arc::new(
         client
             .following_active()
@@ -193,7 +200,7 @@ fn identity(config: &BrokerConfig, addresses: Addresses, locked_dirs: &LogDirs) 
         client_address: addresses.client,
         inter_node_address: addresses.inter_node,
         kafka_address: addresses.kafka,
-        listeners: Vec::new(),
+        listeners: addresses.named,
         rack: config.rack.clone(),
         directories: locked_dirs.dirs.iter().map(LogDir::directory_id).collect(),
         previous_broker_epoch: first.filter(|_| is_clean_everywhere),

@@ -9,6 +9,7 @@
 //!
 //! Start reading at `run.rs`, which calls the steps in order:
 //!
+//! - `security` reads the certificates and opens the audit log.
 //! - `listeners` opens the ports, and `advertised` determines their advertised addresses.
 //! - `membership` joins the cluster, and `directory` locks the log directories.
 //! - `data_plane` opens the logs and starts replication.
@@ -30,7 +31,9 @@ mod membership;
 mod observations;
 mod process;
 mod run;
+mod security;
 mod tasks;
 
 pub use fatal::Fatal;
 pub use run::run;
+pub use security::check_certificates;

@@ -44,8 +44,8 @@ impl StopSignals {
 const OTHER_FILES: u64 = 4_096;
 
 /// Raises the soft limit to the hard limit. Logs a warning if that is too low for `connections_max`
-/// connections on each of two listeners, because logs cannot roll when descriptors run out.
-pub(super) fn raise_open_file_limit(connections_max: usize) {
+/// connections on each client listener, because logs cannot roll when descriptors run out.
+pub(super) fn raise_open_file_limit(connections_max: usize, client_listeners: usize) {
     let before = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: before.maximum,
@@ -55,7 +55,7 @@ pub(super) fn raise_open_file_limit(connections_max: usize) {
         tracing::warn!(%error, "cannot raise the limit on open files");
     }
     let limit = getrlimit(Resource::Nofile).current;
-    let needed = required_descriptors(connections_max);
+    let needed = required_descriptors(connections_max, client_listeners);
     // `None` means unlimited.
     if limit.is_some_and(|limit| limit < needed) {
         tracing::warn!(
@@ -67,10 +67,9 @@ pub(super) fn raise_open_file_limit(connections_max: usize) {
     }
 }
 
-fn required_descriptors(connections_max: usize) -> u64 {
-    u64::try_from(connections_max)
+fn required_descriptors(connections_max: usize, client_listeners: usize) -> u64 {
+    u64::try_from(connections_max.saturating_mul(client_listeners))
         .unwrap_or(u64::MAX)
-        .saturating_mul(2)
         .saturating_add(OTHER_FILES)
 }
 
@@ -101,11 +100,11 @@ mod tests {
 
     #[test]
     fn soft_limit_is_raised_to_the_hard_limit() {
-        raise_open_file_limit(1);
+        raise_open_file_limit(1, 2);
         let limit = getrlimit(Resource::Nofile);
         assert_eq!(limit.current, limit.maximum);
-        assert_eq!(required_descriptors(4_096), 12_288);
-        assert_eq!(required_descriptors(usize::MAX), u64::MAX);
+        assert_eq!(required_descriptors(4_096, 2), 12_288);
+        assert_eq!(required_descriptors(usize::MAX, 2), u64::MAX);
     }
 
     #[test]

@@ -7,11 +7,13 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use trimaran_metadata::MetadataImage;
+use trimaran_transport::Tls;
 
 use super::data_plane::{self, DataPlane};
 use super::listeners::{self, Addresses};
 use super::observations::{self, MetricSources};
 use super::process::{self, StopSignals};
+use super::security::{self, ListenerGuards};
 use super::tasks::Tasks;
 use super::{Fatal, controlled_shutdown, membership};
 use crate::cluster::session::{SessionIntent, SessionState};
@@ -20,6 +22,7 @@ use crate::coordinators::runtime::ReplicaGrowth;
 use crate::coordinators::transactions::{
     MarkerWriter, TransactionCoordinators, TransactionsContext,
 };
+use crate::ops::security::Security;
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::problems::Problems;
 use crate::ops::status::readiness::{Phase, Readiness};
@@ -30,6 +33,13 @@ use crate::server::config::BrokerConfig;
 
 /// How long accepted appends may take to be acknowledged before the leaderships move.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The results of opening the listeners that the rest of the start-up needs.
+struct Network {
+    addresses: Addresses,
+    node_tls: Option<Tls>,
+    peer_server: Arc<PeerServer>,
+}
 
 /// A broker that has started and is serving.
 struct Running {
@@ -47,38 +57,39 @@ struct Running {
 /// Returns an unrecoverable error. Nothing was shut down cleanly in that case, and the process must
 /// exit immediately.
 pub fn run(runtime: &Runtime, config: BrokerConfig) -> Result<(), Fatal> {
-    runtime.block_on(serve(config))
+    let guards = ListenerGuards::load(&config)?;
+    let authorizer = security::open_authorizer(&config)?;
+    let audit = authorizer.audit.clone();
+    let result = runtime.block_on(serve(config, guards, authorizer));
+    audit.flush();
+    result
 }
 
-async fn serve(config: BrokerConfig) -> Result<(), Fatal> {
+async fn serve(
+    config: BrokerConfig,
+    guards: ListenerGuards,
+    authorizer: Security,
+) -> Result<(), Fatal> {
     let mut signals = StopSignals::listen()?;
-    process::raise_open_file_limit(config.listeners.connections_max);
+    process::raise_open_file_limit(config.listeners.connections_max, guards.clients.len());
     let (tasks, mut failures) = Tasks::new();
     let readiness = Arc::new(Readiness::default());
     let app = Arc::new(App::new(
         Arc::clone(&readiness),
         Arc::new(Metrics::default()),
         &config.requests,
-        crate::ops::security::Security::default(),
+        authorizer,
     ));
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
     let peer_server = listeners::peer_server(&app);
-    let addresses = listeners::open(
-        &config,
-        &app,
-        listeners::inter_node_router(&app, &peer_server),
-        &tasks,
-        &stop_listening,
-    )
-    .await?;
-    let starting = start(
-        &config,
-        addresses,
-        &app,
-        &peer_server,
-        &tasks,
-        &stop_membership,
-    );
+    guards.maintain(&app, &tasks, &stop_listening);
+    let routes = listeners::inter_node_router(&app, &peer_server);
+    let network = Network {
+        addresses: listeners::open(&config, &app, &guards, routes, &tasks, &stop_listening).await?,
+        node_tls: guards.node_tls,
+        peer_server,
+    };
+    let starting = start(&config, network, &app, &tasks, &stop_membership);
     let running = tokio::select! {
         started = starting => started?,
         failure = next_failure(&mut failures) => return Err(failure),
@@ -118,15 +129,15 @@ async fn next_failure(failures: &mut mpsc::Receiver<Fatal>) -> Fatal {
 /// Starts the broker, and returns once it is unfenced and serving.
 async fn start(
     config: &BrokerConfig,
-    addresses: Addresses,
+    network: Network,
     app: &Arc<App>,
-    peer_server: &PeerServer,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<Running, Fatal> {
     let readiness = &app.readiness;
+    let (addresses, tls) = (network.addresses, network.node_tls.as_ref());
     let client_address = addresses.client.clone();
-    let member = membership::join(config, addresses, readiness, tasks, stop).await?;
+    let member = membership::join(config, addresses, tls, readiness, tasks, stop).await?;
     let image = membership::wait_for_own_registration(config, &member.image, &member.state).await?;
     let (state, intent) = (member.state.clone(), member.intent.clone());
     let (images, feed, cluster_id) = (member.image.clone(), member.feed.clone(), member.cluster_id);
@@ -155,7 +166,7 @@ async fn start(
     let ops = Ops::new(OpsParts {
         broker_id: config.broker_id,
         cluster_id,
-        image: images,
+        image: images.clone(),
         groups,
         transactions,
         router,
@@ -168,21 +179,60 @@ async fn start(
         client_address,
         security: Arc::clone(&app.security),
     });
-    listeners::start_serving(app, peer_server, ops);
-    readiness.set_phase(Phase::WaitingToServe);
-    intent.send_replace(SessionIntent::SERVING);
-    let mut unfenced = state.clone();
-    if unfenced.wait_for(|state| !state.is_fenced).await.is_err() {
-        // The session's task reports why it has ended.
-        std::future::pending::<()>().await;
-    }
-    readiness.set_phase(Phase::Serving);
-    tracing::info!("serving");
+    listeners::start_serving(app, &network.peer_server, ops.clone());
+    prepare_logins(config, app, ops, images, tasks, &data_plane.stop).await;
+    become_unfenced(readiness, &intent, state.clone()).await;
     Ok(Running {
         data_plane,
         state,
         intent,
     })
+}
+
+/// Returns once the first administrator can log in, unless the cluster cannot store users yet.
+async fn prepare_logins(
+    config: &BrokerConfig,
+    app: &App,
+    ops: Ops,
+    mut images: watch::Receiver<Arc<MetadataImage>>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) {
+    security::warn_if_locked_out(config, &images.borrow());
+    security::watch_metadata_version(config, app, images.clone());
+    let Some(admin) = &config.authorization.bootstrap_admin else {
+        return;
+    };
+    app.readiness.set_phase(Phase::CreatingAdministrator);
+    tasks.run_forever(
+        "first administrator",
+        stop,
+        ops.maintain_bootstrap_admin(admin.clone()),
+    );
+    let is_closed = images
+        .wait_for(|it| !admin.needs_creation(it))
+        .await
+        .is_err();
+    if is_closed {
+        // The metadata follower's task reports why it has ended.
+        std::future::pending::<()>().await;
+    }
+}
+
+/// Asks the controllers to unfence the broker, and starts serving clients once they have.
+async fn become_unfenced(
+    readiness: &Readiness,
+    intent: &watch::Sender<SessionIntent>,
+    mut state: watch::Receiver<SessionState>,
+) {
+    readiness.set_phase(Phase::WaitingToServe);
+    intent.send_replace(SessionIntent::SERVING);
+    if state.wait_for(|state| !state.is_fenced).await.is_err() {
+        // The session's task reports why it has ended.
+        std::future::pending::<()>().await;
+    }
+    readiness.set_phase(Phase::Serving);
+    tracing::info!("serving");
 }
 
 /// Starts the group and transaction coordinators.

@@ -26,6 +26,16 @@ pub mod kinds {
     pub const COORDINATOR_LOADING: &str = "coordinator-loading";
     /// An internal topic has fewer replicas than its replication factor.
     pub const INTERNAL_TOPIC_REPLICAS: &str = "internal-topic-replicas";
+    /// A certificate expires soon or has expired, or the certificate files cannot be reloaded.
+    pub const CERTIFICATE: &str = "certificate";
+    /// The keys for verifying OAuth tokens cannot be fetched.
+    pub const IDENTITY_PROVIDER: &str = "identity-provider";
+    /// The audit log has lost events.
+    pub const AUDIT_LOG: &str = "audit-log";
+    /// A TLS listener still accepts plaintext, or ACLs are only reported.
+    pub const SECURITY_MIGRATION: &str = "security-migration";
+    /// A setting of the broker needs a higher `metadata.version` than the cluster has.
+    pub const METADATA_VERSION: &str = "metadata-version";
     /// The broker keeps logging the same warning or error.
     pub const RECURRING_LOG_LINE: &str = "recurring-log-line";
     /// The broker is in service but did not respond to the request for its problems.

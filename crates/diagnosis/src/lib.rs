@@ -6,6 +6,7 @@
 //! `verdict.rs`.
 
 mod broker;
+mod certificates;
 mod explanation;
 mod facts;
 mod features;
@@ -18,6 +19,7 @@ mod reassignment;
 pub mod text;
 mod verdict;
 
+pub use certificates::certificate_problems;
 pub use explanation::{Diagnosis, Explanation, Subject, UnknownSubject, explain};
 pub use facts::{ClusterFacts, ProcessManager};
 pub use lag::{LagFilter, LagReport};

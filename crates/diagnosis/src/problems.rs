@@ -97,7 +97,12 @@ pub(crate) fn has_disk_trouble(facts: &ClusterFacts, id: BrokerId) -> bool {
 
 /// Explains a problem that broker `id` reports.
 pub(crate) fn explain_problem(id: BrokerId, problem: &Problem) -> Explanation {
-    let mut explanation = Explanation::new(format!("broker {id}: {}", problem.summary));
+    explain_node_problem(&format!("broker {id}"), problem)
+}
+
+/// Explains a problem of `node`, such as `controller 1`.
+pub(crate) fn explain_node_problem(node: &str, problem: &Problem) -> Explanation {
+    let mut explanation = Explanation::new(format!("{node}: {}", problem.summary));
     explanation.add_cause(&problem.cause);
     explanation.add_command(&problem.remedy);
     explanation

@@ -9,9 +9,10 @@ use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_types::BrokerId;
 
 use crate::broker::{explain_broker, metadata_problem};
+use crate::certificates::controller_certificate_problems;
 use crate::features::release_notes;
 use crate::partition::explain_partition;
-use crate::problems::{explain_problem, has_disk_trouble, reported_problems};
+use crate::problems::{explain_node_problem, explain_problem, has_disk_trouble, reported_problems};
 use crate::quorum::explain_quorum;
 use crate::text::{counted, grouped};
 use crate::{ClusterFacts, Explanation, QuorumHealth};
@@ -75,9 +76,10 @@ impl Verdict {
         let timing_out = reported.iter().map(|(_, problem)| problem);
         let timing_out = timing_out.filter(|problem| problem.kind == kinds::WRITES_TIMING_OUT);
         partitions.timing_out = timing_out.map(|problem| problem.partitions).sum();
-        let is_critical = reported
-            .iter()
-            .any(|(_, problem)| problem.severity == Severity::Critical);
+        let of_controllers = controller_certificate_problems(facts);
+        let all = reported.iter().map(|(_, problem)| *problem);
+        let mut all = all.chain(of_controllers.iter().map(|(_, problem)| problem));
+        let is_critical = all.any(|problem| problem.severity == Severity::Critical);
         let (informational, reported): (Vec<_>, Vec<_>) = reported
             .into_iter()
             .partition(|(_, problem)| problem.severity == Severity::Note);
@@ -91,6 +93,8 @@ impl Verdict {
         let faulty = faulty.chain(&brokers.with_disk_trouble);
         problems.extend(faulty.filter_map(|id| explain_broker(facts, *id)));
         problems.extend(reported.iter().map(explain_reported));
+        let of_controllers = of_controllers.iter();
+        problems.extend(of_controllers.map(|(node, it)| explain_node_problem(node, it)));
         problems.extend(unusable_partitions);
         let mut notes = release_notes(facts);
         notes.extend(informational.iter().map(explain_reported));

@@ -8,6 +8,7 @@ use trimaran_kafka_wire::settings::describe_configs::{
     ResponseResource, Synonym,
 };
 use trimaran_metadata::settings::{ValueType, broker_setting, descriptions, value_type};
+use trimaran_security::acl::Operation;
 
 use super::config_resource::{ConfigResource, GROUP};
 use crate::kafka::error::error_fields;
@@ -15,6 +16,9 @@ use crate::kafka::fields::{source_id, topic_value};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::settings::{InheritedFrom, SettingsResource};
 use crate::ops::{Ops, RequestContext};
+
+/// The wire value of the type of sensitive settings.
+const PASSWORD_TYPE: i8 = 9;
 
 pub(super) async fn handle(
     context: &Context,
@@ -51,8 +55,9 @@ async fn describe(
         kind: requested.resource_type,
         name: &requested.resource_name,
     };
+    resource.authorize(ops, caller, Operation::DescribeConfigs)?;
     if resource.kind == GROUP && !resource.name.is_empty() {
-        return Ok(ops.describe_group_settings(caller, resource.name));
+        return Ok(ops.describe_group_settings(caller, resource.name)?);
     }
     match resource.parse()? {
         SettingsResource::Topic(name) => {
@@ -73,12 +78,13 @@ async fn describe(
         SettingsResource::Broker(id) => {
             let described = ops.describe_broker_settings(caller, id);
             let mut settings = described.await.map_err(|error| resource.error(error))?;
-            for setting in &mut settings {
+            // As in Kafka, the synonyms of a sensitive setting are listed without their values.
+            for setting in settings.iter_mut().filter(|setting| !setting.is_sensitive) {
                 setting.synonyms.retain(|synonym| synonym.value.is_some());
             }
             Ok(settings)
         }
-        SettingsResource::Cluster => Ok(ops.describe_cluster_settings(caller)),
+        SettingsResource::Cluster => Ok(ops.describe_cluster_defaults(caller)?),
     }
 }
 
@@ -93,7 +99,10 @@ fn to_config(setting: SettingData, request: &DescribeConfigsRequest) -> Response
     let documentation = descriptions::description(&setting.name);
     let documentation = documentation.filter(|_| request.include_documentation);
     ResponseConfig {
-        config_type: type_id(value_type(&setting.name)),
+        config_type: match setting.is_sensitive {
+            true => PASSWORD_TYPE,
+            false => type_id(value_type(&setting.name)),
+        },
         documentation: documentation.map(str::to_owned),
         name: setting.name,
         value: setting.value,

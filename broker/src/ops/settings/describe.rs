@@ -1,5 +1,6 @@
 //! Describes the effective settings of topics, brokers, groups and the cluster. Every list of
-//! settings is sorted by name.
+//! settings is sorted by name. The caller needs DescribeConfigs on the topic or the group, and on
+//! the cluster for the settings of brokers.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +8,7 @@ use futures_util::future::join_all;
 use trimaran_api::paths;
 use trimaran_api::rest::SettingData;
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, TopicName};
 
 use super::values::{self, TopicInheritance};
@@ -30,6 +32,18 @@ pub(crate) enum InheritedFrom {
 
 impl Ops {
     /// Lists the topics and the unfenced brokers.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks the permission on the cluster.
+    pub(crate) fn list_config_resources(
+        &self,
+        context: &RequestContext,
+    ) -> OpResult<Vec<SettingsResource>> {
+        self.require_describe_configs(context, Resource::CLUSTER)?;
+        Ok(self.list_settings_resources(context))
+    }
+
+    /// TRANSITION: replaced by `list_config_resources`.
     pub(crate) fn list_settings_resources(
         &self,
         _context: &RequestContext,
@@ -45,34 +59,39 @@ impl Ops {
     /// Describes every setting of a topic.
     ///
     /// # Errors
-    /// Fails if the topic is unknown.
+    /// Fails if the caller lacks the permission, or if the topic is unknown.
     pub(crate) async fn describe_topic_settings(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         topic: &TopicName,
         inherited_from: InheritedFrom,
     ) -> OpResult<Vec<SettingData>> {
+        self.require_describe_configs(context, Resource::topic(topic.as_str()))?;
         let resolved = self.resolve_topic(topic).await?;
         let image = resolved.image();
         let inheritance = self.topic_inheritance(image, inherited_from);
         Ok(inheritance.resolve(image.configs.topic(topic)))
     }
 
-    /// Describes every setting of every topic, with the defaults of the cluster.
+    /// Describes every setting of every topic that the caller may see, with the defaults of the cluster.
     pub(crate) fn list_topic_settings(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
     ) -> Vec<(TopicName, Vec<SettingData>)> {
         let image = self.image();
         let inheritance = self.topic_inheritance(&image, InheritedFrom::Cluster);
         let names = image.topics.iter().map(|topic| &topic.name);
+        let access = self.access(context);
         names
+            .filter(|name| {
+                access.is_visible(Operation::DescribeConfigs, Resource::topic(name.as_str()))
+            })
             .map(|name| (name.clone(), inheritance.resolve(image.configs.topic(name))))
             .collect()
     }
 
     /// Describes every setting of a topic that is created with `overrides`. The topic need not
-    /// exist, and the overrides keep their spelling.
+    /// exist, and the overrides keep their spelling. The caller checks the permission.
     pub(crate) fn describe_new_topic_settings(
         &self,
         _context: &RequestContext,
@@ -88,12 +107,13 @@ impl Ops {
     /// broker does not respond.
     ///
     /// # Errors
-    /// Fails if the broker is not registered.
+    /// Fails if the caller lacks the permission, or if the broker is not registered.
     pub(crate) async fn describe_broker_settings(
         &self,
-        _context: &RequestContext,
+        context: &RequestContext,
         broker: BrokerId,
     ) -> OpResult<Vec<SettingData>> {
+        self.require_describe_configs(context, Resource::CLUSTER)?;
         let image = self.image();
         let registration = image.brokers.get(broker);
         let registration = registration.ok_or_else(|| unknown_broker(broker))?;
@@ -101,6 +121,18 @@ impl Ops {
     }
 
     /// Describes every setting of every broker in service.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks the permission.
+    pub(crate) async fn describe_all_broker_settings(
+        &self,
+        context: &RequestContext,
+    ) -> OpResult<Vec<(BrokerId, Vec<SettingData>)>> {
+        self.require_describe_configs(context, Resource::CLUSTER)?;
+        Ok(self.list_broker_settings(context).await)
+    }
+
+    /// TRANSITION: replaced by `describe_all_broker_settings`.
     pub(crate) async fn list_broker_settings(
         &self,
         _context: &RequestContext,
@@ -116,17 +148,33 @@ impl Ops {
     }
 
     /// Describes the settings that are set for all brokers.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks the permission.
+    pub(crate) fn describe_cluster_defaults(
+        &self,
+        context: &RequestContext,
+    ) -> OpResult<Vec<SettingData>> {
+        self.require_describe_configs(context, Resource::CLUSTER)?;
+        Ok(values::describe_cluster(&self.image()))
+    }
+
+    /// TRANSITION: replaced by `describe_cluster_defaults`.
     pub(crate) fn describe_cluster_settings(&self, _context: &RequestContext) -> Vec<SettingData> {
         values::describe_cluster(&self.image())
     }
 
     /// Describes the settings of a group. Groups have no settings of their own, so every group
     /// reports this broker's.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks the permission.
     pub(crate) fn describe_group_settings(
         &self,
-        _context: &RequestContext,
-        _group: &str,
-    ) -> Vec<SettingData> {
+        context: &RequestContext,
+        group: &str,
+    ) -> OpResult<Vec<SettingData>> {
+        self.require_describe_configs(context, Resource::group(group))?;
         let (file, defaults) = (self.file_settings(), self.default_settings());
         let of_broker = values::describe_broker(&self.image(), self.broker_id(), file, defaults);
         let inherited = of_broker.into_iter().filter_map(|setting| {
@@ -134,13 +182,22 @@ impl Ops {
             let is_inherited = GROUP_SETTINGS.contains(&name.as_str());
             is_inherited.then_some(SettingData { name, ..setting })
         });
-        inherited.collect()
+        Ok(inherited.collect())
     }
 
     /// Returns the settings from this broker's configuration file and command line, by name. They are
-    /// not in the cluster metadata, so other brokers request them.
+    /// not in the cluster metadata, so other brokers request them. Sensitive values are placeholders.
     pub(crate) fn local_file_settings(&self) -> BTreeMap<String, String> {
         self.file_settings().clone()
+    }
+
+    fn require_describe_configs(
+        &self,
+        context: &RequestContext,
+        resource: Resource<'_>,
+    ) -> OpResult<()> {
+        self.access(context)
+            .require(Operation::DescribeConfigs, resource)
     }
 
     fn topic_inheritance<'a>(
@@ -167,5 +224,47 @@ impl Ops {
             file.unwrap_or_default()
         };
         values::describe_broker(image, broker.broker_id, &file, self.default_settings())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_types::KafkaError;
+
+    use super::*;
+    use crate::rest::test_client::TestBroker;
+
+    #[tokio::test]
+    async fn settings_need_describe_configs_on_their_resource() {
+        let broker = TestBroker::enforcing();
+        let (ops, alice) = (broker.app.ops().unwrap(), RequestContext::for_user("alice"));
+        let topic = TopicName::new("t").unwrap();
+        let errors = async || {
+            let of_topic = ops.describe_topic_settings(&alice, &topic, InheritedFrom::Cluster);
+            let results = [
+                of_topic.await,
+                ops.describe_group_settings(&alice, "g"),
+                ops.describe_broker_settings(&alice, BrokerId(1)).await,
+                ops.describe_cluster_defaults(&alice),
+            ];
+            results.map(|result| result.err().map(|error| error.code))
+        };
+        let expected = [
+            KafkaError::TopicAuthorizationFailed,
+            KafkaError::GroupAuthorizationFailed,
+            KafkaError::ClusterAuthorizationFailed,
+            KafkaError::ClusterAuthorizationFailed,
+        ];
+        assert_eq!(errors().await, expected.map(Some));
+        assert!(ops.list_topic_settings(&alice).is_empty());
+        for resource in [
+            Resource::topic("t"),
+            Resource::group("g"),
+            Resource::CLUSTER,
+        ] {
+            broker.allow("alice", Operation::DescribeConfigs, resource);
+        }
+        assert_eq!(errors().await, [None; 4]);
+        assert_eq!(ops.list_topic_settings(&alice).len(), 1);
     }
 }

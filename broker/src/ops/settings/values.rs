@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use trimaran_api::rest::{ConfigSource, ConfigSynonym, SettingData};
+use trimaran_config::is_sensitive;
 use trimaran_data_plane::partition::honoured_value;
-use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{
     TOPIC_SETTINGS, TopicSetting, broker_setting, broker_settings, default_replication_factor,
     limited_replication_factor,
 };
+use trimaran_metadata::{ListenerEndpoint, MetadataImage};
 use trimaran_types::BrokerId;
 
 /// The places that a topic inherits settings from.
@@ -92,7 +93,8 @@ pub(super) fn describe_broker(
     }
     values.add_cluster(image);
     for (name, value) in file {
-        values.add(name, Some(value), ConfigSource::StaticBrokerConfig);
+        let visible = Some(value.as_str()).filter(|_| !is_sensitive(name));
+        values.add(name, visible, ConfigSource::StaticBrokerConfig);
     }
     for setting in broker_settings() {
         if let Some(topic_level) = setting.topic_setting {
@@ -171,6 +173,7 @@ impl SettingValues {
                 &registration.client_address,
                 &registration.inter_node_address,
             );
+            self.add_named_listeners(&registration.listeners);
             defaults.extend([
                 ("advertised.listeners.client", Some(client)),
                 ("advertised.listeners.inter_node", Some(inter_node)),
@@ -185,6 +188,22 @@ impl SettingValues {
         }
     }
 
+    /// Adds the advertised addresses of a broker's named Kafka listeners, if it has any.
+    fn add_named_listeners(&mut self, listeners: &[ListenerEndpoint]) {
+        let kafka = listeners.iter().filter(|it| !it.protocol.is_http());
+        let entries: Vec<String> = kafka
+            .map(|it| format!("{}://{}", it.name, it.address))
+            .collect();
+        if !entries.is_empty() {
+            let list = entries.join(",");
+            self.add(
+                "advertised.listeners",
+                Some(&list),
+                ConfigSource::DefaultConfig,
+            );
+        }
+    }
+
     /// Repeats settings under the names that Kafka's tools look for.
     fn add_kafka_names(&mut self) {
         for (kafka_name, name) in [
@@ -193,6 +212,10 @@ impl SettingValues {
             ("listeners", "listeners.kafka"),
             ("transaction.state.log.min.isr", "min.insync.replicas"),
         ] {
+            // The lists of a broker with named listeners are already complete.
+            if self.0.contains_key(kafka_name) {
+                continue;
+            }
             let Some(effective) = self.0.get(name).and_then(|values| values.first()) else {
                 continue;
             };
@@ -219,6 +242,7 @@ impl SettingValues {
             });
             SettingData {
                 honoured_value: honoured.map(|value| value.to_string()),
+                is_sensitive: is_sensitive(&name),
                 ..SettingData::new(name, effective_value, definition.is_none(), synonyms)
             }
         };
@@ -234,5 +258,27 @@ fn kafka_listener(address: &str) -> String {
         format!("PLAINTEXT://localhost:{address}")
     } else {
         format!("PLAINTEXT://{}", address.trim_start_matches('*'))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sensitive_setting_is_null_in_every_field() {
+        let file = [
+            ("bootstrap.admin.password", "hunter2"),
+            ("bootstrap.admin.user", "admin"),
+        ];
+        let file = file.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let (image, defaults) = (MetadataImage::default(), BTreeMap::new());
+        let settings = describe_broker(&image, BrokerId(1), &file.into(), &defaults);
+        let setting = |name: &str| settings.iter().find(|it| it.name == name).unwrap();
+        let password = setting("bootstrap.admin.password");
+        assert!(password.is_sensitive && password.value.is_none());
+        assert_eq!(password.source, ConfigSource::StaticBrokerConfig);
+        assert!(!setting("bootstrap.admin.user").is_sensitive);
+        assert!(!format!("{settings:?}").contains("hunter2"));
     }
 }

@@ -5,11 +5,18 @@
 pub(crate) mod metrics;
 pub(crate) mod problems;
 pub(crate) mod readiness;
+pub(crate) mod security;
+
+use std::sync::Arc;
 
 use trimaran_api::problems::Problem;
+use trimaran_security::acl::{Operation, Resource};
+use trimaran_types::KafkaError;
 
-use self::readiness::ReadinessReport;
-use crate::ops::App;
+use self::readiness::{OutOfService, ReadinessReport};
+use self::security::SecurityStatus;
+use crate::ops::security::AuthorizerMode;
+use crate::ops::{App, OpError, OpResult, RequestContext};
 
 impl App {
     /// Returns whether client requests are accepted.
@@ -26,12 +33,82 @@ impl App {
         }
     }
 
+    /// Returns the readiness report as the caller may see it. Without Describe on the cluster, it
+    /// names no partitions, paths or addresses.
+    pub(crate) fn readiness_report_for(&self, context: &RequestContext) -> ReadinessReport {
+        let may_describe = match self.ops() {
+            Some(ops) => ops
+                .access(context)
+                .is_visible(Operation::Describe, Resource::CLUSTER),
+            None => self.is_allowed_without_acls(context),
+        };
+        if may_describe {
+            return self.readiness_report();
+        }
+        ReadinessReport {
+            reasons: self.readiness.reasons_without_details(),
+            out_of_service: OutOfService::default(),
+            log_dirs: Vec::new(),
+        }
+    }
+
+    /// Returns the current problems of this broker to a caller with Describe on the cluster.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks the permission.
+    pub(crate) fn describe_local_problems(
+        &self,
+        context: &RequestContext,
+    ) -> OpResult<Vec<Problem>> {
+        self.require_describe(context)?;
+        Ok(self.local_problems())
+    }
+
+    /// Renders the metrics for a caller with Describe on the cluster. They include all topics and
+    /// groups, whatever the caller's other permissions.
+    ///
+    /// # Errors
+    /// Fails if the caller lacks the permission.
+    pub(crate) async fn authorized_metrics_page(
+        &self,
+        context: &RequestContext,
+    ) -> OpResult<String> {
+        self.require_describe(context)?;
+        Ok(self.metrics_page().await)
+    }
+
+    /// Includes the state of the security components in the problems and the metrics.
+    pub(crate) fn watch_security(&self, status: SecurityStatus) {
+        let status = Arc::new(status);
+        self.metrics.observe_security(Arc::clone(&status));
+        self.problems.add_source(move || status.problems());
+    }
+
+    fn require_describe(&self, context: &RequestContext) -> OpResult<()> {
+        match self.ops() {
+            Some(ops) => ops
+                .access(context)
+                .require(Operation::Describe, Resource::CLUSTER),
+            None if self.is_allowed_without_acls(context) => Ok(()),
+            None => Err(OpError::new(
+                KafkaError::BrokerNotAvailable,
+                "the broker is starting, and admits only super users until it has loaded the ACLs",
+            )),
+        }
+    }
+
+    fn is_allowed_without_acls(&self, context: &RequestContext) -> bool {
+        self.security.mode != AuthorizerMode::Enforce
+            || self.security.policy.is_super_user(&context.principal)
+    }
+
     /// Returns the current problems of this broker, the most severe first.
     pub(crate) fn local_problems(&self) -> Vec<Problem> {
         self.problems.current()
     }
 
     /// Renders the current metrics as OpenMetrics text.
+    // TRANSITION: private once the REST handler calls `authorized_metrics_page`.
     pub(crate) async fn metrics_page(&self) -> String {
         let collected = match self.ops() {
             Some(ops) => Some(tokio::join!(ops.group_metrics(), ops.transaction_metrics())),
@@ -43,5 +120,37 @@ impl App {
                 transactions.register(registry);
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rest::test_client::TestBroker;
+
+    #[tokio::test]
+    async fn status_details_need_describe_on_the_cluster() {
+        let broker = TestBroker::enforcing();
+        let (app, alice) = (&broker.app, RequestContext::for_user("alice"));
+        app.readiness.set_failure("/data/1 has failed".to_owned());
+        let denied = KafkaError::ClusterAuthorizationFailed;
+        assert_eq!(
+            app.authorized_metrics_page(&alice).await.unwrap_err().code,
+            denied
+        );
+        assert_eq!(
+            app.describe_local_problems(&alice).unwrap_err().code,
+            denied
+        );
+        let reasons = app.readiness_report_for(&alice).reasons;
+        assert_eq!(reasons, ["the broker has failed; see its log"]);
+
+        broker.allow("alice", Operation::Describe, Resource::CLUSTER);
+        assert!(app.authorized_metrics_page(&alice).await.is_ok());
+        assert!(app.describe_local_problems(&alice).is_ok());
+        assert_eq!(
+            app.readiness_report_for(&alice).reasons,
+            ["/data/1 has failed"]
+        );
     }
 }

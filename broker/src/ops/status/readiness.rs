@@ -23,6 +23,8 @@ pub(crate) enum Phase {
         /// The total number of logs.
         total: usize,
     },
+    /// The broker is asking the controllers to create the first administrator.
+    CreatingAdministrator,
     /// The broker has finished starting up and is waiting to be unfenced.
     WaitingToServe,
     /// The broker is serving.
@@ -187,25 +189,35 @@ impl Readiness {
     /// Returns the reasons why new requests should go to another broker. The list is empty if the
     /// broker is ready.
     pub(crate) fn reasons(&self) -> Vec<String> {
-        let mut reasons = self
-            .phase_reason()
-            .map_or_else(Vec::new, |reason| vec![reason]);
+        let mut reasons = Vec::from_iter(self.phase_reason(true));
         reasons.extend(self.failure.get().cloned());
         reasons
     }
 
-    fn phase_reason(&self) -> Option<String> {
+    /// Returns the reasons without the addresses and paths that their details may contain.
+    pub(crate) fn reasons_without_details(&self) -> Vec<String> {
+        let mut reasons = Vec::from_iter(self.phase_reason(false));
+        let failure = self
+            .failure
+            .get()
+            .map(|_| "the broker has failed; see its log");
+        reasons.extend(failure.map(str::to_owned));
+        reasons
+    }
+
+    fn phase_reason(&self, with_details: bool) -> Option<String> {
         Some(match &*self.phase.borrow() {
-            Phase::Metadata { problem: None } => {
-                "the broker has not caught up with the metadata log yet".to_owned()
-            }
             Phase::Metadata {
                 problem: Some(problem),
-            } => problem.clone(),
+            } if with_details => problem.clone(),
+            Phase::Metadata { .. } => {
+                "the broker has not caught up with the metadata log yet".to_owned()
+            }
             Phase::Registering => "not registered with the controllers yet".to_owned(),
             Phase::Recovering { opened, total } => {
                 format!("opening logs: {opened} of {total} are open")
             }
+            Phase::CreatingAdministrator => "creating the first administrator".to_owned(),
             Phase::WaitingToServe => {
                 "waiting for the controllers to unfence this broker".to_owned()
             }
@@ -242,6 +254,7 @@ mod tests {
                 },
                 "3 of 7",
             ),
+            (Phase::CreatingAdministrator, "administrator"),
             (Phase::WaitingToServe, "unfence this broker"),
             (Phase::Stopping, "shutting down"),
             (Phase::Serving, "fenced"),

@@ -1,14 +1,17 @@
 //! [`ListenersConfig`]: the broker's listeners and advertised addresses, and the controller
 //! addresses. Host names are not resolved until they are used.
 
-use trimaran_config::{Address, ConfigError, InvalidAddress, Settings};
+use trimaran_config::{Address, ConfigError, InvalidAddress, Settings, split_scheme};
+use trimaran_security::SecurityProtocol;
 use trimaran_transport::{AllowedHost, AllowedOrigin};
 
-const CLIENT: &str = "listeners.client";
-const CLIENT_PORT: u16 = 8082;
-const INTER_NODE: &str = "listeners.inter_node";
+use super::listener_names::{
+    HTTP_KEYS, INTER_NODE_KEYS, KAFKA_KEYS, NamedListener, NamedListeners, ProtocolMap, is_plain,
+};
+use super::listener_security::{self, ClientSecurityConfig, NodeSecurityConfig};
+
+const HTTP_PORT: u16 = 8082;
 const INTER_NODE_PORT: u16 = 8083;
-const KAFKA: &str = "listeners.kafka";
 const KAFKA_PORT: u16 = 9092;
 const CONTROLLER_PORT: u16 = 9093;
 /// Kafka's default for `max.connections`. With it, only the open file limit bounds the connections.
@@ -17,138 +20,269 @@ const CONNECTIONS_MAX: usize = 2_147_483_647;
 /// The listeners of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListenersConfig {
-    /// `listeners.client`: the REST listener for clients; default `localhost:8082`.
-    pub client: Address,
-    /// `listeners.inter_node`: the listener for other brokers; default `127.0.0.1:8083`.
-    pub inter_node: Address,
-    /// `listeners.kafka`: the Kafka protocol for clients; default port 9092 on the host of
-    /// `listeners.client`.
-    pub kafka: Address,
-    /// Whether the Kafka port was not configured, so that a free port may be used if it is taken.
-    pub is_kafka_port_default: bool,
-    /// `advertised.listeners.client`: the address that clients connect to. The default is the
-    /// listener's address, or this machine's address for a wildcard listener.
-    pub advertised_client: Option<Address>,
-    /// `advertised.listeners.inter_node`: the address that other brokers connect to. The default is
-    /// the listener's address, or this machine's address for a wildcard listener.
-    pub advertised_inter_node: Option<Address>,
-    /// `advertised.listeners.kafka`: the address that Kafka clients connect to. The default follows
-    /// `listeners.kafka` if that is set, and otherwise uses the host of
-    /// `advertised.listeners.client`.
-    pub advertised_kafka: Option<Address>,
+    /// The first HTTP listener in `listeners`, or `listeners.client`; default `localhost:8082`.
+    pub http: ClientListenerConfig,
+    /// The first Kafka listener in `listeners`, or `listeners.kafka`; default port 9092 on the host of
+    /// the first HTTP listener. Unless it is configured, it also advertises that listener's host.
+    pub kafka: ClientListenerConfig,
+    /// The other client listeners in `listeners`.
+    pub others: Vec<ClientListenerConfig>,
+    /// `listeners.inter_node`: the listener for other nodes; default `127.0.0.1:8083`.
+    pub inter_node: ListenerAddresses,
+    /// The security of the inter-node listener and of the connections to other nodes.
+    pub node_security: NodeSecurityConfig,
+    /// Whether `listener.security.protocol.map` is set.
+    pub has_protocol_map: bool,
     /// `max.connections`: the connection limit of each listener; default 4,096.
     pub connections_max: usize,
-    /// `allow_insecure`: whether listeners may bind to non-loopback addresses, although connections
-    /// are neither encrypted nor authenticated.
+    /// The limits on the connections of one address to all client listeners, if there are any.
+    pub per_address: Option<AddressLimitsConfig>,
+    /// `allow_insecure`: whether listeners may bind to non-loopback addresses, although they lack
+    /// encryption or authentication.
     pub allow_insecure: bool,
-    /// `http.allowed.origins`: the origins whose web pages may use the client listener; default none.
+    /// `http.allowed.origins`: the origins whose web pages may use the client listeners; default none.
     pub allowed_origins: Vec<AllowedOrigin>,
     /// `http.allowed.hosts`: further host names under which browsers may reach the HTTP listeners.
     pub allowed_hosts: Vec<AllowedHost>,
 }
 
+/// A listener for clients.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientListenerConfig {
+    /// The name, in upper case.
+    pub name: String,
+    /// The protocol.
+    pub protocol: SecurityProtocol,
+    /// The addresses.
+    pub addresses: ListenerAddresses,
+    /// TLS and authentication.
+    pub security: ClientSecurityConfig,
+}
+
+/// The addresses of one listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListenerAddresses {
+    /// The setting that configures `listen`.
+    pub key: &'static str,
+    /// The address to bind.
+    pub listen: Address,
+    /// Whether `listen` is a default.
+    pub is_default: bool,
+    /// The address to which others connect. The default is the listen address, or this machine's
+    /// address for a wildcard listener.
+    pub advertised: Option<Address>,
+}
+
+/// The limits on the connections of one client address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AddressLimitsConfig {
+    /// `max.connections.per.ip`: the limit of an address without an override.
+    pub default: usize,
+    /// `max.connections.per.ip.overrides`: host names or IP addresses, with their limits.
+    pub overrides: Vec<(String, usize)>,
+}
+
 impl ListenersConfig {
-    pub(super) fn from_settings(settings: &Settings) -> Result<Self, ConfigError> {
-        let parse_listener = |key, default: &str, port| {
-            let text = settings.or(key, default.to_owned())?;
-            Address::parse_listen(&text, port).map_err(|error| invalid_value(key, &text, &error))
-        };
+    pub(super) fn from_settings(settings: &mut Settings) -> Result<Self, ConfigError> {
+        let map = ProtocolMap::from_settings(settings)?;
+        let named = NamedListeners::resolve(settings, &map)?;
+        let settings = &*settings;
         // If the Kafka listener is reachable from other machines, the other listeners default to
         // its host.
-        let kafka: Option<String> = settings.optional(KAFKA)?;
-        let is_kafka_set = kafka.is_some();
-        let kafka = kafka
-            .map(|text| {
-                Address::parse_listen(&text, KAFKA_PORT)
-                    .map_err(|error| invalid_value(KAFKA, &text, &error))
-            })
-            .transpose()?;
-        let default_address = |default: &str, port| match &kafka {
-            Some(kafka) if !is_local(kafka) => kafka.with_port(port).to_string(),
-            _ => default.to_owned(),
+        let kafka_host = parse_listen(&named.kafka)?.filter(|address| !is_local(address));
+        let default_address = |key, local: &str, port| {
+            let text = match &kafka_host {
+                Some(kafka) => kafka.with_port(port).to_string(),
+                None => format!("{local}:{port}"),
+            };
+            settings.record_default(key, &text);
+            Address::parse_listen(&text, port).map_err(|it| ConfigError::invalid(key, &text, it))
         };
-        let client = parse_listener(
-            CLIENT,
-            &default_address("localhost:8082", CLIENT_PORT),
-            CLIENT_PORT,
-        )?;
-        let inter_node = default_address("127.0.0.1:8083", INTER_NODE_PORT);
-        let inter_node = parse_listener(INTER_NODE, &inter_node, INTER_NODE_PORT)?;
-        let parse_advertised = |key, port| {
-            let text: Option<String> = settings.optional(key)?;
-            let parsed = text.map(|text| {
-                Address::parse_advertised(&text, port)
-                    .map_err(|error| invalid_value(key, &text, &error))
-            });
-            parsed.transpose()
-        };
-        let kafka_default = match client.port() {
+        let http_default = default_address(HTTP_KEYS.listen, "localhost", HTTP_PORT)?;
+        let http = client_listener(settings, &named.http, &http_default)?;
+        let inter_node = default_address(INTER_NODE_KEYS.listen, "127.0.0.1", INTER_NODE_PORT)?;
+        let kafka_default = match http.addresses.listen.port() {
             // An ephemeral port for REST implies an ephemeral port for Kafka's protocol.
-            0 => client.clone(),
-            _ => client.with_port(KAFKA_PORT),
+            0 => http.addresses.listen.clone(),
+            _ => http.addresses.listen.with_port(KAFKA_PORT),
         };
-        settings.record_default(KAFKA, &kafka_default);
-        let kafka = kafka.unwrap_or(kafka_default);
-        let advertised_client = parse_advertised("advertised.listeners.client", client.port())?;
-        let advertised_kafka = match parse_advertised("advertised.listeners.kafka", kafka.port())? {
-            None if !is_kafka_set => {
-                let client_address = advertised_client.as_ref();
-                // Port 0 is later replaced by the port that the listener is bound to.
-                client_address.map(|address| address.with_port(0))
-            }
-            address => address,
-        };
+        settings.record_default(KAFKA_KEYS.listen, &kafka_default);
+        let mut kafka = client_listener(settings, &named.kafka, &kafka_default)?;
+        if kafka.addresses.is_default && kafka.addresses.advertised.is_none() {
+            // Port 0 is later replaced by the port that the listener is bound to.
+            let advertised = http.addresses.advertised.as_ref();
+            kafka.addresses.advertised = advertised.map(|address| address.with_port(0));
+        }
+        let others = named.others.iter();
+        let others = others.map(|other| client_listener(settings, other, &http_default));
         let listeners = Self {
-            advertised_client,
-            advertised_kafka,
-            advertised_inter_node: parse_advertised(
-                "advertised.listeners.inter_node",
-                inter_node.port(),
-            )?,
-            client,
-            inter_node,
+            others: others.collect::<Result<_, _>>()?,
+            http,
             kafka,
-            is_kafka_port_default: !is_kafka_set,
+            inter_node: inter_node_addresses(settings, inter_node)?,
+            node_security: NodeSecurityConfig::from_settings(settings, &map)?,
+            has_protocol_map: !map.is_empty(),
             connections_max: settings.limit("max.connections", 4_096, 1, CONNECTIONS_MAX)?,
+            per_address: address_limits(settings)?,
             allow_insecure: settings.or("allow_insecure", false)?,
             allowed_origins: settings.list("http.allowed.origins")?,
             allowed_hosts: settings.list("http.allowed.hosts")?,
         };
-        listeners.validate()?;
+        listener_security::reject_unused(settings, &listeners)?;
+        listeners.check_exposure()?;
+        listeners.check_ports()?;
         Ok(listeners)
     }
 
-    /// Checks, without resolving host names, that no two listeners share a port and that
-    /// non-loopback addresses are allowed.
-    fn validate(&self) -> Result<(), ConfigError> {
-        let listeners = [
-            (CLIENT, &self.client),
-            (INTER_NODE, &self.inter_node),
-            (KAFKA, &self.kafka),
-        ];
-        for (index, (key, address)) in listeners.iter().enumerate() {
-            if address.is_open() && !self.allow_insecure {
-                let cause = "the address is not loopback, and connections are neither encrypted nor \
-                     authenticated; set allow_insecure = true to allow this";
-                return Err(invalid_value(key, &address.to_string(), &cause));
+    /// Returns the client listeners: the first HTTP listener, the first Kafka listener, and then the
+    /// others.
+    pub fn clients(&self) -> impl Iterator<Item = &ClientListenerConfig> {
+        [&self.http, &self.kafka].into_iter().chain(&self.others)
+    }
+
+    /// Returns whether the broker's two addresses serve clients of any listener name, so that it
+    /// registers no names. That holds for a broker without named listeners and during its migration
+    /// to TLS, when other brokers know the same ports under other names.
+    pub fn matches_any_listener_name(&self) -> bool {
+        let is_unnamed = !self.has_protocol_map && self.clients().all(|it| is_plain(it.protocol));
+        let is_migrating = self.clients().any(|it| it.security.allows_plaintext());
+        self.others.is_empty() && (is_unnamed || is_migrating)
+    }
+
+    /// Checks, without resolving host names, that only secured listeners are reachable from other
+    /// machines.
+    fn check_exposure(&self) -> Result<(), ConfigError> {
+        if self.allow_insecure {
+            return Ok(());
+        }
+        let clients = self.clients().map(|it| (&it.addresses, it.weakness()));
+        let inter_node = (&self.inter_node, self.node_security.weakness());
+        for (addresses, weakness) in clients.chain([inter_node]) {
+            if let Some(weakness) = weakness.filter(|_| addresses.listen.is_open()) {
+                let address = match addresses.is_default {
+                    true => "this default address, which follows from another listener,",
+                    false => "the address",
+                };
+                return Err(addresses.invalid(format!(
+                    "{address} is not loopback, and {weakness}. Alternatively, listen on localhost, \
+                     or set allow_insecure = true to accept the risk"
+                )));
             }
-            let others = listeners.iter().skip(index + 1);
-            // A default Kafka port cannot conflict, because another one is chosen if it is taken.
-            let others = others.filter(|(key, _)| *key != KAFKA || !self.is_kafka_port_default);
-            for (other_key, other) in others {
+        }
+        Ok(())
+    }
+
+    /// Checks, without resolving host names, that no two listeners share a port.
+    fn check_ports(&self) -> Result<(), ConfigError> {
+        let mut all = vec![&self.http.addresses, &self.inter_node];
+        // A default Kafka port cannot conflict, because another one is chosen if it is taken.
+        all.extend(Some(&self.kafka.addresses).filter(|kafka| !kafka.is_default));
+        all.extend(self.others.iter().map(|other| &other.addresses));
+        for (index, first) in all.iter().enumerate() {
+            for second in all.iter().skip(index + 1) {
+                let (one, other) = (&first.listen, &second.listen);
                 let is_same_host =
-                    address.host() == other.host() || address.is_wildcard() || other.is_wildcard();
-                if address.port() == other.port() && address.port() != 0 && is_same_host {
-                    let cause = format!(
-                        "conflicts with {other_key} = '{other}'; use a different port for each \
-                         listener"
-                    );
-                    return Err(invalid_value(key, &address.to_string(), &cause));
+                    one.host() == other.host() || one.is_wildcard() || other.is_wildcard();
+                if one.port() == other.port() && one.port() != 0 && is_same_host {
+                    return Err(first.invalid(format!(
+                        "conflicts with {} = '{other}'; use a different port for each listener",
+                        second.key
+                    )));
                 }
             }
         }
         Ok(())
     }
+}
+
+impl ListenerAddresses {
+    fn invalid(&self, cause: String) -> ConfigError {
+        ConfigError::invalid(self.key, &self.listen.to_string(), cause)
+    }
+}
+
+/// Parses the listen address of `listener`, if it is configured.
+fn parse_listen(listener: &NamedListener) -> Result<Option<Address>, ConfigError> {
+    let port = match listener.protocol.is_http() {
+        true => HTTP_PORT,
+        false => KAFKA_PORT,
+    };
+    let parsed = listener.listen.as_ref().map(|text| {
+        Address::parse_listen(split_scheme(text).1, port)
+            .map_err(|error| ConfigError::invalid(listener.key, text, error))
+    });
+    parsed.transpose()
+}
+
+fn client_listener(
+    settings: &Settings,
+    named: &NamedListener,
+    default: &Address,
+) -> Result<ClientListenerConfig, ConfigError> {
+    let listen = parse_listen(named)?.unwrap_or_else(|| default.clone());
+    let advertised = named.advertised.as_ref().map(|(key, text)| {
+        Address::parse_advertised(split_scheme(text).1, listen.port())
+            .map_err(|error| ConfigError::invalid(key, text, error))
+    });
+    Ok(ClientListenerConfig {
+        name: named.name.clone(),
+        protocol: named.protocol,
+        addresses: ListenerAddresses {
+            key: named.key,
+            is_default: named.listen.is_none(),
+            advertised: advertised.transpose()?,
+            listen,
+        },
+        security: ClientSecurityConfig::from_settings(settings, &named.name, named.protocol)?,
+    })
+}
+
+fn inter_node_addresses(
+    settings: &Settings,
+    default: Address,
+) -> Result<ListenerAddresses, ConfigError> {
+    let read = |key, parse: fn(&str, u16) -> Result<Address, InvalidAddress>, port| {
+        let text: Option<String> = settings.optional(key)?;
+        let parsed = text.map(|text| {
+            parse(&text, port).map_err(|error| ConfigError::invalid(key, &text, error))
+        });
+        parsed.transpose()
+    };
+    let keys = INTER_NODE_KEYS;
+    let configured = read(keys.listen, Address::parse_listen, INTER_NODE_PORT)?;
+    let is_default = configured.is_none();
+    let listen = configured.unwrap_or(default);
+    Ok(ListenerAddresses {
+        key: keys.listen,
+        is_default,
+        advertised: read(keys.advertised, Address::parse_advertised, listen.port())?,
+        listen,
+    })
+}
+
+fn address_limits(settings: &Settings) -> Result<Option<AddressLimitsConfig>, ConfigError> {
+    let (key, overrides_key) = ("max.connections.per.ip", "max.connections.per.ip.overrides");
+    let default = settings.limit(key, CONNECTIONS_MAX, 0, CONNECTIONS_MAX)?;
+    let parse_override = |entry: &String| {
+        let parsed = entry.rsplit_once(':').and_then(|(host, limit)| {
+            let host = host.trim().trim_matches(['[', ']']);
+            let limit = limit.trim().parse().ok().filter(|_| !host.is_empty())?;
+            Some((host.to_owned(), limit))
+        });
+        let cause = "expected HOST:LIMIT, such as 10.0.0.7:500";
+        parsed.ok_or_else(|| ConfigError::invalid(overrides_key, entry, cause))
+    };
+    let entries: Vec<String> = settings.list(overrides_key)?;
+    let overrides: Vec<_> = entries
+        .iter()
+        .map(parse_override)
+        .collect::<Result<_, _>>()?;
+    if default == 0 && overrides.is_empty() {
+        let cause = format!("no client could connect; list the exceptions in {overrides_key}");
+        return Err(ConfigError::invalid(key, "0", cause));
+    }
+    let is_limited = default < CONNECTIONS_MAX || !overrides.is_empty();
+    Ok(is_limited.then_some(AddressLimitsConfig { default, overrides }))
 }
 
 /// Returns whether only this machine can reach `address`.
@@ -171,15 +305,7 @@ pub(super) fn controllers(settings: &Settings) -> Result<Vec<String>, ConfigErro
         Ok(address) => Ok(address.to_string()),
         // A wildcard address refers to a controller on this machine.
         Err(InvalidAddress::Wildcard { port, .. }) => Ok(format!("localhost:{port}")),
-        Err(error) => Err(invalid_value(key, text, &error)),
+        Err(error) => Err(ConfigError::invalid(key, text, error)),
     };
     controllers.iter().map(parse_controller).collect()
-}
-
-fn invalid_value(key: &str, value: &str, cause: &dyn std::fmt::Display) -> ConfigError {
-    ConfigError::Value {
-        key: key.to_owned(),
-        value: value.to_owned(),
-        cause: cause.to_string(),
-    }
 }

@@ -5,7 +5,7 @@ use super::*;
 const MINIMAL_CONFIG: &str = "node.id = 1\nlog.dirs = '/var/lib/trimaran'\n\
     controller.quorum.bootstrap.servers = ['127.0.0.1:9093', '127.0.0.1:9094']\n";
 
-fn parse_config(extra_settings: &str) -> Result<BrokerConfig, String> {
+pub(super) fn parse_config(extra_settings: &str) -> Result<BrokerConfig, String> {
     let text = format!("{MINIMAL_CONFIG}{extra_settings}");
     let settings = Settings::parse(&text, &[]).map_err(|error| error.to_string())?;
     BrokerConfig::from_settings(settings).map_err(|error| error.to_string())
@@ -16,8 +16,14 @@ fn minimal_config_uses_the_documented_defaults() {
     let config = parse_config("").unwrap();
     assert_eq!(config.broker_id, BrokerId(1));
     assert_eq!(config.controllers.len(), 2);
-    assert_eq!(config.listeners.client.to_string(), "localhost:8082");
-    assert_eq!(config.listeners.inter_node.to_string(), "127.0.0.1:8083");
+    assert_eq!(
+        config.listeners.http.addresses.listen.to_string(),
+        "localhost:8082"
+    );
+    assert_eq!(
+        config.listeners.inter_node.listen.to_string(),
+        "127.0.0.1:8083"
+    );
     assert_eq!(
         config.session.heartbeat_interval,
         Duration::from_millis(250)
@@ -48,7 +54,7 @@ fn each_error_names_the_key_and_the_remedy() {
             "at most half of broker.session.timeout.ms",
         ),
         ("listeners.client = 'x:1/path'", "expected host:port"),
-        ("listeners.client = 'https://x:1'", "not supported yet"),
+        ("listeners.client = 'https://x:1'", "ssl.keystore.location"),
         ("advertised.listeners.client = '0.0.0.0:1'", "cannot reach"),
         ("broker.heartbeat.interval.ms = 'soon'", "such as 10s"),
         ("num.partitions = 'two'", "expected a whole number"),
@@ -79,8 +85,8 @@ fn each_error_names_the_key_and_the_remedy() {
         ("queued.max.request.bytes = -2", "must lie between"),
         ("num.partitions = 2147483647", "between 1 and 10000"),
         ("num.partitions = ''", "expected a whole number"),
-        ("max.connections.per.ip = 10", "unknown key"),
-        ("authorizer.class.name = 'x'", "no authentication"),
+        ("max.connection.creation.rate = 10", "unknown key"),
+        ("authorizer.class.name = 'x'", "StandardAuthorizer"),
         // An empty policy means unlimited retention, so it must not count as unset.
         ("log.cleanup.policy = ''", "trimaran config set"),
         (
@@ -130,7 +136,10 @@ fn kafka_file_is_accepted_or_all_required_changes_are_listed() {
     assert_eq!(config.broker_id, BrokerId(7));
     assert_eq!(config.logs.dirs, [Path::new("/data")]);
     assert_eq!(config.controllers, ["c1:9093", "c2:9093"]);
-    assert_eq!(config.listeners.client.to_string(), "localhost:8090");
+    assert_eq!(
+        config.listeners.http.addresses.listen.to_string(),
+        "localhost:8090"
+    );
     let extra_settings = "log.retention.hours=168\nzookeeper.connect=h:2181\nnum.io.threads=8\n";
     let error = parse(&format!("{valid_config}{extra_settings}")).unwrap_err();
     for expected_fragment in [
@@ -147,11 +156,10 @@ fn listener_names_select_the_protocol() {
     let listener_addresses = |extra_settings: &str| {
         let listeners =
             parse_config(&format!("allow_insecure = true\n{extra_settings}"))?.listeners;
-        let advertised = listeners
-            .advertised_kafka
-            .map(|address| address.to_string());
-        let addresses = [listeners.client, listeners.inter_node, listeners.kafka];
-        let addresses = addresses.map(|address| address.to_string()).join(" ");
+        let kafka = listeners.kafka.addresses;
+        let advertised = kafka.advertised.as_ref().map(ToString::to_string);
+        let addresses = [listeners.http.addresses, listeners.inter_node, kafka];
+        let addresses = addresses.map(|it| it.listen.to_string()).join(" ");
         Ok::<_, String>((addresses, advertised))
     };
     for (extra_settings, addresses, advertised) in [
@@ -185,12 +193,12 @@ fn listener_names_select_the_protocol() {
         );
     }
     for (extra_settings, expected_fragment) in [
-        ("listeners = 'A://h:1,B://h:2'", "too many listeners"),
+        ("listeners = 'A://h:1,B://h:2'", "A has no protocol"),
         (
             "listeners = 'CONTROLLER://h:1'",
             "a controller's configuration file",
         ),
-        ("listeners = 'SASL_SSL://h:1'", "not supported yet"),
+        ("listeners = 'SASL_SSL://h:1'", "ssl.keystore.location"),
         (
             "listeners.kafka = 'localhost:8082'",
             "conflicts with listeners.kafka",
@@ -266,6 +274,6 @@ fn empty_values_leave_settings_unset() {
                  authorizer.class.name = ''\nssl.keystore.location = ''\n";
     assert_eq!(parse_config(empty), parse_config(""));
     let config = parse_config("advertised.listeners = 'PLAINTEXT://:19092'").unwrap();
-    let advertised = config.listeners.advertised_kafka.unwrap();
+    let advertised = config.listeners.kafka.addresses.advertised.unwrap();
     assert_eq!((advertised.host(), advertised.port()), ("", 19092));
 }

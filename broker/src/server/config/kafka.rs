@@ -7,11 +7,14 @@ const UNSET_IF_EMPTY: &[&str] = &[
     "advertised.listeners.client",
     "advertised.listeners.inter_node",
     "advertised.listeners.kafka",
+    "authorizer.class.name",
     "broker.rack",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
     "log.dir",
     "log.dirs",
+    "max.connections.per.ip.overrides",
+    "super.users",
 ];
 
 /// Rewrites Kafka's settings to their Trimaran equivalents.
@@ -25,15 +28,6 @@ pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
         "controller.quorum.bootstrap.servers",
         |voters| Ok(strip_voter_ids(voters)),
     )?;
-    settings.expand_alias("listeners", |value| {
-        split_listeners_by_protocol(value, ["listeners.client", "listeners.kafka"])
-    })?;
-    settings.expand_alias("advertised.listeners", |value| {
-        split_listeners_by_protocol(
-            value,
-            ["advertised.listeners.client", "advertised.listeners.kafka"],
-        )
-    })?;
     settings.record_default("process.roles", &"broker");
     match settings.optional::<String>("process.roles")? {
         Some(roles) if roles.trim() != "broker" => Err(ConfigError::Value {
@@ -54,39 +48,4 @@ fn strip_voter_ids(voters: &str) -> String {
         None => voter.trim(),
     });
     addresses.collect::<Vec<_>>().join(",")
-}
-
-/// Maps Kafka-style named listeners to Trimaran's keys. One may be named `http`, as in a REST
-/// proxy's file, and one with any other name uses the Kafka protocol. An unnamed listener is HTTP.
-fn split_listeners_by_protocol(
-    value: &str,
-    [http, kafka]: [&'static str; 2],
-) -> Result<Vec<(&'static str, String)>, String> {
-    let mut listeners: Vec<(&'static str, String)> = Vec::new();
-    for listener in value
-        .split(',')
-        .map(str::trim)
-        .filter(|entry| !entry.is_empty())
-    {
-        let name = listener.split_once("://").map_or("http", |(name, _)| name);
-        if name.eq_ignore_ascii_case("controller") {
-            return Err(format!(
-                "'{listener}' belongs in a controller's configuration file; controllers run as \
-                 separate processes"
-            ));
-        }
-        let key = match name.eq_ignore_ascii_case("http") {
-            true => http,
-            false => kafka,
-        };
-        if listeners.iter().any(|(other, _)| *other == key) {
-            return Err(format!(
-                "too many listeners: remove '{listener}'; a broker supports one HTTP listener \
-                 (http://host:port) and one Kafka listener (PLAINTEXT://host:port), and other \
-                 brokers connect to listeners.inter_node"
-            ));
-        }
-        listeners.push((key, listener.to_owned()));
-    }
-    Ok(listeners)
 }

@@ -4,12 +4,16 @@
 //! a [`Duration`] here.
 //!
 //! `kafka` first translates the Kafka settings that have another name or form in Trimaran.
-//! `addresses`, `logs` and `coordinators` then read the settings of their subject, and this file
-//! reads the rest.
+//! `addresses` reads the listeners, with the help of `listener_names` and `listener_security`.
+//! `authorization`, `logs` and `coordinators` read the settings of their subject, and this file reads
+//! the rest.
 
 mod addresses;
+mod authorization;
 mod coordinators;
 mod kafka;
+mod listener_names;
+mod listener_security;
 mod logs;
 
 use std::collections::BTreeMap;
@@ -21,7 +25,12 @@ use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig, ReplicationC
 use trimaran_types::BrokerId;
 use trimaran_types::limits::REPLICATION_FACTOR_MAX;
 
-pub use addresses::ListenersConfig;
+pub use addresses::{
+    AddressLimitsConfig, ClientListenerConfig, ListenerAddresses, ListenersConfig,
+};
+pub use authorization::AuthorizationConfig;
+pub use listener_names::INTER_NODE;
+pub use listener_security::{ClientSecurityConfig, NodeSecurityConfig};
 pub use logs::LogsConfig;
 
 use crate::cluster::session::SessionConfig;
@@ -44,6 +53,8 @@ pub struct BrokerConfig {
     pub controllers: Vec<String>,
     /// The listeners and their advertised addresses.
     pub listeners: ListenersConfig,
+    /// The authoriser, the first administrator and the audit log.
+    pub authorization: AuthorizationConfig,
     /// The session with the controllers.
     pub session: SessionConfig,
     /// The replication of partitions.
@@ -69,7 +80,7 @@ pub struct BrokerConfig {
     /// The level and format of the process log.
     pub logging: LoggingConfig,
     /// The settings given explicitly in the file or on the command line, by name, with values
-    /// stripped of unit suffixes.
+    /// stripped of unit suffixes. Sensitive values are replaced by a placeholder.
     pub explicit_settings: BTreeMap<String, String>,
     /// The default value of each setting on this machine, by name.
     pub defaults: BTreeMap<String, String>,
@@ -130,6 +141,9 @@ impl BrokerConfig {
     /// Returns the first invalid setting or unknown key.
     pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
         kafka::translate(&mut settings)?;
+        let lists = [listener_names::LISTENERS, listener_names::ADVERTISED]
+            .map(|key| Some((key.to_owned(), settings.peek(key)?.to_owned())));
+        let listeners = ListenersConfig::from_settings(&mut settings)?;
         let request_timeout =
             duration_setting(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
         let mut config = Self {
@@ -137,19 +151,11 @@ impl BrokerConfig {
             rack: settings.optional("broker.rack")?,
             logs: LogsConfig::from_settings(&settings)?,
             controllers: addresses::controllers(&settings)?,
-            listeners: ListenersConfig::from_settings(&settings)?,
+            authorization: AuthorizationConfig::from_settings(&settings, &listeners)?,
+            listeners,
             session: session_config(&settings)?,
             replication: replication_config(&settings)?,
-            requests: RequestsConfig {
-                timeout: request_timeout,
-                body_bytes_max: request_bytes_max(&settings)?,
-                response_bytes_max: settings.limit(
-                    "queued.max.response.bytes",
-                    256 * MIB,
-                    32 * MIB,
-                    64 * 1024 * MIB,
-                )?,
-            },
+            requests: requests_config(&settings, request_timeout)?,
             rest_compat: settings.or("rest.compat", RestCompat::default())?,
             network_threads: settings.bounded(
                 "num.network.threads",
@@ -175,6 +181,10 @@ impl BrokerConfig {
             defaults: settings.defaults(),
         };
         config.explicit_settings = settings.finish()?;
+        if !config.listeners.others.is_empty() {
+            // Only the lists describe the listeners that have no keys of their own.
+            config.explicit_settings.extend(lists.into_iter().flatten());
+        }
         if config.logs.is_retention_unlimited {
             // Topics inherit the value under this name, whichever unit the file uses.
             let retention = config
@@ -199,6 +209,19 @@ const MIB: usize = 1024 * 1024;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Ten years: the upper bound of times that Kafka lets an operator set to "never".
 const NEVER_MS: u64 = 10 * 365 * DAY_MS;
+
+fn requests_config(settings: &Settings, timeout: Duration) -> Result<RequestsConfig, ConfigError> {
+    Ok(RequestsConfig {
+        timeout,
+        body_bytes_max: request_bytes_max(settings)?,
+        response_bytes_max: settings.limit(
+            "queued.max.response.bytes",
+            256 * MIB,
+            32 * MIB,
+            64 * 1024 * MIB,
+        )?,
+    })
+}
 
 /// Parses `queued.max.request.bytes`. In Kafka, -1 and 0 mean unlimited; here they select the
 /// largest budget.
@@ -305,3 +328,5 @@ fn session_config(settings: &Settings) -> Result<SessionConfig, ConfigError> {
 
 #[cfg(test)]
 mod config_test;
+#[cfg(test)]
+mod security_test;

@@ -7,8 +7,8 @@
 mod sync_times;
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 use http::StatusCode;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -18,6 +18,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Metric, Registry};
 
+use super::security::SecurityStatus;
 pub(crate) use sync_times::SyncTimes;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -80,6 +81,7 @@ pub(crate) struct Metrics {
     sync_times: SyncTimes,
     observer: OnceLock<Observer>,
     dir_observer: OnceLock<DirObserver>,
+    security: OnceLock<Arc<SecurityStatus>>,
 }
 
 impl std::fmt::Debug for Metrics {
@@ -134,6 +136,13 @@ impl Metrics {
         }
     }
 
+    /// Sets the source of the security metrics. Only the first call has an effect.
+    pub(super) fn observe_security(&self, status: Arc<SecurityStatus>) {
+        if self.security.set(status).is_err() {
+            tracing::error!("a security observer is already registered; ignoring the new one");
+        }
+    }
+
     fn register_dirs(&self, registry: &mut Registry) {
         let observed = self.dir_observer.get().map(|observe| observe());
         let mut families: BTreeMap<_, Family<DirLabels, Gauge<u64, AtomicU64>>> = BTreeMap::new();
@@ -151,6 +160,9 @@ impl Metrics {
     pub(crate) fn text(&self, register_extra: impl FnOnce(&mut Registry)) -> String {
         let mut root_registry = Registry::default();
         register_extra(&mut root_registry);
+        if let Some(security) = self.security.get() {
+            security.register_metrics(&mut root_registry);
+        }
         let registry = root_registry.sub_registry_with_prefix("trimaran_broker");
         registry.register(
             "http_requests",

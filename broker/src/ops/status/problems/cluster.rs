@@ -8,14 +8,29 @@ use trimaran_api::paths;
 use trimaran_api::problems::{BrokerProblems, Problem, ProblemsResponse, Severity, kinds};
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
+use trimaran_security::acl::{Operation, Resource};
 
-use crate::ops::{App, Ops, RequestContext};
+use crate::ops::{App, OpResult, Ops, RequestContext};
 
 /// How long another broker may take to report its problems.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Ops {
     /// Returns the problems of every broker in service. It needs no controller.
+    ///
+    /// # Errors
+    /// Fails unless the caller has Describe on the cluster.
+    pub(crate) async fn describe_cluster_problems(
+        &self,
+        context: &RequestContext,
+        app: &App,
+    ) -> OpResult<Vec<BrokerProblems>> {
+        self.access(context)
+            .require(Operation::Describe, Resource::CLUSTER)?;
+        Ok(self.problems_of_active_brokers(app, &self.image()).await)
+    }
+
+    /// TRANSITION: replaced by `describe_cluster_problems`.
     pub(crate) async fn cluster_problems(
         &self,
         _context: &RequestContext,

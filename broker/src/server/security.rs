@@ -1,0 +1,169 @@
+//! Turns the security settings into running components: certificates, authenticators, the authoriser
+//! and the audit log.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_logging::AuditLog;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
+use trimaran_transport::{NodeName, Tls, TlsSettings};
+
+use super::Fatal;
+use super::config::{BrokerConfig, ClientListenerConfig, INTER_NODE};
+use super::tasks::Tasks;
+use crate::ops::App;
+use crate::ops::security::{AuthorizerMode, ListenerSecurity, Security};
+use crate::ops::status::security::SecurityStatus;
+
+/// The certificates and authenticators of all listeners.
+#[derive(Debug)]
+pub(super) struct ListenerGuards {
+    /// One element for each client listener, in the order of `ListenersConfig::clients`.
+    pub(super) clients: Vec<ClientGuard>,
+    /// The certificates for the connections to and from other nodes.
+    pub(super) node_tls: Option<Tls>,
+}
+
+/// The certificates and the authenticator of one client listener.
+#[derive(Debug)]
+pub(super) struct ClientGuard {
+    pub(super) tls: Option<Tls>,
+    pub(super) security: Arc<ListenerSecurity>,
+}
+
+/// Checks that the certificate files in `config` can be used.
+///
+/// # Errors
+/// Returns the error with which the broker would fail to start.
+pub fn check_certificates(config: &BrokerConfig) -> Result<(), Fatal> {
+    ListenerGuards::load(config).map(drop)
+}
+
+impl ListenerGuards {
+    /// Reads the certificates. This function blocks.
+    pub(super) fn load(config: &BrokerConfig) -> Result<Self, Fatal> {
+        let load_client = |listener: &ClientListenerConfig| {
+            let (name, security) = (&listener.name, &listener.security);
+            let tls = security.tls.as_ref().map(Tls::load).transpose();
+            let authentication = security.authentication.clone();
+            Ok(ClientGuard {
+                tls: tls.map_err(|error| Fatal::Tls {
+                    listener: name.clone(),
+                    error,
+                })?,
+                security: ListenerSecurity::new(name, listener.protocol, authentication),
+            })
+        };
+        let load_node = |settings: &TlsSettings| Tls::load_for_node(settings, node_name(config));
+        let clients = config.listeners.clients().map(load_client);
+        let node_tls = config.listeners.node_security.tls.as_ref().map(load_node);
+        Ok(Self {
+            clients: clients.collect::<Result<_, Fatal>>()?,
+            node_tls: node_tls.transpose().map_err(Fatal::NodeTls)?,
+        })
+    }
+
+    /// Keeps the certificates and the identity providers' keys up to date until `stop`, and reports
+    /// their state.
+    pub(super) fn maintain(&self, app: &App, tasks: &Tasks, stop: &CancellationToken) {
+        let clients = self.clients.iter().map(|it| (&*it.security.name, &it.tls));
+        let all = clients.chain([(INTER_NODE, &self.node_tls)]);
+        let tls: Vec<(String, Tls)> = all
+            .filter_map(|(name, tls)| Some((name.to_owned(), tls.clone()?)))
+            .collect();
+        for (_, tls) in &tls {
+            tasks.run_forever("certificate reload", stop, tls.clone().reload_on_change());
+        }
+        let listeners: Vec<_> = self
+            .clients
+            .iter()
+            .map(|it| Arc::clone(&it.security))
+            .collect();
+        for listener in &listeners {
+            tasks.run_forever("token keys", stop, Arc::clone(listener).refresh_keys());
+        }
+        app.watch_security(SecurityStatus::new(
+            Arc::clone(&app.security),
+            tls,
+            listeners,
+        ));
+    }
+}
+
+fn node_name(config: &BrokerConfig) -> NodeName {
+    NodeName::broker(config.broker_id.0.cast_signed())
+}
+
+/// Opens the audit log, and combines it with the authoriser's settings.
+pub(super) fn open_authorizer(config: &BrokerConfig) -> Result<Security, Fatal> {
+    let settings = &config.authorization;
+    let audit = AuditLog::open(&settings.audit_log, &format!("broker-{}", config.broker_id));
+    let admin = settings.bootstrap_admin.as_ref();
+    Ok(Security {
+        mode: settings.mode,
+        policy: settings.policy.clone(),
+        bootstrap_admin: admin.map(|admin| admin.user.clone()),
+        audit: audit.map_err(|cause| Fatal::AuditLog {
+            destination: settings.audit_log.to_string(),
+            cause,
+        })?,
+    })
+}
+
+/// Warns if the broker would deny every request, because then no client can read its problems.
+pub(super) fn warn_if_locked_out(config: &BrokerConfig, image: &MetadataImage) {
+    let (mode, policy) = (config.authorization.mode, &config.authorization.policy);
+    let admits_nobody = policy.super_users.is_empty() && !policy.allow_if_no_acl;
+    if mode == AuthorizerMode::Enforce && admits_nobody && image.acls.is_empty() {
+        tracing::warn!(
+            "every request will be denied, because there is no ACL and no super user; set \
+             bootstrap.admin.user and bootstrap.admin.password.file, or super.users"
+        );
+    }
+}
+
+/// Reports the settings that cannot take effect until the cluster's `metadata.version` is raised.
+pub(super) fn watch_metadata_version(
+    config: &BrokerConfig,
+    app: &App,
+    images: watch::Receiver<Arc<MetadataImage>>,
+) {
+    let listeners = &config.listeners;
+    let mut effects = Vec::new();
+    if listeners.others.iter().any(|it| !it.protocol.is_http()) {
+        let first = &listeners.kafka.name;
+        effects.push(format!(
+            "the clients of all Kafka listeners are given the addresses of {first}"
+        ));
+    }
+    if config.authorization.bootstrap_admin.is_some() {
+        effects.push("the first administrator cannot be created".to_owned());
+    }
+    if effects.is_empty() {
+        return;
+    }
+    let problem = Problem {
+        kind: kinds::METADATA_VERSION.to_owned(),
+        severity: Severity::Degraded,
+        summary: effects.join(", and "),
+        cause: format!(
+            "named listeners and users need metadata.version {}",
+            MetadataVersion::V4
+        ),
+        remedy: "upgrade all nodes to this release, and run `trimaran features upgrade`".to_owned(),
+        partitions: 0,
+    };
+    let is_too_old = move || images.borrow().metadata_version() < MetadataVersion::V4;
+    if is_too_old() {
+        tracing::warn!(
+            cause = problem.cause,
+            remedy = problem.remedy,
+            "{}",
+            problem.summary
+        );
+    }
+    app.problems
+        .add_source(move || Vec::from_iter(is_too_old().then(|| problem.clone())));
+}
