@@ -102,10 +102,14 @@ pub(super) struct NamedListener {
 }
 
 impl NamedListener {
-    fn by_default(protocol: SecurityProtocol, keys: OwnKeys) -> Self {
+    /// Returns the listener that is named after `plain`. The map may assign it a secure protocol.
+    fn by_default(plain: SecurityProtocol, keys: OwnKeys, map: &ProtocolMap) -> Self {
+        let mapped = map.protocol(plain.name());
         Self {
-            name: protocol.name().to_owned(),
-            protocol,
+            name: plain.name().to_owned(),
+            protocol: mapped
+                .filter(|it| it.is_http() == plain.is_http())
+                .unwrap_or(plain),
             key: keys.listen,
             listen: None,
             advertised: None,
@@ -127,8 +131,8 @@ impl NamedListeners {
     /// Reads the listeners, and replaces the two lists in `settings` with the listeners' own keys.
     pub(super) fn resolve(settings: &mut Settings, map: &ProtocolMap) -> Result<Self, ConfigError> {
         let mut listeners = Self {
-            http: NamedListener::by_default(SecurityProtocol::Http, HTTP_KEYS),
-            kafka: NamedListener::by_default(SecurityProtocol::Plaintext, KAFKA_KEYS),
+            http: NamedListener::by_default(SecurityProtocol::Http, HTTP_KEYS, map),
+            kafka: NamedListener::by_default(SecurityProtocol::Plaintext, KAFKA_KEYS, map),
             others: Vec::new(),
         };
         settings.expand_alias(LISTENERS, |list| listeners.add_listed(list, map))?;

@@ -172,6 +172,13 @@ fn overriding_an_address_keeps_the_protocol() {
 }
 
 #[test]
+fn protocol_map_applies_to_a_listener_that_is_configured_without_a_name() {
+    let map = "listener.security.protocol.map = 'PLAINTEXT:SASL_PLAINTEXT'";
+    let config = parse_config(&format!("listeners.kafka = 'h:1'\n{map}")).unwrap();
+    assert_eq!(describe(&config)[1], "PLAINTEXT SASL_PLAINTEXT h:1 -");
+}
+
+#[test]
 fn migrating_broker_serves_clients_of_the_old_listener_names() {
     let config = secure_config("ssl.allow.plaintext = true\nallow_insecure = true").unwrap();
     assert!(config.listeners.matches_any_listener_name());

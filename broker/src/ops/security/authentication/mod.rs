@@ -111,6 +111,7 @@ impl ListenerSecurity {
     }
 
     /// Describes a listener without authentication, which is named after its protocol.
+    #[cfg(test)]
     pub(crate) fn open(protocol: SecurityProtocol) -> Arc<Self> {
         Self::new(protocol.name(), protocol, AuthenticationConfig::default())
     }
