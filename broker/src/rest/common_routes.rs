@@ -3,9 +3,11 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{FromRequestParts, MatchedPath, Request, State};
 use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{Route, get};
@@ -13,27 +15,80 @@ use axum::{Json, Router};
 use serde_json::json;
 use tower::layer::layer_fn;
 use tower::{Service as _, service_fn};
+use trimaran_api::problems::ProblemsResponse;
 use trimaran_api::{ApiError, exposition, paths};
 
+use super::caller::ClientContext;
 use super::openapi::Routes;
-use super::{HttpError, diagnosis};
-use crate::ops::App;
+use super::{HttpError, HttpResult};
 use crate::ops::status::readiness::DataDirStatus;
+use crate::ops::{App, RequestContext};
 
-/// Returns the routes that both listeners serve.
-pub(super) fn routes() -> Routes {
-    Routes::new()
-        .route(paths::HEALTHZ, get(healthz))
-        .route(paths::READYZ, get(readyz))
-        .route(paths::PROBLEMS, get(diagnosis::local_problems))
-        .route(paths::METRICS, get(metrics))
+/// Extracts the context of a request on the inter-node listener. That listener authorises its
+/// callers itself, so no ACL applies.
+struct NodeContext;
+
+impl<S: Sync> FromRequestParts<S> for NodeContext {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(_: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self)
+    }
 }
 
-/// Adds the common routes and request counting to a listener's own routes and fallback. Routes
-/// added afterwards are not counted.
+impl From<NodeContext> for RequestContext {
+    fn from(_: NodeContext) -> Self {
+        // None of the common routes waits for a deadline.
+        Self::internal(Duration::ZERO)
+    }
+}
+
+impl From<ClientContext> for RequestContext {
+    fn from(ClientContext(context): ClientContext) -> Self {
+        context
+    }
+}
+
+/// Returns the common routes of a client listener.
+pub(super) fn routes() -> Routes {
+    routes_for::<ClientContext>()
+}
+
+/// Returns the common routes for the callers that `C` extracts.
+fn routes_for<C>() -> Routes
+where
+    C: FromRequestParts<Arc<App>> + Into<RequestContext> + Send + 'static,
+{
+    Routes::new()
+        .route(paths::HEALTHZ, get(healthz))
+        .route(
+            paths::READYZ,
+            get(|app, caller: C| readyz(app, caller.into())),
+        )
+        .route(
+            paths::PROBLEMS,
+            get(|app, caller: C| problems(app, caller.into())),
+        )
+        .route(
+            paths::METRICS,
+            get(|app, caller: C, headers| metrics(app, caller.into(), headers)),
+        )
+}
+
+/// Adds the common routes and request counting to a client listener's own routes and fallback.
+/// Routes added afterwards are not counted.
 pub(crate) fn with_common_routes(listener_routes: Router<Arc<App>>, app: Arc<App>) -> Router {
+    complete_router(listener_routes, routes(), app)
+}
+
+/// Like [`with_common_routes`], for the inter-node listener, on which the routes check no ACLs.
+pub(crate) fn with_common_node_routes(listener_routes: Router<Arc<App>>, app: Arc<App>) -> Router {
+    complete_router(listener_routes, routes_for::<NodeContext>(), app)
+}
+
+fn complete_router(listener_routes: Router<Arc<App>>, common: Routes, app: Arc<App>) -> Router {
     let router = listener_routes
-        .merge(routes().into_router())
+        .merge(common.into_router())
         .method_not_allowed_fallback(unknown_method);
     with_response_metrics(router, Arc::clone(&app)).with_state(app)
 }
@@ -44,8 +99,8 @@ async fn healthz() -> Response {
 }
 
 /// Reports whether the broker is ready for requests and, if it is not, all the reasons.
-async fn readyz(State(app): State<Arc<App>>) -> Response {
-    let report = app.readiness_report();
+async fn readyz(State(app): State<Arc<App>>, context: RequestContext) -> Response {
+    let report = app.readiness_report_for(&context);
     let status = if report.is_ready() {
         StatusCode::OK
     } else {
@@ -83,10 +138,21 @@ fn log_dir_json(dir: &DataDirStatus) -> serde_json::Value {
     })
 }
 
+/// Responds with this broker's problems.
+async fn problems(State(app): State<Arc<App>>, context: RequestContext) -> HttpResult {
+    let problems = app.describe_local_problems(&context)?;
+    Ok(Json(ProblemsResponse { problems }).into_response())
+}
+
 /// Returns the current metrics in the format that the `Accept` header requests.
-async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> Response {
-    let (content_type, text) = exposition(&headers, app.metrics_page().await);
-    ([(CONTENT_TYPE, content_type)], text).into_response()
+async fn metrics(
+    State(app): State<Arc<App>>,
+    context: RequestContext,
+    headers: HeaderMap,
+) -> HttpResult {
+    let page = app.authorized_metrics_page(&context).await?;
+    let (content_type, text) = exposition(&headers, page);
+    Ok(([(CONTENT_TYPE, content_type)], text).into_response())
 }
 
 /// Responds with 404 on the client listener.
@@ -137,3 +203,6 @@ fn with_response_metrics<S: Clone + Send + Sync + 'static>(
         })
     }))
 }
+
+#[cfg(test)]
+mod access_test;

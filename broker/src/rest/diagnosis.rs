@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::routing::get;
-use trimaran_api::problems::{ClusterProblemsResponse, ProblemsResponse};
+use trimaran_api::problems::ClusterProblemsResponse;
 use trimaran_api::{ApiError, paths};
 use trimaran_diagnosis::{
     Diagnosis, Explanation, LagFilter, LagReport, ProcessManager, Subject, Verdict,
@@ -48,18 +48,13 @@ pub(super) fn routes() -> Routes {
         .route(paths::GROUP_LAG, get(group_lag))
 }
 
-/// Responds with this broker's problems, even before it serves clients.
-pub(super) async fn local_problems(State(app): State<Arc<App>>) -> Json<ProblemsResponse> {
-    let problems = app.local_problems();
-    Json(ProblemsResponse { problems })
-}
-
 async fn cluster_problems(
     State(app): State<Arc<App>>,
     caller: Caller,
-) -> Json<ClusterProblemsResponse> {
-    let brokers = caller.ops.cluster_problems(&caller.context, &app).await;
-    Json(ClusterProblemsResponse { brokers })
+) -> JsonResult<ClusterProblemsResponse> {
+    let problems = caller.ops.describe_cluster_problems(&caller.context, &app);
+    let brokers = problems.await?;
+    Ok(Json(ClusterProblemsResponse { brokers }))
 }
 
 /// Responds with status 200 whatever the verdict is, so that a client can tell an unhealthy cluster

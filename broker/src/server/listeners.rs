@@ -337,7 +337,7 @@ pub(crate) fn inter_node_router(app: &Arc<App>, peer_server: &Arc<PeerServer>) -
         .routes_with(inter_node::routes().nest(paths::COORDINATOR, group_routes))
         .merge(inter_node::open_routes())
         .fallback(common_routes::unknown_inter_node_path);
-    common_routes::with_common_routes(routes, Arc::clone(app))
+    common_routes::with_common_node_routes(routes, Arc::clone(app))
 }
 
 /// Makes the partitions and the operations available to requests.

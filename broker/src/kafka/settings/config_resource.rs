@@ -93,10 +93,16 @@ pub(super) async fn list(
 ) -> ListConfigResourcesResponse {
     let mut response = ListConfigResourcesResponse::default();
     let types = &request.body.resource_types;
+    let resources = match context.ops.list_config_resources(&request.context) {
+        Ok(resources) => resources,
+        Err(denial) => {
+            response.error_code = denial.code.into();
+            return response;
+        }
+    };
     if !types.iter().all(|kind| KNOWN_TYPES.contains(kind)) {
         response.error_code = KafkaError::UnsupportedVersion.into();
     } else if request.version >= ALL_TYPES_FROM {
-        let resources = context.ops.list_settings_resources(&request.context);
         let resources = resources.into_iter().map(to_listed_resource);
         // An empty list selects every type.
         let selected = resources.filter(|it| types.is_empty() || types.contains(&it.resource_type));

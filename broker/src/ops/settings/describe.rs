@@ -40,20 +40,12 @@ impl Ops {
         context: &RequestContext,
     ) -> OpResult<Vec<SettingsResource>> {
         self.require_describe_configs(context, Resource::CLUSTER)?;
-        Ok(self.list_settings_resources(context))
-    }
-
-    /// TRANSITION: replaced by `list_config_resources`.
-    pub(crate) fn list_settings_resources(
-        &self,
-        _context: &RequestContext,
-    ) -> Vec<SettingsResource> {
         let image = self.image();
         let topics = image.topics.iter();
         let topics = topics.map(|topic| SettingsResource::Topic(topic.name.clone()));
         let brokers = image.brokers.iter().filter(|broker| !broker.fenced);
         let brokers = brokers.map(|broker| SettingsResource::Broker(broker.broker_id));
-        topics.chain(brokers).collect()
+        Ok(topics.chain(brokers).collect())
     }
 
     /// Describes every setting of a topic.
@@ -129,14 +121,6 @@ impl Ops {
         context: &RequestContext,
     ) -> OpResult<Vec<(BrokerId, Vec<SettingData>)>> {
         self.require_describe_configs(context, Resource::CLUSTER)?;
-        Ok(self.list_broker_settings(context).await)
-    }
-
-    /// TRANSITION: replaced by `describe_all_broker_settings`.
-    pub(crate) async fn list_broker_settings(
-        &self,
-        _context: &RequestContext,
-    ) -> Vec<(BrokerId, Vec<SettingData>)> {
         let image = self.image();
         let (mut ids, mut queries) = (Vec::new(), Vec::new());
         for broker in image.brokers.iter().filter(|broker| broker.is_active()) {
@@ -144,7 +128,7 @@ impl Ops {
             queries.push(self.broker_settings(&image, broker));
         }
         let settings = join_all(queries).await;
-        ids.into_iter().zip(settings).collect()
+        Ok(ids.into_iter().zip(settings).collect())
     }
 
     /// Describes the settings that are set for all brokers.
@@ -157,11 +141,6 @@ impl Ops {
     ) -> OpResult<Vec<SettingData>> {
         self.require_describe_configs(context, Resource::CLUSTER)?;
         Ok(values::describe_cluster(&self.image()))
-    }
-
-    /// TRANSITION: replaced by `describe_cluster_defaults`.
-    pub(crate) fn describe_cluster_settings(&self, _context: &RequestContext) -> Vec<SettingData> {
-        values::describe_cluster(&self.image())
     }
 
     /// Describes the settings of a group. Groups have no settings of their own, so every group

@@ -108,8 +108,7 @@ impl App {
     }
 
     /// Renders the current metrics as OpenMetrics text.
-    // TRANSITION: private once the REST handler calls `authorized_metrics_page`.
-    pub(crate) async fn metrics_page(&self) -> String {
+    async fn metrics_page(&self) -> String {
         let collected = match self.ops() {
             Some(ops) => Some(tokio::join!(ops.group_metrics(), ops.transaction_metrics())),
             None => None,

@@ -40,7 +40,7 @@ pub(in crate::rest) async fn configs(request: ClusterPath) -> HttpResult {
     Ok(list(caller, (TOPIC_LIST_KIND, &subpath), data)?)
 }
 
-/// Lists the settings of all topics.
+/// Lists the settings of all topics whose settings the caller may describe.
 pub(in crate::rest) async fn all_topic_configs(request: ClusterPath) -> HttpResult {
     let caller = &request.caller;
     let topics = caller.ops.list_topic_settings(&caller.context);
@@ -163,7 +163,10 @@ pub(in crate::rest) async fn broker_configs(request: ClusterPath) -> HttpResult 
 /// Lists the settings of every broker in service.
 pub(in crate::rest) async fn all_broker_configs(request: ClusterPath) -> HttpResult {
     let caller = &request.caller;
-    let brokers = caller.ops.list_broker_settings(&caller.context).await;
+    let brokers = caller
+        .ops
+        .describe_all_broker_settings(&caller.context)
+        .await?;
     let data = brokers.into_iter().flat_map(|(id, settings)| {
         let settings = settings.into_iter();
         settings.map(move |setting| to_broker_config_data(caller, ConfigScope::Broker(id), setting))
@@ -184,7 +187,7 @@ pub(in crate::rest) async fn broker_config(request: ClusterPath) -> HttpResult {
 /// Lists the cluster-wide settings.
 pub(in crate::rest) async fn cluster_configs(request: ClusterPath) -> HttpResult {
     let caller = &request.caller;
-    let settings = caller.ops.describe_cluster_settings(&caller.context);
+    let settings = caller.ops.describe_cluster_defaults(&caller.context)?;
     list_response(
         caller,
         "KafkaClusterConfigList",
@@ -196,7 +199,7 @@ pub(in crate::rest) async fn cluster_configs(request: ClusterPath) -> HttpResult
 /// Returns one cluster-wide setting.
 pub(in crate::rest) async fn cluster_config(request: ClusterPath) -> HttpResult {
     let caller = &request.caller;
-    let settings = caller.ops.describe_cluster_settings(&caller.context);
+    let settings = caller.ops.describe_cluster_defaults(&caller.context)?;
     single_response(caller, ConfigScope::Cluster, settings, request.path.at(1))
 }
 

@@ -30,15 +30,6 @@ impl Ops {
         Ok(self.problems_of_active_brokers(app, &self.image()).await)
     }
 
-    /// TRANSITION: replaced by `describe_cluster_problems`.
-    pub(crate) async fn cluster_problems(
-        &self,
-        _context: &RequestContext,
-        app: &App,
-    ) -> Vec<BrokerProblems> {
-        self.problems_of_active_brokers(app, &self.image()).await
-    }
-
     /// Returns the problems of every broker that is in service according to `image`.
     pub(in crate::ops) async fn problems_of_active_brokers(
         &self,
