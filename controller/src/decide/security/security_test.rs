@@ -193,88 +193,76 @@ fn only_if_absent_keeps_the_credentials_of_an_existing_user() {
     assert_eq!(commit(&mut cluster, &if_absent(SHA_512, 2)).0, 0);
 }
 
+fn assert_rejected(changes: &SecurityChanges, code: KafkaError, text: &str) {
+    let cluster = TestCluster::with_brokers(0);
+    let error = expect_error(change_security(&cluster.image, changes));
+    assert!(
+        error.error == code && error.message.contains(text),
+        "{text}: {error:?}"
+    );
+}
+
 #[test]
-fn invalid_item_rejects_the_whole_request() {
-    use KafkaError::{DuplicateResource, InvalidRequest, UnacceptableCredential};
+fn invalid_or_repeated_credential_rejects_the_whole_request() {
     let with_credential = |change: fn(&mut ScramCredential)| {
         let mut user = upsert("a", SHA_256, 1);
         change(&mut user.upserts[0].1);
         users([upsert("valid", SHA_256, 1), user])
     };
+    for (changes, text) in [
+        (users([upsert("", SHA_256, 1)]), "0 bytes"),
+        (
+            users([upsert(&"x".repeat(4_097), SHA_256, 1)]),
+            "4097 bytes",
+        ),
+        (
+            with_credential(|it| it.iterations = 4_095),
+            "4095 iterations",
+        ),
+        (with_credential(|it| it.salt.push(0)), "salt"),
+        (with_credential(|it| *it = it.blanked()), "keys of 32 bytes"),
+    ] {
+        assert_rejected(&changes, KafkaError::UnacceptableCredential, text);
+    }
     let set_and_deleted = UserChange {
         deletions: vec![SHA_256],
         ..upsert("a", SHA_256, 1)
     };
+    for (changes, text) in [
+        (
+            users([upsert("a", SHA_256, 1), deletion("a", &[SHA_512])]),
+            "\"a\" twice",
+        ),
+        (users([set_and_deleted]), "SCRAM-SHA-256 for user"),
+    ] {
+        assert_rejected(&changes, KafkaError::DuplicateResource, text);
+    }
+}
+
+#[test]
+fn invalid_acl_or_quota_rejects_the_whole_request() {
     let nobody = QuotaChange {
         entity: QuotaEntity::default(),
         values: Vec::new(),
     };
     let rate = (PRODUCE, Some(1.0));
-    let rows = [
-        (
-            create([acl("a", "t"), acl("a", "")]),
-            InvalidRequest,
-            "name is empty",
-        ),
-        (
-            users([upsert("", SHA_256, 1)]),
-            UnacceptableCredential,
-            "0 bytes",
-        ),
-        (
-            users([upsert(&"x".repeat(4_097), SHA_256, 1)]),
-            UnacceptableCredential,
-            "4097 bytes",
-        ),
-        (
-            with_credential(|it| it.iterations = 4_095),
-            UnacceptableCredential,
-            "4095 iterations",
-        ),
-        (
-            with_credential(|it| it.salt.push(0)),
-            UnacceptableCredential,
-            "salt",
-        ),
-        (
-            with_credential(|it| *it = it.blanked()),
-            UnacceptableCredential,
-            "keys of 32 bytes",
-        ),
-        (
-            users([upsert("a", SHA_256, 1), deletion("a", &[SHA_512])]),
-            DuplicateResource,
-            "\"a\" twice",
-        ),
-        (
-            users([set_and_deleted]),
-            DuplicateResource,
-            "SCRAM-SHA-256 for user",
-        ),
-        (quotas([nobody]), InvalidRequest, "needs a user"),
+    for (changes, text) in [
+        (create([acl("a", "t"), acl("a", "")]), "name is empty"),
+        (quotas([nobody]), "needs a user"),
         (
             quotas([quota("a", &[(PRODUCE, Some(0.5))])]),
-            InvalidRequest,
             "whole number",
         ),
         (
             quotas([quota("a", &[rate, rate])]),
-            InvalidRequest,
             "producer_byte_rate twice",
         ),
         (
             quotas([quota("a", &[rate]), quota("a", &[])]),
-            InvalidRequest,
             "entity twice",
         ),
-    ];
-    let cluster = TestCluster::with_brokers(0);
-    for (changes, code, text) in rows {
-        let error = expect_error(change_security(&cluster.image, &changes));
-        assert!(
-            error.error == code && error.message.contains(text),
-            "{text}: {error:?}"
-        );
+    ] {
+        assert_rejected(&changes, KafkaError::InvalidRequest, text);
     }
 }
 
