@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use trimaran_api::clients::ClientList;
 use trimaran_api::controller::{ClusterStatus, PartitionSize};
 use trimaran_api::replica::{ReplicaSize, TransactionPartition};
 use trimaran_api::{ApiError, paths};
@@ -20,6 +21,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
     Router::new()
         .route(paths::MOVING_REPLICAS, get(reassigning_replicas))
         .route(paths::LARGE_REPLICAS, get(largest_replicas))
+        .route(paths::CLIENTS, get(clients))
         .route(paths::FILE_SETTINGS, get(file_settings))
         .route(paths::COORDINATED_GROUPS, get(coordinated_groups))
         .route(paths::TRANSACTION_PARTITION, post(verify_partition))
@@ -50,6 +52,11 @@ async fn largest_replicas(StartedOps(ops): StartedOps) -> Json<Vec<PartitionSize
 /// Returns this broker's static settings by name, as written in its configuration file.
 async fn file_settings(StartedOps(ops): StartedOps) -> Json<BTreeMap<String, String>> {
     Json(ops.local_file_settings())
+}
+
+/// Lists this broker's clients.
+async fn clients(StartedOps(ops): StartedOps) -> Json<ClientList> {
+    Json(ops.local_clients())
 }
 
 /// Lists the consumer groups that this broker coordinates.

@@ -1,16 +1,17 @@
 //! The table of supported APIs, which joins the tables of the handler folders.
 
 use std::ops::RangeInclusive;
+use std::pin::pin;
 use std::sync::LazyLock;
 
 use futures_util::future::BoxFuture;
-use trimaran_kafka_wire::ApiKey;
 use trimaran_kafka_wire::connection::api_versions::ApiVersionsRequest;
 use trimaran_kafka_wire::connection::sasl_authenticate::SaslAuthenticateRequest;
 use trimaran_kafka_wire::connection::sasl_handshake::SaslHandshakeRequest;
+use trimaran_kafka_wire::{ApiKey, ApiRequest};
 
-use super::request::EncodedRequest;
-use super::response::Response;
+use super::request::{EncodedRequest, Request};
+use super::response::{HandlerOutput, Response};
 use super::{
     Context, NoResponse, api_versions, cluster, groups, records, sasl, security, settings, topics,
     transactions,
@@ -48,22 +49,34 @@ macro_rules! api {
             key: <$request as trimaran_kafka_wire::ApiRequest>::KEY,
             versions: $versions,
             handler: |context, request| {
-                let header = request.header.response_header();
-                let encode = move |output| {
-                    $crate::kafka::response::Response::encode::<$request>(header, output)
-                };
-                match request.decode::<$request>(context) {
-                    Ok(request) => Box::pin(futures_util::FutureExt::map(
-                        $handler(context, request),
-                        encode,
-                    )),
-                    Err(error) => Box::pin(std::future::ready(Err(error.into()))),
-                }
+                $crate::kafka::apis::dispatch::<$request, _>(context, request, $handler)
             },
         }
     };
 }
 pub(super) use api;
+
+/// Decodes a request of type `R`, runs its handler within the client's quotas, and encodes the result.
+pub(super) fn dispatch<'a, R, F>(
+    context: &'a Context,
+    request: EncodedRequest,
+    handler: impl FnOnce(&'a Context, Request<R>) -> F + Send + 'a,
+) -> BoxFuture<'a, Result<Response, NoResponse>>
+where
+    R: ApiRequest + Send + 'a,
+    F: Future<Output: HandlerOutput<R::Response> + Send> + Send + 'a,
+{
+    let (header, bytes) = (request.header.response_header(), request.bytes);
+    let request = request.decode::<R>(context);
+    Box::pin(async move {
+        let request = request?;
+        let meter = context
+            .usage
+            .start(&context.ops, &request.context, R::KEY, bytes);
+        let (output, throttle_time) = meter.run(pin!(handler(context, request))).await;
+        Response::encode::<R>(header, output, throttle_time)
+    })
+}
 
 /// The APIs that set up a connection.
 static GENERAL_APIS: &[Api] = &[

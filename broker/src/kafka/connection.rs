@@ -22,6 +22,7 @@ use super::frame_reader::{FrameError, FrameReader};
 use super::login::Session;
 use super::request::{ParsedRequest, parse};
 use super::response::Response;
+use super::usage::Usage;
 use super::{Context, NoResponse, api_versions};
 use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, AppendOrder, AppendsQueued};
@@ -63,7 +64,11 @@ async fn handle_connection(
         ops,
         app,
         fetch_session: Mutex::default(),
+        usage: Usage::default(),
     };
+    if !context.ops.admit_connection(context.address.ip()).await {
+        return;
+    }
     let mut inbox = FrameReader::default();
     let login = stop.run_until_cancelled(Session::start(&mut stream, &mut inbox, &context));
     if let Some(session) = login.await.flatten() {
@@ -94,7 +99,10 @@ async fn handle_requests(
                 false => return,
             },
             () = stop.cancelled(), if in_flight.is_empty() => return,
-            next = inbox.next(&mut stream, &mut share), if can_read => next,
+            next = async {
+                context.usage.wait_while_throttled().await;
+                inbox.next(&mut stream, &mut share).await
+            }, if can_read => next,
         };
         let incoming = match next {
             Ok(frame) if context.app.accepts_requests() => parse(frame),

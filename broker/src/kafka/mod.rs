@@ -19,6 +19,7 @@ mod frame_reader;
 mod login;
 mod request;
 mod response;
+mod usage;
 
 // Handlers.
 mod api_versions;

@@ -11,6 +11,7 @@ use trimaran_transport::Peer;
 
 use super::apis::{Api, find_api};
 use super::records::FetchSession;
+use super::usage::Usage;
 use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, AppendOrder, ClientListener, Ops, RequestContext};
 
@@ -31,6 +32,8 @@ pub(super) struct Context {
     pub(super) address: SocketAddr,
     /// The connection's fetch session. A running fetch takes it out and puts it back afterwards.
     pub(super) fetch_session: Mutex<Option<FetchSession>>,
+    /// What the connection has used of its client's quotas.
+    pub(super) usage: Usage,
 }
 
 /// A decoded request.
@@ -52,6 +55,8 @@ pub(super) struct Request<B> {
 pub(super) struct EncodedRequest {
     pub(super) header: RequestHeader,
     pub(super) body: Reader,
+    /// The size of the whole request.
+    pub(super) bytes: usize,
     pub(super) append_order: AppendOrder,
 }
 
@@ -70,6 +75,7 @@ pub(super) enum ParsedRequest {
 
 /// Parses the request header.
 pub(super) fn parse(frame: Bytes) -> Result<ParsedRequest, DecodeError> {
+    let bytes = frame.len();
     let (header, body) = match RequestHeader::decode(frame) {
         Err(DecodeError::Unsupported {
             key,
@@ -96,6 +102,7 @@ pub(super) fn parse(frame: Bytes) -> Result<ParsedRequest, DecodeError> {
     let request = EncodedRequest {
         header,
         body,
+        bytes,
         append_order: AppendOrder::default(),
     };
     Ok(ParsedRequest::Supported(api, request))

@@ -1,6 +1,7 @@
 //! The results of handlers, and their conversion to encoded responses.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use trimaran_kafka_wire::{ApiRequest, DecodeError, Frame, ResponseHeader, encode_response};
 use trimaran_types::KafkaError;
@@ -27,8 +28,16 @@ impl Response {
     pub(super) fn encode<R: ApiRequest>(
         header: ResponseHeader,
         output: impl HandlerOutput<R::Response>,
+        throttle_time: Duration,
     ) -> Result<Self, NoResponse> {
-        let WithMemoryShare { response, share } = output.into_response()?;
+        let WithMemoryShare {
+            mut response,
+            share,
+        } = output.into_response()?;
+        R::set_throttle_time(
+            &mut response,
+            throttle_time.as_millis().try_into().unwrap_or(i32::MAX),
+        );
         Ok(Self::new(encode_response::<R>(header, &response), share))
     }
 }

@@ -20,7 +20,7 @@ use crate::coordinators::groups::Coordinators;
 use crate::coordinators::transactions::TransactionCoordinators;
 use crate::ops::groups::NextRecordTimestamps;
 use crate::ops::records::produce::{LocalBroker, Sticky};
-use crate::ops::security::Security;
+use crate::ops::security::{ClientRegistry, Security, Throttles};
 use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;
 
@@ -118,12 +118,16 @@ pub(crate) struct Ops {
     pub(super) next_record_timestamps: Arc<Mutex<NextRecordTimestamps>>,
     /// Allocates ids for idempotent producers.
     producer_ids: Arc<ProducerIds>,
+    /// What clients have used of their quotas.
+    pub(super) throttles: Arc<Throttles>,
+    /// The connected clients.
+    pub(super) clients: Arc<ClientRegistry>,
 }
 
 impl Ops {
     /// Creates the operations from their components.
     pub(crate) fn new(parts: OpsParts) -> Self {
-        Self {
+        let ops = Self {
             parts: Arc::new(parts),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
@@ -131,7 +135,11 @@ impl Ops {
             sticky: Arc::default(),
             next_record_timestamps: Arc::default(),
             producer_ids: Arc::default(),
-        }
+            throttles: Arc::default(),
+            clients: Arc::default(),
+        };
+        ops.share_acl_policy();
+        ops
     }
 
     pub(crate) fn broker_id(&self) -> BrokerId {
@@ -156,6 +164,12 @@ impl Ops {
     /// Returns the latest metadata image.
     pub(super) fn image(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.parts.image.borrow())
+    }
+
+    /// Reads the latest metadata image without sharing it. `read` must be quick, because it delays the
+    /// next image.
+    pub(super) fn with_image<T>(&self, read: impl FnOnce(&MetadataImage) -> T) -> T {
+        read(&self.parts.image.borrow())
     }
 
     /// Returns a receiver for waiting on newer metadata images.

@@ -61,6 +61,10 @@ impl Identity {
         Ok((identity.principal.clone(), identity.listener_name.clone()))
     }
 
+    pub(super) const fn principal(&self) -> &Principal {
+        &self.principal
+    }
+
     pub(super) const fn expires_at(&self) -> Option<Instant> {
         self.expires_at
     }
@@ -336,7 +340,8 @@ fn authorization(headers: &HeaderMap) -> Result<Option<&[u8]>, LoginError> {
     }
 }
 
-fn is_open(request: &Parts) -> bool {
+/// Returns whether the request needs no login.
+pub(super) fn is_open(request: &Parts) -> bool {
     matches!(request.method, Method::GET | Method::HEAD)
         && OPEN_PATHS.contains(&request.uri.path().trim_end_matches('/'))
 }

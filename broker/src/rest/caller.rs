@@ -63,7 +63,11 @@ impl FromRequestParts<Arc<App>> for ClientContext {
     }
 }
 
-fn request_context(request: &Parts, timeout: Duration) -> Result<RequestContext, HttpError> {
+/// Describes the caller of a request that has been authenticated.
+pub(super) fn request_context(
+    request: &Parts,
+    timeout: Duration,
+) -> Result<RequestContext, HttpError> {
     let (principal, listener_name) = Identity::of(request)?;
     let connection: Peer = request.extensions.get().cloned().unwrap_or_default();
     Ok(RequestContext {

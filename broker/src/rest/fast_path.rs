@@ -16,13 +16,15 @@ use axum::body::Body;
 use axum::http::{Method, Request, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::future::RouteFuture;
+use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Either};
+use tokio::time::Instant;
 use tower::Service as TowerService;
 use trimaran_api::headers;
 
-use super::authentication::{Authenticator, Identity, abort_stream_at};
+use super::authentication::{Authenticator, Identity, abort_stream_at, is_open};
 use super::content_type::{EmbeddedFormat, set_v2_error_content_type};
-use super::{RestCompat, request_body, v2};
+use super::{RestCompat, request_body, usage, v2};
 use crate::ops::App;
 use crate::ops::security::ListenerSecurity;
 
@@ -31,6 +33,8 @@ pub(super) const TOPIC: &str = "/topics/{topic}";
 
 /// The route under which requests that fail authentication are counted.
 const UNAUTHENTICATED: &str = "unauthenticated";
+/// The route under which requests of clients that are over a quota are counted.
+const THROTTLED: &str = "throttled";
 
 type ResponseFuture =
     Either<BoxFuture<'static, Result<Response, Infallible>>, RouteFuture<Infallible>>;
@@ -97,6 +101,35 @@ impl ClientRoutes {
         request.headers_mut().remove(header::AUTHORIZATION);
         let expires_at = identity.expires_at();
         request.extensions_mut().insert(identity);
+        let (head, body) = request.into_parts();
+        // Health checks are not clients, and must not be throttled.
+        let ops = self.listener.app.ops().filter(|_| !is_open(&head));
+        let ops = ops.inspect(|ops| usage::list_client(ops, &head));
+        let request = Request::from_parts(head, body);
+        let Some(ops) = ops.filter(|ops| ops.has_quotas()).cloned() else {
+            return self.route(request, expires_at);
+        };
+        let mut routes = self.clone();
+        Either::Left(Box::pin(async move {
+            let serve = |request| {
+                routes
+                    .route(request, expires_at)
+                    .map(|Ok(response)| response)
+            };
+            let served = usage::serve_within_quotas(&ops, request, serve).await;
+            Ok(served.unwrap_or_else(|rejection| {
+                routes
+                    .listener
+                    .app
+                    .metrics
+                    .count_request(THROTTLED, rejection.status());
+                *rejection
+            }))
+        }))
+    }
+
+    /// Passes a request to its handler. A streamed response ends at `expires_at`.
+    fn route(&mut self, request: Request<Body>, expires_at: Option<Instant>) -> ResponseFuture {
         if self.is_fast_path(&request) {
             return Either::Left(Box::pin(produce(Arc::clone(&self.listener), request)));
         }

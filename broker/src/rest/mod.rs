@@ -35,6 +35,7 @@ mod params;
 mod record_stream;
 mod request_body;
 pub(crate) mod security;
+mod usage;
 mod v2;
 mod v3;
 mod views;

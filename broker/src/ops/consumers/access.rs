@@ -33,8 +33,6 @@ impl LocalConsumer<'_> {
         if self.ops.security().mode == AuthorizerMode::Off {
             return Ok(None);
         }
-        // TRANSITION: until `Ops::new` does this.
-        self.ops.share_acl_policy();
         Ok(Some(self.send(GetScope).await?))
     }
 

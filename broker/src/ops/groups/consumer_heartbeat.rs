@@ -68,8 +68,6 @@ impl Ops {
         mut request: ConsumerGroupHeartbeat,
     ) -> OpResult<HeartbeatOutcome> {
         request.authorize(&self.access(context))?;
-        // TRANSITION: until `Ops::new` does this.
-        self.share_acl_policy();
         let is_new = request.member.is_empty() && request.epoch == MemberEpoch::JOIN;
         if is_new && request.may_generate_member_id {
             request.member = uuid::Uuid::new_v4().to_string();

@@ -114,6 +114,10 @@ impl App {
             None => None,
         };
         self.metrics.text(|registry| {
+            if let Some(ops) = self.ops() {
+                ops.clients.register_metrics(registry);
+                ops.throttles.register_metrics(registry);
+            }
             if let Some((groups, transactions)) = collected {
                 groups.register(registry);
                 transactions.register(registry);

@@ -1,6 +1,7 @@
-//! Trimaran's routes for permission checks, users and quotas. The ACLs themselves are in `v3`.
+//! Trimaran's routes for permission checks, users, quotas and clients. The ACLs themselves are in `v3`.
 
 mod acl_query;
+mod clients;
 mod permissions;
 mod quotas;
 mod users;
@@ -22,6 +23,7 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .route(paths::WHOAMI, get(permissions::whoami))
         .route(paths::ACL_CHECK, get(permissions::check))
+        .route(paths::CLIENTS, get(clients::list))
         .route(paths::USERS, get(users::list))
         .route(
             paths::USER,

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_metadata::TopicImage;
+use trimaran_security::quota::QuotaKind;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
@@ -187,16 +188,32 @@ impl Ops {
         session_slot: &Mutex<Option<FetchSession>>,
         mut fetch: Fetch,
     ) -> Result<Fetched, KafkaError> {
+        let allowance = self.allowance(context, QuotaKind::ConsumerByteRate);
+        if let Some(allowance) = &allowance {
+            fetch.bytes_max = fetch.bytes_max.min(allowance.burst_bytes());
+        }
         fetch.apply_limits();
         let budget = &app.fetch_session_budget;
         let mut session = FetchSession::resolve(&mut session_slot.lock(), &mut fetch, budget)?;
-        let requested = std::mem::take(&mut fetch.topics);
+        let mut requested = std::mem::take(&mut fetch.topics);
+        // As in Kafka, a client that is over its quota gets an empty response.
+        if allowance
+            .as_ref()
+            .is_some_and(|allowance| !allowance.wait().is_zero())
+        {
+            requested.clear();
+            fetch.wait = Duration::ZERO;
+        }
         let mut topics = resolve_partitions(self, context, fetch.fetcher, requested);
         let share = long_poll(context, (self, app), &mut topics, &fetch).await;
+        let mut bytes = 0;
         for (topic, partition_fetches) in &mut topics {
             for partition_fetch in partition_fetches {
                 match &partition_fetch.result {
-                    Ok(result) => app.metrics.fetched(result.record_count(), result.bytes()),
+                    Ok(result) => {
+                        app.metrics.fetched(result.record_count(), result.bytes());
+                        bytes += result.bytes();
+                    }
                     Err(KafkaError::NotLeaderOrFollower | KafkaError::FencedLeaderEpoch) => {
                         let image = self.image();
                         let id = topic.partition(&image, partition_fetch.position.partition);
@@ -206,6 +223,9 @@ impl Ops {
                     Err(_) => {}
                 }
             }
+        }
+        if let Some(allowance) = allowance {
+            allowance.spend_bytes(bytes);
         }
         if let Some(session) = &mut session {
             session.retain_changed(&mut topics);

@@ -109,6 +109,12 @@ fn permission_operations() -> Vec<Operation> {
     let mut operations = acl::Operation::VALUES.to_vec();
     operations.retain(|operation| *operation != acl::Operation::All);
     vec![
+        get(
+            paths::CLIENTS,
+            "The clients that are connected, or were within the last hour",
+        )
+        .text("Needs Describe on the cluster.")
+        .response::<trimaran_api::clients::ClientList>(200),
         get(paths::WHOAMI, "The caller's principal").response::<WhoAmI>(200),
         get(
             paths::ACL_CHECK,

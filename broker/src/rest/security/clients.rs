@@ -1,0 +1,10 @@
+//! `GET /v1/clients`: the clients of all brokers.
+
+use axum::Json;
+use trimaran_api::clients::ClientList;
+
+use crate::rest::{Caller, HttpError};
+
+pub(super) async fn list(caller: Caller) -> Result<Json<ClientList>, HttpError> {
+    Ok(Json(caller.ops.list_clients(&caller.context).await?))
+}
