@@ -112,14 +112,14 @@ pub(super) async fn read(
     (topic, partition, from): (&str, PartitionIndex, Offset),
     wait: Duration,
 ) -> Result<ReadOutcome> {
-    let url = format!(
-        "http://{broker}/topics/{topic}/partitions/{partition}/records?offset={from}&timeout={}\
+    let path = format!(
+        "/topics/{topic}/partitions/{partition}/records?offset={from}&timeout={}\
          &max_bytes={READ_BYTES_MAX}",
         wait.as_millis()
     );
     let request = rest
         .http()
-        .get(url)
+        .get(rest.url(broker, &path))
         .header("accept", "application/vnd.kafka.json.v2+json")
         .timeout(READ_TIMEOUT);
     let reply = match request.send().await {

@@ -1,23 +1,32 @@
 //! [`KafkaConnection`]: a Kafka protocol client built on the independent `kafka-protocol` crate.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{
     ApiKey, FindCoordinatorRequest, MetadataRequest, RequestHeader, ResponseHeader,
+    SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+
+use super::Login;
 
 /// Maximum wait for a response, including a JoinGroup that waits for a rebalance.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// A connection with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
+
 /// A connection to one broker.
 #[derive(Debug)]
 pub struct KafkaConnection {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     correlation_id: i32,
 }
 
@@ -26,9 +35,46 @@ impl KafkaConnection {
     pub async fn open(address: &str) -> Result<Self> {
         let stream = TcpStream::connect(address).await;
         Ok(Self {
-            stream: stream.with_context(|| format!("cannot connect to {address}"))?,
+            stream: Box::new(stream.with_context(|| format!("cannot connect to {address}"))?),
             correlation_id: 0,
         })
+    }
+
+    /// Connects to `address` with TLS, and presents the certificate if `login` is one.
+    pub async fn open_tls(address: &str, ca_pem: &str, login: &Login) -> Result<Self> {
+        Ok(Self {
+            stream: Box::new(login.connect_tls(address, ca_pem).await?),
+            correlation_id: 0,
+        })
+    }
+
+    /// Logs in with SASL, if `login` is a password or a token.
+    pub async fn log_in(&mut self, login: &Login) -> Result<()> {
+        let Some((mechanism, message)) = login.sasl_message() else {
+            return Ok(());
+        };
+        let handshake = SaslHandshakeRequest::default().with_mechanism(mechanism.into());
+        let code = self.call(1, &handshake).await?.error_code;
+        ensure!(code == 0, "the SASL handshake failed with error {code}");
+        let request = |bytes: Bytes| SaslAuthenticateRequest::default().with_auth_bytes(bytes);
+        let mut response = self.call(2, &request(message.into())).await?;
+        // OAUTHBEARER reports a failure as a challenge, which the client acknowledges.
+        if response.error_code == 0 && !response.auth_bytes.is_empty() {
+            response = self.call(2, &request("\x01".into())).await?;
+        }
+        let (code, message) = (response.error_code, response.error_message);
+        ensure!(code == 0, "the login failed with error {code}: {message:?}");
+        Ok(())
+    }
+
+    /// Waits until the broker closes the connection.
+    pub async fn wait_for_close(&mut self) -> Result<()> {
+        let read = tokio::time::timeout(RESPONSE_TIMEOUT, self.stream.read_u8()).await;
+        ensure!(
+            read.context("the connection is still open")?.is_err(),
+            "the broker sent data"
+        );
+        Ok(())
     }
 
     /// Connects to the first reachable address in the comma-separated list `servers`.
@@ -106,6 +152,7 @@ impl KafkaConnection {
         self.stream
             .write_all(&[&length, &*encoded].concat())
             .await?;
+        self.stream.flush().await?;
         let mut frame = vec![0; self.stream.read_u32().await? as usize];
         self.stream.read_exact(&mut frame).await?;
         let mut frame = Bytes::from(frame);

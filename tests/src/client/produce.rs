@@ -49,10 +49,8 @@ impl ProduceRequest<'_> {
     /// Sends the request to a random broker and returns the outcome of each value, in order.
     pub async fn send(&self, rest: &Rest) -> Vec<RecordOutcome> {
         let broker = rest.any_broker();
-        let url = format!(
-            "http://{broker}/topics/{}/partitions/{}",
-            self.topic, self.partition
-        );
+        let path = format!("/topics/{}/partitions/{}", self.topic, self.partition);
+        let url = rest.url(broker, &path);
         let mut request = rest
             .http()
             .post(url)

@@ -28,6 +28,7 @@ const UNRESPONSIVE_BACKOFF: Duration = Duration::from_secs(3);
 pub struct Rest {
     http: reqwest::Client,
     brokers: Arc<[String]>,
+    is_tls: bool,
     selector: Arc<Mutex<BrokerSelector>>,
 }
 
@@ -50,8 +51,22 @@ impl Rest {
         Ok(Self {
             http,
             brokers: brokers.into(),
+            is_tls: false,
             selector: Arc::new(Mutex::new(selector)),
         })
+    }
+
+    /// Sets whether requests use HTTPS.
+    #[must_use]
+    pub const fn with_tls(mut self, is_tls: bool) -> Self {
+        self.is_tls = is_tls;
+        self
+    }
+
+    /// Returns the URL of `path` at `broker`.
+    pub fn url(&self, broker: &str, path: &str) -> String {
+        let scheme = if self.is_tls { "https" } else { "http" };
+        format!("{scheme}://{broker}{path}")
     }
 
     /// Returns the addresses of all brokers.
@@ -102,10 +117,7 @@ impl Rest {
 
     /// Sends a `GET` to `broker`.
     pub async fn get_at(&self, broker: &str, path: &str) -> Result<JsonResponse> {
-        let request = self
-            .http
-            .get(format!("http://{broker}{path}"))
-            .timeout(GET_TIMEOUT);
+        let request = self.http.get(self.url(broker, path)).timeout(GET_TIMEOUT);
         let reply = self.send(request, broker).await;
         reply.with_context(|| format!("GET {path} at {broker}"))
     }
@@ -135,7 +147,7 @@ impl Rest {
     ) -> Result<JsonResponse> {
         let mut last_error = None;
         for broker in self.brokers_by_preference() {
-            let request = request(format!("http://{broker}{path}")).timeout(CHANGE_TIMEOUT);
+            let request = request(self.url(broker, path)).timeout(CHANGE_TIMEOUT);
             match self.send(request, broker).await {
                 Err(error) if error.is_connect() => last_error = Some(error),
                 reply => return reply.with_context(|| format!("{path} at {broker}")),

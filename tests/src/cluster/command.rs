@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use tokio::process::Command;
 
-use super::{Cluster, NodeName, find_binary};
+use super::{ADMIN, ADMIN_PASSWORD, Cluster, NodeName, find_binary};
 
 /// How long a command may take: some wait until partitions have moved.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -22,7 +22,7 @@ impl Cluster {
     /// Fails if the command fails or times out. The error includes a failed command's standard
     /// error.
     pub async fn trimaran(&self, arguments: &[&str]) -> Result<String> {
-        let output = run(&self.broker_addresses().join(","), arguments).await?;
+        let output = self.run(&self.broker_addresses(), arguments).await?;
         let (line, stderr) = (arguments.join(" "), String::from_utf8_lossy(&output.stderr));
         ensure!(
             output.status.success(),
@@ -43,7 +43,7 @@ impl Cluster {
         let what = format!("health to report {state} {parts:?}");
         crate::until(&what, HEALTH_TIMEOUT, async || {
             tokio::time::sleep(HEALTH_INTERVAL).await;
-            let output = run(server, &["health"]).await?;
+            let output = self.run(&[server.to_owned()], &["health"]).await?;
             let text =
                 String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
             let matches = text.starts_with(state) && parts.iter().all(|part| text.contains(part));
@@ -52,15 +52,29 @@ impl Cluster {
         })
         .await
     }
-}
 
-async fn run(servers: &str, arguments: &[&str]) -> Result<Output> {
-    let mut command = Command::new(find_binary("trimaran")?);
-    command
-        .args(arguments)
-        .env("TRIMARAN_SERVER", servers)
-        .stdin(Stdio::null())
-        .kill_on_drop(true);
-    let ended = tokio::time::timeout(TIMEOUT, command.output()).await;
-    Ok(ended.with_context(|| format!("`trimaran {}` does not end", arguments.join(" ")))??)
+    /// Returns a `trimaran` command for the brokers at `servers`. In a secured cluster it logs in as the
+    /// administrator, unless the caller overrides `TRIMARAN_USER` and `TRIMARAN_PASSWORD`.
+    pub fn command(&self, servers: &[String]) -> Result<Command> {
+        let servers: Vec<String> = servers.iter().map(|server| self.url(server, "")).collect();
+        let mut command = Command::new(find_binary("trimaran")?);
+        command
+            .env("TRIMARAN_SERVER", servers.join(","))
+            .env("XDG_CONFIG_HOME", self.path())
+            .stdin(Stdio::null())
+            .kill_on_drop(true);
+        if self.is_secure {
+            command
+                .env("TRIMARAN_CA_FILE", self.ca_file())
+                .env("TRIMARAN_USER", ADMIN)
+                .env("TRIMARAN_PASSWORD", ADMIN_PASSWORD);
+        }
+        Ok(command)
+    }
+
+    async fn run(&self, servers: &[String], arguments: &[&str]) -> Result<Output> {
+        let ended =
+            tokio::time::timeout(TIMEOUT, self.command(servers)?.args(arguments).output()).await;
+        Ok(ended.with_context(|| format!("`trimaran {}` does not end", arguments.join(" ")))??)
+    }
 }

@@ -153,7 +153,7 @@ fn broker_settings(
 
 /// Renders `settings` as TOML with string values, which every setting accepts. If a key is
 /// repeated, the last value wins.
-fn toml(settings: &[(String, String)]) -> String {
+pub(super) fn toml(settings: &[(String, String)]) -> String {
     let last: BTreeMap<&str, &str> = settings
         .iter()
         .map(|(key, value)| (key.as_str(), value.as_str()))

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::layout::NodeLayout;
+use super::layout::{NodeLayout, toml};
 use super::{NodeName, find_binary, spawner};
 
 /// A cluster node. Its files persist across restarts of its process.
@@ -70,6 +70,30 @@ impl Node {
     /// Sets the configuration file to use from the next start.
     pub fn use_config(&mut self, config: PathBuf) {
         self.layout.config = config;
+    }
+
+    /// Sets `key` in the generated configuration file, for the next start.
+    pub fn set(&self, key: &str, value: impl ToString) -> Result<()> {
+        self.replace_setting(key, &toml(&[(key.to_owned(), value.to_string())]))
+    }
+
+    /// Removes `key` from the generated configuration file.
+    pub fn unset(&self, key: &str) -> Result<()> {
+        self.replace_setting(key, "")
+    }
+
+    fn replace_setting(&self, key: &str, line: &str) -> Result<()> {
+        let (text, start) = (
+            std::fs::read_to_string(&self.layout.config)?,
+            format!("{key} = "),
+        );
+        let others = text
+            .split_inclusive('\n')
+            .filter(|line| !line.starts_with(&start));
+        Ok(std::fs::write(
+            &self.layout.config,
+            others.chain([line]).collect::<String>(),
+        )?)
     }
 
     /// Adds arguments, such as `--set key=value`, to every later start.

@@ -6,9 +6,15 @@ use trimaran_api::paths;
 
 use super::{Cluster, NodeName};
 
-/// Checks that the node at `address` is ready. The error contains the reasons if it is not.
+/// Checks that the node at `address`, which may begin with a scheme, is ready. The error contains the
+/// reasons if it is not.
 pub async fn is_ready(http: &reqwest::Client, address: &str) -> Result<()> {
-    let url = format!("http://{address}{}", paths::READYZ);
+    let scheme = if address.contains("://") {
+        ""
+    } else {
+        "http://"
+    };
+    let url = format!("{scheme}{address}{}", paths::READYZ);
     let request = http.get(url).timeout(std::time::Duration::from_secs(2));
     let response = request.send().await.context("cannot reach it")?;
     let status = response.status();
@@ -22,7 +28,7 @@ pub async fn is_ready(http: &reqwest::Client, address: &str) -> Result<()> {
 impl Cluster {
     /// Returns the replicas that `broker` reports as out of service.
     pub async fn out_of_service(&self, broker: NodeName) -> Result<Vec<String>> {
-        let url = format!("http://{}{}", self.node(broker)?.address(), paths::READYZ);
+        let url = self.url(self.node(broker)?.address(), paths::READYZ);
         let text = self.http().get(url).send().await?.text().await?;
         let page: Value = serde_json::from_str(&text)?;
         let names = page

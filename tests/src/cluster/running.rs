@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use trimaran_certificates::{Authority, valid_for_days};
 
 use super::layout::lay_out;
 use super::links::Links;
@@ -27,7 +28,10 @@ const START_TRIES: usize = 3;
 pub struct Cluster {
     pub(super) nodes: BTreeMap<NodeName, Node>,
     directory: RunDirectory,
-    http: reqwest::Client,
+    pub(super) http: reqwest::Client,
+    pub(super) authority: Authority,
+    /// Whether the harness connects with TLS.
+    pub(super) is_secure: bool,
     pub(super) links: Option<Links>,
 }
 
@@ -74,12 +78,21 @@ impl Cluster {
             .map(|(name, layout)| (name, Node::new(name, layout, spec.environment.clone())))
             .collect();
         let http = trimaran_api::client::http_client(Duration::from_secs(2))?;
-        Ok(Self {
+        let mut cluster = Self {
             nodes,
             directory,
             http,
+            authority: Authority::create("test authority", valid_for_days(3_650))?,
+            is_secure: false,
             links,
-        })
+        };
+        if spec.is_secure {
+            for name in cluster.names() {
+                cluster.secure_node(name)?;
+            }
+            cluster.use_tls()?;
+        }
+        Ok(cluster)
     }
 
     /// Starts every node that is not running.
@@ -103,8 +116,8 @@ impl Cluster {
     /// Waits until one node is ready.
     pub async fn wait_until_node_ready(&mut self, name: NodeName, timeout: Duration) -> Result<()> {
         let http = self.http.clone();
+        let address = self.url(self.node(name)?.address(), "");
         let node = self.node_mut(name)?;
-        let address = node.address().to_owned();
         let mut exit_status = None;
         crate::until(&format!("{name} to be ready"), timeout, async || {
             if let Some(status) = node.unexpected_exit() {
@@ -163,6 +176,7 @@ impl Cluster {
     /// Returns a REST client for all brokers and an admin client that uses it.
     pub fn clients(&self) -> Result<(Rest, Admin)> {
         let rest = Rest::new(self.http.clone(), self.broker_addresses(), 1)?;
+        let rest = rest.with_tls(self.is_secure);
         Ok((rest.clone(), Admin::new(rest)))
     }
 

@@ -21,6 +21,7 @@ pub struct ClusterSpec {
     pub(super) broker_settings: Vec<(String, String)>,
     pub(super) environment: Vec<(String, OsString)>,
     pub(super) has_links: bool,
+    pub(super) is_secure: bool,
 }
 
 impl ClusterSpec {
@@ -35,6 +36,7 @@ impl ClusterSpec {
             broker_settings: Vec::new(),
             environment: Vec::new(),
             has_links: false,
+            is_secure: false,
         }
     }
 
@@ -64,6 +66,13 @@ impl ClusterSpec {
     #[must_use]
     pub const fn with_links(mut self) -> Self {
         self.has_links = true;
+        self
+    }
+
+    /// Secures every node as [`Cluster::secure_node`](super::Cluster::secure_node) describes.
+    #[must_use]
+    pub const fn secure(mut self) -> Self {
+        self.is_secure = true;
         self
     }
 
