@@ -9,6 +9,10 @@ use super::{Login, ServerAddress, Target};
 
 /// The REST error code for an operation that the ACLs deny.
 pub(crate) const NOT_AUTHORIZED: u32 = 40301;
+/// The phrase that identifies a controller's denial. Controllers have neither logins nor ACLs.
+const CERTIFICATE_DENIAL: &str = "but the caller presented";
+const CERTIFICATE_REMEDY: &str = "--server with a broker, or --cert-file FILE with a certificate \
+     whose principal is in this controller's super.users";
 
 /// A failed request.
 #[derive(Debug, Clone, PartialEq)]
@@ -79,9 +83,12 @@ impl RequestError {
     /// permissions.
     pub(super) fn with_access_remedy(mut self, target: &Target) -> Self {
         if let CallError::Refused(error) = &self.cause {
-            if error.status == StatusCode::UNAUTHORIZED {
+            if error.body.message.contains(CERTIFICATE_DENIAL) {
+                self.remedy = Some(CERTIFICATE_REMEDY.to_owned());
+            } else if error.status == StatusCode::UNAUTHORIZED {
                 self.remedy = Some(login_remedy(target));
-            } else if error.body.error_code == NOT_AUTHORIZED {
+            } else if error.body.error_code == NOT_AUTHORIZED && error.body.kafka_error.is_some() {
+                // A rejected `Host` header has the same code, but no Kafka error.
                 self.remedy = Some(permission_remedy(target));
             }
         }
@@ -127,4 +134,32 @@ fn permission_remedy(target: &Target) -> String {
         "trimaran whoami; an administrator can grant the permission: trimaran acl add --principal \
          {user} ..."
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_api::ApiError;
+    use trimaran_types::KafkaError::{SaslAuthenticationFailed, TopicAuthorizationFailed};
+
+    use super::*;
+
+    #[test]
+    fn remedy_depends_on_what_denied_the_request() {
+        let remedy = |error: ApiError| {
+            let error = RequestError::from(CallError::Refused(error));
+            error.with_access_remedy(&Target::default()).remedy
+        };
+        let controller = "x requires y, but the caller presented no certificate";
+        for (error, expected) in [
+            (ApiError::new(40101, "x"), "log in with --user"),
+            (ApiError::kafka(TopicAuthorizationFailed, "x"), "acl add"),
+            (
+                ApiError::kafka(SaslAuthenticationFailed, controller),
+                "super.users",
+            ),
+        ] {
+            assert!(remedy(error).unwrap().contains(expected), "{expected}");
+        }
+        assert_eq!(remedy(ApiError::new(40301, "unknown host")), None);
+    }
 }

@@ -356,7 +356,8 @@ mod tests {
 
     #[tokio::test]
     async fn denied_batch_is_rejected_with_a_permanent_failure() {
-        let denied = r#"{"error_code":40301,"message":"x"}"#;
+        let denied =
+            r#"{"error_code":40301,"message":"x","kafka_error":"TOPIC_AUTHORIZATION_FAILED"}"#;
         let (address, _server) = spawn_mock_server(vec![(403, denied.to_owned())]).await;
         let connection = Connection::open(vec![address]).unwrap();
         let topic = TopicName::new("t").unwrap();
