@@ -138,7 +138,11 @@ async fn waiting_fetch_fails_when_read_is_revoked() {
     let mut client = enforcing().await;
     let broker = Arc::clone(&client.broker);
     broker.allow(USER, Operation::Read, TOPIC);
-    let request = fetch(12, 0).with_max_wait_ms(20_000);
+    broker.allow(USER, Operation::Write, TOPIC);
+    // The fake's reads never wait, so the fetch yields only while it gathers too few records.
+    assert_eq!(produce_error(&mut client, 9, &produce_one(9, -1)).await, 0);
+    let request = fetch(12, 0).with_min_bytes(100_000);
+    let request = request.with_max_wait_ms(20_000);
     let revoke = async {
         while broker.partitions.reads.load(Ordering::Relaxed) == 0 {
             tokio::task::yield_now().await;
