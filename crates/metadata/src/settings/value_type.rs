@@ -24,7 +24,10 @@ pub enum ValueType {
 /// The types of the read-only settings. Those that are not listed are strings.
 #[rustfmt::skip]
 const READ_ONLY: &[(ValueType, &[&str])] = &[
-    (ValueType::Boolean, &["allow_insecure", "auto.create.topics.enable", "delete.topic.enable", "log.cleaner.enable"]),
+    (ValueType::Boolean, &[
+        "allow.everyone.if.no.acl.found", "allow_insecure", "auto.create.topics.enable", "delete.topic.enable",
+        "log.cleaner.enable", "ssl.allow.plaintext",
+    ]),
     (ValueType::Short, &["offsets.topic.replication.factor", "transaction.state.log.replication.factor"]),
     (ValueType::Int, &[
         "broker.heartbeat.interval.ms", "broker.id", "broker.session.timeout.ms",
@@ -39,15 +42,19 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "offsets.topic.segment.bytes", "replica.fetch.wait.max.ms", "request.timeout.ms", "transaction.max.timeout.ms",
         "transaction.state.log.min.isr", "transaction.state.log.num.partitions",
         "transaction.state.log.segment.bytes", "transactional.id.expiration.ms",
+        "connection.failed.authentication.delay.ms", "max.connections.per.ip",
+        "sasl.oauthbearer.clock.skew.seconds", "sasl.server.max.receive.size",
     ]),
     (ValueType::Long, &[
         "log.cleaner.dedupe.buffer.size", "log.initial.task.delay.ms", "log.journal.bytes",
         "log.retention.check.interval.ms", "log.scrub.interval.ms", "log.scrub.io.max.bytes.per.second",
         "queued.append.max.bytes", "queued.max.request.bytes", "queued.max.response.bytes",
         "offsets.retention.check.interval.ms", "replica.lag.bytes.max", "replica.lag.time.max.ms",
+        "connections.max.reauth.ms", "sasl.oauthbearer.jwks.endpoint.refresh.ms",
     ]),
     (ValueType::List, &[
         "advertised.listeners", "controller.quorum.bootstrap.servers", "listeners", "log.dirs", "process.roles",
+        "http.authentication", "sasl.enabled.mechanisms", "sasl.oauthbearer.expected.audience", "ssl.enabled.protocols",
     ]),
 ];
 
