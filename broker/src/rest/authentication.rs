@@ -68,16 +68,6 @@ impl Identity {
     pub(super) const fn expires_at(&self) -> Option<Instant> {
         self.expires_at
     }
-
-    /// Creates the identity of a client that needs no login.
-    #[cfg(test)]
-    pub(super) const fn assumed(principal: Principal, listener_name: Arc<str>) -> Self {
-        Self {
-            principal,
-            listener_name: Some(listener_name),
-            expires_at: None,
-        }
-    }
 }
 
 /// Makes every caller of `routes` anonymous. This is for the inter-node listener, on which brokers

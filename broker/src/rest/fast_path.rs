@@ -92,11 +92,7 @@ impl ClientRoutes {
     }
 
     /// Serves the request of a client that has been identified.
-    pub(super) fn serve(
-        &mut self,
-        mut request: Request<Body>,
-        identity: Identity,
-    ) -> ResponseFuture {
+    fn serve(&mut self, mut request: Request<Body>, identity: Identity) -> ResponseFuture {
         // No handler can then log the credentials or relay them to another node.
         request.headers_mut().remove(header::AUTHORIZATION);
         let expires_at = identity.expires_at();

@@ -15,12 +15,11 @@ use tower::ServiceExt as _;
 use trimaran_api::rpc::Connector;
 use trimaran_coordinator::CoordinatorSettings;
 use trimaran_metadata::MetadataImage;
+use trimaran_security::SecurityProtocol;
 use trimaran_security::acl::{Acl, Operation, PatternType, Permission, Resource};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
-use trimaran_security::{Principal, SecurityProtocol};
 use trimaran_types::{BrokerId, ClusterId};
 
-use super::authentication::Identity;
 use super::fast_path::ClientRoutes;
 use super::{RestCompat, client_router};
 use crate::cluster::ControllerClient;
@@ -304,18 +303,6 @@ impl TestBroker {
 
     pub(crate) async fn request(&self, request: Request<Body>) -> TestResponse {
         call_routes(self.client_routes.clone(), request).await
-    }
-
-    /// Sends a request as if `principal` had logged in.
-    pub(crate) async fn request_as(
-        &self,
-        principal: Principal,
-        request: Request<Body>,
-    ) -> TestResponse {
-        let mut routes = self.client_routes.clone();
-        let identity = Identity::assumed(principal, "HTTP".into());
-        let service = tower::service_fn(move |request| routes.serve(request, identity.clone()));
-        call_routes(service, request).await
     }
 
     /// Sends a request to a router derived from this broker's.

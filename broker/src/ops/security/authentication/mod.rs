@@ -30,7 +30,7 @@ use trimaran_security::sasl::{SaslMechanism, quoted};
 use trimaran_security::{Principal, Secret, SecurityProtocol, scram};
 use trimaran_transport::Peer;
 
-pub use config::{AuthenticationConfig, HttpScheme, JwksUrl, TokenConfig};
+pub(crate) use config::{AuthenticationConfig, HttpScheme, JwksUrl, TokenConfig};
 pub(crate) use key_source::JwksProblem;
 pub(crate) use login::{Login, LoginError};
 pub(crate) use sasl::{SaslExchange, SaslStep};
