@@ -13,7 +13,6 @@ const EXCEPTIONS: &[&str] = &[
     // These functions are tables of test cases.
     "controller/src/decide/brokers/control_state.rs: transitions_match_the_kip_631_state_table",
     "controller/src/decide/partitions/alter/alter_test.rs: each_invalid_alteration_returns_its_error",
-    "crates/metadata/src/properties_test.rs: record",
 ];
 
 /// Keywords that may precede `fn`.
