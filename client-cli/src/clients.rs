@@ -1,8 +1,8 @@
 //! `trimaran clients`: lists who is connected to the brokers, and who still uses plaintext.
 
 use clap::Args;
-use trimaran_api::clients::{Client, ClientList};
 use trimaran_api::paths;
+use trimaran_api::rest::clients::{Client, ClientList};
 
 use crate::connection::Connection;
 use crate::failure::Result;

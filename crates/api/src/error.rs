@@ -122,37 +122,17 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::ClusterAuthorizationFailed => 40301,
         E::MessageTooLarge | E::RecordListTooLarge => 413,
         E::UnsupportedCompressionType => 415,
-        E::OffsetOutOfRange
-        | E::InvalidTopicException
-        | E::InvalidRequiredAcks
-        | E::InvalidTimestamp
-        | E::TopicAlreadyExists
-        | E::InvalidPartitions
-        | E::InvalidReplicationFactor
-        | E::InvalidReplicaAssignment
-        | E::InvalidConfig
-        | E::InvalidRequest
-        | E::PolicyViolation
-        | E::TopicDeletionDisabled
-        | E::InvalidRecord
-        | E::InvalidRegistration
-        | E::OffsetMetadataTooLarge
-        | E::InvalidGroupId
-        | E::InvalidSessionTimeout
-        | E::UnsupportedAssignor
-        | E::InvalidRegularExpression
-        | E::UnsupportedVersion
-        | E::UnsupportedEndpointType
-        | E::MismatchedEndpointType
-        | E::FetchSessionTopicIdError
-        | E::SecurityDisabled
-        | E::InvalidTransactionTimeout
-        | E::IllegalSaslState
-        | E::UnsupportedSaslMechanism
-        | E::DuplicateResource
-        | E::UnacceptableCredential
-        | E::InvalidVoterKey
-        | E::CorruptMessage => 40002,
+        #[rustfmt::skip]
+        E::OffsetOutOfRange | E::InvalidTopicException | E::InvalidRequiredAcks
+        | E::InvalidTimestamp | E::TopicAlreadyExists | E::InvalidPartitions
+        | E::InvalidReplicationFactor | E::InvalidReplicaAssignment | E::InvalidConfig
+        | E::InvalidRequest | E::PolicyViolation | E::TopicDeletionDisabled | E::InvalidRecord
+        | E::InvalidRegistration | E::OffsetMetadataTooLarge | E::InvalidGroupId
+        | E::InvalidSessionTimeout | E::UnsupportedAssignor | E::InvalidRegularExpression
+        | E::UnsupportedVersion | E::UnsupportedEndpointType | E::MismatchedEndpointType
+        | E::FetchSessionTopicIdError | E::SecurityDisabled | E::InvalidTransactionTimeout
+        | E::IllegalSaslState | E::UnsupportedSaslMechanism | E::DuplicateResource
+        | E::UnacceptableCredential | E::InvalidVoterKey | E::CorruptMessage => 40002,
         #[rustfmt::skip]
         E::InconsistentClusterId | E::DuplicateBrokerRegistration | E::StaleBrokerEpoch
         | E::BrokerIdNotRegistered | E::InvalidUpdateVersion | E::ReassignmentInProgress

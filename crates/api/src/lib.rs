@@ -10,7 +10,6 @@ mod accept;
 pub mod body;
 #[cfg(feature = "client")]
 pub mod client;
-pub mod clients;
 pub mod controller;
 mod error;
 mod error_response;

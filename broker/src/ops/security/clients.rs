@@ -11,8 +11,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;
-use trimaran_api::clients::{Client, ClientList};
 use trimaran_api::paths;
+use trimaran_api::rest::clients::{Client, ClientList};
 use trimaran_security::Principal;
 use trimaran_security::acl::{Operation, Resource};
 

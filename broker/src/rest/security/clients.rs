@@ -1,7 +1,7 @@
 //! `GET /v1/clients`: the clients of all brokers.
 
 use axum::Json;
-use trimaran_api::clients::ClientList;
+use trimaran_api::rest::clients::ClientList;
 
 use crate::rest::{Caller, HttpError};
 

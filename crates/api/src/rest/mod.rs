@@ -1,6 +1,7 @@
 //! Messages of the client HTTP listener: the established Kafka REST APIs and Trimaran's extensions
 //! to them.
 
+pub mod clients;
 mod consumers;
 pub(crate) mod lenient;
 mod produce_batch;

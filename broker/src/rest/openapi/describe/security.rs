@@ -114,7 +114,7 @@ fn permission_operations() -> Vec<Operation> {
             "The clients that are connected, or were within the last hour",
         )
         .text("Needs Describe on the cluster.")
-        .response::<trimaran_api::clients::ClientList>(200),
+        .response::<trimaran_api::rest::clients::ClientList>(200),
         get(paths::WHOAMI, "The caller's principal").response::<WhoAmI>(200),
         get(
             paths::ACL_CHECK,
