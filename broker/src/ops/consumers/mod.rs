@@ -62,14 +62,15 @@ impl<'a> LocalConsumer<'a> {
     }
 
     async fn send<A: ConsumerAction>(self, action: A) -> Result<A::Response, CoordinationError> {
-        let (name, caller) = (self.name.clone(), caller_identity(self.context));
-        self.coordinator
-            .send(ConsumerRequest {
-                name,
-                caller,
-                action,
-            })
-            .await
+        self.coordinator.send(self.request(action)).await
+    }
+
+    fn request<A>(self, action: A) -> ConsumerRequest<A> {
+        ConsumerRequest {
+            name: self.name.clone(),
+            caller: caller_identity(self.context),
+            action,
+        }
     }
 }
 

@@ -65,6 +65,29 @@ struct CollectedRecords {
     error: Option<OpError>,
 }
 
+/// Undoes a poll that is cancelled while it advances the positions. Otherwise the next poll would
+/// acknowledge records that were never sent. After a stream, the next read rewinds by itself.
+struct RewindOnCancel<'a> {
+    consumer: LocalConsumer<'a>,
+    /// `None` if there is nothing to undo.
+    reader: Option<&'a ReaderId>,
+}
+
+impl RewindOnCancel<'_> {
+    const fn disarm(&mut self) {
+        self.reader = None;
+    }
+}
+
+impl Drop for RewindOnCancel<'_> {
+    fn drop(&mut self) {
+        if let Some(reader) = self.reader {
+            let abandon = self.consumer.request(Update::AbandonRead(reader.clone()));
+            self.consumer.coordinator.send_detached(abandon);
+        }
+    }
+}
+
 /// The result of reading one partition: its id, the start offset and the page.
 type PageResult = (TopicIdPartition, Offset, OpResult<RecordPage>);
 
@@ -279,8 +302,13 @@ impl ConsumerPoll<'_> {
     /// Advances the positions. After a timeout the coordinator may still do so, although the client receives an
     /// error instead of the records, so the read is then undone.
     async fn advance(&self, ranges: Vec<PositionAdvance>) -> Result<Vec<bool>, CoordinationError> {
+        let mut rewind = RewindOnCancel {
+            consumer: self.consumer,
+            reader: Some(&self.reader).filter(|reader| reader.is_polling()),
+        };
         let reader = self.reader.clone();
         let advanced = self.consumer.send(Advance { reader, ranges }).await;
+        rewind.disarm();
         if matches!(advanced, Err(CoordinationError::TimedOut { .. })) {
             let abandon = Update::AbandonRead(self.reader.clone());
             // A queued job runs before the client's next request, even if this call times out as well.

@@ -53,6 +53,11 @@ impl ReaderId {
     pub(super) fn kind(&self) -> ReaderKind {
         *self.0
     }
+
+    /// Returns whether the reader is a sequence of polls rather than a stream.
+    pub(crate) fn is_polling(&self) -> bool {
+        self.kind() == ReaderKind::Polls
+    }
 }
 
 impl PartialEq for ReaderId {

@@ -1,7 +1,10 @@
 //! Tests of consumers whose client connects to another broker than their coordinator.
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -303,4 +306,27 @@ async fn abandoned_long_poll_consumes_no_later_record() {
             .json();
         assert_eq!(records.as_array().unwrap().len(), 3, "{records}");
     }
+}
+
+#[tokio::test]
+async fn poll_that_is_cancelled_at_any_point_consumes_no_record() {
+    let broker = TestBroker::coordinating();
+    broker.produce_values(0, 0..3).await;
+    let a = broker.create_consumer("a", Value::Null).await;
+    // Each attempt is cancelled one wake-up later than the previous one.
+    for wake_ups in 1..1_000 {
+        let (mut request, mut remaining) = (pin!(broker.poll_values(&a)), wake_ups);
+        let attempt = poll_fn(|cx| {
+            if remaining == 0 {
+                return Poll::Ready(None);
+            }
+            remaining -= 1;
+            request.as_mut().poll(cx).map(Some)
+        });
+        if let Some(values) = attempt.await {
+            assert_eq!(values, [0, 1, 2], "after {wake_ups} wake-ups");
+            return;
+        }
+    }
+    panic!("no poll completed");
 }
