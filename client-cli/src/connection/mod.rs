@@ -491,6 +491,23 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn read_leaves_a_broker_that_is_at_its_own_limit_but_not_at_a_quota() {
+        const AT_LIMIT: &str = "HTTP/1.1 429 X\r\nretry-after: 0\r\nconnection: close\r\n\r\n\
+            {\"error_code\":42901,\"message\":\"x\",\"retriable\":true,\
+            \"kafka_error\":\"THROTTLING_QUOTA_EXCEEDED\"}";
+        const AT_QUOTA: &str = "HTTP/1.1 429 X\r\nretry-after: 0\r\nconnection: close\r\n\r\n\
+            {\"error_code\":42901,\"message\":\"the client exceeds its x quota\",\
+            \"retriable\":true,\"kafka_error\":\"THROTTLING_QUOTA_EXCEEDED\"}";
+        const OTHER: &str = "HTTP/1.1 200 X\r\nconnection: close\r\n\r\n8";
+        for (responses, expected) in [(&[AT_LIMIT, OK], 8_u8), (&[AT_QUOTA, OK], 7)] {
+            let (first, _first_server) = server(responses).await;
+            let (second, _second_server) = server(&[OTHER]).await;
+            let connection = Connection::open(vec![first, second]).unwrap();
+            assert_eq!(connection.get("x", &[]).await, Ok(expected));
+        }
+    }
+
+    #[tokio::test]
     async fn https_to_a_plaintext_server_suggests_http_without_sending_the_login() {
         // The first server responds to the handshake in plaintext, and the second one closes.
         for responses in [&[OK][..], &["", OK][..]] {

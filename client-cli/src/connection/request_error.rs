@@ -18,7 +18,7 @@ const CERTIFICATE_REMEDY: &str = "--server with a broker, or --cert-file FILE wi
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct RequestError {
     pub(crate) cause: CallError,
-    /// How long the server asked the client to wait, in a response with status 429.
+    /// How long the server asked the client to wait, in a 429 response for an exceeded quota.
     pub(crate) retry_after: Option<Duration>,
     /// What the user must change if TLS, the login or a permission is the cause. No retry can
     /// succeed without that change.

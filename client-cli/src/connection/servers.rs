@@ -8,6 +8,7 @@ use reqwest::{Client, RequestBuilder, Response, StatusCode};
 use serde::de::DeserializeOwned;
 use trimaran_api::client::{CallError, TlsFailure, decode_response, http_client};
 use trimaran_api::paths;
+use trimaran_types::KafkaError;
 
 use super::{RequestError, ServerAddress};
 
@@ -15,6 +16,8 @@ use super::{RequestError, ServerAddress};
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest `Retry-After` that is honoured in full.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+/// The phrase that identifies a broker's response to a client that is over its quota.
+const QUOTA_PHRASE: &str = "the client exceeds its";
 
 /// Stays with the server that responded last, so a healthy cluster needs only one connection.
 #[derive(Debug)]
@@ -104,6 +107,9 @@ impl Servers {
             CallError::Refused(error) if demands_tls(&error) && !server.uses_tls() => {
                 RequestError::tls_required(server)
             }
+            CallError::Refused(error) if is_broker_limit(&error) => {
+                CallError::Refused(error).into()
+            }
             cause => RequestError {
                 retry_after,
                 ..cause.into()
@@ -151,6 +157,13 @@ fn demands_tls(error: &trimaran_api::ApiError) -> bool {
     let phrases = ["use https://", "sent to HTTPS port", "to an HTTPS server"];
     error.status == StatusCode::BAD_REQUEST
         && phrases.iter().any(|it| error.body.message.contains(it))
+}
+
+/// Returns whether a broker has reached a limit of its own, such as that on its memory, rather than
+/// a quota of the client. Its `Retry-After` is then only a default, and another broker may have room.
+fn is_broker_limit(error: &trimaran_api::ApiError) -> bool {
+    error.body.kafka_error == Some(KafkaError::ThrottlingQuotaExceeded)
+        && !error.body.message.contains(QUOTA_PHRASE)
 }
 
 /// Returns the delay that a response with status 429 asks for.

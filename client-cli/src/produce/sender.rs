@@ -96,8 +96,9 @@ impl<'a> Sender<'a> {
         let mut progress = self.progress;
         loop {
             let (verdicts, retry_after) = self.try_once(&request).await;
-            let delay = backoff.max(retry_after.unwrap_or_default());
             let elapsed = started.elapsed();
+            let remaining = self.timeout.saturating_sub(elapsed);
+            let delay = backoff.max(retry_after.unwrap_or_default().min(remaining));
             let cause = verdicts
                 .iter()
                 .find_map(AttemptResult::cause)
@@ -242,7 +243,7 @@ mod tests {
                 }
                 requests.push(text);
                 let head = format!(
-                    "HTTP/1.1 {status} X\r\nconnection: close\r\nretry-after: 1\r\n\
+                    "HTTP/1.1 {status} X\r\nconnection: close\r\nretry-after: 3600\r\n\
                      content-length: {}\r\n\r\n",
                     response.len()
                 );
@@ -341,15 +342,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn throttled_batch_is_resent_after_retry_after() {
+    async fn throttled_batch_waits_for_retry_after_but_not_beyond_the_timeout() {
         let throttled = r#"{"error_code":42901,"message":"x","retriable":true}"#;
         let responses = vec![(429, throttled.to_owned()), produce_response(&[ACKED])];
         let (address, _server) = spawn_mock_server(responses).await;
         let connection = Connection::open(vec![address]).unwrap();
         let topic = TopicName::new("t").unwrap();
-        let sender = Sender::new(&connection, &topic, Duration::from_secs(10));
-        let started = Instant::now();
-        let outcomes = sender.send(&records(&["1"])).await;
+        let sender = Sender::new(&connection, &topic, Duration::from_secs(1));
+        let (started, records) = (Instant::now(), records(&["1"]));
+        let sending = tokio::time::timeout(Duration::from_secs(60), sender.send(&records));
+        let outcomes = sending.await.unwrap();
         assert!(matches!(outcomes[..], [Outcome::Acknowledged { .. }]));
         assert!(started.elapsed() >= Duration::from_secs(1));
     }
