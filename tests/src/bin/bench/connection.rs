@@ -3,14 +3,22 @@
 //! It sends pre-encoded requests one at a time on a keep-alive connection, and only parses
 //! responses with a content length.
 
+use std::fmt::Debug;
+
 use anyhow::{Context as _, Result, ensure};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use trimaran_tests::client::Login;
+
+/// A connection with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
 
 /// A keep-alive HTTP connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     buffer: Vec<u8>,
 }
 
@@ -20,15 +28,33 @@ impl Connection {
             .await
             .context("cannot connect")?;
         stream.set_nodelay(true)?;
-        Ok(Self {
-            stream,
-            buffer: Vec::with_capacity(64 * 1024),
-        })
+        Ok(Self::new(stream))
     }
 
-    /// Sends `request` and reads the whole response.
+    /// Connects with TLS to a server whose certificate the authority `ca_pem` has issued.
+    pub(crate) async fn open_tls(address: &str, ca_pem: &str) -> Result<Self> {
+        Ok(Self::new(Login::None.connect_tls(address, ca_pem).await?))
+    }
+
+    fn new(stream: impl Stream + 'static) -> Self {
+        Self {
+            stream: Box::new(stream),
+            buffer: Vec::with_capacity(64 * 1024),
+        }
+    }
+
+    /// Sends `request`, and fails if the response or any record in it reports a server error.
     pub(crate) async fn exchange(&mut self, request: &[u8]) -> Result<()> {
+        self.call(request).await?;
+        let succeeded = find(&self.buffer, b"\"error_code\":5").is_none();
+        ensure!(succeeded, "{}", self.response_start());
+        Ok(())
+    }
+
+    /// Sends `request`, checks the status of the response, and returns the length of its body.
+    pub(crate) async fn call(&mut self, request: &[u8]) -> Result<usize> {
         self.stream.write_all(request).await?;
+        self.stream.flush().await?;
         self.buffer.clear();
         let (head_end, length) = loop {
             let count = self.stream.read_buf(&mut self.buffer).await?;
@@ -41,14 +67,13 @@ impl Connection {
             let count = self.stream.read_buf(&mut self.buffer).await?;
             ensure!(count > 0, "the connection was closed during a response");
         }
-        let succeeded = self.buffer.starts_with(b"HTTP/1.1 20")
-            && find(&self.buffer, b"\"error_code\":5").is_none();
-        ensure!(
-            succeeded,
-            "{}",
-            String::from_utf8_lossy(&self.buffer[..self.buffer.len().min(600)])
-        );
-        Ok(())
+        let succeeded = self.buffer.starts_with(b"HTTP/1.1 20");
+        ensure!(succeeded, "{}", self.response_start());
+        Ok(length)
+    }
+
+    fn response_start(&self) -> String {
+        String::from_utf8_lossy(&self.buffer[..self.buffer.len().min(600)]).into_owned()
     }
 }
 

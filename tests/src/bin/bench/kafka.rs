@@ -34,7 +34,7 @@ const REPLICAS: u32 = 3;
 /// Concurrent requests per partition.
 const IN_FLIGHT: u32 = 2;
 /// Number of 1 KiB records per batch, to match the 128 KiB batches used for Kafka's perf tests.
-const RECORDS: usize = 127;
+pub(super) const RECORDS: usize = 127;
 const FETCH_BYTES: i32 = 1024 * 1024;
 /// API versions that identify topics by name, as older clients do.
 const PRODUCE_VERSION: i16 = 9;
@@ -119,7 +119,7 @@ pub(super) async fn write(
     admin
         .create_topic(TOPIC, PARTITIONS, REPLICAS, &configs)
         .await?;
-    let (servers, batch) = (cluster.bootstrap_servers(), batch()?);
+    let (servers, batch) = (cluster.bootstrap_servers(), batch(RECORDS)?);
     load(&servers, &batch, options.warm_up()).await?;
     let (began, before) = (Instant::now(), cpu_seconds(cluster)?);
     let latencies = load(&servers, &batch, options.row_duration()).await?;
@@ -176,10 +176,10 @@ fn size(bytes: u64) -> f64 {
     u32::try_from(bytes / 1_000).map_or(f64::MAX, f64::from) * 1e3
 }
 
-/// Builds a batch of random, incompressible records.
-fn batch() -> Result<Bytes> {
+/// Builds a batch of random, incompressible records of 1 KiB each.
+pub(super) fn batch(records: usize) -> Result<Bytes> {
     let mut builder = BatchBuilder::new(TimestampType::CreateTime);
-    for _ in 0..RECORDS {
+    for _ in 0..records {
         let value: Vec<u8> = std::iter::repeat_with(rand::random).take(1_024).collect();
         builder.push(Timestamp(1_700_000_000_000), None, Some(&value), &[])?;
     }
@@ -187,8 +187,59 @@ fn batch() -> Result<Bytes> {
     Ok(batch.bytes().clone())
 }
 
-fn topic_name() -> TopicName {
-    TopicName(StrBytes::from_static_str(TOPIC))
+/// Builds a request that appends `batch` to one partition with `acks=all`.
+pub(super) fn produce_request(
+    topic: &'static str,
+    partition: i32,
+    batch: &Bytes,
+) -> ProduceRequest {
+    let data = PartitionProduceData::default()
+        .with_index(partition)
+        .with_records(Some(batch.clone()));
+    let topic = TopicProduceData::default()
+        .with_name(TopicName(StrBytes::from_static_str(topic)))
+        .with_partition_data(vec![data]);
+    ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(30_000)
+        .with_topic_data(vec![topic])
+}
+
+/// Sends a produce request, and fails if any partition has an error.
+pub(super) async fn produce(leader: &mut KafkaConnection, request: &ProduceRequest) -> Result<()> {
+    let response = leader.call(PRODUCE_VERSION, request).await?;
+    let topics = response.responses.iter();
+    let mut partitions = topics.flat_map(|it| &it.partition_responses);
+    ensure!(partitions.all(|it| it.error_code == 0), "{response:?}");
+    Ok(())
+}
+
+/// Builds a request that reads up to `bytes_max` from one partition without waiting.
+pub(super) fn fetch_request(
+    topic: &'static str,
+    partition: i32,
+    offset: i64,
+    bytes_max: i32,
+) -> FetchRequest {
+    let from = FetchPartition::default()
+        .with_partition(partition)
+        .with_fetch_offset(offset)
+        .with_partition_max_bytes(bytes_max);
+    let topic = FetchTopic::default()
+        .with_topic(TopicName(StrBytes::from_static_str(topic)))
+        .with_partitions(vec![from]);
+    FetchRequest::default()
+        .with_max_bytes(bytes_max)
+        .with_topics(vec![topic])
+}
+
+/// Sends a fetch request for one partition, and returns its batches.
+pub(super) async fn fetch(leader: &mut KafkaConnection, request: &FetchRequest) -> Result<Bytes> {
+    let response = leader.call(FETCH_VERSION, request).await?;
+    let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
+    let found = partitions.next().context("no partition in the response")?;
+    ensure!(found.error_code == 0, "error {}", found.error_code);
+    Ok(found.records.unwrap_or_default())
 }
 
 /// Produces to all partitions for `length`, and returns the request latencies in microseconds.
@@ -198,26 +249,12 @@ async fn load(servers: &str, batch: &Bytes, length: Duration) -> Result<Histogra
     for number in (0..PARTITIONS * IN_FLIGHT).map(|number| number % PARTITIONS) {
         let number = i32::try_from(number)?;
         let (_, mut leader) = KafkaConnection::to_leader(servers, TOPIC, number).await?;
-        let data = PartitionProduceData::default()
-            .with_index(number)
-            .with_records(Some(batch.clone()));
-        let topic = TopicProduceData::default()
-            .with_name(topic_name())
-            .with_partition_data(vec![data]);
-        let request = ProduceRequest::default()
-            .with_acks(-1)
-            .with_timeout_ms(30_000)
-            .with_topic_data(vec![topic]);
+        let request = produce_request(TOPIC, number, batch);
         callers.spawn(async move {
             let mut latencies = histogram()?;
             while Instant::now() < end {
                 let sent = Instant::now();
-                let response = leader.call(PRODUCE_VERSION, &request).await?;
-                let mut partitions = response
-                    .responses
-                    .iter()
-                    .flat_map(|it| &it.partition_responses);
-                ensure!(partitions.all(|it| it.error_code == 0), "{response:?}");
+                produce(&mut leader, &request).await?;
                 latencies.saturating_record(u64::try_from(sent.elapsed().as_micros())?);
             }
             anyhow::Ok(latencies)
@@ -248,21 +285,8 @@ async fn read_all(servers: &str) -> Result<u64> {
 async fn read(mut leader: KafkaConnection, number: i32) -> Result<u64> {
     let (mut offset, mut bytes) = (0, 0);
     loop {
-        let from = FetchPartition::default()
-            .with_partition(number)
-            .with_fetch_offset(offset)
-            .with_partition_max_bytes(FETCH_BYTES);
-        let topic = FetchTopic::default()
-            .with_topic(topic_name())
-            .with_partitions(vec![from]);
-        let request = FetchRequest::default()
-            .with_max_bytes(FETCH_BYTES)
-            .with_topics(vec![topic]);
-        let response = leader.call(FETCH_VERSION, &request).await?;
-        let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
-        let found = partitions.next().context("no partition in the response")?;
-        ensure!(found.error_code == 0, "error {}", found.error_code);
-        let records = found.records.unwrap_or_default();
+        let request = fetch_request(TOPIC, number, offset, FETCH_BYTES);
+        let records = fetch(&mut leader, &request).await?;
         if records.is_empty() {
             return Ok(bytes);
         }

@@ -22,6 +22,7 @@ mod produce;
 mod report;
 mod resources;
 mod row;
+mod security;
 mod start;
 mod statistics;
 mod steps;
@@ -69,6 +70,9 @@ async fn run(options: &Options) -> Result<()> {
     }
     if options.is_selected(Part::Brokers) {
         brokers::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::Security) {
+        security::measure(options, &mut report).await?;
     }
     if options.is_selected(Part::Sustained) {
         sustained::measure(options, &mut report).await?;

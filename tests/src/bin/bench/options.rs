@@ -24,6 +24,9 @@ pub(crate) enum Part {
     Kafka,
     /// Produce throughput and topic creation rate with three, four and six brokers.
     Brokers,
+    /// The cost of TLS, of 10,000 ACLs and of HTTP Basic, each relative to a cluster or listener
+    /// without it.
+    Security,
     /// Pauses and failed requests while producing single records for minutes, synced and in memory,
     /// followed by leader kills.
     Sustained,
@@ -185,6 +188,16 @@ impl Options {
     /// Unmeasured warm-up time before each measurement.
     pub(crate) const fn warm_up(&self) -> Duration {
         Duration::from_millis(if self.quick { 300 } else { 1_500 })
+    }
+
+    /// Number of pairs of rounds for each load with and without TLS.
+    pub(crate) const fn tls_pairs(&self) -> usize {
+        if self.quick { 6 } else { 20 }
+    }
+
+    /// Number of pairs of rounds for each load that measures the CPU time of ACLs or of a login.
+    pub(crate) const fn cpu_pairs(&self) -> usize {
+        if self.quick { 40 } else { 200 }
     }
 
     /// Number of rounds per measurement. The median is reported.

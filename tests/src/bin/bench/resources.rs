@@ -1,5 +1,9 @@
 //! Reads the memory usage, open files and CPU time of the cluster's processes from `/proc`.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
 use trimaran_tests::cluster::{Cluster, NodeName};
 
@@ -51,4 +55,51 @@ pub(crate) fn cpu_seconds(cluster: &Cluster) -> Result<f64> {
         }
     }
     Ok(ticks / TICKS_PER_SECOND)
+}
+
+/// The CPU time in nanoseconds of each thread of some processes, by thread id. The ticks of
+/// [`cpu_seconds`] are too coarse for short rounds.
+#[derive(Debug)]
+pub(crate) struct ThreadTimes(BTreeMap<OsString, u64>);
+
+impl ThreadTimes {
+    pub(crate) fn read(process_ids: &[u32]) -> Result<Self> {
+        let mut times = BTreeMap::new();
+        for pid in process_ids {
+            for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+                let thread = thread?;
+                // The thread may have exited since it was listed.
+                let Ok(stat) = std::fs::read_to_string(thread.path().join("schedstat")) else {
+                    continue;
+                };
+                let nanos = stat.split(' ').next().unwrap_or_default().parse()?;
+                times.insert(thread.file_name(), nanos);
+            }
+        }
+        Ok(Self(times))
+    }
+
+    /// Returns the CPU time used since `earlier`. It omits threads that have exited, which a node's
+    /// threads do only after they have been idle for seconds.
+    pub(crate) fn since(&self, earlier: &Self) -> Duration {
+        let used = self.0.iter().map(|(thread, nanos)| {
+            nanos.saturating_sub(earlier.0.get(thread).copied().unwrap_or(0))
+        });
+        Duration::from_nanos(used.sum())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn since_counts_new_threads_and_omits_exited_ones() {
+        let times = |threads: [(&str, u64); 2]| {
+            ThreadTimes(threads.map(|(id, nanos)| (id.into(), nanos)).into())
+        };
+        let earlier = times([("1", 100), ("2", 9_000)]);
+        let later = times([("1", 130), ("3", 5)]);
+        assert_eq!(later.since(&earlier), Duration::from_nanos(35));
+    }
 }
