@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
 use trimaran_kafka_wire::connection::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use trimaran_kafka_wire::connection::sasl_authenticate::{
@@ -40,6 +40,9 @@ use crate::ops::security::authentication::{
 
 /// How long a whole login may take.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a connection stays open after the response to a failed login, unless the client closes it
+/// or sends more. kafka-python discards a response that it reads together with the end of the stream.
+const FAILURE_LINGER: Duration = Duration::from_secs(1);
 /// The shortest interval between two renewals of a session, as in Kafka.
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
@@ -242,9 +245,12 @@ impl<'a> SaslLogin<'a> {
             }
             Err(Failure::Rejected(error, response)) => {
                 self.report_failure(&error).await;
-                if let Some(response) = response {
-                    // The connection closes whether or not the client receives the response.
-                    let _ = self.send(response).await;
+                if let Some(response) = response
+                    && self.send(response).await.is_ok()
+                {
+                    self.share = None;
+                    // The connection closes whatever the result is.
+                    let _ = tokio::time::timeout(FAILURE_LINGER, self.stream.read_u8()).await;
                 }
             }
         }

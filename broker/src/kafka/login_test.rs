@@ -115,6 +115,21 @@ async fn unknown_user_and_wrong_password_differ_only_in_the_log() {
 }
 
 #[tokio::test]
+async fn failed_login_leaves_time_to_read_the_error_but_allows_no_retry() {
+    let (_fixture, mut silent) = connect(|_| {}).await;
+    let mut retrying = silent.connect_again().await;
+    let start = Instant::now();
+    for client in [&mut silent, &mut retrying] {
+        let response = client.log_in("PLAIN", "\0alice\0wrong").await;
+        assert_eq!(response.error_code, SASL_AUTHENTICATION_FAILED);
+    }
+    retrying.send(0, &ApiVersionsRequest::default()).await;
+    retrying.assert_closed_without_response().await;
+    silent.assert_closed_without_response().await;
+    assert!(start.elapsed() >= Duration::from_secs(1));
+}
+
+#[tokio::test]
 async fn requests_run_as_the_user_who_logged_in() {
     for (user, expected) in [("alice", 0), ("bob", 29)] {
         let broker = TestBroker::enforcing();
