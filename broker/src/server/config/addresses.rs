@@ -224,13 +224,22 @@ fn client_listener(
         Address::parse_advertised(split_scheme(text).1, listen.port())
             .map_err(|error| ConfigError::invalid(key, text, error))
     });
+    let mut advertised = advertised.transpose()?;
+    // `localhost` is otherwise advertised as its IP address, which a certificate for that name does not
+    // cover.
+    if named.protocol.uses_tls()
+        && listen.host() == "localhost"
+        && advertised.as_ref().is_none_or(|it| it.host().is_empty())
+    {
+        advertised = Some(listen.with_port(advertised.as_ref().unwrap_or(&listen).port()));
+    }
     Ok(ClientListenerConfig {
         name: named.name.clone(),
         protocol: named.protocol,
         addresses: ListenerAddresses {
             key: named.key,
             is_default: named.listen.is_none(),
-            advertised: advertised.transpose()?,
+            advertised,
             listen,
         },
         security: ClientSecurityConfig::from_settings(settings, &named.name, named.protocol)?,

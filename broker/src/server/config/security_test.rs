@@ -93,6 +93,20 @@ fn single_listener_of_any_name_stays_plaintext() {
 }
 
 #[test]
+fn tls_listener_on_localhost_advertises_that_name() {
+    let settings = "listeners = 'HTTPS://localhost:1,SSL://localhost:2,SASL_SSL://localhost:3,\
+        PLAINTEXT://localhost:4'\nadvertised.listeners = 'SSL://:12,SASL_SSL://outside:13'\n";
+    let config = parse_config(&format!("{settings}{KEYSTORE}")).unwrap();
+    let expected = [
+        "HTTPS HTTPS localhost:1 localhost:1",
+        "SSL SSL localhost:2 localhost:12",
+        "SASL_SSL SASL_SSL localhost:3 outside:13",
+        "PLAINTEXT PLAINTEXT localhost:4 -",
+    ];
+    assert_eq!(describe(&config), expected);
+}
+
+#[test]
 fn secured_broker_has_safe_defaults_and_needs_no_allow_insecure() {
     let config = secure_config(
         "bootstrap.admin.user = 'admin'\nbootstrap.admin.password = 'hunter2'\n\
