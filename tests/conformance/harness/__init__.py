@@ -3,6 +3,7 @@
 from .cases import case
 from .errors import RETRY_COORDINATOR, RETRY_LEADER, Error, error_codes
 from .records import Record, batch
+from .sasl import Login
 from .session import Session, Topic
 from .transport import Connection
 from .wire import ZERO_UUID, Message
@@ -13,6 +14,7 @@ __all__ = [
     "ZERO_UUID",
     "Connection",
     "Error",
+    "Login",
     "Message",
     "Record",
     "Session",

@@ -9,6 +9,7 @@ import tempfile
 import time
 import traceback
 import uuid
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -16,6 +17,7 @@ from pathlib import Path
 from .cases import Case, load_cases
 from .clusters import Cluster, run_kafka, run_trimaran
 from .compare import Difference, Mismatch, documented_apis, load_differences, mismatches, undocumented
+from .secure_clusters import connect_secure, run_secure_kafka, run_secure_trimaran
 from .session import Session, Step
 
 PARALLEL_CASES = 4
@@ -36,6 +38,50 @@ class Outcome:
         return not self.errors and not self.unexpected
 
 
+@dataclass(frozen=True)
+class Pair:
+    """A Kafka and a Trimaran cluster with the same configuration."""
+
+    secure: bool
+    # The command-line option that names a running Kafka.
+    option: str
+    connect: Callable[[str, str], Cluster]
+    run_kafka: Callable[[Path], contextlib.AbstractContextManager[str]]
+    run_trimaran: Callable[[Path], contextlib.AbstractContextManager[str]]
+    # The addresses of clusters that are already running.
+    kafka: str | None
+    trimaran: str | None
+
+    @contextlib.contextmanager
+    def start(self, parent: Path) -> Iterator[tuple[Cluster, Cluster]]:
+        folder = self.folder(parent)
+        with contextlib.ExitStack() as stack:
+            kafka = self.connect("Kafka", self.kafka or stack.enter_context(self.run_kafka(folder / "kafka")))
+            yield kafka, self.connect("Trimaran", self.trimaran or stack.enter_context(self.run_trimaran(folder / "trimaran")))
+
+    def folder(self, parent: Path) -> Path:
+        return parent / ("secure" if self.secure else "open")
+
+
+def _pairs(options: argparse.Namespace) -> list[Pair]:
+    return [
+        Pair(False, "--kafka", Cluster.connect, run_kafka, run_trimaran, options.kafka, options.trimaran),
+        Pair(True, "--secure-kafka", connect_secure, run_secure_kafka, run_secure_trimaran, options.secure_kafka, None),
+    ]
+
+
+def _serve_kafka(pairs: list[Pair], parent: Path) -> None:
+    """Runs the Kafka cluster of each pair until a signal ends the process."""
+    with contextlib.ExitStack() as stack:
+        arguments = []
+        for pair in pairs:
+            address = stack.enter_context(pair.run_kafka(pair.folder(parent)))
+            pair.connect("Kafka", address)
+            arguments += [pair.option, address]
+        print("Kafka is ready:", *arguments, flush=True)
+        signal.pause()
+
+
 class Runner:
     def __init__(self, kafka: Cluster, trimaran: Cluster, differences: list[Difference], options: argparse.Namespace) -> None:
         self.clusters = (kafka, trimaran)
@@ -46,6 +92,11 @@ class Runner:
             api: range(max(ours.start, theirs[api].start), min(ours.stop, theirs[api].stop))
             for api, ours in trimaran.api_versions().items()
         }
+
+    def run_all(self, cases: list[Case]) -> list[Outcome]:
+        outcomes = [self.run(case) for case in cases if case.exclusive]
+        with ThreadPoolExecutor(PARALLEL_CASES) as pool:
+            return outcomes + list(pool.map(self.run, [case for case in cases if not case.exclusive]))
 
     def run(self, case: Case) -> Outcome:
         """Repeats a case that fails, because Kafka propagates metadata and writes transaction markers asynchronously."""
@@ -136,7 +187,8 @@ def _parse_arguments() -> argparse.Namespace:
         "--kafka", metavar="HOST:PORT", default=os.environ.get("CONFORMANCE_KAFKA"), help="use this running Kafka"
     )
     parser.add_argument("--trimaran", metavar="HOST:PORT", help="use this running Trimaran")
-    parser.add_argument("--serve-kafka", action="store_true", help="only run Kafka, for use with --kafka")
+    parser.add_argument("--secure-kafka", metavar="ADDRESSES", help="use this running Kafka for the secure cases")
+    parser.add_argument("--serve-kafka", action="store_true", help="only run Kafka, for use with --kafka and --secure-kafka")
     return parser.parse_args()
 
 
@@ -147,18 +199,15 @@ def main() -> int:
     cases = [case for case in cases if not options.filters or any(text in case.name for text in options.filters)]
     if not cases:
         raise SystemExit(f"no case matches {options.filters}")
-    with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="conformance-")))
-        kafka_address = options.kafka or stack.enter_context(run_kafka(folder / "kafka"))
-        kafka = Cluster.connect("Kafka", kafka_address)
+    pairs = [pair for pair in _pairs(options) if any(case.secure == pair.secure for case in cases)]
+    with tempfile.TemporaryDirectory(prefix="conformance-") as folder:
         if options.serve_kafka:
-            print(f"Kafka is ready: --kafka {kafka_address}", flush=True)
-            signal.pause()
-        trimaran = Cluster.connect("Trimaran", options.trimaran or stack.enter_context(run_trimaran(folder / "trimaran")))
-        runner = Runner(kafka, trimaran, load_differences(), options)
-        outcomes = [runner.run(case) for case in cases if case.exclusive]
-        with ThreadPoolExecutor(PARALLEL_CASES) as pool:
-            outcomes += pool.map(runner.run, [case for case in cases if not case.exclusive])
+            _serve_kafka(pairs, Path(folder))
+        outcomes = []
+        for pair in pairs:
+            with pair.start(Path(folder)) as (kafka, trimaran):
+                runner = Runner(kafka, trimaran, load_differences(), options)
+                outcomes += runner.run_all([case for case in cases if case.secure == pair.secure])
     problems = [] if options.filters else _suite_problems(runner, outcomes, options.short)
     print(*problems, f"{sum(len(outcome.steps) for outcome in outcomes)} responses compared", sep="\n")
     failed = sum(not outcome.passed() for outcome in outcomes)

@@ -19,23 +19,25 @@ class Case:
     seed: int
     in_short_form: bool
     exclusive: bool
+    secure: bool
 
 
 _registered: list[Case] = []
 
 
-def case(*, seeds: int = 0, slow: bool = False, exclusive: bool = False) -> Callable[[Body], Body]:
+def case(*, seeds: int = 0, slow: bool = False, exclusive: bool = False, secure: bool = False) -> Callable[[Body], Body]:
     """Registers a case as `suite.function`.
 
     `seeds` runs a random case that many times, as `suite.function#seed`. The short form omits `slow` cases. An `exclusive`
-    case reads or changes the state of the whole cluster, so no other case runs beside it.
+    case reads or changes the state of the whole cluster, so no other case runs beside it. A `secure` case runs on the
+    clusters that authenticate and enforce ACLs.
     """
 
     def register(body: Body) -> Body:
         name = f"{body.__module__.removeprefix('suites.')}.{body.__name__}"
         for seed in range(seeds or 1):
             in_short_form = not slow and seed < SHORT_SEEDS
-            _registered.append(Case(f"{name}#{seed}" if seeds else name, body, seed, in_short_form, exclusive))
+            _registered.append(Case(f"{name}#{seed}" if seeds else name, body, seed, in_short_form, exclusive, secure))
         return body
 
     return register

@@ -1,4 +1,4 @@
-"""Starts the two clusters: three brokers each, on loopback."""
+"""Starts the two clusters without security: three brokers each, on loopback."""
 
 import base64
 import contextlib
@@ -9,11 +9,13 @@ import socket
 import subprocess
 import time
 import uuid
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TextIO
 
 from .errors import RETRY_COORDINATOR, error_codes
+from .sasl import Login
 from .transport import Connection
 from .wire import api_keys
 
@@ -46,30 +48,38 @@ JVM_OPTIONS = ["-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 class Cluster:
     name: str
     brokers: dict[int, tuple[str, int]]
+    # The super user, if the cluster authenticates.
+    admin: Login | None = None
+    # The named listeners of broker 1.
+    listeners: dict[str, tuple[str, int]] = field(default_factory=dict)
 
     @staticmethod
-    def connect(name: str, bootstrap: str) -> "Cluster":
+    def connect(name: str, bootstrap: str, broker_ids: Collection[int] = BROKER_IDS, admin: Login | None = None) -> "Cluster":
         """Waits until the cluster has all its brokers and its coordinators are loaded."""
-        host, _, port = bootstrap.split(",")[0].rpartition(":")
+        first = Cluster(name, {1: parse_address(bootstrap.split(",")[0])}, admin)
         deadline = time.monotonic() + START_SECONDS
         while time.monotonic() < deadline:
-            with contextlib.suppress(ConnectionError), contextlib.closing(Connection((host, int(port)))) as connection:
+            with contextlib.suppress(ConnectionError), contextlib.closing(first.connection(1)) as connection:
                 brokers = connection.call("Metadata", 9, Topics=[]).get("Brokers", [])
-                cluster = Cluster(name, {broker.NodeId: (broker.Host, broker.Port) for broker in brokers})
-                if set(cluster.brokers) == set(BROKER_IDS) and cluster._has_coordinators():
+                cluster = Cluster(name, {broker.NodeId: (broker.Host, broker.Port) for broker in brokers}, admin)
+                if set(cluster.brokers) == set(broker_ids) and cluster._has_coordinators():
                     return cluster
             time.sleep(0.3)
-        raise TimeoutError(f"{name} at {bootstrap} did not start the brokers {BROKER_IDS}")
+        raise TimeoutError(f"{name} at {bootstrap} did not start the brokers {broker_ids}")
+
+    def connection(self, broker: int) -> Connection:
+        """A connection that may do everything."""
+        return Connection(self.brokers[broker], self.admin.authenticate if self.admin else None)
 
     def api_versions(self) -> dict[str, range]:
         names = {key: name for name, key in api_keys().items()}
-        with contextlib.closing(Connection(self.brokers[1])) as connection:
+        with contextlib.closing(self.connection(1)) as connection:
             served = connection.call("ApiVersions", 0).ApiKeys
         return {names[api.ApiKey]: range(api.MinVersion, api.MaxVersion + 1) for api in served}
 
     def _has_coordinators(self) -> bool:
-        for address in self.brokers.values():
-            with contextlib.closing(Connection(address)) as connection:
+        for broker in self.brokers:
+            with contextlib.closing(self.connection(broker)) as connection:
                 responses = [connection.call("FindCoordinator", 3, Key="ready", KeyType=kind) for kind in (0, 1)]
                 responses += [connection.call("ListGroups", 0), connection.call("ListTransactions", 0)]
                 responses.append(connection.call("InitProducerId", 0, TransactionalId=None))
@@ -78,7 +88,12 @@ class Cluster:
         return True
 
 
-def _free_ports(count: int) -> list[int]:
+def parse_address(address: str) -> tuple[str, int]:
+    host, _, port = address.rpartition(":")
+    return host, int(port)
+
+
+def free_ports(count: int) -> list[int]:
     """Ports below the range that the system assigns to outgoing connections."""
     ports: set[int] = set()
     while len(ports) < count:
@@ -88,20 +103,37 @@ def _free_ports(count: int) -> list[int]:
     return list(ports)
 
 
-def _random_id() -> str:
+def random_id() -> str:
     """A UUID in Kafka's notation. The first byte is zero, so that a command line cannot mistake it for an option."""
     return base64.urlsafe_b64encode(b"\0" + uuid.uuid4().bytes[1:]).decode().rstrip("=")
+
+
+def java_command() -> list[str]:
+    return ["java", *JVM_OPTIONS, "-cp", os.environ["KAFKA_JARS"] + "/*"]
+
+
+def trimaran_program(name: str) -> str:
+    target = os.environ.get("CARGO_TARGET_DIR", Path.home() / ".cache/trimaran/target")
+    program = Path(os.environ.get("TRIMARAN_BIN_DIR", Path(target) / "release")) / name
+    if not program.exists():
+        raise SystemExit(f"{program} does not exist: run `make build`, or set TRIMARAN_BIN_DIR")
+    return str(program)
+
+
+def start_process(stack: contextlib.ExitStack, command: list[str], log: TextIO) -> None:
+    """Starts a process, which is killed when `stack` closes."""
+    stack.callback(stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log)).kill)
 
 
 @contextlib.contextmanager
 def run_kafka(folder: Path) -> Iterator[str]:
     """Runs three combined broker and controller nodes with a dynamic quorum (KIP-853), and yields a bootstrap address."""
     folder.mkdir(parents=True)
-    java = ["java", *JVM_OPTIONS, "-cp", os.environ["KAFKA_JARS"] + "/*"]
-    ports = _free_ports(2 * len(BROKER_IDS))
+    java = java_command()
+    ports = free_ports(2 * len(BROKER_IDS))
     controllers = ",".join(f"127.0.0.1:{ports[-node]}" for node in BROKER_IDS)
-    voters = ",".join(f"{node}@127.0.0.1:{ports[-node]}:{_random_id()}" for node in BROKER_IDS)
-    format_storage = [*java, "kafka.tools.StorageTool", "format", "-t", _random_id(), "--initial-controllers", voters]
+    voters = ",".join(f"{node}@127.0.0.1:{ports[-node]}:{random_id()}" for node in BROKER_IDS)
+    format_storage = [*java, "kafka.tools.StorageTool", "format", "-t", random_id(), "--initial-controllers", voters]
     with contextlib.ExitStack() as stack:
         for node in BROKER_IDS:
             file = folder / f"{node}.properties"
@@ -109,19 +141,14 @@ def run_kafka(folder: Path) -> Iterator[str]:
             file.write_text(KAFKA_PROPERTIES.format(id=node, data=folder / str(node), **addresses))
             log = stack.enter_context((folder / f"{node}.log").open("w"))
             subprocess.run([*format_storage, "-c", str(file)], stdout=log, stderr=log, check=True)
-            process = stack.enter_context(subprocess.Popen([*java, "kafka.Kafka", str(file)], stdout=log, stderr=log))
-            stack.callback(process.kill)
+            start_process(stack, [*java, "kafka.Kafka", str(file)], log)
         yield f"127.0.0.1:{ports[0]}"
 
 
 @contextlib.contextmanager
 def run_trimaran(folder: Path) -> Iterator[str]:
     """Runs `trimaran dev` from TRIMARAN_BIN_DIR, and yields its bootstrap addresses."""
-    target = os.environ.get("CARGO_TARGET_DIR", Path.home() / ".cache/trimaran/target")
-    program = Path(os.environ.get("TRIMARAN_BIN_DIR", Path(target) / "release")) / "trimaran"
-    if not program.exists():
-        raise SystemExit(f"{program} does not exist: run `make build`, or set TRIMARAN_BIN_DIR")
-    command = [str(program), "--output", "json", "dev", "--data", str(folder)]
+    command = [trimaran_program("trimaran"), "--output", "json", "dev", "--data", str(folder)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
         try:
             output = ""

@@ -49,7 +49,7 @@ class Normaliser:
         """`name` is the field that holds `value`. With `assign=False`, new identifiers do not get an alias yet."""
         if isinstance(value, dict):
             fields = [field for field in value if field not in _NOT_COMPARED and field not in ignore]
-            return {field: self.normalise(value[field], ignore, field, assign=assign) for field in fields}
+            return {field: self.normalise(value[field], ignore, _role(value, field), assign=assign) for field in fields}
         if isinstance(value, set | frozenset) or isinstance(value, list) and name not in _ORDERED:
             value = sorted(value, key=lambda item: _sort_key(self.normalise(item, ignore, name, assign=False)))
         if isinstance(value, list | tuple):
@@ -73,6 +73,15 @@ class Normaliser:
         if isinstance(value, bytes) and len(value) > _BYTES_SHOWN_MAX:
             return f"<{len(value)} bytes, SHA-256 {hashlib.sha256(value).hexdigest()[:12]}>"
         return value
+
+
+def _role(parent: dict[str, Any], field: str) -> str:
+    """Renames the fields that share their name with an unrelated one, so that its rule does not apply to them."""
+    if field == "Host" and "Principal" in parent:
+        return "AclHost"
+    if field == "Entries" and "ThrottleTimeMs" in parent:
+        return "QuotaEntries"
+    return field
 
 
 def _is_generated(kind: str, value: Any) -> bool:

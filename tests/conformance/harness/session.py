@@ -11,6 +11,7 @@ from .clusters import Cluster
 from .errors import RETRY_COORDINATOR, error_codes
 from .normalise import Normaliser
 from .records import Record, batch
+from .sasl import Login
 from .transport import Connection
 from .wire import Message
 
@@ -47,7 +48,10 @@ class Topic:
 
 
 class Session:
-    """Both clusters have the brokers 1, 2 and 3. A case gets the same `prefix`, `now` and `random` on both."""
+    """Both clusters have the brokers 1, 2 and 3. A case gets the same `prefix`, `now` and `random` on both.
+
+    In a `secure` case there is only broker 1, and a request acts as the super user unless it is sent to a `connect_as`.
+    """
 
     def __init__(self, cluster: Cluster, served: dict[str, range], prefix: str, now: int, seed: int) -> None:
         self.prefix = prefix
@@ -70,13 +74,22 @@ class Session:
         """The id of the topic that `create_topic` last created with this name, or else an id that no topic has."""
         return self._topic_ids.get(name, uuid.uuid5(uuid.NAMESPACE_OID, name))
 
+    def apis(self) -> set[str]:
+        """The APIs that Trimaran serves."""
+        return set(self._served)
+
     def versions(self, api: str) -> range:
         """The versions of an API that both clusters serve."""
         return self._served[api]
 
     def connect(self, broker: int = 1) -> Connection:
         """A new connection, for requests that block or that must come from another client."""
-        self._connections.append(Connection(self._cluster.brokers[broker]))
+        self._connections.append(self._cluster.connection(broker))
+        return self._connections[-1]
+
+    def connect_as(self, login: Login | None, listener: str = "FIRST") -> Connection:
+        """A new connection to a secure cluster. It logs in before its first request, unless `login` is None."""
+        self._connections.append(Connection(self._cluster.listeners[listener], login.authenticate if login else None))
         return self._connections[-1]
 
     def call(

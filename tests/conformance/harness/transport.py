@@ -3,6 +3,7 @@
 import io
 import socket
 import struct
+from collections.abc import Callable
 from typing import Any
 
 from .records import decode_batches
@@ -15,25 +16,38 @@ CLOSED = Message(ConnectionClosed=True)
 
 
 class Connection:
-    """Sends requests and reads responses without recording them. Connects again after the broker has closed."""
+    """Sends requests and reads responses without recording them. Connects again after the broker has closed.
 
-    def __init__(self, address: tuple[str, int]) -> None:
+    `authenticate` runs each time that it connects.
+    """
+
+    def __init__(self, address: tuple[str, int], authenticate: Callable[["Connection"], None] | None = None) -> None:
         self.address = address
+        self._authenticate = authenticate
         self._socket: socket.socket | None = None
         self._sent = self._received = 0
 
+    def open(self) -> socket.socket:
+        """Connects and logs in, unless the connection is open."""
+        if (opened := self._socket) is None:
+            opened = self._socket = socket.create_connection(self.address, RESPONSE_TIMEOUT_SECONDS)
+            opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if self._authenticate:
+                self._authenticate(self)
+        return opened
+
     def write_bytes(self, data: bytes) -> None:
-        if self._socket is None:
-            self._socket = socket.create_connection(self.address, RESPONSE_TIMEOUT_SECONDS)
-            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        opened = self.open()
         try:
-            self._socket.sendall(data)
+            opened.sendall(data)
         except ConnectionError:
             pass  # The next read reports the closed connection.
 
     def write(self, api: str, version: int, fields: dict[str, Any] | bytes, client_id: str | None = CLIENT_ID) -> None:
         """Sends a request, given as fields or as an encoded body."""
         codec = Codec(api + "Request", version)
+        # A login uses correlation ids too, so it must precede the choice of this one.
+        self.open()
         self._sent += 1
         header = {"RequestApiKey": api_keys()[api], "RequestApiVersion": version, "CorrelationId": self._sent}
         frame = Codec("RequestHeader", 2 if codec.flexible else 1).encode({**header, "ClientId": client_id})

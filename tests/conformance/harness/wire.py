@@ -47,6 +47,7 @@ def api_keys() -> dict[str, int]:
     return {schema["name"].removesuffix("Request"): schema["apiKey"] for schema in requests}
 
 
+@functools.cache
 def _includes(versions: str, version: int) -> bool:
     if versions == "none":
         return False
