@@ -118,7 +118,11 @@ impl HostPattern {
         } else if let Ok(address) = host.parse::<IpAddr>() {
             Self::Range(address.to_canonical().into())
         } else {
-            host.parse().map_or(Self::Nothing, Self::Range)
+            // Clients are matched by their canonical address, so none is in an IPv4-mapped range.
+            let range = host.parse::<IpNet>().ok();
+            range
+                .filter(|range| range.network().to_canonical() == range.network())
+                .map_or(Self::Nothing, Self::Range)
         }
     }
 
@@ -201,5 +205,32 @@ impl AclFilter {
             && admits(self.host.as_ref(), &acl.host)
             && admits(self.operation.as_ref(), &acl.operation)
             && admits(self.permission.as_ref(), &acl.permission)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn range_that_no_client_can_match_is_rejected() {
+        let validate = |host: &str| {
+            let acl = Acl {
+                resource_type: ResourceType::Topic,
+                resource_name: "orders".to_owned(),
+                pattern_type: PatternType::Literal,
+                principal: "User:alice".to_owned(),
+                host: host.to_owned(),
+                operation: Operation::Read,
+                permission: Permission::Deny,
+            };
+            acl.validate()
+        };
+        for host in ["10.0.0.0/8", "2001:db8::/32", "::/0", "::ffff:10.0.0.1"] {
+            assert_eq!(validate(host), Ok(()), "{host}");
+        }
+        for host in ["::ffff:10.0.0.0/104", "::ffff:0:0/96", "10.0.0.0/33"] {
+            assert_eq!(validate(host), Err(InvalidAcl::Host), "{host}");
+        }
     }
 }
