@@ -7,7 +7,7 @@ use trimaran_data_plane::byte_budget::ByteBudget;
 use trimaran_types::KafkaError;
 
 use super::{OpError, OpResult, Ops, RequestsConfig};
-use crate::ops::security::Security;
+use crate::ops::security::{AuthorizerMode, Security};
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::problems::Problems;
 use crate::ops::status::readiness::Readiness;
@@ -87,11 +87,23 @@ impl App {
         self.ops().ok_or_else(|| self.not_ready_error())
     }
 
-    /// Returns the error for a request that arrives too early, with the reasons.
+    /// Returns the error for a request that arrives too early, with the reasons. A broker that
+    /// enforces ACLs omits their details, because even the error for a node may reach any client.
     pub(crate) fn not_ready_error(&self) -> OpError {
-        let reasons = self.readiness.reasons().join("; ");
-        let message = format!("the broker is not ready to serve yet: {reasons}");
-        OpError::new(KafkaError::BrokerNotAvailable, message)
-            .with_outcome(WriteOutcome::NothingWritten)
+        match self.security.mode {
+            AuthorizerMode::Enforce => self.not_ready_error_without_details(),
+            AuthorizerMode::Off | AuthorizerMode::Report => not_ready(&self.readiness.reasons()),
+        }
     }
+
+    /// Returns that error without paths and addresses, as a client gets it before it has logged in.
+    pub(crate) fn not_ready_error_without_details(&self) -> OpError {
+        not_ready(&self.readiness.reasons_without_details())
+    }
+}
+
+fn not_ready(reasons: &[String]) -> OpError {
+    let reasons = reasons.join("; ");
+    let message = format!("the broker is not ready to serve yet: {reasons}");
+    OpError::new(KafkaError::BrokerNotAvailable, message).with_outcome(WriteOutcome::NothingWritten)
 }

@@ -47,6 +47,7 @@ pub(super) struct Identity {
     listener_name: Option<Arc<str>>,
     /// When the client's token expires, which ends a streamed response.
     expires_at: Option<Instant>,
+    lacks_login: bool,
 }
 
 impl Identity {
@@ -68,6 +69,12 @@ impl Identity {
     pub(super) const fn expires_at(&self) -> Option<Instant> {
         self.expires_at
     }
+
+    /// Returns whether the request has reached an open route without the login that its listener
+    /// demands. The permissions of the anonymous principal must then not apply.
+    pub(super) const fn lacks_login(&self) -> bool {
+        self.lacks_login
+    }
 }
 
 /// Makes every caller of `routes` anonymous. This is for the inter-node listener, on which brokers
@@ -78,6 +85,7 @@ pub(crate) fn anonymous_routes<S: Clone + Send + Sync + 'static>(routes: Router<
             principal: Principal::anonymous(),
             listener_name: None,
             expires_at: None,
+            lacks_login: false,
         });
         request
     }))
@@ -151,7 +159,7 @@ impl Authenticator<'_> {
                 claim.mechanism = Some(CERTIFICATE_MECHANISM);
                 self.listener.verify_certificate(&certificate.subject)
             }
-            (Ok(None), None) if is_open(request) => return Ok(self.identity(None)),
+            (Ok(None), None) if is_open(request) => return Ok(self.identity_without_login()),
             // This is not a failed login: many clients send credentials only after a challenge.
             (Ok(None), None) => return Err(self.missing_credentials()),
         };
@@ -171,7 +179,7 @@ impl Authenticator<'_> {
             Err(error) => {
                 tokio::time::sleep(self.listener.config.failure_delay).await;
                 match is_open(request) {
-                    true => Ok(self.identity(None)),
+                    true => Ok(self.identity_without_login()),
                     false => Err(self.rejection(error)),
                 }
             }
@@ -255,6 +263,14 @@ impl Authenticator<'_> {
             principal: login.map_or_else(Principal::anonymous, |login| login.principal.clone()),
             listener_name: Some(Arc::clone(&self.listener.name)),
             expires_at: lifetime.map(|lifetime| Instant::now() + lifetime),
+            lacks_login: false,
+        }
+    }
+
+    fn identity_without_login(self) -> Identity {
+        Identity {
+            lacks_login: true,
+            ..self.identity(None)
         }
     }
 

@@ -15,6 +15,7 @@ use tower::ServiceExt as _;
 use trimaran_certificates::{Authority, valid_for_days};
 use trimaran_security::SecurityProtocol;
 use trimaran_security::acl::{Operation, Resource};
+use trimaran_security::quota::{EntityName, QuotaEntity, QuotaKind};
 use trimaran_transport::{
     BrowserPolicy, ClientAuth, Connector, Limits, NodeName, NodeRole, Tls, TlsSettings, bind, serve,
 };
@@ -22,6 +23,7 @@ use trimaran_transport::{
 use super::test_client::{TestBroker, TestResponse, cluster_id};
 use crate::ops::security::authentication::test_credentials::{LoginFixture, start_listener, token};
 use crate::ops::security::authentication::{AuthenticationConfig, HttpScheme};
+use crate::ops::status::readiness::Phase;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -158,6 +160,43 @@ async fn open_routes_accept_missing_and_wrong_credentials() {
         .await;
     assert_eq!(response.status, StatusCode::OK);
     assert_eq!(fixture.audited_logins(), ["basic the password is wrong"]);
+}
+
+#[tokio::test]
+async fn readiness_details_need_a_login_even_if_no_acl_hides_them() {
+    let (_fixture, broker) = broker(|_| {});
+    let problem = Some("cannot reach 192.0.2.1:9093".to_owned());
+    broker.app.readiness.set_phase(Phase::Metadata { problem });
+    let (right, wrong) = (basic("alice:secret"), basic("alice:wrong"));
+    for (request, has_details) in [
+        (get("/readyz", &[]), false),
+        (get("/readyz", &[&wrong]), false),
+        (get("/topics", &[&wrong]), false),
+        (get("/readyz", &[&right]), true),
+    ] {
+        let response = broker.request(request).await;
+        assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
+        assert_eq!(
+            response.text.contains("192.0.2.1"),
+            has_details,
+            "{response:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn connection_quota_applies_before_the_password_is_verified() {
+    let (fixture, broker) = broker(|_| {});
+    let entity = QuotaEntity {
+        ip: Some(EntityName::Default),
+        ..QuotaEntity::default()
+    };
+    let kind = QuotaKind::ConnectionCreationRate;
+    broker.edit_image(|image| image.quotas.set(&entity, kind, 0.001.try_into().ok()));
+    let address = listen(&broker, Limits::default()).await;
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    assert_eq!(status_on(&mut stream, &basic("alice:wrong")).await, 429);
+    assert!(fixture.audited_logins().is_empty());
 }
 
 #[tokio::test]

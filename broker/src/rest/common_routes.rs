@@ -18,6 +18,7 @@ use tower::{Service as _, service_fn};
 use trimaran_api::problems::ProblemsResponse;
 use trimaran_api::{ApiError, exposition, paths};
 
+use super::authentication::Identity;
 use super::caller::ClientContext;
 use super::openapi::Routes;
 use super::{HttpError, HttpResult};
@@ -63,7 +64,7 @@ where
         .route(paths::HEALTHZ, get(healthz))
         .route(
             paths::READYZ,
-            get(|app, caller: C| readyz(app, caller.into())),
+            get(|app, caller: C, request: Request| readyz(app, caller.into(), request)),
         )
         .route(
             paths::PROBLEMS,
@@ -99,8 +100,16 @@ async fn healthz() -> Response {
 }
 
 /// Reports whether the broker is ready for requests and, if it is not, all the reasons.
-async fn readyz(State(app): State<Arc<App>>, context: RequestContext) -> Response {
-    let report = app.readiness_report_for(&context);
+async fn readyz(
+    State(app): State<Arc<App>>,
+    context: RequestContext,
+    request: Request,
+) -> Response {
+    let identity = request.extensions().get::<Identity>();
+    let report = match identity.is_some_and(Identity::lacks_login) {
+        true => app.readiness_report_without_details(),
+        false => app.readiness_report_for(&context),
+    };
     let status = if report.is_ready() {
         StatusCode::OK
     } else {

@@ -13,6 +13,7 @@ use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::body::Body;
+use axum::http::request::Parts;
 use axum::http::{Method, Request, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::future::RouteFuture;
@@ -80,15 +81,29 @@ impl ClientRoutes {
     /// Verifies the request's credentials, and serves it if they are valid.
     async fn log_in_and_serve(mut self, request: Request<Body>) -> Result<Response, Infallible> {
         let (head, body) = request.into_parts();
-        match self.authenticator().log_in(&head).await {
+        match self.admit_and_log_in(&head).await {
             Ok(identity) => self.serve(Request::from_parts(head, body), identity).await,
-            Err(response) => {
+            Err((route, response)) => {
                 request_body::discard(body);
                 let metrics = &self.listener.app.metrics;
-                metrics.count_request(UNAUTHENTICATED, response.status());
+                metrics.count_request(route, response.status());
                 Ok(*response)
             }
         }
+    }
+
+    /// Applies the quota on new connections, which must also count those whose login fails, and then
+    /// identifies the client. A rejection comes with the route under which it is counted.
+    async fn admit_and_log_in(
+        &self,
+        request: &Parts,
+    ) -> Result<Identity, (&'static str, Box<Response>)> {
+        if let Some(ops) = self.listener.app.ops().filter(|_| !is_open(request)) {
+            let admitted = usage::admit_connection(ops, request).await;
+            admitted.map_err(|response| (THROTTLED, response))?;
+        }
+        let identity = self.authenticator().log_in(request).await;
+        identity.map_err(|response| (UNAUTHENTICATED, response))
     }
 
     /// Serves the request of a client that has been identified.
@@ -101,8 +116,10 @@ impl ClientRoutes {
         // Health checks are not clients, and must not be throttled.
         let ops = self.listener.app.ops().filter(|_| !is_open(&head));
         let ops = ops.inspect(|ops| usage::list_client(ops, &head));
+        // A quota that is set later must slow down the streams that are already open.
+        let ops = ops.filter(|ops| ops.has_quotas() || usage::is_unbounded_stream(&head));
         let request = Request::from_parts(head, body);
-        let Some(ops) = ops.filter(|ops| ops.has_quotas()).cloned() else {
+        let Some(ops) = ops.cloned() else {
             return self.route(request, expires_at);
         };
         let mut routes = self.clone();

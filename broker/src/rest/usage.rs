@@ -3,6 +3,7 @@
 //! The request that exceeds a quota is served. Until the client has waited long enough, its later
 //! requests of that kind get 429 with `Retry-After`, and its open streams pause.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -12,7 +13,9 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
 use axum::response::Response;
 use futures_util::{StreamExt as _, stream};
+use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, headers};
 use trimaran_security::quota::QuotaKind;
@@ -20,9 +23,13 @@ use trimaran_transport::Peer;
 
 use super::authentication::Identity;
 use super::caller::request_context;
+use super::record_stream::StreamFormat;
 use super::request_body;
-use crate::ops::Ops;
 use crate::ops::security::{Allowance, ListedConnection};
+use crate::ops::{Ops, RequestContext};
+
+/// How often a paused stream checks whether its quota has changed.
+const QUOTA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a connection remembers between its requests.
 #[derive(Debug, Default)]
@@ -56,46 +63,63 @@ pub(super) fn list_client(ops: &Ops, request: &Parts) {
     }
 }
 
+/// Returns whether the request may open a stream of records that has no predetermined end.
+pub(super) fn is_unbounded_stream(request: &Parts) -> bool {
+    let path = request.uri.path();
+    if request.method == Method::POST {
+        is_records_path(path) && !request.headers.contains_key(header::CONTENT_LENGTH)
+    } else {
+        path.starts_with("/consumers/") && StreamFormat::from_accept(&request.headers).is_some()
+    }
+}
+
+fn is_records_path(path: &str) -> bool {
+    path.trim_end_matches('/').ends_with("/records")
+}
+
 /// Passes the request to `serve` unless its client is over a quota, and counts what it uses.
 pub(super) async fn serve_within_quotas<F: Future<Output = Response>>(
-    ops: &Ops,
+    ops: &Arc<Ops>,
     request: Request,
     serve: impl FnOnce(Request) -> F,
 ) -> Result<Response, Box<Response>> {
-    let (head, body) = request.into_parts();
+    let (head, mut body) = request.into_parts();
     let (time, bytes) = match admit(ops, &head).await {
-        Ok(allowances) => allowances,
+        Ok(admitted) => admitted,
         Err(rejection) => {
             request_body::discard(body);
             return Err(rejection);
         }
     };
     let (produced, fetched) = match bytes {
-        Some(bytes) if bytes.kind() == QuotaKind::ProducerByteRate => (Some(bytes), None),
+        Some(bytes) if bytes.kind == QuotaKind::ProducerByteRate => (Some(bytes), None),
         bytes => (None, bytes),
     };
-    // The other routes read a whole body within a time limit, which a pause could exceed.
-    let is_stream = head.uri.path().trim_end_matches('/').ends_with("/records")
-        && !head.headers.contains_key(headers::IDEMPOTENCY_KEY);
-    let body = count_body(produced, body, is_stream);
+    if let Some(meter) = produced {
+        // The other routes read a whole body within a time limit, which a pause could exceed.
+        let is_stream = is_records_path(head.uri.path())
+            && !head.headers.contains_key(headers::IDEMPOTENCY_KEY);
+        // The declared length is not counted, because the client may never send that much.
+        body = meter.count_chunks(body, is_stream);
+    }
     let response = serve(Request::from_parts(head, body));
     let response = match time {
         Some(time) => time.spend_time(response).await.0,
         None => response.await,
     };
-    Ok(response.map(|body| count_body(fetched, body, true)))
+    Ok(match fetched {
+        Some(meter) => response.map(|body| meter.count_response(body)),
+        None => response,
+    })
 }
 
-/// Returns the caller's allowances of time and of bytes for this request, unless one is used up.
-async fn admit(
-    ops: &Ops,
-    request: &Parts,
-) -> Result<(Option<Allowance>, Option<Allowance>), Box<Response>> {
-    // The handler rejects a request that has no caller.
-    let Ok(caller) = request_context(request, Duration::ZERO) else {
-        return Ok((None, None));
-    };
-    if let (Some(usage), Some(address)) = (connection_usage(request), caller.peer_address)
+/// Counts the request's connection against the quota on new connections, unless it has passed it.
+///
+/// # Errors
+/// Returns the response for a connection that exceeds the quota.
+pub(super) async fn admit_connection(ops: &Ops, request: &Parts) -> Result<(), Box<Response>> {
+    let address = request.extensions.get::<Peer>().and_then(Peer::address);
+    if let (Some(usage), Some(address)) = (connection_usage(request), address)
         && !usage.is_admitted.load(Ordering::Relaxed)
     {
         if !ops.admit_connection(address.ip()).await {
@@ -103,16 +127,33 @@ async fn admit(
         }
         usage.is_admitted.store(true, Ordering::Relaxed);
     }
+    Ok(())
+}
+
+/// Returns what counts the time and the bytes of this request, unless one of its quotas is used up.
+async fn admit(
+    ops: &Arc<Ops>,
+    request: &Parts,
+) -> Result<(Option<Allowance>, Option<ByteMeter>), Box<Response>> {
+    // The handler rejects a request that has no caller.
+    let Ok(caller) = request_context(request, Duration::ZERO) else {
+        return Ok((None, None));
+    };
+    admit_connection(ops, request).await?;
     let time = ops.allowance(&caller, QuotaKind::RequestPercentage);
-    let bytes = byte_quota(&request.method, request.uri.path());
-    let bytes = bytes.and_then(|kind| ops.allowance(&caller, kind));
+    let meter = byte_quota(&request.method, request.uri.path()).map(|kind| ByteMeter {
+        ops: Arc::clone(ops),
+        caller,
+        kind,
+    });
+    let bytes = meter.as_ref().and_then(ByteMeter::allowance);
     let waits = time
         .iter()
         .chain(&bytes)
         .map(|allowance| (allowance.wait(), allowance.kind()));
     match waits.max() {
         Some((wait, kind)) if !wait.is_zero() => Err(throttled(kind, wait)),
-        _ => Ok((time, bytes)),
+        _ => Ok((time, meter)),
     }
 }
 
@@ -139,28 +180,59 @@ fn byte_quota(method: &Method, path: &str) -> Option<QuotaKind> {
     }
 }
 
-/// Counts the bytes of `body`: at once if its length is known, and otherwise as they pass. If
-/// `may_pause` is set, each chunk waits until the client is within its quota again.
-fn count_body(allowance: Option<Allowance>, body: Body, may_pause: bool) -> Body {
-    let Some(allowance) = allowance else {
-        return body;
-    };
-    if let Some(bytes) = body.size_hint().exact() {
-        allowance.spend_bytes(usize::try_from(bytes).unwrap_or(usize::MAX));
-        return body;
+/// Counts the bytes of a body against the quota that applies at each moment, if there is one.
+struct ByteMeter {
+    ops: Arc<Ops>,
+    caller: RequestContext,
+    kind: QuotaKind,
+}
+
+impl ByteMeter {
+    fn allowance(&self) -> Option<Allowance> {
+        self.ops.allowance(&self.caller, self.kind)
     }
-    let state = (body.into_data_stream(), allowance, Duration::ZERO);
-    Body::from_stream(
-        stream::unfold(state, move |(mut chunks, allowance, wait)| async move {
-            if may_pause && !wait.is_zero() {
-                tokio::time::sleep(wait).await;
+
+    /// Counts bytes, and returns how long the client must wait now.
+    fn spend(&self, bytes: usize) -> Duration {
+        self.allowance()
+            .map_or(Duration::ZERO, |allowance| allowance.spend_bytes(bytes))
+    }
+
+    /// Counts a complete response at once, and a streamed one as it passes.
+    fn count_response(self, body: Body) -> Body {
+        let Some(bytes) = body.size_hint().exact() else {
+            return self.count_chunks(body, true);
+        };
+        self.spend(usize::try_from(bytes).unwrap_or(usize::MAX));
+        body
+    }
+
+    /// Counts the chunks of `body` as they pass. If `may_pause` is set, each one waits until the
+    /// client is within its quota again.
+    fn count_chunks(self, body: Body, may_pause: bool) -> Body {
+        if body.is_end_stream() {
+            return body;
+        }
+        let next = move |(mut body, meter, wait): (Body, Self, Duration)| async move {
+            if may_pause && !wait.is_zero() && !body.is_end_stream() {
+                meter.pause(wait).await;
             }
-            let chunk = chunks.next().await?;
-            let wait = allowance.spend_bytes(chunk.as_ref().map_or(0, |bytes| bytes.len()));
-            Some((chunk, (chunks, allowance, wait)))
-        })
-        .fuse(),
-    )
+            let frame = body.frame().await?;
+            // No route reads or sends trailers.
+            let chunk = frame.map(|frame| frame.into_data().unwrap_or_default());
+            let wait = meter.spend(chunk.as_ref().map_or(0, |bytes| bytes.len()));
+            Some((chunk, (body, meter, wait)))
+        };
+        Body::from_stream(stream::unfold((body, self, Duration::ZERO), next).fuse())
+    }
+
+    /// Waits for `wait`, or until the quota is changed or removed.
+    async fn pause(&self, wait: Duration) {
+        let end = Instant::now() + wait;
+        while Instant::now() < end && self.allowance().is_some_and(|it| !it.wait().is_zero()) {
+            tokio::time::sleep_until(end.min(Instant::now() + QUOTA_CHECK_INTERVAL)).await;
+        }
+    }
 }
 
 fn throttled(kind: QuotaKind, wait: Duration) -> Box<Response> {
@@ -178,21 +250,44 @@ fn throttled(kind: QuotaKind, wait: Duration) -> Box<Response> {
 #[cfg(test)]
 mod tests {
     use axum::http::StatusCode;
+    use trimaran_security::SecurityProtocol;
     use trimaran_security::quota::{EntityName, QuotaEntity};
 
     use super::*;
+    use crate::ops::security::ListenerSecurity;
+    use crate::rest::authentication::Authenticator;
     use crate::rest::test_client::TestBroker;
 
     const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
 
-    fn broker_with_quota(kind: QuotaKind) -> TestBroker {
+    fn set_quota(broker: &TestBroker, kind: QuotaKind, limit: f64) {
         let entity = QuotaEntity {
             user: Some(EntityName::Default),
             ..QuotaEntity::default()
         };
+        broker.edit_image(|image| image.quotas.set(&entity, kind, limit.try_into().ok()));
+    }
+
+    fn broker_with_quota(kind: QuotaKind) -> TestBroker {
         let broker = TestBroker::serving();
-        broker.edit_image(|image| image.quotas.set(&entity, kind, 10.0.try_into().ok()));
+        set_quota(&broker, kind, 10.0);
         broker
+    }
+
+    /// Returns the body that the handler of a produce stream receives.
+    async fn metered_request_body(broker: &TestBroker, body: Body) -> Body {
+        let request = axum::http::Request::post("/v3/clusters/c/topics/t/records");
+        let mut request = request.body(body).unwrap();
+        let listener = ListenerSecurity::open(SecurityProtocol::Http);
+        let authenticator = Authenticator {
+            app: &broker.app,
+            listener: &listener,
+        };
+        let identity = authenticator.known_identity(&request).unwrap();
+        request.extensions_mut().insert(identity);
+        let echo = |request: Request| std::future::ready(Response::new(request.into_body()));
+        let response = serve_within_quotas(broker.app.ops().unwrap(), request, echo).await;
+        response.unwrap().into_body()
     }
 
     fn records() -> String {
@@ -215,6 +310,64 @@ mod tests {
         assert_eq!(broker.get("/topics/t").await.status, StatusCode::OK);
         tokio::time::advance(Duration::from_secs(30)).await;
         assert_eq!(produce().await.status, StatusCode::OK);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn request_body_counts_only_as_it_is_read_and_its_end_is_not_delayed() {
+        let (broker, start) = (
+            broker_with_quota(QuotaKind::ProducerByteRate),
+            Instant::now(),
+        );
+        drop(metered_request_body(&broker, Body::from(vec![0_u8; 100_000])).await);
+        let body = metered_request_body(&broker, Body::from(records())).await;
+        assert_eq!(axum::body::to_bytes(body, 400).await.unwrap().len(), 400);
+        assert_eq!(start.elapsed(), Duration::ZERO);
+        let throttled = broker.post("/topics/t", JSON_V2, &records()).await;
+        assert_eq!(throttled.headers["retry-after"], "30");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn open_stream_follows_a_quota_that_is_set_and_raised() {
+        let (broker, kind) = (TestBroker::serving(), QuotaKind::ProducerByteRate);
+        let chunks = stream::repeat(Ok::<_, std::convert::Infallible>(records()));
+        let mut body = metered_request_body(&broker, Body::from_stream(chunks)).await;
+        set_quota(&broker, kind, 10.0);
+        body.frame().await.unwrap().unwrap();
+        let paused = tokio::time::timeout(Duration::from_secs(5), body.frame()).await;
+        assert!(paused.is_err());
+        set_quota(&broker, kind, 1_000.0);
+        let resumed = tokio::time::timeout(2 * QUOTA_CHECK_INTERVAL, body.frame()).await;
+        assert!(resumed.is_ok());
+    }
+
+    #[test]
+    fn unbounded_streams_are_recognised_by_their_headers() {
+        let (produce, poll) = (
+            "/v3/clusters/c/topics/t/records/",
+            "/consumers/g/instances/i/records",
+        );
+        let chunked = ("transfer-encoding", "chunked");
+        for (method, path, (name, value), expected) in [
+            (Method::POST, produce, chunked, true),
+            (Method::POST, produce, ("content-length", "9"), false),
+            (Method::POST, "/topics/t", chunked, false),
+            (Method::GET, poll, ("accept", "text/event-stream"), true),
+            (Method::GET, poll, ("accept", JSON_V2), false),
+        ] {
+            let request = axum::http::Request::builder().method(method).uri(path);
+            let (head, ()) = request.header(name, value).body(()).unwrap().into_parts();
+            assert_eq!(is_unbounded_stream(&head), expected, "{path} {value}");
+        }
+    }
+
+    #[tokio::test]
+    async fn usage_metrics_have_the_broker_prefix() {
+        let broker = broker_with_quota(QuotaKind::ProducerByteRate);
+        let page = broker.get("/metrics").await.text;
+        assert!(
+            page.contains("trimaran_broker_quota_exceeded_total{"),
+            "{page}"
+        );
     }
 
     #[tokio::test]

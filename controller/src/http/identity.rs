@@ -11,6 +11,7 @@ use axum::http::HeaderMap;
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use trimaran_api::{ApiError, headers};
+use trimaran_transport::Peer;
 use trimaran_types::KafkaError;
 
 use super::app::App;
@@ -21,10 +22,22 @@ const ECHOED_CHARS_MAX: usize = 64;
 
 /// Middleware that validates the identity headers on every route except the Raft routes, which have
 /// stricter checks.
-pub(super) async fn check(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
+pub(super) async fn check(
+    State(app): State<Arc<App>>,
+    peer: Peer,
+    request: Request,
+    next: Next,
+) -> Response {
     match validate(&app, request.headers(), false) {
         Ok(()) => next.run(request).await,
-        Err(error) => rejection_response(error),
+        Err(error) if app.access().is_authenticated(&peer) => rejection_response(error),
+        // Brokers derive the salts of unknown users from the cluster id, so a caller that knows it
+        // can tell which users exist.
+        Err(mut error) => {
+            "the request is meant for another cluster or controller"
+                .clone_into(&mut error.body.message);
+            rejection_response(error)
+        }
     }
 }
 

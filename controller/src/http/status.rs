@@ -18,7 +18,7 @@ use serde_json::json;
 use trimaran_api::controller::{CertificateStatus, ClusterStatus};
 use trimaran_api::exposition;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
-use trimaran_transport::{CertificateInfo, TlsStatus};
+use trimaran_transport::{CertificateInfo, Peer, TlsStatus};
 use trimaran_types::Timestamp;
 
 use super::access::LISTENER_NAME;
@@ -72,10 +72,12 @@ pub(super) async fn healthz() -> Response {
 }
 
 /// Reports whether this controller is ready, with the reasons if not.
-pub(super) async fn readyz(State(app): State<Arc<App>>) -> Response {
+pub(super) async fn readyz(State(app): State<Arc<App>>, peer: Peer) -> Response {
     let reasons = match app.node() {
         Ok(node) => not_ready_reasons(&node),
-        Err(error) => vec![error.body.message.clone()],
+        Err(error) if app.access().is_authenticated(&peer) => vec![error.body.message.clone()],
+        // The full reason names the addresses of other controllers.
+        Err(_) => vec!["it is starting; see its log".to_owned()],
     };
     let status = if reasons.is_empty() {
         StatusCode::OK

@@ -251,6 +251,24 @@ async fn each_route_admits_exactly_its_callers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn health_check_reveals_the_cluster_id_only_to_a_caller_with_a_certificate() {
+    let certificates = Certificates::create();
+    let cluster = certificates.start_cluster(1).await;
+    cluster.leader().await;
+    let cluster_id = cluster.property(0, "cluster.id").unwrap();
+    for (caller, is_revealed) in [(NOBODY, false), ("operator", true)] {
+        let request = certificates.client(caller).get(cluster.url(0, "/healthz"));
+        let (status, body) = send_request(request.header(headers::CLUSTER_ID, "other")).await;
+        assert_eq!(status, 409, "{body}");
+        assert_eq!(
+            body.to_string().contains(&cluster_id),
+            is_revealed,
+            "{body}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_controller_may_forward_the_request_of_a_broker() {
     let certificates = Certificates::create();
     let cluster = certificates.start_cluster(3).await;

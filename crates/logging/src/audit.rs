@@ -19,6 +19,9 @@ use serde_json::{Value, json};
 
 /// The most memory that lines may occupy while they wait for the writer.
 const QUEUED_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The additional memory that only `change` events may use. Any client can cause failed logins or
+/// denials, and must not displace the record of a change with them.
+const CHANGE_RESERVE_BYTES: usize = 4 * 1024 * 1024;
 /// The size at which a file is renamed to `<name>.1`.
 const FILE_BYTES_MAX: u64 = 100 * 1024 * 1024;
 /// How many renamed files are kept.
@@ -120,7 +123,11 @@ impl AuditLog {
         let line = format_line(SystemTime::now(), &shared.node, event, fields);
         let bytes = line.len();
         let queued = shared.queued_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if queued > QUEUED_BYTES_MAX || sender.send(Message::Line(line)).is_err() {
+        let queued_max = match event {
+            "change" => QUEUED_BYTES_MAX + CHANGE_RESERVE_BYTES,
+            _ => QUEUED_BYTES_MAX,
+        };
+        if queued > queued_max || sender.send(Message::Line(line)).is_err() {
             shared.queued_bytes.fetch_sub(bytes, Ordering::Relaxed);
             shared.dropped.fetch_add(1, Ordering::Relaxed);
         }
@@ -284,5 +291,21 @@ mod tests {
         let rotated = fs::metadata(directory.path().join("audit.log.1")).unwrap();
         assert_eq!(rotated.len(), FILE_BYTES_MAX);
         assert_eq!(log.dropped(), 0);
+    }
+
+    #[test]
+    fn flood_of_denials_leaves_room_for_changes() {
+        let (sender, _unwritten) = mpsc::channel();
+        let shared = Arc::new(Shared {
+            node: "broker-1".to_owned(),
+            queued_bytes: AtomicUsize::new(QUEUED_BYTES_MAX),
+            dropped: AtomicU64::new(0),
+        });
+        let queue = Some((sender, shared));
+        let log = AuditLog { queue };
+        for (event, dropped) in [("denied", 0), ("denied", 1), ("change", 1)] {
+            log.record(event, json!({}));
+            assert_eq!(log.dropped(), dropped, "{event}");
+        }
     }
 }

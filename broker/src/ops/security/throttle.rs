@@ -64,7 +64,8 @@ impl Default for Throttles {
 
 impl Throttles {
     fn allowance(self: &Arc<Self>, kind: QuotaKind, limit: f64, names: impl Hash) -> Allowance {
-        let mut key = self.hasher.hash_one((kind, names));
+        // A changed quota starts a new budget, so that raising it ends the wait for the old one.
+        let mut key = self.hasher.hash_one((kind, limit.to_bits(), names));
         let now = self.started_at.elapsed();
         let mut budgets = self.budgets.lock();
         if now.saturating_sub(budgets.swept_at) >= Rate::WINDOW {
@@ -127,10 +128,10 @@ impl Allowance {
 
     /// Counts bytes, and returns how long the client must wait now.
     pub(crate) fn spend_bytes(&self, bytes: usize) -> Duration {
-        match bytes {
-            0 => self.wait(),
-            _ => self.spend(bytes as f64, WAIT_MAX),
+        if bytes > 0 {
+            self.spend(bytes as f64, WAIT_MAX);
         }
+        self.wait()
     }
 
     /// Runs `work`, and counts the time for which it occupies a thread. Time that it spends waiting is
@@ -156,7 +157,8 @@ impl Allowance {
         let usage = budgets.usage.entry(self.key).or_default();
         usage.rate.record(now, amount);
         let wait = usage.rate.delay(now, self.limit).min(wait_max);
-        usage.blocked_until = now + wait;
+        // A long wait outlasts the samples that caused it, so a later request must not shorten it.
+        usage.blocked_until = usage.blocked_until.max(now + wait);
         drop(budgets);
         if amount > 0.0 && !wait.is_zero() {
             let labels = [("quota", self.kind.name())];
@@ -250,6 +252,13 @@ mod tests {
         // The wait outlasts the samples that caused it.
         tokio::time::advance(Duration::from_secs(25)).await;
         assert_eq!(allowance("alice", "b").wait(), Duration::from_secs(5));
+        assert_eq!(
+            allowance("alice", "b").spend_bytes(1),
+            Duration::from_secs(5)
+        );
+        let kind = QuotaKind::ProducerByteRate;
+        broker.edit_image(|image| image.quotas.set(&entity, kind, 9_000.0.try_into().ok()));
+        assert_eq!(allowance("alice", "b").wait(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]

@@ -45,6 +45,11 @@ impl App {
         if may_describe {
             return self.readiness_report();
         }
+        self.readiness_report_without_details()
+    }
+
+    /// Returns the readiness report without partitions, paths and addresses, which anybody may see.
+    pub(crate) fn readiness_report_without_details(&self) -> ReadinessReport {
         ReadinessReport {
             reasons: self.readiness.reasons_without_details(),
             out_of_service: OutOfService::default(),
@@ -115,6 +120,7 @@ impl App {
         };
         self.metrics.text(|registry| {
             if let Some(ops) = self.ops() {
+                let registry = registry.sub_registry_with_prefix("trimaran_broker");
                 ops.clients.register_metrics(registry);
                 ops.throttles.register_metrics(registry);
             }
@@ -155,5 +161,26 @@ mod tests {
             app.readiness_report_for(&alice).reasons,
             ["/data/1 has failed"]
         );
+    }
+
+    #[tokio::test]
+    async fn not_ready_error_has_no_details_if_acls_are_enforced() {
+        for (broker, has_details) in [
+            (TestBroker::serving(), true),
+            (TestBroker::enforcing(), false),
+        ] {
+            let problem = Some("cannot reach 192.0.2.1:9093".to_owned());
+            broker
+                .app
+                .readiness
+                .set_phase(readiness::Phase::Metadata { problem });
+            let response = broker.get("/topics").await;
+            assert_eq!(response.status, 503);
+            assert_eq!(
+                response.text.contains("192.0.2.1"),
+                has_details,
+                "{response:?}"
+            );
+        }
     }
 }

@@ -142,7 +142,7 @@ impl ListenerSecurity {
         user: &str,
         password: Secret,
     ) -> Result<Arc<Login>, LoginError> {
-        let images = app.started_ops().map_err(LoginError::NotReady)?.images();
+        let images = app.ops().ok_or_else(|| not_ready(app))?.images();
         let key = self.passwords.cache_key(user, &password);
         let current_images = images.clone();
         let is_current =
@@ -155,7 +155,7 @@ impl ListenerSecurity {
         };
         match self.passwords.verify(key, is_current, verify).await {
             // A broker that is not ready may not have the latest credentials.
-            Err(_) if !app.accepts_requests() => Err(LoginError::NotReady(app.not_ready_error())),
+            Err(_) if !app.accepts_requests() => Err(not_ready(app)),
             result => result,
         }
     }
@@ -277,6 +277,10 @@ impl ListenerSecurity {
         let help = "Logins of clients, by listener, mechanism and result";
         registry.register("trimaran_broker_logins", help, logins);
     }
+}
+
+fn not_ready(app: &App) -> LoginError {
+    LoginError::NotReady(app.not_ready_error_without_details())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use trimaran_security::sasl::{BearerMessage, MessageError, PlainMessage, SaslMec
 use trimaran_security::scram::{ClientFirst, CredentialError, ScramExchange};
 use trimaran_security::users::ScramMechanism;
 
-use super::{ListenerSecurity, Login, LoginError};
+use super::{ListenerSecurity, Login, LoginError, not_ready};
 use crate::ops::{App, Ops};
 
 /// The randomness in the server's SCRAM nonce.
@@ -62,7 +62,7 @@ impl SaslExchange {
     ) -> Result<SaslStep, LoginError> {
         let login = match self.mechanism {
             SaslMechanism::Scram(mechanism) => {
-                let ops = app.started_ops().map_err(LoginError::NotReady)?;
+                let ops = app.ops().ok_or_else(|| not_ready(app))?;
                 return self.scram_step(mechanism, ops, message);
             }
             SaslMechanism::Plain => {
