@@ -1,6 +1,7 @@
 //! [`KafkaConnection`]: a Kafka protocol client built on the independent `kafka-protocol` crate.
 
 use std::fmt::Debug;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -11,7 +12,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 
 use super::Login;
 
@@ -36,6 +37,16 @@ impl KafkaConnection {
         let stream = TcpStream::connect(address).await;
         Ok(Self {
             stream: Box::new(stream.with_context(|| format!("cannot connect to {address}"))?),
+            correlation_id: 0,
+        })
+    }
+
+    /// Connects to `address` from the local address `source`.
+    pub async fn open_from(source: Ipv4Addr, address: &str) -> Result<Self> {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((source, 0).into())?;
+        Ok(Self {
+            stream: Box::new(socket.connect(address.parse()?).await?),
             correlation_id: 0,
         })
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -61,7 +62,13 @@ impl Login {
         let config = match self {
             Self::Certificate(pem) => {
                 let key = PrivateKeyDer::from_pem_slice(pem.as_bytes())?;
-                builder.with_client_auth_cert(certificates(pem)?, key)?
+                let key = builder
+                    .crypto_provider()
+                    .key_provider
+                    .load_private_key(key)?;
+                // `with_client_auth_cert` would reject an invalid certificate before the node sees it.
+                let identity = SingleCertAndKey::from(CertifiedKey::new(certificates(pem)?, key));
+                builder.with_client_cert_resolver(Arc::new(identity))
             }
             _ => builder.with_no_client_auth(),
         };

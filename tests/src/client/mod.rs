@@ -4,6 +4,7 @@ mod admin;
 mod consumer;
 mod group_consumer;
 mod kafka;
+mod kafka_requests;
 mod login;
 mod produce;
 mod producer;

@@ -1,7 +1,7 @@
 //! [`Rest`]: a JSON client that sends each request to a random responsive broker.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -29,6 +29,8 @@ pub struct Rest {
     http: reqwest::Client,
     brokers: Arc<[String]>,
     is_tls: bool,
+    /// Replaces `http` once [`Rest::switch_to_tls`] has been called on any clone.
+    tls_replacement: Arc<OnceLock<reqwest::Client>>,
     selector: Arc<Mutex<BrokerSelector>>,
 }
 
@@ -52,6 +54,7 @@ impl Rest {
             http,
             brokers: brokers.into(),
             is_tls: false,
+            tls_replacement: Arc::default(),
             selector: Arc::new(Mutex::new(selector)),
         })
     }
@@ -63,9 +66,16 @@ impl Rest {
         self
     }
 
+    /// Makes this client and all its clones send their later requests through `https`.
+    pub fn switch_to_tls(&self, https: reqwest::Client) -> Result<()> {
+        let switched = self.tls_replacement.set(https);
+        switched.map_err(|_| anyhow!("the client has already switched to TLS"))
+    }
+
     /// Returns the URL of `path` at `broker`.
     pub fn url(&self, broker: &str, path: &str) -> String {
-        let scheme = if self.is_tls { "https" } else { "http" };
+        let is_tls = self.is_tls || self.tls_replacement.get().is_some();
+        let scheme = if is_tls { "https" } else { "http" };
         format!("{scheme}://{broker}{path}")
     }
 
@@ -75,8 +85,8 @@ impl Rest {
     }
 
     /// Returns the underlying HTTP client.
-    pub const fn http(&self) -> &reqwest::Client {
-        &self.http
+    pub fn http(&self) -> &reqwest::Client {
+        self.tls_replacement.get().unwrap_or(&self.http)
     }
 
     /// Returns a random broker, preferring responsive ones.
@@ -117,26 +127,27 @@ impl Rest {
 
     /// Sends a `GET` to `broker`.
     pub async fn get_at(&self, broker: &str, path: &str) -> Result<JsonResponse> {
-        let request = self.http.get(self.url(broker, path)).timeout(GET_TIMEOUT);
+        let request = self.http().get(self.url(broker, path)).timeout(GET_TIMEOUT);
         let reply = self.send(request, broker).await;
         reply.with_context(|| format!("GET {path} at {broker}"))
     }
 
     /// Sends a `POST` with a JSON body to any broker.
     pub async fn post(&self, path: &str, body: &Value) -> Result<JsonResponse> {
-        self.send_mutation(path, |url| self.http.post(url).json(body))
+        self.send_mutation(path, |url| self.http().post(url).json(body))
             .await
     }
 
     /// Sends a `PATCH` with a JSON body to any broker.
     pub async fn patch(&self, path: &str, body: &Value) -> Result<JsonResponse> {
-        self.send_mutation(path, |url| self.http.patch(url).json(body))
+        self.send_mutation(path, |url| self.http().patch(url).json(body))
             .await
     }
 
     /// Sends a `DELETE` to any broker.
     pub async fn delete(&self, path: &str) -> Result<JsonResponse> {
-        self.send_mutation(path, |url| self.http.delete(url)).await
+        self.send_mutation(path, |url| self.http().delete(url))
+            .await
     }
 
     /// Sends a non-idempotent request. Tries another broker only if connecting fails.

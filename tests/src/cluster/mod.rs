@@ -27,7 +27,7 @@ pub use node_name::NodeName;
 pub use ports::free_port;
 pub use readiness::is_ready;
 pub use running::Cluster;
-pub use scenario::{block_on, is_long_run, scenario};
+pub use scenario::{block_on, configured_scenario, is_long_run, scenario};
 pub use security::{ADMIN, ADMIN_PASSWORD};
 pub use slow_disk::SlowDisk;
 pub use spec::{ClusterSpec, Storage};

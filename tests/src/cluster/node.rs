@@ -82,6 +82,13 @@ impl Node {
         self.replace_setting(key, "")
     }
 
+    /// Replaces a broker's two client listeners with `listeners`, whose entries are `NAME://host:port`.
+    pub fn set_client_listeners(&self, listeners: &[String]) -> Result<()> {
+        self.unset("listeners.client")?;
+        self.unset("listeners.kafka")?;
+        self.set("listeners", listeners.join(","))
+    }
+
     fn replace_setting(&self, key: &str, line: &str) -> Result<()> {
         let (text, start) = (
             std::fs::read_to_string(&self.layout.config)?,

@@ -41,10 +41,24 @@ pub fn scenario<F>(spec: &ClusterSpec, body: F)
 where
     F: AsyncFnOnce(&mut Cluster) -> Result<()>,
 {
+    configured_scenario(spec, |_| Ok(()), body);
+}
+
+/// Runs a [`scenario`] whose nodes need settings of their own, which `configure` sets before they start.
+///
+/// # Panics
+/// Panics if the scenario fails.
+pub fn configured_scenario<F>(
+    spec: &ClusterSpec,
+    configure: impl Fn(&Cluster) -> Result<()>,
+    body: F,
+) where
+    F: AsyncFnOnce(&mut Cluster) -> Result<()>,
+{
     let _guard = ONE_AT_A_TIME.lock();
     let started = Instant::now();
     let outcome = block_on(async {
-        let mut cluster = Cluster::start(spec).await?;
+        let mut cluster = Cluster::start_with_data(spec, configure).await?;
         let timeout = if is_long_run() {
             SCENARIO_TIMEOUT * 4
         } else {

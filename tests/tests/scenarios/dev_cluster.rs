@@ -28,11 +28,7 @@ impl Dev {
     /// Starts `trimaran dev` with these arguments, and waits until it is ready.
     pub(crate) fn start(arguments: &[&str]) -> Result<Self> {
         let dir = tempfile::tempdir()?;
-        let program = find_binary("trimaran")?;
-        let bin_dir = program
-            .parent()
-            .context("the binary has no parent directory")?
-            .to_owned();
+        let bin_dir = bin_dir()?;
         let process = spawn_dev(dir.path(), &bin_dir, arguments)?;
         let mut dev = Self {
             dir,
@@ -92,17 +88,53 @@ impl Dev {
         let command = command
             .replace("localhost:8082", &self.http)
             .replace("localhost:9092", &self.kafka);
-        let path = std::env::var("PATH").unwrap_or_default();
-        let output = Command::new("timeout")
-            .args([&TIMEOUT.as_secs().to_string(), "bash", "-euo", "pipefail"])
-            .args(["-c", &command])
-            .current_dir(self.dir.path())
-            .env("PATH", format!("{}:{path}", self.bin_dir.display()))
-            .env_remove("TRIMARAN_SERVER")
-            .stdin(Stdio::null())
-            .output()?;
-        Ok(output)
+        shell_in(self.dir.path(), &command)
     }
+
+    /// Runs a command like [`Dev::shell`], and returns its standard output if it succeeds.
+    pub(crate) fn run(&self, command: &str) -> Result<String> {
+        let output = self.shell(command)?;
+        let (stdout, stderr) = (
+            String::from_utf8(output.stdout)?,
+            String::from_utf8_lossy(&output.stderr),
+        );
+        ensure!(output.status.success(), "{command}: {stderr}{stdout}");
+        Ok(stdout)
+    }
+}
+
+/// Runs a shell script in `dir` with the programs under test on its path. The script sees neither the
+/// profiles nor the connection variables of the user who runs the tests.
+pub(crate) fn shell_in(dir: &Path, script: &str) -> Result<Output> {
+    let path = std::env::var("PATH").unwrap_or_default();
+    let mut command = Command::new("timeout");
+    for (name, _) in std::env::vars_os() {
+        if name.to_string_lossy().starts_with("TRIMARAN_") {
+            command.env_remove(name);
+        }
+    }
+    let output = command
+        .args([&TIMEOUT.as_secs().to_string(), "bash", "-euo", "pipefail"])
+        .args(["-c", script])
+        .current_dir(dir)
+        .env("PATH", format!("{}:{path}", bin_dir()?.display()))
+        .env("XDG_CONFIG_HOME", dir.join(".config"))
+        .stdin(Stdio::null())
+        .output()?;
+    Ok(output)
+}
+
+/// Returns whether kcat is installed.
+pub(crate) fn has_kcat() -> bool {
+    Command::new("kcat").arg("-V").output().is_ok()
+}
+
+fn bin_dir() -> Result<PathBuf> {
+    let program = find_binary("trimaran")?;
+    let dir = program.parent();
+    Ok(dir
+        .context("the binary has no parent directory")?
+        .to_owned())
 }
 
 fn spawn_dev(dir: &Path, bin_dir: &Path, arguments: &[&str]) -> Result<Child> {

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
 
-use super::dev_cluster::Dev;
+use super::dev_cluster::{Dev, has_kcat};
 
 const README: &str = include_str!("../../../README.md");
 const PAGES: [&str; 4] = [
@@ -44,10 +44,6 @@ fn commands() -> Vec<String> {
     let (use_section, _) = use_section
         .split_once("\n## ")
         .expect("another section follows");
-    let scripts_in = |text: &'static str| {
-        let blocks = text.split("```sh\n").skip(1);
-        blocks.filter_map(|rest| rest.split("```").next())
-    };
     // The README's commands after the kill must work without that broker. The other pages assume
     // that it is running.
     let scripts = scripts_in(use_section)
@@ -56,9 +52,7 @@ fn commands() -> Vec<String> {
         .map(str::to_owned);
     let spans = std::iter::once(use_section)
         .chain(PAGES)
-        .flat_map(|text| text.split("```").step_by(2))
-        .flat_map(|prose| prose.split('`').skip(1).step_by(2))
-        .filter(|span| span.starts_with("trimaran "))
+        .flat_map(inline_commands_in)
         .map(|span| match span {
             // The cluster is already running.
             "trimaran dev" => "trimaran dev status".to_owned(),
@@ -72,6 +66,20 @@ fn commands() -> Vec<String> {
     let commands: Vec<String> = scripts.chain(spans).collect();
     assert!(commands.len() > 20, "only {commands:?} were found");
     commands
+}
+
+/// Returns the `sh` blocks of a page.
+pub(crate) fn scripts_in(page: &str) -> impl Iterator<Item = &str> {
+    let blocks = page.split("```sh\n").skip(1);
+    blocks.filter_map(|rest| rest.split("```").next())
+}
+
+/// Returns the `trimaran` commands in the prose of a page.
+pub(crate) fn inline_commands_in(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```")
+        .step_by(2)
+        .flat_map(|prose| prose.split('`').skip(1).step_by(2))
+        .filter(|span| span.starts_with("trimaran "))
 }
 
 fn is_placeholder(letter: char) -> bool {
@@ -89,8 +97,7 @@ fn before_placeholder(span: &str) -> &str {
 }
 
 fn run(dev: &Dev, command: &str) -> Result<()> {
-    let needs_kcat = command.contains("kcat");
-    if needs_kcat && !dev.shell("command -v kcat")?.status.success() {
+    if command.contains("kcat") && !has_kcat() {
         eprintln!("skipped because kcat is not installed: {command}");
         return Ok(());
     }
