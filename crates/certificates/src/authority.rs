@@ -11,7 +11,7 @@ use std::time::SystemTime;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
 use rustls::pki_types::{DnsName, PrivateKeyDer};
 
@@ -65,7 +65,7 @@ impl Authority {
         let mut params = new_params(name, validity)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().map_err(issue_error)?;
+        let key = generate_key()?;
         Ok(Self {
             certificate_pem: params.self_signed(&key).map_err(issue_error)?.pem(),
             issuer: Issuer::new(params, key),
@@ -150,7 +150,7 @@ impl Authority {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(issue_error)?;
+        let key = generate_key()?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(issue_error)?;
         let mut certificate_pem = certificate.pem();
         if !self.is_root {
@@ -161,6 +161,11 @@ impl Authority {
             key_pem: key.serialize_pem(),
         })
     }
+}
+
+/// The default of rcgen is P-384, which makes every handshake several times slower.
+fn generate_key() -> Result<KeyPair, CertificateError> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(issue_error)
 }
 
 fn new_params(

@@ -107,3 +107,15 @@ fn authority_rejects_invalid_input() {
     let endless = first.issue_client("alice", valid_for_days(u32::MAX));
     assert!(matches!(endless, Err(CertificateError::Issue(_))));
 }
+
+#[test]
+fn generated_keys_use_p256() {
+    /// The object identifier 1.2.840.10045.3.1.7 in DER.
+    const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
+    let authority = Authority::create("CA", valid_for_days(1)).unwrap();
+    let issued = authority.issue_client("alice", valid_for_days(1)).unwrap();
+    for pem in [authority.key_pem(), issued.key_pem] {
+        let key = read_private_key(pem.as_bytes(), None).unwrap();
+        assert!(key.secret_der().windows(P256.len()).any(|it| it == P256));
+    }
+}
