@@ -1,8 +1,10 @@
 """confluent-kafka, the Python face of librdkafka. Called as `check` says."""
 
+import json
+import os
 import sys
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -12,9 +14,20 @@ from confluent_kafka.admin import (
     NewTopic,
 )
 
+
+def exit_on_failed_login(error: KafkaError) -> None:
+    """librdkafka retries a failed login indefinitely, and reports it only to this callback."""
+    if error.code() == KafkaError._AUTHENTICATION:
+        print(repr(error), file=sys.stderr, flush=True)
+        # An exception would not end `flush`.
+        os._exit(1)
+
+
 step, servers, topic = sys.argv[1:4]
 count = int(sys.argv[4]) if len(sys.argv) > 4 else 0
 common = {"bootstrap.servers": servers}
+if "CLIENT_SETTINGS" in os.environ:
+    common |= json.loads(os.environ["CLIENT_SETTINGS"]) | {"error_cb": exit_on_failed_login}
 copy = f"{topic}-copy"
 
 

@@ -1,14 +1,39 @@
 """kafka-python, version 3 and the old 2.0.2. Called as `check` says."""
 
+import json
+import logging
+import os
 import sys
 
 import kafka
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
 
+
+class ExitOnRejection(logging.Handler):
+    """The client only logs a failed login during bootstrap and a subscription to a denied topic, and retries both."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        text = self.format(record)
+        if "SaslAuthenticationFailedError" in text or "is not authorized for this client" in text:
+            print(text, file=sys.stderr, flush=True)
+            os._exit(1)
+
+
+if "CLIENT_SETTINGS" in os.environ:
+    logging.getLogger("kafka").addHandler(ExitOnRejection(logging.WARNING))
+
 step, servers, topic = sys.argv[1:4]
 count = int(sys.argv[4]) if len(sys.argv) > 4 else 0
-common = {"bootstrap_servers": servers.split(",")}
+common = {"bootstrap_servers": servers.split(",")} | json.loads(os.environ.get("CLIENT_SETTINGS", "{}"))
+if token := common.pop("token", None):
+    from kafka.net.sasl.oauth import AbstractTokenProvider
+
+    class FixedToken(AbstractTokenProvider):
+        def token(self) -> str:
+            return token
+
+    common["sasl_oauth_token_provider"] = FixedToken()
 copy = f"{topic}-copy"
 is_old = kafka.__version__.startswith("2.0.")
 

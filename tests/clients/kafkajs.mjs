@@ -9,7 +9,9 @@ const { ConfigResourceTypes, Kafka, logLevel } = createRequire(import.meta.url)(
 
 const [step, servers, topic, count] = process.argv.slice(2)
 const PARTITIONS = 3
-const kafka = new Kafka({ brokers: servers.split(','), logLevel: logLevel.ERROR })
+const { token, ...security } = JSON.parse(process.env.CLIENT_SETTINGS ?? '{}')
+if (token) security.sasl.oauthBearerProvider = async () => ({ value: token })
+const kafka = new Kafka({ brokers: servers.split(','), logLevel: logLevel.ERROR, ...security })
 
 async function administer(work) {
   const admin = kafka.admin()

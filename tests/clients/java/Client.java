@@ -1,11 +1,14 @@
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
+import java.io.StringReader;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Properties;
 import java.util.concurrent.Future;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
@@ -25,12 +28,23 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /** Apache Kafka's Java client, of any version. Called as `check` says. */
 public final class Client {
-  private final String servers;
+  private final Map<String, Object> common = new HashMap<>();
   private final String topic;
 
-  private Client(String servers, String topic) {
-    this.servers = servers;
+  private Client(String servers, String topic) throws IOException {
+    // A JVM that runs this program several times cannot change its environment, and sets the property instead.
+    String text = System.getProperty("CLIENT_SETTINGS", System.getenv().getOrDefault("CLIENT_SETTINGS", ""));
+    var settings = new Properties();
+    settings.load(new StringReader(text));
+    settings.forEach((key, value) -> common.put((String) key, value));
+    common.put("bootstrap.servers", servers);
     this.topic = topic;
+  }
+
+  private Map<String, Object> withCommon(Map<String, Object> settings) {
+    var all = new HashMap<>(common);
+    all.putAll(settings);
+    return all;
   }
 
   public static void main(String[] arguments) throws Exception {
@@ -48,7 +62,7 @@ public final class Client {
   }
 
   private Admin admin() {
-    return Admin.create(Map.of("bootstrap.servers", servers));
+    return Admin.create(common);
   }
 
   static void expect(Object expected, Object found) {
@@ -90,7 +104,7 @@ public final class Client {
   }
 
   private void produce() throws Exception {
-    Map<String, Object> settings = Map.of("bootstrap.servers", servers, "acks", "all");
+    Map<String, Object> settings = withCommon(Map.of("acks", "all"));
     var sent = new ArrayList<Future<RecordMetadata>>();
     var lines = new BufferedReader(new InputStreamReader(System.in));
     try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
@@ -102,8 +116,7 @@ public final class Client {
   }
 
   private KafkaConsumer<String, String> consumer(Map<String, Object> settings) {
-    var all = new HashMap<>(settings);
-    all.put("bootstrap.servers", servers);
+    var all = withCommon(settings);
     all.put("auto.offset.reset", "earliest");
     all.put("enable.auto.commit", false);
     return new KafkaConsumer<>(all, new StringDeserializer(), new StringDeserializer());
@@ -137,7 +150,7 @@ public final class Client {
   /** Copies the records with the group's offsets, and aborts a transaction before each. */
   private void transactions(int count) {
     String copy = topic + "-copy";
-    Map<String, Object> settings = Map.of("bootstrap.servers", servers, "transactional.id", copy);
+    Map<String, Object> settings = withCommon(Map.of("transactional.id", copy));
     try (var consumer = consumer(Map.of("group.id", copy, "isolation.level", "read_committed", "max.poll.records", 100));
         var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
       consumer.subscribe(List.of(topic));

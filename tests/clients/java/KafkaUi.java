@@ -32,7 +32,6 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.SecurityDisabledException;
-import org.apache.kafka.common.errors.UnsupportedVersionException;
 import org.apache.kafka.common.quota.ClientQuotaAlteration;
 import org.apache.kafka.common.quota.ClientQuotaEntity;
 import org.apache.kafka.common.quota.ClientQuotaFilter;
@@ -44,7 +43,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
  *
  * <p>Keys and versions of the protocol: Overview 18v4 60v1 3v12 55v2; Brokers 60v1 32v4 35v4 44v1; Topics 3v12 75v0 32v4
  * 19v7 37v3 44v1; Messages 0v11 1v17 2v9 21v2 22v4 and a group's; Consumer groups 16v5 10v6 69v0 15v5 9v9 8v9 47v0 42v2;
- * Reassignments 45v0 46v0 75v0; ACLs 29v3; Quotas 48v1.
+ * Reassignments 45v0 46v0 75v0; ACLs 29v3; Quotas 48v1 49v1.
  */
 public final class KafkaUi {
   private static final int RECORDS = 100;
@@ -216,9 +215,15 @@ public final class KafkaUi {
   }
 
   private void quotas() throws Exception {
-    check(admin.describeClientQuotas(ClientQuotaFilter.all()).entities().get().isEmpty(), "quotas");
-    var everybody = new ClientQuotaEntity(Map.of(ClientQuotaEntity.USER, "somebody"));
-    var change = new ClientQuotaAlteration(everybody, List.of(new ClientQuotaAlteration.Op("producer_byte_rate", 1e6)));
-    refused(admin.alterClientQuotas(List.of(change)).all(), UnsupportedVersionException.class);
+    var user = new ClientQuotaEntity(Map.of(ClientQuotaEntity.USER, "somebody"));
+    setProducerQuota(user, 1e6, Map.of(user, Map.of("producer_byte_rate", 1e6)));
+    setProducerQuota(user, null, Map.of());
+  }
+
+  /** Sets the quota, or removes it if the rate is null, and waits until a broker lists the expected quotas. */
+  private void setProducerQuota(ClientQuotaEntity entity, Double rate, Map<?, ?> expected) throws Exception {
+    var change = new ClientQuotaAlteration(entity, List.of(new ClientQuotaAlteration.Op("producer_byte_rate", rate)));
+    admin.alterClientQuotas(List.of(change)).all().get();
+    while (!admin.describeClientQuotas(ClientQuotaFilter.all()).entities().get().equals(expected)) {}
   }
 }

@@ -64,7 +64,9 @@ func settings(admin *kadm.Client) {
 }
 
 func produce() {
-	client := must(kgo.NewClient(servers, kgo.DefaultProduceTopic(topic)))
+	client := must(kgo.NewClient(withSecurity(servers, kgo.DefaultProduceTopic(topic))...))
+	// Produce would retry a failed login indefinitely.
+	must(0, client.Ping(ctx))
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		value := []byte(lines.Text())
 		client.Produce(ctx, &kgo.Record{Key: value, Value: value}, func(_ *kgo.Record, err error) {
@@ -76,7 +78,7 @@ func produce() {
 
 func read(options ...kgo.Opt) *kgo.Client {
 	options = append(options, servers, kgo.ConsumeTopics(topic))
-	client := must(kgo.NewClient(options...))
+	client := must(kgo.NewClient(withSecurity(options...)...))
 	for left := must(strconv.Atoi(os.Args[4])); left > 0; {
 		fetches := client.PollRecords(ctx, left)
 		must(0, fetches.Err())
@@ -91,8 +93,9 @@ func read(options ...kgo.Opt) *kgo.Client {
 // transactions copies records with their offsets; each batch is aborted once, and read again.
 func transactions() {
 	copied := topic + "-copy"
-	session := must(kgo.NewGroupTransactSession(servers, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(copied),
-		kgo.TransactionalID(copied), kgo.RequireStableFetchOffsets(), kgo.FetchIsolationLevel(kgo.ReadCommitted())))
+	options := withSecurity(servers, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(copied),
+		kgo.TransactionalID(copied), kgo.RequireStableFetchOffsets(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	session := must(kgo.NewGroupTransactSession(options...))
 	defer session.Close()
 	for left, commits := must(strconv.Atoi(os.Args[4])), false; left > 0; commits = !commits {
 		fetches := session.PollRecords(ctx, 200)
@@ -117,11 +120,11 @@ func transactions() {
 func main() {
 	switch os.Args[1] {
 	case "topics":
-		admin := kadm.NewClient(must(kgo.NewClient(servers)))
+		admin := kadm.NewClient(must(kgo.NewClient(withSecurity(servers)...)))
 		must(admin.CreateTopic(ctx, 3, -1, nil, topic))
 		expect(must(admin.ListTopics(ctx)).Has(topic), "it is not listed")
 	case "settings":
-		settings(kadm.NewClient(must(kgo.NewClient(servers))))
+		settings(kadm.NewClient(must(kgo.NewClient(withSecurity(servers)...))))
 	case "produce":
 		produce()
 	case "transactions":

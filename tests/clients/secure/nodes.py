@@ -1,0 +1,165 @@
+"""A secured cluster of one controller and two brokers, set up as docs/security.md describes."""
+
+import contextlib
+import itertools
+import json
+import random
+import secrets
+import socket
+import ssl
+import subprocess
+import urllib.request
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from cluster import programs
+
+from .processes import STEP_SECONDS, expect, run, started, wait_until
+from .provider import AUDIENCE, Provider, basic_authorization
+
+ADMIN = "admin"
+BROKERS = (1, 2)
+# REAUTH is a second SASL_SSL listener, whose sessions last SESSION_MS.
+LISTENERS = ("SASL_SSL", "SSL", "REAUTH", "HTTPS", "INTER_NODE")
+SESSION_MS = 2000
+
+
+def properties(settings: Mapping[str, object]) -> str:
+    return "".join(f"{key}={value}\n" for key, value in settings.items())
+
+
+def free_ports() -> Iterator[int]:
+    """Yields ports below the ephemeral range, so that no outgoing connection takes one before its node starts."""
+    for port in range(random.randrange(10_000, 17_000), 18_000):
+        with socket.socket() as probe:
+            try:
+                probe.bind(("127.0.0.1", port))
+            except OSError:
+                continue
+        yield port
+
+
+class SecureCluster:
+    """Runs until `stack` closes. Without a provider, it accepts no tokens."""
+
+    def __init__(self, stack: contextlib.ExitStack, folder: Path, provider: Provider | None) -> None:
+        self.folder = folder
+        self.ca_file = folder / "certs/ca.pem"
+        self.passwords = {ADMIN: secrets.token_urlsafe()}
+        (folder / "admin.password").write_text(self.passwords[ADMIN])
+        ports = free_ports()
+        controller = f"localhost:{next(ports)}"
+        self._addresses = {broker: {name: f"localhost:{next(ports)}" for name in LISTENERS} for broker in BROKERS}
+        self._markers = itertools.count()
+
+        self._certs("create-ca")
+        https = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=self.ca_file))
+        self._http = urllib.request.build_opener(https, urllib.request.ProxyHandler({}))
+        quorum = {"controller.quorum.voters": f"1@{controller}", "metadata.log.dir": "controller-1"}
+        self._processes = {"controller-1": self._start(stack, "controller", 1, quorum)}
+        for broker in BROKERS:
+            settings = self._broker_settings(broker, provider) | {"controller.quorum.bootstrap.servers": controller}
+            self._processes[f"broker-{broker}"] = self._start(stack, "broker", broker, settings)
+        wait_until(self._is_ready, "the brokers are ready")
+
+    def _broker_settings(self, broker: int, provider: Provider | None) -> dict[str, object]:
+        settings: dict[str, object] = {
+            "log.dirs": f"broker-{broker}",
+            "listeners": ",".join(f"{name}://{address}" for name, address in self._addresses[broker].items()),
+            "listener.security.protocol.map": "REAUTH:SASL_SSL",
+            "listener.name.reauth.connections.max.reauth.ms": SESSION_MS,
+            "listener.name.ssl.ssl.client.auth": "required",
+            "listener.name.https.ssl.client.auth": "requested",
+            "ssl.principal.mapping.rules": "RULE:^CN=([^,]+)$/$1/,DEFAULT",
+            "bootstrap.admin.user": ADMIN,
+            "bootstrap.admin.password.file": "admin.password",
+            "audit.log": f"broker-{broker}.audit",
+            "offsets.topic.num.partitions": 4,
+            "transaction.state.log.num.partitions": 4,
+        }
+        if provider:
+            settings |= {
+                "sasl.oauthbearer.jwks.endpoint.url": provider.jwks_url,
+                "sasl.oauthbearer.jwks.endpoint.refresh.ms": 2000,
+                "sasl.oauthbearer.expected.issuer": provider.issuer,
+                "sasl.oauthbearer.expected.audience": AUDIENCE,
+                "sasl.oauthbearer.clock.skew.seconds": 0,
+            }
+        return settings
+
+    def _start(self, stack: contextlib.ExitStack, role: str, number: int, own: Mapping[str, object]) -> subprocess.Popen[str]:
+        node = f"{role}-{number}"
+        self._certs("create-node", node, "--host", "localhost")
+        settings = {"node.id": number, "ssl.keystore.location": f"certs/{node}.pem", "ssl.truststore.location": self.ca_file}
+        (self.folder / f"{node}.properties").write_text(properties({**settings, **own}))
+        log = stack.enter_context((self.folder / f"{node}.log").open("w"))
+        command = [programs().resolve() / f"trimaran-{role}", "--config", f"{node}.properties"]
+        return stack.enter_context(started(command, cwd=self.folder, stdout=log, stderr=log))
+
+    def _is_ready(self) -> bool:
+        for node, process in self._processes.items():
+            expect(process.poll() is None, f"{node} has exited: {(self.folder / f'{node}.log').read_text()[-1000:]}")
+        try:
+            return all(self.get(broker, "/readyz") and self.get(broker, "/v1/whoami") for broker in BROKERS)
+        except OSError:
+            return False
+
+    def _certs(self, *arguments: str) -> None:
+        run([programs() / "trimaran", "certs", *arguments, "--dir", self.folder / "certs"]).succeeded()
+
+    def servers(self, listener: str) -> str:
+        return ",".join(addresses[listener] for addresses in self._addresses.values())
+
+    def url(self, broker: int, path: str) -> str:
+        return f"https://{self._addresses[broker]['HTTPS']}{path}"
+
+    def get(self, broker: int, path: str) -> str:
+        """Returns the body of the response to an administrator's request."""
+        headers = {"Authorization": basic_authorization(ADMIN, self.passwords[ADMIN])}
+        with self._http.open(urllib.request.Request(self.url(broker, path), headers=headers), timeout=STEP_SECONDS) as response:
+            return str(response.read().decode())
+
+    def cli(self, *arguments: str, stdin: str = "") -> str:
+        """Runs `trimaran` as the administrator, and returns its output."""
+        environment = {
+            "TRIMARAN_SERVER": ",".join(self.url(broker, "") for broker in BROKERS),
+            "TRIMARAN_CA_FILE": str(self.ca_file),
+            "TRIMARAN_USER": ADMIN,
+            "TRIMARAN_PASSWORD": self.passwords[ADMIN],
+            "XDG_CONFIG_HOME": str(self.folder),
+        }
+        return run([programs() / "trimaran", *arguments], environment, stdin).succeeded()
+
+    def add_user(self, user: str) -> None:
+        """Creates a password and a certificate for `user`."""
+        self.passwords[user] = secrets.token_urlsafe()
+        self.cli("user", "create", user, "--password-stdin", stdin=self.passwords[user])
+        self._certs("create-client", user)
+
+    def keystore(self, user: str) -> Path:
+        return self.folder / f"certs/{user}.pem"
+
+    def create_topic(self, topic: str, partitions: int = 3) -> None:
+        self.cli("topic", "create", topic, "--partitions", str(partitions))
+
+    def read(self, topic: str) -> list[str]:
+        """Returns the committed values of a topic."""
+        return self.cli("consume", topic, "--isolation", "read_committed").splitlines()
+
+    def synchronize(self) -> None:
+        """Waits until both brokers have applied all earlier changes, by waiting for a later one."""
+        marker = f"marker-{next(self._markers)}."
+        self.cli("quota", "set", "--for-client-id", marker, "--produce", "1GiB")
+        wait_until(lambda: all(marker in self.get(broker, "/v1/quotas") for broker in BROKERS), "the brokers have caught up")
+
+    def log(self) -> str:
+        """Returns the logs of both brokers."""
+        return "".join((self.folder / f"broker-{broker}.log").read_text() for broker in BROKERS)
+
+    def audit_events(self, **fields: str) -> list[dict[str, Any]]:
+        """Returns the events in the brokers' audit logs that have these fields."""
+        texts = [(self.folder / f"broker-{broker}.audit").read_text() for broker in BROKERS]
+        # The text after the last line break may be an incomplete event.
+        events = [json.loads(line) for text in texts for line in text.split("\n")[:-1]]
+        return [event for event in events if fields.items() <= event.items()]
