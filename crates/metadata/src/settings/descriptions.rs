@@ -2,8 +2,12 @@
 
 use super::topic_setting_by_cluster_name;
 
-/// Returns the description of a topic setting, topic default or broker setting.
+/// Returns the description of a topic setting, topic default or broker setting. A setting for one
+/// listener has the description of the general setting.
 pub fn description(name: &str) -> Option<&'static str> {
+    let prefixed = name.strip_prefix("listener.name.");
+    let listener_and_name = prefixed.and_then(|rest| rest.split_once('.'));
+    let name = listener_and_name.map_or(name, |(_, name)| name);
     let topic_setting_name = topic_setting_by_cluster_name(name).map(|setting| setting.name);
     let name = topic_setting_name.unwrap_or(name);
     let entry = DESCRIPTIONS.iter().find(|(setting, _)| *setting == name);
@@ -129,6 +133,42 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
          added as brokers join."),
     ("transaction.state.log.segment.bytes", "Segment size with which __transaction_state is created."),
     ("transactional.id.expiration.ms", "Time after which an unused transactional id expires."),
+    // Security settings.
+    ("allow.everyone.if.no.acl.found", "Whether a resource that no ACL covers is open to every principal."),
+    ("audit.log", "Where the audit log is written: stdout, off or a file."),
+    ("authorizer.class.name", "Kafka's way to enable ACLs; only its StandardAuthorizer is accepted."),
+    ("authorizer.mode", "Whether ACLs are ignored (off), only audited (report) or applied (enforce)."),
+    ("bootstrap.admin.password", "The password with which bootstrap.admin.user is created."),
+    ("bootstrap.admin.password.file", "A file with the password with which bootstrap.admin.user is created."),
+    ("bootstrap.admin.user", "A super user that the broker creates if it does not exist."),
+    ("connection.failed.authentication.delay.ms", "Delay of the response to a failed login."),
+    ("connections.max.reauth.ms", "Time after which a Kafka client must log in again; 0 for never."),
+    ("http.authentication", "The login schemes of an HTTP listener: none, or a list of basic and bearer."),
+    ("listener.security.protocol.map", "The security protocol of each named listener."),
+    ("max.connections.per.ip", "Maximum number of client connections from one IP address."),
+    ("max.connections.per.ip.overrides", "Hosts that have their own connection limits, as a list of host:limit."),
+    ("sasl.enabled.mechanisms", "The mechanisms that a SASL listener accepts."),
+    ("sasl.oauthbearer.clock.skew.seconds", "The tolerance with which the times in a token are checked."),
+    ("sasl.oauthbearer.expected.audience", "The audiences of which a token must name at least one."),
+    ("sasl.oauthbearer.expected.issuer", "The issuer that a token must name."),
+    ("sasl.oauthbearer.jwks.endpoint.refresh.ms", "Interval between fetches of the keys that sign tokens."),
+    ("sasl.oauthbearer.jwks.endpoint.url", "The URL of the keys that sign tokens."),
+    ("sasl.oauthbearer.sub.claim.name", "The claim of a token that contains the user's name."),
+    ("sasl.server.max.receive.size", "Maximum size of a request before the login, in bytes."),
+    ("security.inter.broker.protocol", "Whether nodes connect to each other with mutual TLS (SSL) or in PLAINTEXT."),
+    ("ssl.allow.plaintext", "Whether a TLS port also accepts anonymous plaintext connections, during a migration."),
+    ("ssl.client.auth", "Whether a client certificate is required, requested or ignored (none)."),
+    ("ssl.enabled.protocols", "The TLS versions that are accepted."),
+    ("ssl.key.password", "The password that decrypts the private key."),
+    ("ssl.keystore.certificate.chain", "The broker's certificate chain in PEM, instead of a keystore file."),
+    ("ssl.keystore.key", "The broker's private key in PEM, instead of a keystore file."),
+    ("ssl.keystore.location", "A PEM file with the broker's private key and certificate chain."),
+    ("ssl.keystore.type", "The format of the keystore, which must be PEM."),
+    ("ssl.principal.mapping.rules", "The rules that derive a user name from the subject of a certificate."),
+    ("ssl.truststore.certificates", "The trusted certificate authorities in PEM, instead of a truststore file."),
+    ("ssl.truststore.location", "A PEM file with the authorities of node and client certificates."),
+    ("ssl.truststore.type", "The format of the truststore, which must be PEM."),
+    ("super.users", "The principals that may do everything, regardless of ACLs."),
     // Kafka's names for settings that brokers also report under another name.
     ("advertised.listeners", "The address that Kafka clients are given; see advertised.listeners.kafka."),
     ("broker.id", "Another name for node.id."),
@@ -145,6 +185,13 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
 mod tests {
     use super::*;
     use crate::settings::{STATIC_BROKER_SETTINGS, TOPIC_SETTINGS, broker_settings};
+
+    #[test]
+    fn setting_for_one_listener_has_the_general_description() {
+        let general = description("ssl.client.auth").unwrap();
+        let prefixed = description("listener.name.https.ssl.client.auth");
+        assert_eq!(prefixed, Some(general));
+    }
 
     #[test]
     fn every_setting_is_described_once() {
