@@ -14,6 +14,7 @@ use trimaran_security::acl::{
     AclPolicy, Decision, Operation, Requester, Resource, ResourceType, WILDCARD,
 };
 
+use super::granted::Granted;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// `authorizer.mode`: what a broker does with its ACLs.
@@ -98,11 +99,10 @@ impl Access<'_> {
     /// # Errors
     /// Returns Kafka's authorisation error for the type of the resource. In report mode it never fails.
     pub(crate) fn require(&self, operation: Operation, resource: Resource<'_>) -> OpResult<()> {
-        let decision = self.decide(operation, resource);
-        if decision.is_allowed() {
+        if self.is_granted(operation, resource) {
             return Ok(());
         }
-        self.deny(operation, resource, decision)
+        self.deny(operation, resource, self.decide(operation, resource))
     }
 
     /// Checks that the caller may perform `operation` on at least one resource of this type.
@@ -128,7 +128,17 @@ impl Access<'_> {
     /// Returns whether the ACLs allow the operation, in report mode too. It audits nothing, and suits
     /// the first of two permissions of which either suffices.
     pub(crate) fn is_granted(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.decide(operation, resource).is_allowed()
+        let Some(image) = &self.image else {
+            return true;
+        };
+        let decide = || self.decide(operation, resource).is_allowed();
+        let is_frequent = matches!(operation, Operation::Read | Operation::Write);
+        match is_frequent.then(|| self.context.connection.attachment::<Granted>()) {
+            Some(Some(granted)) => {
+                granted.get_or_decide(&image.acls, self.requester(), (operation, resource), decide)
+            }
+            _ => decide(),
+        }
     }
 
     /// Returns whether a listing may include `resource`. It audits nothing, and in report mode it hides
