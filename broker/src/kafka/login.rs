@@ -234,11 +234,9 @@ impl<'a> SaslLogin<'a> {
         let result = tokio::time::timeout(LOGIN_TIMEOUT, steps).await;
         let timed_out = |_| {
             let seconds = LOGIN_TIMEOUT.as_secs();
-            Err(Failure::invalid(format!(
-                "the login did not complete within {seconds} s"
-            )))
+            Failure::invalid(format!("the login did not complete within {seconds} s"))
         };
-        match result.unwrap_or_else(timed_out) {
+        match result.map_err(timed_out).flatten() {
             Ok(completed) => return Some(completed),
             Err(Failure::Abandoned) => {
                 tracing::trace!(address = %self.context.address, "connection ended during a login");

@@ -95,10 +95,13 @@ pub(crate) fn anonymous_routes<S: Clone + Send + Sync + 'static>(routes: Router<
 #[derive(Default)]
 struct ConnectionLogins(Mutex<Logins>);
 
+/// The value of a request's `Authorization` header, if it has one.
+type AuthorizationHeader = Option<Box<[u8]>>;
+
 #[derive(Default)]
 struct Logins {
     /// The logins with their `Authorization` headers, the latest first. A certificate has no header.
-    accepted: Vec<(Option<Box<[u8]>>, Arc<Login>)>,
+    accepted: Vec<(AuthorizationHeader, Arc<Login>)>,
     /// Closes the connection if the user of the latest login is deleted.
     user_connection: Option<UserConnection>,
     /// The hash of the latest rejected header and its cause, so that repetitions are logged once.

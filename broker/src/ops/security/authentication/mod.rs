@@ -207,7 +207,7 @@ impl ListenerSecurity {
     pub(crate) fn is_current(&self, app: &App, login: &Login) -> bool {
         if login.uses_password() {
             let ops = app.ops();
-            ops.is_some_and(|ops| login.has_credential_in(&ops.image().users))
+            ops.is_some_and(|ops| ops.with_image(|image| login.has_credential_in(&image.users)))
         } else if login.uses_token() {
             let keys = self.keys.as_ref().and_then(KeySource::keys);
             keys.is_some_and(|keys| login.has_valid_token(&keys))
