@@ -1,7 +1,7 @@
 //! Enforces client quotas: counts what each client uses, and tells a front end how long it must wait.
 //!
 //! A front end asks for the caller's [`Allowance`] of each kind, and spends from it. The request that
-//! exceeds a quota is served, as in Kafka, and the client's later requests are held back.
+//! exceeds a quota is served, and the client's later requests are held back.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, Hash, RandomState};
