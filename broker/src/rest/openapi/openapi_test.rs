@@ -72,10 +72,13 @@ async fn every_route_has_a_description_and_every_description_a_route() {
     }
     let mut routed = BTreeMap::new();
     for path in route_paths() {
-        // Paths under `/kafka` use the same handlers.
-        let path = path.strip_prefix("/kafka").unwrap_or(&path).to_owned();
         let methods = allowed_methods(&broker, &path).await;
-        routed.insert(path, methods);
+        // A path under `/kafka` is an alias, which must have the methods of the described path.
+        if let Some(described_path) = path.strip_prefix("/kafka") {
+            assert_eq!(described.get(described_path), Some(&methods), "{path}");
+        } else {
+            routed.insert(path, methods);
+        }
     }
     assert_eq!(
         described, routed,
