@@ -42,7 +42,7 @@ struct Arguments {
     /// Write logs as JSON, one object per line.
     #[arg(long)]
     log_json: bool,
-    /// Validate the configuration and exit.
+    /// Validate the configuration and the certificates, and exit.
     #[arg(long)]
     check_config: bool,
 }
@@ -98,6 +98,10 @@ fn serve(path: &Path, overrides: &[(String, String)], check_only: bool) -> ExitC
         }
     };
     if check_only {
+        if let Err(error) = trimaran_controller::check_certificates(&config) {
+            eprintln!("trimaran-controller: {error}");
+            return ExitCode::from(EXIT_NEEDS_OPERATOR);
+        }
         println!("{} is usable", path.display());
         return ExitCode::SUCCESS;
     }

@@ -130,11 +130,23 @@ impl Controller {
     }
 }
 
+/// Loads the certificates of `config` as a start would, and opens nothing else.
+///
+/// # Errors
+/// Fails if a store cannot be read, or if the certificate does not suit this controller.
+pub fn check_certificates(config: &ControllerConfig) -> Result<(), StartError> {
+    load_tls(config).map(drop)
+}
+
+fn load_tls(config: &ControllerConfig) -> Result<Option<Tls>, StartError> {
+    let load = |settings| Tls::load_for_node(settings, controller_name(config.node_id.0));
+    Ok(config.security.tls.as_ref().map(load).transpose()?)
+}
+
 /// Loads the certificates and opens the audit log.
 fn open_access_control(config: &ControllerConfig) -> Result<AccessControl, StartError> {
     let security = &config.security;
-    let load = |settings| Tls::load_for_node(settings, controller_name(config.node_id.0));
-    let tls = security.tls.as_ref().map(load).transpose()?;
+    let tls = load_tls(config)?;
     let audit_log = AuditLog::open(
         &security.audit_log,
         &format!("controller-{}", config.node_id),
