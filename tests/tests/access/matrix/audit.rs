@@ -42,7 +42,10 @@ pub(super) async fn check(
             "wrong events:\n{}",
             problems.join("\n")
         );
-        let failures = events.get(INTRUDER).map_or(0, Vec::len);
+        let failures = events.get(INTRUDER).into_iter().flatten();
+        let failures = failures
+            .filter(|event| event["event"] == "login_failed")
+            .count();
         ensure!(
             failures == failed_logins,
             "{failures} of {failed_logins} failed logins"

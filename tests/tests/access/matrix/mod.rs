@@ -249,7 +249,8 @@ impl<'a> Matrix<'a> {
             is_expected(row.is_open),
         )
         .await?;
-        let wrong_password = Login::password(INTRUDER, "wrong");
+        // An HTTP connection records the same credentials only once, so each case has another password.
+        let wrong_password = Login::password(INTRUDER, &case.resources.number);
         self.failed_logins.set(self.failed_logins.get() + 1);
         for (caller, forms) in [
             (("a wrong password", &wrong_password), first),

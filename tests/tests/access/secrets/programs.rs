@@ -9,6 +9,39 @@ use super::{Run, Source, clients};
 use crate::TIMEOUT;
 use crate::tokens::TokenIssuer;
 
+const PASSWORD: &str = "TRIMARAN_PASSWORD";
+const TOKEN: &str = "TRIMARAN_TOKEN";
+
+/// The arguments of `trimaran`, the environment variable that holds a secret, and whether it succeeds.
+#[rustfmt::skip]
+const COMMANDS: &[(&str, Option<&str>, bool)] = &[
+    ("user create erin --new-password-file password", None, true),
+    ("user password erin --new-password-file password --json", None, true),
+    ("user password unknown --new-password-file password", None, false),
+    ("user list", None, true),
+    ("user describe carol --json", None, true),
+    ("topic list", None, true),
+    ("metadata log", None, true),
+    ("metadata get users", None, true),
+    ("--help", Some(PASSWORD), true),
+    ("--help", Some(TOKEN), true),
+    ("whoami --user erin", Some(PASSWORD), true),
+    ("whoami --user unknown", Some(PASSWORD), false),
+    ("whoami --token-file token", None, true),
+    ("whoami --token-file password", None, false),
+    ("whoami --token-file erin.pem", None, false),
+    ("whoami --cert-file erin.pem", None, true),
+    ("whoami --cert-file damaged.pem", None, false),
+    ("whoami --ca-file damaged.pem", None, false),
+    ("profile add stored --user erin", Some(PASSWORD), true),
+    ("profile add imported --import valid.properties", None, true),
+    ("profile add invalid --import invalid.properties", None, false),
+    ("profile list --json", None, true),
+    ("profile show stored", None, true),
+    ("profile show imported --json", None, true),
+    ("certs list --dir config", None, true),
+];
+
 /// Runs a program, records its output, and returns whether it succeeded.
 async fn record_output(
     run: &mut Run,
@@ -56,54 +89,22 @@ pub(super) async fn run_command_line(
     ] {
         std::fs::write(cluster.path().join(file), content)?;
     }
-    let (with_password, with_token) = (
-        Some(("TRIMARAN_PASSWORD", &password)),
-        Some(("TRIMARAN_TOKEN", &token)),
-    );
-    for (line, variable, succeeds) in [
-        ("user create erin --new-password-file password", None, true),
-        (
-            "user password erin --new-password-file password --json",
-            None,
-            true,
-        ),
-        (
-            "user password unknown --new-password-file password",
-            None,
-            false,
-        ),
-        ("user list", None, true),
-        ("user describe carol --json", None, true),
-        ("topic list", None, true),
-        ("metadata log", None, true),
-        ("metadata get users", None, true),
-        ("--help", with_password, true),
-        ("--help", with_token, true),
-        ("whoami --user erin", with_password, true),
-        ("whoami --user unknown", with_password, false),
-        ("whoami --token-file token", None, true),
-        ("whoami --token-file password", None, false),
-        ("whoami --token-file erin.pem", None, false),
-        ("whoami --cert-file erin.pem", None, true),
-        ("whoami --cert-file damaged.pem", None, false),
-        ("whoami --ca-file damaged.pem", None, false),
-        ("profile add stored --user erin", with_password, true),
-        ("profile add imported --import valid.properties", None, true),
-        (
-            "profile add invalid --import invalid.properties",
-            None,
-            false,
-        ),
-        ("profile list --json", None, true),
-        ("profile show stored", None, true),
-        ("profile show imported --json", None, true),
-        ("certs list --dir config", None, true),
-    ] {
+    for &(line, variable, succeeds) in COMMANDS {
+        let value = if variable == Some(TOKEN) {
+            &token
+        } else {
+            &password
+        };
+        let variable = variable.map(|name| (name, value));
         let mut command = cluster.command(&cluster.broker_addresses()[..1])?;
         command
             .current_dir(cluster.path())
             .args(line.split(' '))
             .envs(variable);
+        if line.contains("--import") {
+            // A login from the environment would replace the one in the file.
+            command.env_remove("TRIMARAN_USER").env_remove(PASSWORD);
+        }
         let succeeded = record_output(run, Source::CommandLine, line, &mut command).await?;
         run.expect(succeeded == succeeds, line);
     }

@@ -55,6 +55,10 @@ pub(super) async fn read_everything(cluster: &Cluster, run: &mut Run) -> Result<
             run.send(request.header(headers::FORWARDED, "1")).await?;
         }
     }
+    // A controller logs the path of a denied request, which puts the planted value into its log.
+    let controller = cluster.node(NodeName::Controller(1))?.address();
+    let url = cluster.url(controller, &paths::fill(paths::TOPIC, &[&run.planted]));
+    ensure!(run.send(cluster.http().get(url)).await? == 401);
     describe_over_kafka(cluster, run).await
 }
 
