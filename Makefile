@@ -42,7 +42,10 @@ run: tools
 	cargo build --locked --workspace --bins
 	$(CARGO_TARGET_DIR)/debug/trimaran demo --data tests/data/flights.ndjson --dir $(DEMO_DIR) $(ARGS)
 
-test: build
+# The programs are built together with the tests. The tests enable more features of some dependencies, so a separate
+# build would compile the workspace twice.
+test: tools
+	cargo build $(CARGO_FLAGS) --workspace $(WITH_BENCH) --bins --tests
 	TRIMARAN_BIN_DIR=$(BIN) cargo test $(CARGO_FLAGS) --workspace $(WITH_BENCH) --no-fail-fast
 
 test-clients: build
