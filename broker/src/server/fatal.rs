@@ -98,6 +98,9 @@ pub enum Fatal {
     /// The metadata log belongs to another cluster.
     #[error(transparent)]
     Metadata(#[from] FollowerError),
+    /// A setting conflicts with the log directories or with the cluster.
+    #[error(transparent)]
+    Setting(trimaran_config::ConfigError),
     /// The controllers reject this broker.
     #[error(transparent)]
     Session(#[from] SessionError),
@@ -146,6 +149,7 @@ impl Fatal {
             Self::Bind { error, .. } => error.needs_operator(),
             Self::Forbidden { .. } | Self::Metadata(_) | Self::Session(_) => true,
             Self::Insecure { .. } | Self::Tls { .. } | Self::NodeTls(_) => true,
+            Self::Setting(_) => true,
             Self::AuditLog { cause, .. } => cause.kind() != io::ErrorKind::StorageFull,
             Self::Directory(error) => is_foreign(error),
             Self::Logs(OpenAllError::DuplicateLog { .. }) => true,
