@@ -93,10 +93,9 @@ const MECHANISM_PREFIXES: &[&str] = &[
 ];
 
 /// Returns advice for the unknown `key` if it is a specific security setting.
-pub(crate) fn advice(key: &str) -> Option<String> {
+pub fn advice(key: &str) -> Option<String> {
     let general_key = without_listener(key).unwrap_or(key);
-    let mut prefixes = MECHANISM_PREFIXES.iter();
-    let of_mechanism = prefixes.find_map(|prefix| general_key.strip_prefix(prefix));
+    let of_mechanism = without_mechanism(general_key);
     let setting = of_mechanism.unwrap_or(general_key);
     let matches_key =
         |name: &str| setting == name || (name.ends_with('.') && setting.starts_with(name));
@@ -124,6 +123,19 @@ pub(crate) fn general_advice(key: &str) -> Option<String> {
     } else {
         is_security_setting.then(|| "this node does not support this setting; remove it".to_owned())
     }
+}
+
+/// Returns `key` without its prefix `listener.name.<name>.` and a SASL mechanism after that prefix.
+pub fn general_setting(key: &str) -> &str {
+    match without_listener(key) {
+        Some(setting) => without_mechanism(setting).unwrap_or(setting),
+        None => key,
+    }
+}
+
+fn without_mechanism(key: &str) -> Option<&str> {
+    let mut prefixes = MECHANISM_PREFIXES.iter();
+    prefixes.find_map(|prefix| key.strip_prefix(prefix))
 }
 
 /// Returns what follows `listener.name.<name>.` in `key`.

@@ -1,0 +1,203 @@
+//! Decides how the server treats each setting of Kafka, Confluent Platform and Trimaran.
+//!
+//! A setting that only tunes Kafka's implementation is skipped. One that affects safety or
+//! behaviour is honoured, accepted only with the values that describe Trimaran, or rejected.
+
+mod table;
+
+use trimaran_config::{general_setting, nearest_key, security_advice, without_unit};
+
+use table::TABLE;
+
+/// What the server does with one setting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Treatment {
+    /// The broker reads the setting. A node without that role does not use it.
+    Broker,
+    /// The controller reads the setting. A node without that role does not use it.
+    Controller,
+    /// Both roles read the setting.
+    Both,
+    /// The setting has no effect, for this reason.
+    Skip(&'static str),
+    /// The setting stands for these others, unless they are set explicitly. The list is empty if
+    /// the value selects what Trimaran does anyway.
+    Replace(Vec<(String, String)>),
+    /// The setting cannot be honoured. The text has the cause and the remedy, but not the value.
+    Reject(String),
+    /// The key is not a setting. The text suggests the correct spelling.
+    Unknown(Option<String>),
+}
+
+/// How the [`Treatment`] of a group of settings follows from the value.
+#[derive(Debug, Clone, Copy)]
+enum Rule {
+    /// The server resolves the setting itself, before it configures the roles.
+    Server,
+    Broker,
+    Controller,
+    Both,
+    /// Every value is skipped for this reason.
+    Skip(&'static str),
+    /// These values describe what Trimaran does. The text explains why others are rejected.
+    Only(&'static [&'static str], &'static str),
+    /// Every value is rejected with this cause and remedy.
+    Reject(&'static str),
+    /// Every value is rejected with the advice that `trimaran-broker` gives.
+    RejectWithSecurityAdvice,
+    /// The function decides, given the key and the value.
+    Convert(fn(&str, &str) -> Treatment),
+}
+
+/// Returns the treatment of a setting. A key with the prefix `listener.name.<name>.` is classified
+/// by the rest; the role that owns the listener checks that the setting can have that prefix.
+pub(crate) fn classify(key: &str, value: &str) -> Treatment {
+    let (setting, value) = (general_setting(key), value.trim());
+    let Some(rule) = rule(setting) else {
+        let prefix = key.strip_suffix(setting).unwrap_or_default();
+        let advice = suggestion(setting).map(|name| format!("did you mean '{prefix}{name}'?"));
+        return Treatment::Unknown(advice);
+    };
+    // An empty value leaves a setting unset, with two exceptions: an empty cleanup policy keeps all
+    // records, and a listener opts out of a general setting with an empty value.
+    let is_read = matches!(rule, Rule::Broker | Rule::Both);
+    let keeps_empty = key == "log.cleanup.policy" || (is_read && setting != key);
+    if value.is_empty() && !keeps_empty {
+        return Treatment::Replace(Vec::new());
+    }
+    match rule {
+        Rule::Broker => Treatment::Broker,
+        Rule::Controller => Treatment::Controller,
+        Rule::Server | Rule::Both => Treatment::Both,
+        Rule::Skip(reason) => Treatment::Skip(reason),
+        Rule::Only(values, _) if values.iter().any(|it| is_same_value(it, value)) => {
+            Treatment::Replace(Vec::new())
+        }
+        Rule::Only(values, cause) => {
+            let values = values.join("' or '");
+            Treatment::Reject(format!("{cause}; remove this key, or set it to '{values}'"))
+        }
+        Rule::Reject(advice) => Treatment::Reject(advice.to_owned()),
+        Rule::RejectWithSecurityAdvice => {
+            Treatment::Reject(security_advice(key).unwrap_or_default())
+        }
+        Rule::Convert(convert) => convert(key, value),
+    }
+}
+
+/// Returns whether `key` names a setting, whatever its treatment.
+pub(super) fn is_setting(key: &str) -> bool {
+    rule(general_setting(key)).is_some()
+}
+
+/// Returns whether `key` is a setting or a probable misspelling of one.
+pub(super) fn resembles_setting(key: &str) -> bool {
+    is_setting(key) || suggestion(general_setting(key)).is_some()
+}
+
+/// Returns whether the server resolves `key` itself instead of calling [`classify`].
+pub(super) fn is_server_setting(key: &str) -> bool {
+    matches!(rule(key), Some(Rule::Server))
+}
+
+/// Returns the names of all settings, except those that only a prefix covers.
+pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    let names = entries().map(|(name, _)| name);
+    names.filter(|name| !name.ends_with('.'))
+}
+
+fn entries() -> impl Iterator<Item = (&'static str, Rule)> {
+    TABLE
+        .iter()
+        .flat_map(|(rule, names)| names.split_whitespace().map(|name| (name, *rule)))
+}
+
+/// Returns the rule for exactly this name, or else the rule for its longest prefix.
+fn rule(setting: &str) -> Option<Rule> {
+    let covers = |name: &str| name == setting || (name.ends_with('.') && setting.starts_with(name));
+    let matching = entries().filter(|(name, _)| covers(name));
+    let (_, rule) = matching.max_by_key(|(name, _)| name.len())?;
+    Some(rule)
+}
+
+/// Returns the setting that the unknown key `setting` probably stands for.
+fn suggestion(setting: &str) -> Option<&'static str> {
+    // A topic's setting often has the name of its default without `log.`.
+    let completions = [format!("log.{setting}"), format!("{setting}.enable")];
+    let completed = names().find(|name| completions.iter().any(|it| it == name));
+    completed.or_else(|| nearest_key(names(), setting))
+}
+
+/// Compares two values, ignoring case and the spaces between the elements of a list.
+fn is_same_value(expected: &str, value: &str) -> bool {
+    expected.eq_ignore_ascii_case(&value.replace(' ', ""))
+}
+
+fn replace_with(keys: &[&str], value: &str) -> Treatment {
+    let settings = keys.iter().map(|key| ((*key).to_owned(), value.to_owned()));
+    Treatment::Replace(settings.collect())
+}
+
+/// A broker that does not wait for the handover of its partitions stops as Kafka does without a
+/// controlled shutdown.
+fn controlled_shutdown(_key: &str, value: &str) -> Treatment {
+    match value.to_ascii_lowercase().parse() {
+        Ok(true) => Treatment::Replace(Vec::new()),
+        Ok(false) => replace_with(&["controlled.shutdown.timeout.ms"], "0"),
+        Err(_) => Treatment::Reject("expected 'true' or 'false'".to_owned()),
+    }
+}
+
+/// Kafka's controllers start an election after the fetch timeout. Trimaran's do so after three to
+/// four election timeouts, each of which lies between 50 ms and 5 minutes.
+fn quorum_fetch_timeout(key: &str, value: &str) -> Treatment {
+    let plain = without_unit(key, value).unwrap_or_default();
+    match plain.parse::<u64>() {
+        Ok(timeout_ms) => {
+            let election_ms = timeout_ms.div_ceil(3).clamp(50, 300_000).to_string();
+            replace_with(&["controller.quorum.election.timeout.ms"], &election_ms)
+        }
+        Err(_) => Treatment::Reject("expected a number of milliseconds".to_owned()),
+    }
+}
+
+/// Kafka 4 replaced this setting with one for each direction.
+fn timestamp_difference(_key: &str, value: &str) -> Treatment {
+    let keys = [
+        "log.message.timestamp.after.max.ms",
+        "log.message.timestamp.before.max.ms",
+    ];
+    replace_with(&keys, value)
+}
+
+fn rebalance_protocols(_key: &str, value: &str) -> Treatment {
+    let has = |name: &str| value.split(',').any(|it| is_same_value(name, it));
+    if has("classic") && has("consumer") {
+        Treatment::Skip("the classic and consumer protocols are always enabled, and no others")
+    } else {
+        let advice = "the classic and consumer protocols cannot be disabled; remove this key";
+        Treatment::Reject(advice.to_owned())
+    }
+}
+
+/// Kafka requires a JAAS entry for every mechanism. Those for SCRAM and OAUTHBEARER define no users.
+fn jaas_config(key: &str, value: &str) -> Treatment {
+    let module = value.split([' ', '\t', '\n']).next().unwrap_or_default();
+    match module.strip_prefix("org.apache.kafka.common.security.") {
+        Some("scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule") => {
+            Treatment::Skip("SCRAM and OAUTHBEARER are built in and need no login module")
+        }
+        _ => Treatment::Reject(security_advice(key).unwrap_or_default()),
+    }
+}
+
+/// Kafka needs this class to validate tokens with the keys of an identity provider.
+fn server_callback_handler(key: &str, value: &str) -> Treatment {
+    let class = value.strip_prefix("org.apache.kafka.common.security.oauthbearer.");
+    match class.map(|class| class.trim_start_matches("secured.")) {
+        Some("OAuthBearerValidatorCallbackHandler") => {
+            Treatment::Skip("the validation of OAuth tokens is built in")
+        }
+        _ => Treatment::Reject(security_advice(key).unwrap_or_default()),
+    }
+}

@@ -1,0 +1,279 @@
+//! Translates `KAFKA_*` variables to settings, as the container images of Apache Kafka, Confluent
+//! and Bitnami do.
+//!
+//! The prefix `KAFKA_` or `KAFKA_CFG_` is dropped and the rest is written in lower case, with `-`
+//! for `___`, `_` for `__` and `.` for `_`.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use trimaran_config::{ConfigError, LISTENER_PREFIX, is_sensitive};
+
+use super::catalog;
+
+const PREFIX: &str = "KAFKA_";
+
+/// The directory of the files that `KAFKA_SSL_*_FILENAME` and `KAFKA_SSL_*_CREDENTIALS` name.
+const SECRETS_DIRECTORY: &str = "/etc/kafka/secrets";
+
+/// A setting from the environment. It does not implement `Debug`, because it may be a password.
+pub(crate) struct Variable {
+    /// The name of the variable.
+    pub(crate) name: String,
+    /// The key of the setting.
+    pub(crate) key: String,
+    /// The value of the setting.
+    pub(crate) value: String,
+}
+
+/// The meaning of the variables that concern the server.
+#[derive(Default)]
+pub(crate) struct Environment {
+    /// The settings, each key at most once. The keys are not validated yet.
+    pub(crate) settings: Vec<Variable>,
+    /// The names of the variables that have no effect, each with the reason.
+    pub(crate) skipped: Vec<(String, &'static str)>,
+}
+
+/// The meaning of a variable that does not follow the general mapping.
+#[derive(Debug, Clone, Copy)]
+enum Rule {
+    /// The variable sets this key.
+    Alias(&'static str),
+    /// The variable names a file in [`SECRETS_DIRECTORY`], whose path is the value of this key.
+    SecretPath(&'static str),
+    /// The variable names a file in [`SECRETS_DIRECTORY`], whose content is the value of this key.
+    SecretContent(&'static str),
+    /// The variable has no effect, for this reason.
+    Skip(&'static str),
+    /// The variable is rejected with this cause and remedy.
+    Reject(&'static str),
+}
+
+use Rule::{Alias, Reject, SecretContent, SecretPath, Skip};
+
+const JVM: Rule = Skip("it configures the JVM or Kafka's scripts");
+const REST_PROXY: Rule = Skip("the REST API is part of the broker and needs no proxy");
+
+/// Each rule with the names of its variables without [`PREFIX`], separated by whitespace. A name
+/// that ends in `_` is a prefix, which does not cover settings and their misspellings. The first
+/// match wins.
+#[rustfmt::skip]
+const RULES: &[(Rule, &str)] = &[
+    (Alias("cluster.id"), "KRAFT_CLUSTER_ID"),
+    (Alias("ssl.client.auth"), "TLS_CLIENT_AUTH"),
+    (SecretPath("ssl.keystore.location"), "SSL_KEYSTORE_FILENAME"),
+    (SecretPath("ssl.truststore.location"), "SSL_TRUSTSTORE_FILENAME"),
+    (SecretContent("ssl.key.password"), "SSL_KEY_CREDENTIALS"),
+    (SecretContent("ssl.keystore.password"), "SSL_KEYSTORE_CREDENTIALS"),
+    (SecretContent("ssl.truststore.password"), "SSL_TRUSTSTORE_CREDENTIALS"),
+    (JVM,
+        "BASE_DIR CLASSPATH CONF_DIR DEBUG GC_LOG_OPTS HEAP_OPTS HOME JMX_ JVM_PERFORMANCE_OPTS
+        MOUNTED_CONF_DIR OPTS SCALA_VERSION VERSION"),
+    (Skip("it configures Log4j; KAFKA_LOGGING_LEVEL sets the log level"), "LOG4J_ TOOLS_LOG4J_"),
+    (Skip("there is no ZooKeeper, and new log directories need no formatting"),
+        "ENABLE_KRAFT KRAFT_MODE SKIP_KRAFT_STORAGE_INIT ZOOKEEPER_"),
+    (Skip("it configures SASL between nodes, which authenticate each other with certificates"),
+        "CONTROLLER_PASSWORD CONTROLLER_USER INTER_BROKER_PASSWORD INTER_BROKER_USER"),
+    (Skip("every listener serves clients"), "CLIENT_LISTENER_NAME"),
+    (REST_PROXY,
+        "REST_ADVERTISED_LISTENERS REST_BOOTSTRAP_SERVERS REST_HOST_NAME REST_LOG4J_
+        REST_SCHEMA_REGISTRY_URL"),
+    (Skip("it configures a client"),
+        "ADDR ADDRESS API_KEY API_SECRET BOOTSTRAP BOOTSTRAP_SERVER BOOTSTRAP_SERVERS BROKER
+        BROKERS BROKER_ADDRESS BROKER_HOST BROKER_LIST BROKER_PORT BROKER_URL CLUSTERS_ CONNECT_
+        CONSUMER_ ENABLED GROUP HOST HOSTS PASSWORD PRODUCER_ REST_PROXY_URL REST_URL SASL_PASSWORD
+        SASL_USERNAME SERVER SERVERS TOPIC TOPICS TOPIC_ UI_ URL USER USERNAME"),
+    (Reject("the REST API is part of the broker; remove this variable, and configure an HTTP or \
+             HTTPS listener in KAFKA_LISTENERS"),
+        "REST_"),
+    (Reject("topics are not created at start-up; remove this variable, and run 'trimaran topic \
+             create' or let clients create the topics"),
+        "CREATE_TOPICS CREATE_TOPICS_"),
+    (Reject("users are stored in the cluster; remove this variable, create the first user with \
+             KAFKA_BOOTSTRAP_ADMIN_USER and KAFKA_BOOTSTRAP_ADMIN_PASSWORD, and the others with \
+             'trimaran user'"),
+        "CLIENT_PASSWORDS CLIENT_PASSWORDS_FILE CLIENT_USERS CLIENT_USERS_FILE"),
+    (Reject("certificates are not found by their file names; remove this variable, name PEM files \
+             in KAFKA_SSL_KEYSTORE_LOCATION and KAFKA_SSL_TRUSTSTORE_LOCATION, and give an \
+             encrypted key's password in KAFKA_SSL_KEY_PASSWORD"),
+        "CERTIFICATE_PASSWORD CERTIFICATE_PASSWORD_FILE TLS_"),
+    (Reject("remove this variable, and list the initial controllers as id@host:port in \
+             KAFKA_CONTROLLER_QUORUM_VOTERS"),
+        "INITIAL_CONTROLLERS"),
+    (Reject("remove this variable, and name the data directory in KAFKA_LOG_DIRS"),
+        "DATA_DIR VOLUME_DIR"),
+];
+
+/// The beginnings of the JVM's system properties that configure authentication or TLS.
+const SECURITY_PROPERTIES: &[&str] = &[
+    "-Djava.security.auth.",
+    "-Djava.security.krb5.",
+    "-Djava.security.properties",
+    "-Djavax.net.ssl.",
+    "-Djdk.tls.",
+];
+
+const SECURITY_OPTIONS: Rule = Reject(
+    "it configures JAAS, Kerberos or TLS for the JVM, which Trimaran cannot apply; remove these \
+     options. KAFKA_BOOTSTRAP_ADMIN_USER and KAFKA_BOOTSTRAP_ADMIN_PASSWORD create the first user, \
+     'trimaran user' manages the others, and KAFKA_SSL_* variables configure TLS",
+);
+
+/// Translates the variables that begin with `KAFKA_`, and `CLUSTER_ID`. `read_file` reads the
+/// password files that they name.
+///
+/// # Errors
+/// Fails if a variable asks for something that Trimaran cannot do, if a password file cannot be
+/// read, or if two variables give one setting different values.
+pub(crate) fn read(
+    variables: &BTreeMap<String, String>,
+    read_file: &dyn Fn(&Path) -> io::Result<String>,
+) -> Result<Environment, ConfigError> {
+    let mut environment = Environment::default();
+    for (name, text) in variables {
+        let Some(suffix) = name
+            .strip_prefix(PREFIX)
+            .or((name == "CLUSTER_ID").then_some("CLUSTER_ID"))
+        else {
+            continue;
+        };
+        let rule = if is_service_link(name, variables) {
+            Some(Skip("Kubernetes or Docker set it to describe a service"))
+        } else {
+            rule(suffix, text.trim())
+        };
+        let secret_path = || format!("{SECRETS_DIRECTORY}/{}", text.trim());
+        let (key, value) = match rule {
+            Some(Skip(reason)) => {
+                environment.skipped.push((name.clone(), reason));
+                continue;
+            }
+            Some(_) if text.trim().is_empty() => continue,
+            Some(Reject(advice)) => return Err(unusable(name, advice.to_owned())),
+            Some(Alias(key)) => (key.to_owned(), text.clone()),
+            Some(SecretPath(key)) => (key.to_owned(), secret_path()),
+            Some(SecretContent(key)) => {
+                let path = secret_path();
+                let content = read_file(Path::new(&path)).map_err(|error| {
+                    let remedy = "mount the file so that the server's user can read it";
+                    // The path is left out, in case the variable holds the password itself.
+                    let cause = format!("it must name a file in {SECRETS_DIRECTORY}");
+                    unusable(name, format!("{cause} ({error}); {remedy}"))
+                })?;
+                (key.to_owned(), content)
+            }
+            None => (key_of(suffix), text.clone()),
+        };
+        environment.add(name, key, &value)?;
+    }
+    Ok(environment)
+}
+
+impl Environment {
+    fn add(&mut self, name: &str, key: String, value: &str) -> Result<(), ConfigError> {
+        // Files written on Windows end their values with CR. A password may contain spaces.
+        let value = match is_sensitive(&key) {
+            true => value.trim_end_matches(['\r', '\n']),
+            false => value.trim(),
+        };
+        // Compose turns an undefined `${NAME}` into an empty value. For other keys, the catalog
+        // decides what that means.
+        if value.is_empty() && catalog::is_server_setting(&key) {
+            return Ok(());
+        }
+        let (name, value) = (name.to_owned(), value.to_owned());
+        match self.settings.iter_mut().find(|other| other.key == key) {
+            None => self.settings.push(Variable { name, key, value }),
+            Some(other) if value.is_empty() || other.value == value => {}
+            Some(other) if other.value.is_empty() => *other = Variable { name, key, value },
+            Some(other) => {
+                let other = &other.name;
+                let cause = format!("{other} gives {key} a different value; keep one of them");
+                return Err(unusable(&name, cause));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn unusable(name: &str, cause: String) -> ConfigError {
+    let key = name.to_owned();
+    ConfigError::Unusable { key, cause }
+}
+
+/// Returns the rule for the variable `KAFKA_<suffix>`, or `None` if the general mapping applies.
+fn rule(suffix: &str, value: &str) -> Option<Rule> {
+    if suffix.ends_with("OPTS") && SECURITY_PROPERTIES.iter().any(|it| value.contains(it)) {
+        // The options of JMX secure only JMX.
+        return Some(if suffix == "JMX_OPTS" {
+            JVM
+        } else {
+            SECURITY_OPTIONS
+        });
+    }
+    if suffix == "REST_LISTENERS" && value == "http://0.0.0.0:8082" {
+        return Some(REST_PROXY);
+    }
+    let covers = |name: &str| {
+        let is_prefix = name.ends_with('_') && suffix.starts_with(name);
+        name == suffix || (is_prefix && !catalog::resembles_setting(&key_of(suffix)))
+    };
+    let mut rules = RULES.iter();
+    let (rule, _) = rules.find(|(_, names)| names.split_whitespace().any(covers))?;
+    Some(*rule)
+}
+
+/// Returns the key that the variable `KAFKA_<suffix>` sets.
+fn key_of(suffix: &str) -> String {
+    let suffix = suffix.strip_prefix("CFG_").unwrap_or(suffix);
+    let dotted = suffix.to_ascii_lowercase().replace('_', ".");
+    let key = dotted.replace("...", "-").replace("..", "_");
+    if let Some(rest) = key.strip_prefix(LISTENER_PREFIX) {
+        return listener_key(rest).unwrap_or(key);
+    }
+    // A single underscore is also accepted where one of Trimaran's own keys has an underscore.
+    let own_key = catalog::names().find(|name| name.contains('_') && name.replace('_', ".") == key);
+    own_key.map_or(key, str::to_owned)
+}
+
+/// Restores the underscores in a listener's name: `plaintext.host.ssl.client.auth` becomes
+/// `listener.name.plaintext_host.ssl.client.auth`. The name ends where a setting begins.
+fn listener_key(name_and_setting: &str) -> Option<String> {
+    let candidates = name_and_setting.match_indices('.').map(|(index, _)| {
+        let (name, setting) = name_and_setting.split_at(index);
+        format!("{LISTENER_PREFIX}{}{setting}", name.replace('.', "_"))
+    });
+    let exact = candidates.clone().find(|key| catalog::is_setting(key));
+    exact.or_else(|| {
+        candidates
+            .clone()
+            .find(|key| catalog::resembles_setting(key))
+    })
+}
+
+/// Returns whether Kubernetes or a Docker link has injected the variable `name`. They do so for
+/// every service, so for `kafka` and `kafka-ui` the names begin like those of settings.
+fn is_service_link(name: &str, variables: &BTreeMap<String, String>) -> bool {
+    const PROTOCOLS: [&str; 3] = ["TCP", "UDP", "SCTP"];
+    let words: Vec<&str> = name.split('_').collect();
+    let describes_service = words
+        .windows(2)
+        .any(|pair| matches!(pair, ["SERVICE", "HOST" | "PORT"]));
+    let describes_port = words.windows(3).any(|triple| {
+        triple[0] == "PORT" && triple[1].parse::<u16>().is_ok() && PROTOCOLS.contains(&triple[2])
+    });
+    let scheme = variables.get(name).and_then(|url| url.split_once("://"));
+    let is_url = name.ends_with("_PORT")
+        && scheme.is_some_and(|(scheme, _)| PROTOCOLS.contains(&&*scheme.to_ascii_uppercase()));
+    // A link sets `<ALIAS>_NAME=/<container>/<alias>`, and repeats the linked container's
+    // variables as `<ALIAS>_ENV_<NAME>`.
+    let alias = name.split_once("_ENV_").map(|(alias, _)| alias);
+    let is_link = alias.or(name.strip_suffix("_NAME")).is_some_and(|alias| {
+        let path = variables.get(&format!("{alias}_NAME"));
+        let linked = path.and_then(|path| path.strip_prefix('/')?.split_once('/'));
+        linked.is_some_and(|(_, linked)| linked.replace('-', "_").eq_ignore_ascii_case(alias))
+    });
+    describes_service || describes_port || is_url || is_link
+}
