@@ -1,16 +1,15 @@
 //! `trimaran-broker`: the executable of a data broker.
 //!
-//! It parses the arguments, loads the `BrokerConfig` and builds the runtime. Start reading at
-//! `server::run`, which starts and stops all components.
+//! It parses the arguments and loads the `BrokerConfig`. Start reading at `server`, which starts
+//! and stops all components.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Parser;
-use trimaran_broker::server::Fatal;
 use trimaran_broker::server::config::BrokerConfig;
-use trimaran_broker::server::{self, logging};
+use trimaran_broker::server::{self, Fatal, ReadinessProbe, logging};
 use trimaran_config::ConfigError;
 
 #[global_allocator]
@@ -79,27 +78,9 @@ fn start(arguments: &Arguments) -> anyhow::Result<()> {
         return Ok(());
     }
     logging::start(&config.logging).context("invalid logging.level")?;
-    tracing::info!(
-        broker_id = %config.broker_id,
-        version = env!("CARGO_PKG_VERSION"),
-        "broker starts"
-    );
-    let runtime = runtime(config.network_threads).context("cannot start the worker threads")?;
-    let result = server::run(&runtime, config);
-    // Do not wait for running tasks, because nothing may be written after a fatal error.
-    runtime.shutdown_background();
+    let result = server::run(config, &ReadinessProbe::default());
     if let Err(fatal) = &result {
         tracing::error!(error = %fatal, "the broker is exiting after a fatal error");
     }
     Ok(result?)
-}
-
-/// Builds the runtime. A single thread uses the current-thread runtime, because waking another
-/// thread costs more than most requests. Several threads use work stealing.
-fn runtime(threads: usize) -> std::io::Result<tokio::runtime::Runtime> {
-    let mut runtime = match threads {
-        1 => tokio::runtime::Builder::new_current_thread(),
-        _ => tokio::runtime::Builder::new_multi_thread(),
-    };
-    runtime.worker_threads(threads).enable_all().build()
 }

@@ -33,4 +33,6 @@ mod sessions;
 pub use bootstrap::DirectoryError;
 pub use config::{ControllerConfig, InvalidVoterAddress, SecurityConfig, VoterAddress};
 pub use recovery::{RecoverArguments, RecoveryError, recover};
-pub use server::{Controller, EXIT_NEEDS_OPERATOR, Fatal, StartError, check_certificates, run};
+pub use server::{
+    Controller, EXIT_NEEDS_OPERATOR, Fatal, ReadinessProbe, StartError, check_certificates, run,
+};

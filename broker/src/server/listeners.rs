@@ -113,15 +113,15 @@ async fn bind_all(
     broker: &BrokerConfig,
 ) -> Result<(Addresses, Vec<BoundListener>, BoundListener), Fatal> {
     let config = &broker.listeners;
-    let http = bind_listener(broker, &config.http.addresses, config.http.weakness()).await?;
-    let weakness = config.node_security.weakness();
-    let inter_node = bind_listener(broker, &config.inter_node, weakness).await?;
+    // The ports of these listeners are fixed, so they are bound before any that can move.
     let mut others = Vec::new();
     for other in &config.others {
         others.push(bind_listener(broker, &other.addresses, other.weakness()).await?);
     }
-    // This listener is last, because it is the one that can move to another port.
-    let kafka = bind_first_kafka_listener(broker).await?;
+    let http = bind_or_move(broker, &config.http.addresses, config.http.weakness()).await?;
+    let weakness = config.node_security.weakness();
+    let inter_node = bind_or_move(broker, &config.inter_node, weakness).await?;
+    let kafka = bind_or_move(broker, &config.kafka.addresses, config.kafka.weakness()).await?;
     let mut addresses = Addresses {
         client: http.advertised.clone(),
         inter_node: inter_node.advertised.clone(),
@@ -191,22 +191,25 @@ async fn bind_listener(
     })
 }
 
-/// Binds the first Kafka listener. If its port is not configured and the default is in use, a free
-/// port is chosen, so that several brokers can run on one machine.
-async fn bind_first_kafka_listener(broker: &BrokerConfig) -> Result<BoundListener, Fatal> {
-    let kafka = &broker.listeners.kafka;
-    match bind_listener(broker, &kafka.addresses, kafka.weakness()).await {
-        Err(error) if kafka.addresses.is_default && is_address_in_use(&error) => {
+/// Binds one listener. If its port is taken and may change, a free port is chosen, so that several
+/// brokers can run on one machine.
+async fn bind_or_move(
+    broker: &BrokerConfig,
+    addresses: &ListenerAddresses,
+    weakness: Option<String>,
+) -> Result<BoundListener, Fatal> {
+    match bind_listener(broker, addresses, weakness.clone()).await {
+        Err(error) if addresses.may_change_port && is_address_in_use(&error) => {
             tracing::warn!(
                 %error,
-                "the default Kafka port is in use, so a free port is used instead; set \
-                 listeners.kafka to choose the port"
+                "a default port is in use, so a free port is used instead; set {} to choose the port",
+                addresses.key
             );
             let any_port = ListenerAddresses {
-                listen: kafka.addresses.listen.with_port(0),
-                ..kafka.addresses.clone()
+                listen: addresses.listen.with_port(0),
+                ..addresses.clone()
             };
-            bind_listener(broker, &any_port, kafka.weakness()).await
+            bind_listener(broker, &any_port, weakness).await
         }
         bound => bound,
     }

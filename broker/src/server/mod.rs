@@ -16,7 +16,8 @@
 //! - `observations` connects the running components to the metrics.
 //! - `controlled_shutdown` hands over the leaderships.
 //!
-//! `config` reads the settings, `logging` and `process` set up the process, and `tasks` turns the
+//! `handle` is the interface for the programs that run a broker. `config` reads the settings,
+//! `logging` and `process` set up the process, and `tasks` turns the
 //! failure of a background task into one of the errors in `fatal`.
 
 mod advertised;
@@ -25,6 +26,7 @@ mod controlled_shutdown;
 mod data_plane;
 mod directory;
 mod fatal;
+mod handle;
 pub(crate) mod listeners;
 pub mod logging;
 mod membership;
@@ -35,5 +37,5 @@ mod security;
 mod tasks;
 
 pub use fatal::Fatal;
-pub use run::run;
+pub use handle::{ReadinessProbe, run};
 pub use security::check_certificates;

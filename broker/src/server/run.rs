@@ -1,4 +1,4 @@
-//! [`run`]: runs a broker from start-up to shutdown.
+//! Runs a broker from start-up to shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::observations::{self, MetricSources};
 use super::process::{self, StopSignals};
 use super::security::{self, ListenerGuards};
 use super::tasks::Tasks;
-use super::{Fatal, controlled_shutdown, membership};
+use super::{Fatal, ReadinessProbe, controlled_shutdown, membership};
 use crate::cluster::session::{SessionIntent, SessionState};
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::runtime::ReplicaGrowth;
@@ -48,19 +48,16 @@ struct Running {
     intent: watch::Sender<SessionIntent>,
 }
 
-/// Runs a broker until it receives a stop signal or fails.
-///
-/// This function blocks instead of returning a future, because the binary that awaited the future
-/// would compile the whole broker again.
-///
-/// # Errors
-/// Returns an unrecoverable error. Nothing was shut down cleanly in that case, and the process must
-/// exit immediately.
-pub fn run(runtime: &Runtime, config: BrokerConfig) -> Result<(), Fatal> {
+/// Runs a broker until it receives a stop signal or fails. `probe` follows its readiness.
+pub(super) fn serve_on(
+    runtime: &Runtime,
+    config: BrokerConfig,
+    probe: &ReadinessProbe,
+) -> Result<(), Fatal> {
     let guards = ListenerGuards::load(&config)?;
     let authorizer = security::open_authorizer(&config)?;
     let audit = authorizer.audit.clone();
-    let result = runtime.block_on(serve(config, guards, authorizer));
+    let result = runtime.block_on(serve(config, guards, authorizer, probe.readiness()));
     audit.flush();
     result
 }
@@ -69,11 +66,11 @@ async fn serve(
     config: BrokerConfig,
     guards: ListenerGuards,
     authorizer: Security,
+    readiness: Arc<Readiness>,
 ) -> Result<(), Fatal> {
     let mut signals = StopSignals::listen()?;
     process::raise_open_file_limit(config.listeners.connections_max, guards.clients.len());
     let (tasks, mut failures) = Tasks::new();
-    let readiness = Arc::new(Readiness::default());
     let app = Arc::new(App::new(
         Arc::clone(&readiness),
         Arc::new(Metrics::default()),

@@ -24,3 +24,4 @@ mod topics;
 pub(crate) use access::AccessControl;
 pub(crate) use app::{App, Node};
 pub(crate) use router::router;
+pub(crate) use status::readiness_reasons;

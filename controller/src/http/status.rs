@@ -91,6 +91,14 @@ pub(super) async fn readyz(State(app): State<Arc<App>>, peer: Peer) -> Response 
         .into_response()
 }
 
+/// Returns what `/readyz` reports to an authenticated caller.
+pub(crate) fn readiness_reasons(app: &App) -> Vec<String> {
+    match app.node() {
+        Ok(node) => not_ready_reasons(&node),
+        Err(error) => vec![error.body.message.clone()],
+    }
+}
+
 /// Returns the reasons why this controller is not ready; empty if it is ready.
 fn not_ready_reasons(node: &Node) -> Vec<String> {
     let mut reasons = Vec::new();

@@ -5,7 +5,7 @@
 //! disk or a stopped Raft core.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -19,7 +19,7 @@ use super::error::{Fatal, StartError};
 use super::running::{RunningNode, open_store};
 use crate::bootstrap::{BootstrapState, MetadataDirectory, bootstrap_cluster};
 use crate::config::{ControllerConfig, controller_name};
-use crate::http::{AccessControl, App, router};
+use crate::http::{AccessControl, App, readiness_reasons, router};
 use crate::raft::SyncTimes;
 
 /// The kind of shutdown that was requested.
@@ -34,8 +34,24 @@ enum StopMode {
 /// A handle to a running controller.
 pub struct Controller {
     address: SocketAddr,
+    probe: ReadinessProbe,
     stop: tokio::sync::watch::Sender<Option<StopMode>>,
     task: JoinHandle<Result<(), Fatal>>,
+}
+
+/// Reports the readiness of a controller in this process, as its `/readyz` does.
+#[derive(Clone)]
+pub struct ReadinessProbe(Weak<App>);
+
+impl ReadinessProbe {
+    /// Returns the reasons why the controller is not ready. The list is empty if it is ready.
+    pub fn reasons(&self) -> Vec<String> {
+        let app = self.0.upgrade();
+        app.map_or_else(
+            || vec!["it has stopped".to_owned()],
+            |app| readiness_reasons(&app),
+        )
+    }
 }
 
 impl Controller {
@@ -81,6 +97,7 @@ impl Controller {
             .with_tls(access.tls().cloned(), NodeRole::Controller);
         let bootstrap = Arc::new(BootstrapState::new(&config, directory));
         let app = Arc::new(App::new(Arc::clone(&bootstrap), access));
+        let probe = ReadinessProbe(Arc::downgrade(&app));
         let stop = tokio::sync::watch::Sender::new(None);
         tracing::info!(controller = %node_id, %address, "controller starts");
         let task = tokio::spawn(run_controller(
@@ -93,6 +110,7 @@ impl Controller {
         ));
         Ok(Self {
             address,
+            probe,
             stop,
             task,
         })
@@ -101,6 +119,11 @@ impl Controller {
     /// Returns the listen address.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Returns a probe of this controller's readiness.
+    pub fn readiness(&self) -> ReadinessProbe {
+        self.probe.clone()
     }
 
     /// Waits for the controller to exit. Without a stop request, it exits only on failure.

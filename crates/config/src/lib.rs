@@ -26,6 +26,6 @@ pub use directory::directory_advice;
 pub use error::{ConfigError, UnknownKey};
 pub use kafka_security::{advice as security_advice, general_setting};
 pub use sensitive::is_sensitive;
-pub use settings::{LISTENER_PREFIX, Settings, listener_prefix};
+pub use settings::{LISTENER_PREFIX, Settings, listener_prefix, read_file};
 pub use spelling::nearest_key;
 pub use unit::without_unit;

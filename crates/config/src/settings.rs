@@ -17,6 +17,18 @@ pub fn listener_prefix(listener: &str) -> String {
     format!("{LISTENER_PREFIX}{}.", listener.to_ascii_lowercase())
 }
 
+/// Returns the keys and values of the file at `path`.
+///
+/// # Errors
+/// Fails if the file cannot be read, or is neither TOML nor a properties file.
+pub fn read_file(path: &Path) -> Result<BTreeMap<String, String>, ConfigError> {
+    let bytes = std::fs::read(path).map_err(|error| ConfigError::Unreadable {
+        path: path.display().to_string(),
+        cause: error.to_string(),
+    })?;
+    values::read(&text::decode(&bytes))
+}
+
 /// The raw string settings of one node.
 ///
 /// The caller reads every key that it supports. [`Settings::finish`] then rejects the keys that
@@ -46,11 +58,7 @@ impl Settings {
     /// # Errors
     /// Fails if the file cannot be read, or is neither TOML nor a properties file.
     pub fn load(path: &Path, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
-        let bytes = std::fs::read(path).map_err(|error| ConfigError::Unreadable {
-            path: path.display().to_string(),
-            cause: error.to_string(),
-        })?;
-        Self::parse(&text::decode(&bytes), overrides)
+        Ok(Self::new(read_file(path)?, overrides))
     }
 
     /// Parses TOML or properties text and applies `overrides` on top.
@@ -58,16 +66,20 @@ impl Settings {
     /// # Errors
     /// Fails if the text is in neither format.
     pub fn parse(text: &str, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
-        let mut values = values::read(text)?;
+        Ok(Self::new(values::read(text)?, overrides))
+    }
+
+    /// Applies `overrides` on top of the `values` of a file.
+    pub fn new(mut values: BTreeMap<String, String>, overrides: &[(String, String)]) -> Self {
         values.extend(overrides.iter().cloned());
         values.retain(|key, value| !unlimited::leaves_unset(key, value));
-        Ok(Self {
+        Self {
             values,
             overridden: overrides.iter().map(|(key, _)| key.clone()).collect(),
             read_keys: RefCell::default(),
             defaults: RefCell::default(),
             normalised: RefCell::default(),
-        })
+        }
     }
 
     /// Treats each of `keys` as not set if its value is empty.

@@ -24,6 +24,9 @@ use quota::{Quotas, Summary};
 
 /// The target of the summaries, which are exempt from the limit.
 const SUMMARY_TARGET: &str = "trimaran_logging";
+/// The target of the notes about a node's settings. They are written once, at start-up, and are exempt
+/// from the limit too.
+pub const SETTINGS_TARGET: &str = "trimaran_settings";
 /// Interval between checks for windows that have ended.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -101,7 +104,8 @@ impl<S: Subscriber> Layer<S> for RateLimit {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let metadata = event.metadata();
         let level = *metadata.level();
-        if matches!(level, Level::DEBUG | Level::TRACE) || metadata.target() == SUMMARY_TARGET {
+        let is_exempt = matches!(metadata.target(), SUMMARY_TARGET | SETTINGS_TARGET);
+        if is_exempt || matches!(level, Level::DEBUG | Level::TRACE) {
             return true;
         }
         (self.observer)(event);

@@ -206,6 +206,11 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
+        name: "server",
+        internal: &["security", "config", "logging", "controller", "broker"],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
         name: "client-cli",
         internal: &[
             "types",

@@ -68,6 +68,8 @@ pub struct ListenerAddresses {
     pub listen: Address,
     /// Whether `listen` is a default.
     pub is_default: bool,
+    /// Whether a free port is used if the port of `listen` is taken.
+    pub may_change_port: bool,
     /// The address to which others connect. The default is the listen address, or this machine's
     /// address for a wildcard listener.
     pub advertised: Option<Address>,
@@ -239,6 +241,7 @@ fn client_listener(
         addresses: ListenerAddresses {
             key: named.key,
             is_default: named.listen.is_none(),
+            may_change_port: named.listen.is_none() && !named.protocol.is_http(),
             advertised,
             listen,
         },
@@ -264,6 +267,7 @@ fn inter_node_addresses(
     Ok(ListenerAddresses {
         key: keys.listen,
         is_default,
+        may_change_port: false,
         advertised: read(keys.advertised, Address::parse_advertised, listen.port())?,
         listen,
     })

@@ -1,0 +1,121 @@
+//! [`NodeConfig`]: the configuration of each role, derived from one set of Kafka-style settings.
+//!
+//! The steps, in order:
+//!
+//! 1. `values` merges the file, the variables that `environment` translates, and the command line.
+//! 2. `topology` takes the settings that describe roles, ids, voters and directories, and `listeners`
+//!    those that describe listeners. Both fill in the defaults of a single node.
+//! 3. `catalog` decides for every other setting which role reads it, or that it is skipped or rejected.
+//! 4. `roles` passes the result to the parsers of the broker and the controller, which validate it.
+//!
+//! Only `host` and this file perform I/O.
+
+mod catalog;
+mod environment;
+mod host;
+mod listeners;
+mod roles;
+mod topology;
+mod values;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use trimaran_broker::server::config::{BrokerConfig, LoggingConfig};
+use trimaran_config::ConfigError;
+use trimaran_controller::ControllerConfig;
+
+use host::{Host, ThisMachine};
+use values::{Source, Values};
+
+/// The variable that the container image sets to `true`.
+const CONTAINER_VARIABLE: &str = "TRIMARAN_CONTAINER";
+/// The file that the apache/kafka image reads if it is mounted.
+const CONTAINER_FILE: &str = "/mnt/shared/config/server.properties";
+
+/// The places that settings come from, in ascending order of precedence.
+#[derive(Default)]
+pub struct Sources {
+    /// The configuration file.
+    pub file: Option<PathBuf>,
+    /// The environment of the process.
+    pub variables: BTreeMap<String, String>,
+    /// Whether `KAFKA_*` variables and `CLUSTER_ID` are ignored.
+    pub ignores_variables: bool,
+    /// The settings on the command line.
+    pub overrides: Vec<(String, String)>,
+}
+
+/// The configuration of a node. It has at least one role.
+#[derive(Debug)]
+pub struct NodeConfig {
+    pub(crate) controller: Option<ControllerConfig>,
+    pub(crate) broker: Option<BrokerConfig>,
+    pub(crate) logging: LoggingConfig,
+    notes: Vec<String>,
+}
+
+/// Why a configuration cannot be used, with one line for each problem.
+#[derive(Debug)]
+pub struct InvalidConfig(String);
+
+impl std::fmt::Display for InvalidConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for InvalidConfig {}
+
+impl NodeConfig {
+    /// Reads and validates the settings.
+    ///
+    /// # Errors
+    /// Fails if a setting is unknown, invalid, or asks for something that Trimaran does not do.
+    pub fn load(sources: &Sources) -> Result<Self, InvalidConfig> {
+        Self::load_on(sources, &ThisMachine)
+    }
+
+    fn load_on(sources: &Sources, host: &dyn Host) -> Result<Self, InvalidConfig> {
+        let is_container = sources.variables.get(CONTAINER_VARIABLE);
+        let is_container = is_container.is_some_and(|it| matches!(it.trim(), "true" | "1"));
+        let mounted = Some(Path::new(CONTAINER_FILE)).filter(|it| is_container && host.exists(it));
+        let mut values = Values::default();
+        let mut notes = Vec::new();
+        if let Some(path) = sources.file.as_deref().or(mounted) {
+            let unusable = |error| InvalidConfig(format!("cannot use {}: {error}", path.display()));
+            for (key, value) in trimaran_config::read_file(path).map_err(unusable)? {
+                values.set(&key, value, Source::File);
+            }
+        }
+        if !sources.ignores_variables {
+            let read_file = |path: &Path| std::fs::read_to_string(path);
+            let environment = environment::read(&sources.variables, &read_file);
+            let environment = environment.map_err(|error| InvalidConfig(error.to_string()))?;
+            for variable in environment.settings {
+                values.set(
+                    &variable.key,
+                    variable.value,
+                    Source::Variable(variable.name),
+                );
+            }
+            let skipped = environment.skipped.iter();
+            notes.extend(skipped.map(|(name, reason)| format!("skipped {name}: {reason}")));
+        }
+        for (key, value) in &sources.overrides {
+            values.set(key, value.clone(), Source::Argument);
+        }
+        let original = values.clone();
+        let explain = |errors: Vec<ConfigError>| InvalidConfig(original.explain(&errors));
+        roles::configure(values, is_container, host, notes).map_err(explain)
+    }
+
+    /// Returns what the operator should know about the way in which the settings were read: the roles
+    /// and directories, and each setting that was skipped.
+    pub fn notes(&self) -> &[String] {
+        &self.notes
+    }
+}
+
+#[cfg(test)]
+mod config_test;

@@ -1,0 +1,154 @@
+//! Distributes the settings to the roles, and has each role's parser validate its share.
+
+use trimaran_broker::server::config::{BrokerConfig, INTER_NODE, LogFormat, LoggingConfig};
+use trimaran_broker::server::logging::check_level;
+use trimaran_config::{ConfigError, LISTENER_PREFIX, UnknownKey, listener_prefix};
+use trimaran_controller::ControllerConfig;
+
+use super::NodeConfig;
+use super::catalog::{Treatment, classify};
+use super::host::Host;
+use super::listeners::Listeners;
+use super::topology::{Roles, Topology};
+use super::values::{Entry, Values, unusable};
+
+const ALLOW_INSECURE: &str = "allow_insecure";
+const CLIENT_AUTH: &str = "ssl.client.auth";
+
+/// Builds the configuration of each role. `notes` are those about the environment.
+pub(super) fn configure(
+    mut values: Values,
+    is_container: bool,
+    host: &dyn Host,
+    mut notes: Vec<String>,
+) -> Result<NodeConfig, Vec<ConfigError>> {
+    let one = |error| vec![error];
+    let mut listeners = Listeners::take(&mut values).map_err(one)?;
+    let roles = Roles::take(&mut values, &listeners).map_err(one)?;
+    if is_container {
+        listeners.apply_container_defaults(&values, roles);
+    }
+    let topology = Topology::take(&mut values, roles, &listeners, is_container, host);
+    let mut topology = topology.map_err(one)?;
+    notes.insert(0, topology.describe());
+    let logging = take_logging(&mut values, &mut topology.broker).map_err(one)?;
+    if let Some(entry) = values.take(ALLOW_INSECURE) {
+        topology.broker.insert(ALLOW_INSECURE, entry.clone());
+        topology.controller.insert(ALLOW_INSECURE, entry);
+    } else if is_container {
+        // Only published ports leave a container, and each insecure listener logs a warning.
+        topology.broker.derive(ALLOW_INSECURE, "true");
+        topology.controller.derive(ALLOW_INSECURE, "true");
+    }
+    let mut distributor = Distributor {
+        // While a cluster migrates to TLS, its controllers accept both protocols.
+        is_controller_plaintext: listeners.nodes_use_tls(roles).map_err(one)? == Some(false)
+            && !values.has("ssl.allow.plaintext"),
+        listeners: &listeners,
+        topology: &mut topology,
+        notes: &mut notes,
+    };
+    distributor.distribute(values)?;
+    let controller = roles.has_controller().then(|| {
+        listeners.configure_controller(&mut topology)?;
+        ControllerConfig::from_settings(std::mem::take(&mut topology.controller).into_settings())
+    });
+    let controller = controller.transpose().map_err(one)?;
+    let broker = roles.has_broker().then(|| {
+        let implied = listeners.configure_broker(&mut topology)?;
+        let mut config = BrokerConfig::from_settings(topology.broker.into_settings())?;
+        let note = implied.complete(&mut config.listeners, host);
+        notes.extend(note.filter(|_| !topology.is_single_node));
+        Ok(config)
+    });
+    Ok(NodeConfig {
+        controller,
+        broker: broker.transpose().map_err(one)?,
+        logging,
+        notes,
+    })
+}
+
+/// Takes the settings of the process log. The broker gets a copy, because it reports them.
+fn take_logging(values: &mut Values, broker: &mut Values) -> Result<LoggingConfig, ConfigError> {
+    let (level_key, format_key) = ("logging.level", "logging.format");
+    let level = values.get(level_key).unwrap_or("info").to_owned();
+    check_level(&level).map_err(|cause| ConfigError::invalid(level_key, &level, cause))?;
+    let format = values.get(format_key).unwrap_or("text");
+    let invalid = |cause: String| ConfigError::invalid(format_key, format, cause);
+    let format: LogFormat = format.to_ascii_lowercase().parse().map_err(invalid)?;
+    for key in [level_key, format_key] {
+        if let Some(entry) = values.take(key) {
+            broker.insert(key, entry);
+        }
+    }
+    Ok(LoggingConfig { level, format })
+}
+
+/// Assigns the settings that `catalog` describes.
+struct Distributor<'a> {
+    listeners: &'a Listeners,
+    topology: &'a mut Topology,
+    is_controller_plaintext: bool,
+    notes: &'a mut Vec<String>,
+}
+
+impl Distributor<'_> {
+    /// Assigns all of `values`, and returns every setting that is rejected.
+    fn distribute(&mut self, mut values: Values) -> Result<(), Vec<ConfigError>> {
+        let explicit = values.clone();
+        let mut errors = Vec::new();
+        while let Some((key, entry)) = values.pop() {
+            match classify(&key, &entry.value) {
+                Treatment::Broker | Treatment::Both
+                    if self.assign_to_controller_listener(&key, &entry) => {}
+                Treatment::Broker => self.topology.broker.insert(&key, entry),
+                Treatment::Controller => self.topology.controller.insert(&key, entry),
+                Treatment::Both => self.assign_to_both(&key, entry),
+                Treatment::Skip(reason) => self.notes.push(format!("skipped {key}: {reason}")),
+                Treatment::Replace(settings) => {
+                    for (key, value) in settings.into_iter().filter(|(it, _)| !explicit.has(it)) {
+                        values.set(&key, value, entry.source.clone());
+                    }
+                }
+                Treatment::Reject(cause) => errors.push(unusable(&key, cause)),
+                Treatment::Unknown(advice) => errors.push(ConfigError::UnknownKeys {
+                    keys: vec![UnknownKey { key, advice }],
+                }),
+            }
+        }
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(errors)
+        }
+    }
+
+    /// Assigns `key` if it has the prefix of the controller's listener, and returns whether it does. A
+    /// broker uses those TLS settings for all of its connections to other nodes.
+    fn assign_to_controller_listener(&mut self, key: &str, entry: &Entry) -> bool {
+        let prefix = listener_prefix(self.listeners.controller_name());
+        let Some(setting) = key.strip_prefix(&prefix) else {
+            return false;
+        };
+        self.topology.controller.insert(key, entry.clone());
+        let node_key = format!("{}{setting}", listener_prefix(INTER_NODE));
+        // Keys arrive in order, so an explicit one either is there already or replaces this one.
+        if setting != CLIENT_AUTH && !self.topology.broker.has(&node_key) {
+            self.topology.broker.insert(&node_key, entry.clone());
+        }
+        true
+    }
+
+    /// Assigns a setting that both roles read, unless it concerns only the broker's listeners here.
+    fn assign_to_both(&mut self, key: &str, entry: Entry) {
+        let needs_tls = key.starts_with("ssl.") || key == "super.users";
+        let is_for_clients = key.starts_with(LISTENER_PREFIX)
+            || (key == CLIENT_AUTH && self.topology.roles.has_broker())
+            || (needs_tls && self.is_controller_plaintext);
+        if !is_for_clients {
+            self.topology.controller.insert(key, entry.clone());
+        }
+        self.topology.broker.insert(key, entry);
+    }
+}

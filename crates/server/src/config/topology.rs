@@ -1,0 +1,273 @@
+//! [`Topology`]: the roles of a node, its id, the controllers that it uses and its directories.
+
+use std::path::Path;
+
+use trimaran_config::{Address, ConfigError};
+use trimaran_controller::VoterAddress;
+
+use super::host::Host;
+use super::listeners::{CONTROLLER_PORT, Listeners, is_loopback};
+use super::values::{Source, Values, elements, unusable};
+
+const ROLES: &str = "process.roles";
+const VOTERS: &str = "controller.quorum.voters";
+const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
+const METADATA_DIRECTORY: &str = "metadata.log.dir";
+
+/// The subdirectory of a log directory in which a combined node keeps its metadata log.
+const CONTROLLER_SUBDIRECTORY: &str = "controller";
+const DATA_DIRECTORY: &str = "trimaran-data";
+const CONTAINER_DATA_DIRECTORY: &str = "/var/lib/kafka/data";
+/// Compose files for Bitnami's image mount their volume at the parent of this directory.
+const BITNAMI_DATA_DIRECTORY: &str = "/bitnami/kafka/data";
+
+/// `process.roles`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Roles {
+    Broker,
+    Controller,
+    Combined,
+}
+
+impl Roles {
+    /// Takes `process.roles`. Without it, the other settings show which roles they describe.
+    pub(super) fn take(values: &mut Values, listeners: &Listeners) -> Result<Self, ConfigError> {
+        let Some(entry) = values.take(ROLES) else {
+            return Ok(Self::infer(values, listeners));
+        };
+        let text = entry.value.to_ascii_lowercase();
+        let mut roles: Vec<&str> = elements(&text).collect();
+        roles.sort_unstable();
+        match roles[..] {
+            ["broker"] => Ok(Self::Broker),
+            ["controller"] => Ok(Self::Controller),
+            ["broker", "controller"] => Ok(Self::Combined),
+            _ => {
+                let cause = "expected 'broker', 'controller' or 'broker,controller'";
+                Err(ConfigError::invalid(ROLES, &entry.value, cause))
+            }
+        }
+    }
+
+    fn infer(values: &Values, listeners: &Listeners) -> Self {
+        let has_log_directory = values.has("log.dirs") || values.has("log.dir");
+        if !values.has(VOTERS) && !values.has(BOOTSTRAP_SERVERS) {
+            Self::Combined
+        } else if listeners.has_controller_listener() {
+            match listeners.has_broker_listener() {
+                true => Self::Combined,
+                false => Self::Controller,
+            }
+        } else if values.has(METADATA_DIRECTORY) && !has_log_directory {
+            Self::Controller
+        } else {
+            Self::Broker
+        }
+    }
+
+    pub(super) fn has_broker(self) -> bool {
+        self != Self::Controller
+    }
+
+    pub(super) fn has_controller(self) -> bool {
+        self != Self::Broker
+    }
+}
+
+/// The place of a node in its cluster, as settings of each role.
+pub(super) struct Topology {
+    pub(super) roles: Roles,
+    /// Whether the node has both roles and is the only voter.
+    pub(super) is_single_node: bool,
+    pub(super) broker: Values,
+    pub(super) controller: Values,
+}
+
+impl Topology {
+    /// Takes the ids, the voters and the directories from `values`.
+    pub(super) fn take(
+        values: &mut Values,
+        roles: Roles,
+        listeners: &Listeners,
+        is_container: bool,
+        host: &dyn Host,
+    ) -> Result<Self, ConfigError> {
+        let mut topology = Self {
+            roles,
+            is_single_node: false,
+            broker: Values::default(),
+            controller: Values::default(),
+        };
+        if let Some(cluster_id) = values.take("cluster.id") {
+            topology.broker.insert("cluster.id", cluster_id.clone());
+            topology.controller.insert("cluster.id", cluster_id);
+        }
+        let node_id = take_node_id(values, roles)?;
+        topology.broker.derive("node.id", node_id.to_string());
+        topology.controller.derive("node.id", node_id.to_string());
+        topology.take_controllers(values, node_id, listeners)?;
+        topology.take_directories(values, is_container, host);
+        Ok(topology)
+    }
+
+    fn take_controllers(
+        &mut self,
+        values: &mut Values,
+        node_id: u32,
+        listeners: &Listeners,
+    ) -> Result<(), ConfigError> {
+        if self.roles == Roles::Broker {
+            if let Some(mut entry) = values.take_either(VOTERS, BOOTSTRAP_SERVERS) {
+                entry.value = without_ids(&entry.value);
+                self.broker.insert(BOOTSTRAP_SERVERS, entry);
+            }
+            return Ok(());
+        }
+        let servers = values.take(BOOTSTRAP_SERVERS).map(|entry| entry.value);
+        let voters = match values.take(VOTERS) {
+            Some(entry) => entry.value,
+            None => format!("{node_id}@{}", sole_voter(servers.as_deref(), listeners)?),
+        };
+        let parse = |it: &str| {
+            it.parse()
+                .map_err(|cause| ConfigError::invalid(VOTERS, it, cause))
+        };
+        let parsed: Vec<VoterAddress> = elements(&voters).map(parse).collect::<Result<_, _>>()?;
+        self.is_single_node = self.roles == Roles::Combined && parsed.len() == 1;
+        // A single node does not depend on its name, which may not resolve inside a container.
+        let local = listeners
+            .controller_listen_address()
+            .filter(|_| self.is_single_node);
+        let servers = local.map_or_else(|| without_ids(&voters), |it| local_address(&it));
+        self.broker.derive(BOOTSTRAP_SERVERS, servers);
+        self.controller.derive(VOTERS, voters);
+        Ok(())
+    }
+
+    fn take_directories(&mut self, values: &mut Values, is_container: bool, host: &dyn Host) {
+        let is_bitnami = values.iter().any(|(_, entry)| {
+            matches!(&entry.source, Source::Variable(name) if name.starts_with("KAFKA_CFG_"))
+        });
+        let default = match (is_container, is_bitnami) {
+            (false, _) => DATA_DIRECTORY,
+            (true, false) => CONTAINER_DATA_DIRECTORY,
+            (true, true) => BITNAMI_DATA_DIRECTORY,
+        };
+        let log_dirs = values.take_either("log.dirs", "log.dir");
+        let log_dirs = log_dirs.map_or_else(|| default.to_owned(), |entry| entry.value);
+        let configured = values.take(METADATA_DIRECTORY).map(|entry| entry.value);
+        let candidates: Vec<&Path> = match &configured {
+            Some(directory) => vec![Path::new(directory)],
+            None => elements(&log_dirs).map(Path::new).collect(),
+        };
+        // An existing metadata log is found again after a change of the roles or of the order.
+        let existing = candidates.iter().map(|it| it.join(CONTROLLER_SUBDIRECTORY));
+        let mut existing = existing.filter(|it| host.exists(&it.join("meta.properties")));
+        let first = candidates.first().copied().unwrap_or(Path::new(default));
+        let is_shared =
+            self.roles.has_broker() && elements(&log_dirs).any(|it| Path::new(it) == first);
+        let directory = existing.next().unwrap_or_else(|| match is_shared {
+            true => first.join(CONTROLLER_SUBDIRECTORY),
+            false => first.to_owned(),
+        });
+        self.controller
+            .derive(METADATA_DIRECTORY, directory.to_string_lossy());
+        self.broker.derive("log.dirs", log_dirs);
+    }
+
+    /// Describes the roles and directories, which may be defaults that the operator did not write.
+    pub(super) fn describe(&self) -> String {
+        let id = self.broker.get("node.id").unwrap_or_default();
+        let logs = self.broker.get("log.dirs").unwrap_or_default();
+        let metadata = self.controller.get(METADATA_DIRECTORY).unwrap_or_default();
+        match self.roles {
+            Roles::Broker => format!("node {id} is a broker, with its records in {logs}"),
+            Roles::Controller => {
+                format!("node {id} is a controller, with its metadata in {metadata}")
+            }
+            Roles::Combined => format!(
+                "node {id} is a broker and a controller, with its records in {logs} and its \
+                 metadata in {metadata}"
+            ),
+        }
+    }
+}
+
+/// Takes `node.id`. Only a node that names no other voter has a default.
+fn take_node_id(values: &mut Values, roles: Roles) -> Result<u32, ConfigError> {
+    // -1 is Kafka's default of `broker.id`, and leaves the id to `node.id`.
+    if values.get("broker.id") == Some("-1") {
+        values.take("broker.id");
+    }
+    let ids = [values.get("node.id"), values.get("broker.id")].map(|it| it.map(str::to_owned));
+    let sources = ["node.id", "broker.id"].map(|key| values.precedence(key));
+    if let [Some(node_id), Some(broker_id)] = &ids
+        && node_id != broker_id
+        && sources[0] == sources[1]
+    {
+        let cause = format!("'node.id' is the same setting, and is '{node_id}': keep one of them");
+        return Err(ConfigError::invalid("broker.id", broker_id, cause));
+    }
+    if let Some(entry) = values.take_either("node.id", "broker.id") {
+        let cause = "expected a whole number that is not negative";
+        let id = entry.value.parse();
+        return id.map_err(|_| ConfigError::invalid("node.id", &entry.value, cause));
+    }
+    let voters: Vec<&str> = elements(values.get(VOTERS).unwrap_or_default()).collect();
+    let id = match voters[..] {
+        [] => Some(1),
+        [voter] => voter
+            .split_once('@')
+            .and_then(|(id, _)| id.trim().parse().ok()),
+        _ => None,
+    };
+    id.filter(|_| roles.has_controller())
+        .ok_or_else(|| ConfigError::Missing {
+            key: "node.id".to_owned(),
+            purpose: "set it to this node's unique id".to_owned(),
+        })
+}
+
+/// Returns the address of a controller that has no list of voters, and so founds a cluster alone.
+///
+/// Kafka's `controller.quorum.bootstrap.servers` does not say whether the controller founds a cluster
+/// or joins one, so it is accepted only if it names this controller and no other.
+fn sole_voter(servers: Option<&str>, listeners: &Listeners) -> Result<String, ConfigError> {
+    let listen = listeners.controller_listen_address();
+    let advertised = listeners.controller_advertised_address();
+    let own = match (advertised, &listen) {
+        (Some(advertised), _) => advertised.to_string(),
+        (None, Some(listen)) => local_address(listen),
+        (None, None) => format!("localhost:{}", listeners.unused_port(CONTROLLER_PORT)),
+    };
+    let Some(servers) = servers else {
+        return Ok(own);
+    };
+    let port = listen.map_or(CONTROLLER_PORT, |it| it.port());
+    let is_own = |it: Address| it.to_string() == own || (is_loopback(&it) && it.port() == port);
+    match Address::parse_connect(servers, CONTROLLER_PORT).is_ok_and(is_own) {
+        true => Ok(own),
+        false => Err(unusable(
+            BOOTSTRAP_SERVERS,
+            format!(
+                "a controller needs the ids of the voters too; set {VOTERS} to id@host:port of \
+                 every controller, such as 1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093"
+            ),
+        )),
+    }
+}
+
+/// Returns an address at which this machine reaches a listener that is bound to `listen`.
+fn local_address(listen: &Address) -> String {
+    match listen.is_wildcard() {
+        true => format!("localhost:{}", listen.port()),
+        false => listen.to_string(),
+    }
+}
+
+/// Converts a list of `id@host:port` to a list of `host:port`.
+fn without_ids(voters: &str) -> String {
+    let addresses =
+        elements(voters).map(|it| it.split_once('@').map_or(it, |(_, address)| address));
+    addresses.collect::<Vec<_>>().join(",")
+}

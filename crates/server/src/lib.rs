@@ -1,0 +1,13 @@
+//! The server: runs a broker, a controller or both in one process, configured as Kafka is.
+//!
+//! `config` turns a file, the environment and the command line into a [`NodeConfig`], which holds the
+//! configuration of each role. `run` starts and stops the roles, and `health` reports their readiness
+//! to a container's health check.
+
+mod config;
+mod health;
+mod run;
+
+pub use config::{InvalidConfig, NodeConfig, Sources};
+pub use health::{HEALTH_SOCKET_VARIABLE, query_health};
+pub use run::{check, exit_status, run};
