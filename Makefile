@@ -4,9 +4,11 @@
 # verify         check formatting, lints, documentation and conventions, without changing any file
 # fix            format the code and apply clippy's fixes
 # test-clients   run Kafka clients against a real cluster: docs/clients.md
+# test-deploy    test the image, Compose files, Helm chart, monitoring and workflows, as root; ARGS go to pytest
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
+# image          build the container image with docker, podman or buildah; deploy/image/build lists its variables
 # fuzz           fuzz every decoder and recovery for SECONDS=60 each, and print executions per second
 # clean          remove the build directory and the development cluster's data
 
@@ -27,7 +29,7 @@ endif
 # A fixed seed makes property tests reproducible. Override it to try other cases.
 export PROPTEST_RNG_SEED ?= 3141592653
 
-.PHONY: run test test-clients conformance verify fix bench package fuzz clean tools build
+.PHONY: run test test-clients test-deploy conformance verify fix bench package image fuzz clean tools build
 
 tools:
 	@.ci/build-tools
@@ -51,6 +53,9 @@ test: tools
 test-clients: build
 	TRIMARAN_BIN_DIR=$(BIN) tests/clients/check $(ARGS)
 
+test-deploy: build
+	TRIMARAN_BIN_DIR=$(BIN) tests/deploy/check $(ARGS)
+
 conformance: build
 	TRIMARAN_BIN_DIR=$(BIN) tests/conformance/check $(ARGS)
 
@@ -72,6 +77,9 @@ bench: build
 
 package: build
 	@.ci/package "$(BIN)"
+
+image:
+	@deploy/image/build
 
 SECONDS ?= 60
 fuzz: tools
