@@ -1,0 +1,192 @@
+# Prometheus alert rules for Trimaran. The section "Metrics" of docs/operations.md shows how to scrape the nodes.
+#
+# A rolling restart fires no alert if each node is back within 2 minutes, and in sync within another 5.
+#
+# Each runbook_url names the alert's row in docs/operations.md. To make it an absolute link, set Prometheus' external
+# label trimaran_docs to the URL at which you publish the docs directory.
+groups:
+  - name: trimaran-nodes
+    rules:
+      # `up` exists for every target. Trimaran's are recognised by their job name, or by their earlier metrics.
+      - alert: TrimaranNodeDown
+        expr: |
+          up{job=~".*trimaran.*"} == 0
+          or (up == 0 and on (job, instance) last_over_time(trimaran_uptime_seconds[1d]))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-node-down'
+
+      - alert: TrimaranNodeRestarting
+        expr: resets(trimaran_uptime_seconds[30m]) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-node-restarting'
+
+      # In a large cluster, some broker is fenced throughout a rolling restart. Each start therefore resets the wait.
+      - alert: TrimaranBrokerFenced
+        expr: |
+          max by (cluster) (trimaran_controller_brokers_fenced and trimaran_controller_quorum_available == 1) > 0
+          unless on (cluster) trimaran_uptime_seconds < 120
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Fenced brokers: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-broker-fenced'
+
+      - alert: TrimaranCertificateExpiring
+        expr: |
+          min by (cluster, instance, certificate) (trimaran_tls_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than 14 days left."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-certificate-expiring'
+
+  - name: trimaran-controllers
+    rules:
+      # The first line lists the clusters, so that the alert also fires when no controller responds.
+      - alert: TrimaranNoQuorum
+        expr: |
+          group by (cluster) (up and on (job, instance) last_over_time(trimaran_uptime_seconds[1d]))
+          unless on (cluster) trimaran_controller_quorum_available == 1
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No controller reports a quorum with a leader."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-no-quorum'
+
+      - alert: TrimaranControllerMissing
+        expr: |
+          max by (cluster) (trimaran_controller_voters and trimaran_controller_quorum_available == 1)
+          - sum by (cluster) (trimaran_controller_quorum_available) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Controllers that are missing from the quorum: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-controller-missing'
+
+  # A controller without a quorum has stale metadata, so these rules ignore it.
+  - name: trimaran-partitions
+    rules:
+      - alert: TrimaranPartitionsOffline
+        expr: |
+          max by (cluster) (trimaran_controller_partitions_leaderless and trimaran_controller_quorum_available == 1) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions without a leader: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-partitions-offline'
+
+      - alert: TrimaranPartitionsUnderMinIsr
+        expr: |
+          max by (cluster) (trimaran_controller_partitions_under_min_isr and trimaran_controller_quorum_available == 1) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions that reject acks=all writes for lack of in-sync replicas: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-partitions-under-min-isr'
+
+      # Each start resets the wait, as in TrimaranBrokerFenced.
+      - alert: TrimaranPartitionsUnderReplicated
+        expr: |
+          max by (cluster) (trimaran_controller_partitions_under_replicated and trimaran_controller_quorum_available == 1) > 0
+          unless on (cluster) trimaran_uptime_seconds < 120
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Partitions with a replica outside the ISR: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-partitions-under-replicated'
+
+      - alert: TrimaranUncleanElection
+        expr: sum by (cluster) (increase(trimaran_controller_unclean_elections_total[15m])) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "An unclean leader election may have lost acknowledged records."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-unclean-election'
+
+  - name: trimaran-storage
+    rules:
+      - alert: TrimaranLogDirectoryFailed
+        expr: trimaran_broker_log_dir_failed == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.dir }} on {{ $labels.instance }} has failed."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-log-directory-failed'
+
+      - alert: TrimaranDiskSpaceLow
+        expr: trimaran_broker_log_dir_free_bytes / trimaran_broker_log_dir_capacity_bytes < 0.15
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.dir }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} free space."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-disk-space-low'
+
+      - alert: TrimaranDiskFull
+        expr: trimaran_broker_log_dir_replicas_out_of_space > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.dir }} on {{ $labels.instance }} is full, and rejects writes."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-disk-full'
+
+      # A corrupt replica is usually copied again within seconds, so the rule also looks at the last hour's repairs.
+      - alert: TrimaranReplicaCorrupt
+        expr: |
+          trimaran_broker_replicas_damaged > 0
+          or increase(trimaran_broker_log_scrub_damaged[1h]) > 0
+          or increase(trimaran_broker_replicas_rebuilt[1h]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has found a corrupt replica."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-replica-corrupt'
+
+  - name: trimaran-clients
+    rules:
+      - alert: TrimaranConsumerLag
+        expr: max by (cluster, consumergroup, topic) (kafka_consumergroup_lag_seconds) > 600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-consumer-lag'
+
+      # A busy coordinator is always ending some transaction, so that counts only while none commits.
+      - alert: TrimaranCoordinatorStuck
+        expr: |
+          max without (topic) (trimaran_broker_coordinators_loading) > 0
+          or (trimaran_broker_transactions_ending > 0 and rate(trimaran_broker_transactions_committed_total[5m]) == 0)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A group or transaction coordinator on {{ $labels.instance }} makes no progress."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-coordinator-stuck'
+
+      - alert: TrimaranTransactionsTimingOut
+        expr: sum by (cluster) (increase(trimaran_broker_transactions_timed_out_total[10m])) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Transactions keep timing out, which delays read_committed consumers."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-transactions-timing-out'

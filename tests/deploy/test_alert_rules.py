@@ -1,0 +1,256 @@
+"""Evaluates the alert rules with promtool, on synthetic series with one sample a minute."""
+
+import re
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from support.monitoring import ALERTS, GUIDE, alert_rules
+from support.programs import run
+
+MINUTES = 90
+# Faults begin at this minute, and last until the end.
+FAULT_START = 10
+DAY = 86400
+CONTROLLERS = ["controller-1", "controller-2", "controller-3"]
+BROKERS = [f"broker-{number}" for number in range(1, 7)]
+
+UPTIME = "trimaran_uptime_seconds"
+EXPIRY = 'trimaran_tls_certificate_expiry_timestamp_seconds{listener="SSL",certificate="own"}'
+QUORUM = "trimaran_controller_quorum_available"
+FENCED = "trimaran_controller_brokers_fenced"
+LEADERLESS = "trimaran_controller_partitions_leaderless"
+UNDER_MIN_ISR = "trimaran_controller_partitions_under_min_isr"
+UNDER_REPLICATED = "trimaran_controller_partitions_under_replicated"
+UNCLEAN = "trimaran_controller_unclean_elections_total"
+DIRECTORY_FAILED = 'trimaran_broker_log_dir_failed{dir="/data"}'
+FREE = 'trimaran_broker_log_dir_free_bytes{dir="/data"}'
+OUT_OF_SPACE = 'trimaran_broker_log_dir_replicas_out_of_space{dir="/data"}'
+DAMAGED = "trimaran_broker_replicas_damaged"
+SCRUBBED = "trimaran_broker_log_scrub_damaged"
+REBUILT = "trimaran_broker_replicas_rebuilt"
+LAG = 'kafka_consumergroup_lag_seconds{consumergroup="billing",topic="orders",partition="0"}'
+LOADING = 'trimaran_broker_coordinators_loading{topic="__consumer_offsets"}'
+COMMITTED = "trimaran_broker_transactions_committed_total"
+TIMED_OUT = "trimaran_broker_transactions_timed_out_total"
+
+# The value of each metric in a healthy cluster: the first sample, and the increase per minute.
+NODE_METRICS = {"up": (1, 0), UPTIME: (DAY, 60), EXPIRY: (15 * DAY, 0)}
+CONTROLLER_METRICS = {
+    **NODE_METRICS,
+    **dict.fromkeys([FENCED, LEADERLESS, UNDER_MIN_ISR, UNDER_REPLICATED, UNCLEAN], (0, 0)),
+    QUORUM: (1, 0),
+    "trimaran_controller_voters": (3, 0),
+}
+BROKER_METRICS = {
+    **NODE_METRICS,
+    **dict.fromkeys([DIRECTORY_FAILED, OUT_OF_SPACE, DAMAGED, SCRUBBED, REBUILT, LAG, LOADING, TIMED_OUT], (0, 0)),
+    FREE: (16, 0),
+    'trimaran_broker_log_dir_capacity_bytes{dir="/data"}': (100, 0),
+    "trimaran_broker_transactions_ending": (2, 0),
+    COMMITTED: (0, 100),
+}
+
+
+class Cluster:
+    """The series of one cluster, initially healthy. `None` stands for a missing sample."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.samples: dict[tuple[str, str], list[int | None]] = {
+            (node, metric): [first + step * minute for minute in range(MINUTES)]
+            for node in CONTROLLERS + BROKERS
+            for metric, (first, step) in (BROKER_METRICS if node in BROKERS else CONTROLLER_METRICS).items()
+        }
+
+    def set(
+        self, nodes: list[str], metric: str, value: int, start: int = FAULT_START, end: int = MINUTES, step: int = 0
+    ) -> None:
+        """Changes a metric in the minutes from `start` to before `end`, except while its node is down."""
+        for node in nodes:
+            samples = self.samples[node, metric]
+            for minute in range(start, end):
+                if samples[minute] is not None:
+                    samples[minute] = value + step * (minute - start)
+
+    def stop(self, nodes: list[str], start: int = FAULT_START, end: int = MINUTES) -> None:
+        """Stops nodes at the minute `start`, and starts them again at `end`."""
+        for (node, metric), samples in self.samples.items():
+            if node in nodes:
+                samples[start:end] = [0 if metric == "up" else None] * (end - start)
+        self.set(nodes, UPTIME, 10, start=end, step=60)
+
+    def series(self) -> list[dict[str, str]]:
+        """Returns promtool's input series."""
+        result = []
+        for (node, metric), samples in self.samples.items():
+            name, _, labels = metric.rstrip("}").partition("{")
+            selector = f'{name}{{job="nodes",cluster="{self.name}",instance="{self.name}-{node}",{labels}}}'
+            result.append({"series": selector, "values": " ".join("stale" if it is None else str(it) for it in samples)})
+        return result
+
+
+def evaluate(directory: Path, series: list[dict[str, str]], **checks: Any) -> None:
+    test = {"interval": "1m", "input_series": series, **checks}
+    file = directory / "test.yml"
+    file.write_text(yaml.safe_dump({"rule_files": [str(ALERTS)], "evaluation_interval": "1m", "tests": [test]}))
+    run("promtool", "test", "rules", file)
+
+
+def fired_by(minute: int, *alerts: str) -> dict[str, Any]:
+    """Returns a check that exactly `alerts` have fired at some time up to `minute`."""
+    return {
+        "expr": f'group by (alertname) (max_over_time(ALERTS{{alertstate="firing"}}[{MINUTES}m]))',
+        "eval_time": f"{minute}m",
+        "exp_samples": [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in alerts],
+    }
+
+
+def anchor(alert: str) -> str:
+    return "alert" + re.sub("([A-Z])", r"-\1", alert.removeprefix("Trimaran")).lower()
+
+
+@dataclass
+class Fault:
+    """A lasting change of one metric on some nodes, and the only alert that it fires after `minutes`."""
+
+    alert: str
+    severity: str
+    minutes: int
+    nodes: list[str]
+    metric: str
+    value: int
+    summary: str
+    labels: dict[str, str] = field(default_factory=dict)
+    step: int = 0
+
+
+BROKER = ["broker-1"]
+TARGET = {"job": "nodes", "instance": "a-broker-1"}
+DIRECTORY = {**TARGET, "dir": "/data"}
+CORRUPT = "a-broker-1 has found a corrupt replica."
+STUCK = "A group or transaction coordinator on a-broker-1 makes no progress."
+FAULTS = [
+    Fault("NodeDown", "warning", 5, BROKER, "up", 0, "Prometheus cannot scrape a-broker-1.", TARGET),
+    Fault(
+        "NodeRestarting", "warning", 3, BROKER, UPTIME, 100, "a-broker-1 has restarted 4 times in 30 minutes.", TARGET, step=-1
+    ),
+    Fault("BrokerFenced", "warning", 10, CONTROLLERS, FENCED, 2, "Fenced brokers: 2."),
+    Fault(
+        "CertificateExpiring", "warning", 10, BROKER, EXPIRY, 14 * DAY,
+        "The own certificate of a-broker-1 has less than 14 days left.", {"instance": "a-broker-1", "certificate": "own"},
+    ),
+    Fault("NoQuorum", "critical", 3, CONTROLLERS, QUORUM, 0, "No controller reports a quorum with a leader."),
+    Fault("ControllerMissing", "warning", 15, ["controller-3"], QUORUM, 0, "Controllers that are missing from the quorum: 1."),
+    Fault("PartitionsOffline", "critical", 3, CONTROLLERS, LEADERLESS, 4, "Partitions without a leader: 4."),
+    Fault(
+        "PartitionsUnderMinIsr", "critical", 5, CONTROLLERS, UNDER_MIN_ISR, 5,
+        "Partitions that reject acks=all writes for lack of in-sync replicas: 5.",
+    ),
+    Fault(
+        "PartitionsUnderReplicated", "warning", 10, CONTROLLERS, UNDER_REPLICATED, 6,
+        "Partitions with a replica outside the ISR: 6.",
+    ),
+    Fault(
+        "UncleanElection", "critical", 0, ["controller-2"], UNCLEAN, 1,
+        "An unclean leader election may have lost acknowledged records.",
+    ),
+    Fault("LogDirectoryFailed", "critical", 1, BROKER, DIRECTORY_FAILED, 1, "/data on a-broker-1 has failed.", DIRECTORY),
+    Fault("DiskSpaceLow", "warning", 10, BROKER, FREE, 14, "/data on a-broker-1 has 14% free space.", DIRECTORY),
+    Fault("DiskFull", "critical", 1, BROKER, OUT_OF_SPACE, 3, "/data on a-broker-1 is full, and rejects writes.", DIRECTORY),
+    Fault("ReplicaCorrupt", "warning", 5, BROKER, DAMAGED, 1, CORRUPT, TARGET),
+    Fault("ReplicaCorrupt", "warning", 5, BROKER, SCRUBBED, 1, CORRUPT, TARGET),
+    Fault("ReplicaCorrupt", "warning", 5, BROKER, REBUILT, 1, CORRUPT, TARGET),
+    Fault(
+        "ConsumerLag", "warning", 15, BROKER, LAG, 660,
+        "The group billing is 11m 0s behind on orders.", {"consumergroup": "billing", "topic": "orders"},
+    ),
+    Fault("CoordinatorStuck", "warning", 10, BROKER, LOADING, 1, STUCK, TARGET),
+    Fault(
+        "TransactionsTimingOut", "warning", 30, BROKER, TIMED_OUT, 1,
+        "Transactions keep timing out, which delays read_committed consumers.", step=1,
+    ),
+]  # fmt: skip
+
+
+def test_rules_are_valid() -> None:
+    run("promtool", "check", "rules", "--lint=all", "--lint-fatal", ALERTS)
+
+
+def test_every_alert_has_a_fault_and_a_row_in_the_guide() -> None:
+    alerts = [rule["alert"] for rule in alert_rules()]
+    assert {f"Trimaran{fault.alert}" for fault in FAULTS} == set(alerts)
+    rows = re.findall(r'^\| <a id="([a-z-]+)"></a>`(\w+)` \|', GUIDE.read_text(), re.MULTILINE)
+    assert rows == [(anchor(alert), alert) for alert in alerts]
+
+
+@pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.alert)
+def test_fault_fires_its_alert_after_the_wait(fault: Fault, tmp_path: Path) -> None:
+    faulty, healthy = Cluster("a"), Cluster("b")
+    faulty.set(fault.nodes, fault.metric, fault.value, step=fault.step)
+    alert, minute = f"Trimaran{fault.alert}", FAULT_START + fault.minutes
+    expected = {
+        "exp_labels": {"severity": fault.severity, "cluster": "a", **fault.labels},
+        "exp_annotations": {"summary": fault.summary, "runbook_url": f"docs/operations.md#{anchor(alert)}"},
+    }
+    evaluate(
+        tmp_path,
+        faulty.series() + healthy.series(),
+        promql_expr_test=[fired_by(minute - 1), fired_by(minute, alert)],
+        alert_rule_test=[{"alertname": alert, "eval_time": f"{minute}m", "exp_alerts": [expected]}],
+    )
+
+
+def test_rolling_restart_fires_no_alert(tmp_path: Path) -> None:
+    """Each node is down for 2 minutes, and each broker catches up for 5 more. The next node stops at once."""
+    cluster, minute = Cluster("a"), FAULT_START
+    for controller in CONTROLLERS:
+        cluster.stop([controller], minute, minute + 2)
+        minute += 2
+    for broker in BROKERS:
+        cluster.stop([broker], minute, minute + 2)
+        cluster.set(CONTROLLERS, FENCED, 1, minute, minute + 2)
+        cluster.set(CONTROLLERS, UNDER_REPLICATED, 40, minute, minute + 7)
+        cluster.set([broker], LOADING, 1, minute + 7, minute + 8)
+        minute += 7
+    evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1)])
+
+
+def test_stopped_cluster_has_no_quorum(tmp_path: Path) -> None:
+    cluster = Cluster("a")
+    cluster.stop(CONTROLLERS + BROKERS)
+    evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1, "TrimaranNoQuorum", "TrimaranNodeDown")])
+
+
+def test_stale_metadata_of_an_isolated_controller_is_ignored(tmp_path: Path) -> None:
+    cluster = Cluster("a")
+    cluster.set(["controller-3"], QUORUM, 0)
+    for metric in [FENCED, LEADERLESS, UNDER_MIN_ISR, UNDER_REPLICATED]:
+        cluster.set(["controller-3"], metric, 1)
+    evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1, "TrimaranControllerMissing")])
+
+
+def test_ending_transactions_alert_when_none_commits(tmp_path: Path) -> None:
+    cluster = Cluster("a")
+    cluster.set(BROKER, COMMITTED, 1000)
+    evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1, "TrimaranCoordinatorStuck")])
+
+
+def test_target_that_never_responded_is_recognised_by_its_job_name(tmp_path: Path) -> None:
+    series = [{"series": f'up{{job="{job}",instance="x"}}', "values": "0x10"} for job in ["trimaran-brokers", "postgres"]]
+    expected = {
+        "exp_labels": {"severity": "warning", "job": "trimaran-brokers", "instance": "x"},
+        "exp_annotations": {
+            "summary": "Prometheus cannot scrape x.",
+            "runbook_url": "https://wiki.example/docs/operations.md#alert-node-down",
+        },
+    }
+    evaluate(
+        tmp_path,
+        series,
+        external_labels={"trimaran_docs": "https://wiki.example/docs"},
+        alert_rule_test=[{"alertname": "TrimaranNodeDown", "eval_time": "5m", "exp_alerts": [expected]}],
+    )
