@@ -12,7 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use serde_json::json;
 use trimaran_api::controller::{CertificateStatus, ClusterStatus};
@@ -133,6 +133,11 @@ pub(super) async fn metrics(State(app): State<Arc<App>>, headers: HeaderMap) -> 
 /// Renders the current metrics as OpenMetrics text.
 fn render_metrics(app: &App, node: &Node) -> String {
     let mut registry = Registry::with_prefix("trimaran");
+    registry.register(
+        "uptime_seconds",
+        "Time since this node started",
+        ConstGauge::new(Duration::from_millis(node.raft.clock().now().0).as_secs_f64()),
+    );
     register_controller_metrics(registry.sub_registry_with_prefix("controller"), node);
     if let Some(tls) = app.access().tls() {
         register_expiry_metrics(&mut registry, &tls.status());
@@ -231,7 +236,36 @@ fn register_controller_metrics(registry: &mut Registry, node: &Node) {
          adding",
         under_replicated,
     );
+    register_availability_metrics(registry, node, &image);
     register_health_metrics(registry, node, &image);
+}
+
+/// Registers the metrics that show whether the quorum and the partitions can accept writes.
+fn register_availability_metrics(registry: &mut Registry, node: &Node, image: &MetadataImage) {
+    let raft = node.raft.handle().metrics();
+    let voters = raft.borrow_watched().membership_config.voter_ids().count();
+    let under_min_isr = image.partitions().filter(|partition| {
+        let minimum = image.min_insync_replicas(&partition.topic.name, partition.state);
+        partition.state.leader.is_some() && partition.state.isr.len() < minimum
+    });
+    for (name, help, value) in [
+        ("voters", "Controllers that may vote in the quorum", voters),
+        // `active` and `raft_has_leader` stay at 1 on a leader that has lost its majority.
+        (
+            "quorum_available",
+            "1 while this controller leads a reachable majority, or is in contact with a leader",
+            usize::from(node.raft.leader().is_some()),
+        ),
+        (
+            "partitions_under_min_isr",
+            "Partitions that have a leader, but fewer in-sync replicas than min.insync.replicas",
+            under_min_isr.count(),
+        ),
+    ] {
+        let gauge: Gauge<u64, AtomicU64> = Gauge::default();
+        gauge.set(value as u64);
+        registry.register(name, help, gauge);
+    }
 }
 
 /// Registers the unclean election, sync duration and heartbeat age metrics.

@@ -123,6 +123,7 @@ impl App {
                 let registry = registry.sub_registry_with_prefix("trimaran_broker");
                 ops.clients.register_metrics(registry);
                 ops.throttles.register_metrics(registry);
+                metrics::register_space(registry, &ops.router().local().log_dirs());
             }
             if let Some((groups, transactions)) = collected {
                 groups.register(registry);

@@ -4,21 +4,24 @@
 //! the registered observers on each scrape. The labels are routes and statuses, both of which are
 //! bounded.
 
+mod space;
 mod sync_times;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use http::StatusCode;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::{Metric, Registry};
 
 use super::security::SecurityStatus;
+pub(super) use space::register_space;
 pub(crate) use sync_times::SyncTimes;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -70,9 +73,19 @@ struct DirLabels {
     dir: String,
 }
 
+/// When the broker started.
+struct StartTime(Instant);
+
+impl Default for StartTime {
+    fn default() -> Self {
+        Self(Instant::now())
+    }
+}
+
 /// The broker's counters and metric observers.
 #[derive(Default)]
 pub(crate) struct Metrics {
+    start_time: StartTime,
     requests: Family<RequestLabels, Counter>,
     produced_records: Counter,
     produced_bytes: Counter,
@@ -160,6 +173,11 @@ impl Metrics {
     pub(crate) fn text(&self, register_extra: impl FnOnce(&mut Registry)) -> String {
         let mut root_registry = Registry::default();
         register_extra(&mut root_registry);
+        root_registry.register(
+            "trimaran_uptime_seconds",
+            "Time since this node started",
+            ConstGauge::new(self.start_time.0.elapsed().as_secs_f64()),
+        );
         if let Some(security) = self.security.get() {
             security.register_metrics(&mut root_registry);
         }
