@@ -1,0 +1,66 @@
+# Runs .ci/run, which defines every check.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  # The release workflow calls this one.
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+
+      # The builds and the test images need more space than a runner guarantees.
+      - name: Free disk space
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+
+      # The tests install Helm, kube-apiserver and other tools from conda-forge.
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+
+      - name: Install Rust, and the keys with which debootstrap verifies Debian
+        run: |
+          rustup toolchain install
+          sudo apt-get update -qq
+          sudo apt-get install -y --no-install-recommends debian-archive-keyring
+
+      - uses: actions/cache@v5
+        with:
+          path: |
+            ~/.cache/trimaran/rocksdb-*
+            ~/.cargo/registry
+            ~/.m2/repository
+          key: ci-${{ hashFiles('Cargo.lock', '.ci/rocksdb', 'tests/*/pom.xml') }}
+          restore-keys: ci-
+
+      # The tests need root to create namespaces, mount file systems and run containers.
+      - name: Run the checks
+        run: |
+          sudo env HOME="$HOME" PATH="$PATH" MAVEN_OPTS="-Duser.home=$HOME" .ci/run 2>&1 | tee "$RUNNER_TEMP/ci.log"
+
+      # .ci/run skips a suite whose tools cannot be installed. Here they all can.
+      - name: Check that no suite was skipped
+        run: |
+          if grep '^======== NOT RUN' "$RUNNER_TEMP/ci.log"; then exit 1; fi
+
+      - name: Make the cached files readable for the runner
+        run: sudo chown -R "$USER" ~/.cache/trimaran/rocksdb-* ~/.cargo/registry ~/.m2/repository
