@@ -5,11 +5,11 @@
 ARG BASE=docker.io/library/debian:bookworm-slim
 # The Rust version must be that of rust-toolchain.toml, or rustup downloads a second toolchain.
 ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
-# The stage that provides the programs: `compiled` or `prebuilt`.
-ARG PROGRAMS_STAGE=compiled
+# If this is not empty, the programs are copied from the build context instead of being compiled.
+ARG PREBUILT=
 
 # Builds the release archive, and takes the stripped programs and the libraries' licences from it.
-FROM ${BUILDER} AS compiled
+FROM ${BUILDER} AS programs
 ARG TARGETARCH
 WORKDIR /source
 COPY .ci/build-tools .ci/
@@ -27,18 +27,28 @@ RUN --mount=type=cache,id=trimaran-registry-${TARGETARCH},target=/usr/local/carg
     && install -D -m 644 -t /programs/share/doc/trimaran LICENSE LICENSES-OF-LIBRARIES
 
 # `make image PROGRAMS=DIR` puts the same files into its build context.
-FROM scratch AS prebuilt
+FROM scratch AS prebuilt-programs
 COPY programs /programs
 
-FROM ${PROGRAMS_STAGE} AS programs
+# The empty value must select the default: buildah 1.28 ignores default values when it decides which stages to skip.
+FROM ${PREBUILT:+prebuilt-}programs AS selected-programs
 
-FROM ${BASE}
-# The certificates verify an OAuth provider. Many Compose files check Kafka's health with `nc -z`.
-RUN if ! command -v nc >/dev/null || [ ! -e /etc/ssl/certs/ca-certificates.crt ]; then \
-        apt-get update \
-        && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates netcat-openbsd \
-        && rm -rf /var/lib/apt/lists/*; \
-    fi
+# Adds root certificates, which verify an OAuth provider, and `nc`, which many Compose files use as a health check.
+# Removes OpenSSL and the character set converters, which the programs do not use and which take 16 MB.
+FROM ${BASE} AS system
+RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certificates.crt \
+    && if ! command -v nc >/dev/null || [ ! -e "$certificates" ]; then \
+        apt-get update && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd; \
+    fi \
+    && mv "$certificates" /tmp/certificates \
+    && apt-get purge -y --auto-remove ca-certificates openssl \
+    && install -D -m 644 /tmp/certificates "$certificates" \
+    && rm -rf /tmp/certificates /usr/lib/*/gconv /var/cache/apt/* /var/cache/debconf/*-old /var/lib/apt/lists/*
+
+# Removed files would still take space in the base's layer, so the system is copied into a new one.
+FROM scratch
+COPY --from=system / /
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # Group 0 can write to the data directories, because OpenShift runs containers with an arbitrary user in that group.
 # /bitnami/kafka/data is the default data directory if a KAFKA_CFG_ variable is set.
 # The links are the paths that Testcontainers' modules for Confluent's images call.
@@ -49,7 +59,7 @@ RUN groupadd --gid 1000 trimaran \
     && ln -s /etc/kafka/docker/run /etc/confluent/docker/run \
     && ln -s /etc/kafka/docker/run /etc/confluent/docker/launch
 COPY --chmod=755 deploy/image/run /etc/kafka/docker/run
-COPY --from=programs /programs/ /usr/local/
+COPY --from=selected-programs /programs/ /usr/local/
 
 ARG VERSION
 ARG REVISION
