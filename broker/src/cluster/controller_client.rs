@@ -254,7 +254,7 @@ impl ControllerClient {
     /// Fails as [`ControllerClient::view`] does.
     pub(crate) async fn active_view(&self, request: &Request) -> Result<Response, CallError> {
         let response = self.view(request).await?;
-        let active = active_controller(response.headers());
+        let active = active_address(response.address(), response.headers());
         let Some(active) = active.filter(|active| *active != response.address()) else {
             return Ok(response);
         };
@@ -337,7 +337,7 @@ impl ControllerClient {
 
     /// Takes note of the active controller that a response from `responder` names.
     fn track_active(&self, responder: &str, response_headers: &HeaderMap) {
-        let Some(active) = active_controller(response_headers) else {
+        let Some(active) = active_address(responder, response_headers) else {
             return;
         };
         if self.follows_active {
@@ -383,6 +383,15 @@ impl ControllerClient {
 pub(super) fn active_controller(response: &HeaderMap) -> Option<&str> {
     let value = response.get(headers::CONTROLLER_LEADER)?.to_str().ok()?;
     value.split_once('@').map(|(_, address)| address)
+}
+
+/// Returns the address at which to contact the active controller, after a response from `responder`.
+/// A sole voter never uses its own voter address, which therefore may not even resolve.
+fn active_address<'a>(responder: &'a str, response: &'a HeaderMap) -> Option<&'a str> {
+    if response.contains_key(headers::SOLE_VOTER) {
+        return Some(responder);
+    }
+    active_controller(response)
 }
 
 /// Returns whether a controller responded that none is active, so that nothing was applied.
@@ -475,6 +484,25 @@ mod tests {
         assert_eq!(client.address(), "b:2");
         client.mark_failed("b:2");
         assert_eq!(client.address(), "a:1");
+    }
+
+    #[tokio::test]
+    async fn sole_voter_is_contacted_at_the_address_that_worked() {
+        let naming = |other_headers: &str, active: &str, body: &str| {
+            controller(format!(
+                "HTTP/1.1 200 X\r\nconnection: close\r\n{}: 1@{active}\r\n{other_headers}\r\n{body}",
+                headers::CONTROLLER_LEADER
+            ))
+        };
+        let voter_address = responding(200, "2").await;
+        let sole_voter = format!("{}: 1\r\n", headers::SOLE_VOTER);
+        for (other_headers, expected) in [(sole_voter.as_str(), 1), ("", 2)] {
+            let address = naming(other_headers, &voter_address, "1").await;
+            let client = client_of(&[&address]).following_active();
+            let view = client.active_view(&Request::get("/")).await.unwrap();
+            assert_eq!(client.decode::<u8>(view).await, Ok(expected));
+            assert_eq!(client.call::<u8>(Request::get("/")).await, Ok(expected));
+        }
     }
 
     #[test]

@@ -149,9 +149,11 @@ async fn add_leader_header(
         && let Some((id, address)) = node.raft.leader()
         && let Ok(value) = HeaderValue::try_from(format!("{id}@{address}"))
     {
-        response
-            .headers_mut()
-            .insert(HeaderName::from_static(headers::CONTROLLER_LEADER), value);
+        let response_headers = response.headers_mut();
+        response_headers.insert(HeaderName::from_static(headers::CONTROLLER_LEADER), value);
+        if node.raft.is_sole_voter() {
+            response_headers.insert(headers::SOLE_VOTER, HeaderValue::from_static("1"));
+        }
     }
     response
 }

@@ -296,6 +296,14 @@ impl RaftNode {
         }
     }
 
+    /// Returns whether this controller is the only voter.
+    pub(crate) fn is_sole_voter(&self) -> bool {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let own = self.identity.controller_id.0;
+        metrics.membership_config.voter_ids().eq([own])
+    }
+
     /// Returns the ids of the current voters, or of the configured ones while the log holds no
     /// membership.
     fn voter_ids(&self) -> Vec<u64> {

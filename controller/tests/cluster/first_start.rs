@@ -1,6 +1,7 @@
 //! Tests quorum bootstrap and the rejection of replaced directories.
 
 use serde_json::json;
+use trimaran_api::headers;
 use trimaran_controller::Controller;
 
 use crate::support::{Cluster, addresses, config, eventually, http, listeners, send_request};
@@ -108,4 +109,19 @@ async fn replaced_disk_is_rejected() {
         error.to_string().contains("has lost its metadata log"),
         "{error}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_sole_voter_tells_callers_to_keep_its_address() {
+    for voters in [1, 2] {
+        let cluster = Cluster::start(voters, "").await;
+        let url = cluster.url(cluster.leader().await, "/v1/cluster");
+        let received = eventually("a response names the active controller", || async {
+            let received = cluster.http.get(&url).send().await.ok()?.headers().clone();
+            let has_leader = received.contains_key(headers::CONTROLLER_LEADER);
+            has_leader.then_some(received)
+        })
+        .await;
+        assert_eq!(received.contains_key(headers::SOLE_VOTER), voters == 1);
+    }
 }

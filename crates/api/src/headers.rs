@@ -13,6 +13,11 @@ pub const FORWARDED: &str = "trimaran-forwarded";
 /// In a controller's response: the active controller as `id@host:port`, if it is known.
 pub const CONTROLLER_LEADER: &str = "trimaran-controller-leader";
 
+/// In a controller's response: the responder is the active controller and the only voter. The caller
+/// keeps the address that it used, because the voter's configured address may be unusable from there.
+/// The value is ignored.
+pub const SOLE_VOTER: &str = "trimaran-sole-voter";
+
 /// Marks a coordinator's response to a forwarded read whose body holds records. The value is the
 /// consumer's format for the JSON array of a poll, or `stream` for the frames of a stream.
 pub const CONSUMED_RECORDS: &str = "trimaran-consumed-records";
