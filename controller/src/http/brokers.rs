@@ -46,10 +46,13 @@ pub(super) async fn register(State(app): State<Arc<App>>, request: Request) -> H
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
             let proposal = call.propose(Confirm::Quorum, move |view| {
                 let now = node.raft.clock().now();
+                let sessions = node.sessions.lock();
                 let context = RegisterContext {
                     cluster_id: node.raft.identity().cluster_id,
-                    session_is_valid: node.sessions.lock().blocks_registration(broker, now),
+                    session_is_valid: sessions.blocks_registration(broker, now)
+                        && !sessions.is_restart_in_place(&request, view),
                 };
+                drop(sessions);
                 brokers::register(view, &request, context)
             });
             let outcome = proposal.await?;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use trimaran_api::controller::RegisterBrokerRequest;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::heartbeat::PeerReachability;
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
@@ -217,6 +218,27 @@ impl Sessions {
             None => self.timeout_ms.min(INITIAL_HOLD_MS),
         };
         now.ms_since(session.last_contact) < timeout
+    }
+
+    /// Returns whether `request` shows that the broker's registered process has ended, so that a
+    /// broker that restarts together with its controller need not wait for `INITIAL_HOLD_MS`.
+    ///
+    /// A broker locks its log directories and binds its inter-node address before it registers, so
+    /// a process that has both cannot run beside the registered one. A heartbeat in this term
+    /// overrides that evidence, because directories and configurations can be copied.
+    #[must_use]
+    pub(crate) fn is_restart_in_place(
+        &self,
+        request: &RegisterBrokerRequest,
+        image: &MetadataImage,
+    ) -> bool {
+        let session = self.by_broker.get(&request.broker_id);
+        let registered = image.brokers.get(request.broker_id);
+        session.is_none_or(|session| session.metadata_end.is_none())
+            && registered.is_some_and(|registered| {
+                registered.directories == request.directories
+                    && registered.inter_node_address == request.inter_node_address
+            })
     }
 
     /// Returns the unfenced brokers that have neither a recent heartbeat nor a session connection,

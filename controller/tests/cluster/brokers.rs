@@ -147,6 +147,27 @@ async fn restarted_broker_registers_before_old_session_expires() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn broker_that_restarts_with_its_controller_registers_at_the_first_attempt() {
+    let mut cluster = Cluster::start(1, "broker.session.timeout.ms = 60000").await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let epoch = cluster.join(0, 1, address).await;
+    cluster.kill(0).await;
+    cluster.restart(0).await;
+    eventually("the restarted controller has a session", || async {
+        let (_, body) = cluster.get(0, "/v1/brokers").await;
+        body["brokers"][0]["last_contact_ms"].as_u64()
+    })
+    .await;
+    let mut new_incarnation = registration(1, address);
+    new_incarnation["incarnation_id"] = json!("AAAAAAAAAAAAAAAAAAAACQ");
+    let (status, body) = cluster.post(0, "/v1/brokers", &new_incarnation).await;
+    assert_eq!(status, 200, "{body}");
+    let (status, body) = cluster.heartbeat(0, 1, epoch).await;
+    assert_eq!(status, 409, "the old epoch must be stale: {body}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn new_active_controller_renews_all_sessions() {
     let mut cluster = Cluster::start(3, "broker.session.timeout.ms = 2500").await;
     let leader = cluster.leader().await;

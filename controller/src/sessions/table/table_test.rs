@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use trimaran_api::controller::RegisterBrokerRequest;
 use trimaran_metadata::record::RegisterBroker;
-use trimaran_metadata::{FenceReason, MetadataImage};
+use trimaran_metadata::{FenceReason, MetadataImage, MetadataVersion};
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
     BrokerEpoch, BrokerId, DirectoryId, IncarnationId, MetadataOffset, MonotonicTime,
@@ -230,6 +231,38 @@ fn broker_without_heartbeat_holds_its_id_briefly() {
         sessions.is_valid(BrokerId(1), at(8_999)),
         "it is not fenced"
     );
+}
+
+#[test]
+fn restart_in_place_needs_the_same_directories_and_address_and_no_heartbeat() {
+    let image = image(&[(1, false)]);
+    let directory = |number| DirectoryId::from_uuid(Uuid::from_u128(number));
+    let request = |broker, address: &str, directories| RegisterBrokerRequest {
+        cluster_id: None,
+        broker_id: BrokerId(broker),
+        incarnation_id: IncarnationId::from_uuid(Uuid::from_u128(99)),
+        client_address: "h:1".to_owned(),
+        inter_node_address: address.to_owned(),
+        kafka_address: None,
+        listeners: Vec::new(),
+        rack: None,
+        directories,
+        previous_broker_epoch: None,
+        metadata_version_max: MetadataVersion::LATEST,
+    };
+    let mut sessions = Sessions::new(9_000);
+    sessions.begin_term(1, &image, at(0));
+    let restarted = request(1, "h:2", vec![directory(1_001)]);
+    assert!(sessions.is_restart_in_place(&restarted, &image));
+    for other in [
+        request(1, "h:2", vec![directory(1_002)]),
+        request(1, "other:2", vec![directory(1_001)]),
+        request(2, "h:2", vec![directory(1_001)]),
+    ] {
+        assert!(!sessions.is_restart_in_place(&other, &image), "{other:?}");
+    }
+    sessions.record_heartbeat(BrokerId(1), MetadataOffset(1), at(1));
+    assert!(!sessions.is_restart_in_place(&restarted, &image));
 }
 
 #[test]
