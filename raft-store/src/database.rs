@@ -200,6 +200,8 @@ fn database_options() -> Result<Options, rocksdb::Error> {
     options.set_recycle_log_file_num(0);
     options.set_max_background_jobs(2);
     options.set_max_open_files(128);
+    // The default starts 15 threads for each column family whenever the database is opened.
+    options.set_max_file_opening_threads(1);
     options.set_keep_log_file_num(3);
     options.set_max_log_file_size(1024 * 1024);
     options.set_stats_dump_period_sec(0);

@@ -420,6 +420,19 @@ pub(crate) async fn initialize_membership(
     }
 }
 
+/// Starts an election if this controller is the only voter. openraft would do the same, but only at
+/// its first tick, which would delay the start by 50 to 100 ms.
+pub(crate) async fn elect_if_sole_voter(node: &RaftNode) {
+    let (raft, own) = (node.handle(), node.identity().controller_id.0);
+    let is_sole_voter = raft
+        .with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([own]))
+        .await;
+    // Both calls fail only if Raft has stopped, which the controller reports as a fatal error.
+    if matches!(is_sole_voter, Ok(true)) {
+        drop(raft.trigger().elect(false).await);
+    }
+}
+
 /// Waits until the other voters can handle vote requests. A request that arrives too early costs a
 /// full election timeout.
 async fn await_voters(node: &RaftNode, voters: &[BootstrapVoter]) {

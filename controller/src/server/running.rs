@@ -18,8 +18,8 @@ use crate::config::ControllerConfig;
 use crate::http::Node;
 use crate::proposer::{ProposerTask, UncleanElections};
 use crate::raft::{
-    Identity, RaftNode, Store, SyncTimes, follow_downgrades, initialize_membership,
-    transfer_leadership, watch_leader,
+    Identity, RaftNode, Store, SyncTimes, elect_if_sole_voter, follow_downgrades,
+    initialize_membership, transfer_leadership, watch_leader,
 };
 use crate::sessions::{BrokerSessions, restore_leaders, watch_sessions};
 
@@ -235,13 +235,16 @@ pub(super) fn open_store(
     }
 }
 
-/// Initialises the log at the first start, and records that in `meta.properties`.
+/// Initialises the log at the first start, and records that in `meta.properties`. At a later start,
+/// a sole voter elects itself.
 async fn initialize_log(
     node: &RaftNode,
     bootstrap_status: BootstrapStatus,
     bootstrap: Arc<BootstrapState>,
 ) {
     let mut leadership = node.watch_leadership();
+    // An empty log has no voters yet, and its initialisation starts the first election.
+    elect_if_sole_voter(node).await;
     // A controller that joins later receives the log through replication.
     if bootstrap_status.is_initial_voter()
         && let Err(error) = initialize_membership(node, &bootstrap_status.voters).await

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::StatusCode;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -18,6 +19,11 @@ use crate::cluster::ControllerClient;
 
 /// Delays between attempts once every controller has failed.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 250);
+/// How long after the broker's start a controller may still be starting without a warning. A
+/// controller in the same process is always starting at first.
+const START_GRACE: Duration = Duration::from_secs(1);
+/// Delay between attempts during [`START_GRACE`]. It adds to the start-up time.
+const START_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Delay after a response from a controller whose metadata history has diverged.
 const FORK_PAUSE: Duration = Duration::from_millis(100);
 /// Delay after a response from a controller that lags behind this broker.
@@ -50,6 +56,7 @@ pub(crate) struct MetadataFollower {
     status: watch::Sender<FeedStatus>,
     /// The end of the committed log at the time of the first response.
     catch_up_to: Option<u64>,
+    opened_at: Instant,
     failures: usize,
     backoff: Backoff,
     lagging_responses: usize,
@@ -79,6 +86,7 @@ impl MetadataFollower {
             image: watch::Sender::new(Arc::new(image)),
             status: watch::Sender::new(status),
             catch_up_to: None,
+            opened_at: Instant::now(),
             failures: 0,
             backoff: RETRY_BACKOFF,
             lagging_responses: 0,
@@ -262,6 +270,10 @@ impl MetadataFollower {
         }
         tracing::debug!(%error, "failed to fetch the metadata log");
         self.verified.clear();
+        if self.is_controller_starting(error) {
+            tokio::time::sleep(START_POLL_INTERVAL).await;
+            return Ok(());
+        }
         self.failures = self.failures.saturating_add(1);
         let controllers = self.start.controllers.addresses().len();
         if self.failures == controllers {
@@ -275,6 +287,15 @@ impl MetadataFollower {
             tokio::time::sleep(self.backoff.next_delay()).await;
         }
         Ok(())
+    }
+
+    /// Returns whether `error` comes from a controller that was started together with this broker,
+    /// and listens but does not serve yet.
+    fn is_controller_starting(&self, error: &CallError) -> bool {
+        self.catch_up_to.is_none()
+            && self.opened_at.elapsed() < START_GRACE
+            && matches!(error, CallError::Refused(rejection)
+                if rejection.status == StatusCode::SERVICE_UNAVAILABLE)
     }
 
     /// Switches away from a controller that has fewer entries than this broker.
