@@ -16,6 +16,7 @@ use super::{NodeName, find_binary, spawner};
 #[derive(Debug)]
 pub struct Node {
     name: NodeName,
+    program: &'static str,
     layout: NodeLayout,
     child: Option<Child>,
     extra_arguments: Vec<String>,
@@ -30,6 +31,7 @@ impl Node {
     ) -> Self {
         Self {
             name,
+            program: name.program(),
             layout,
             child: None,
             extra_arguments: Vec::new(),
@@ -70,6 +72,11 @@ impl Node {
     /// Sets the configuration file to use from the next start.
     pub fn use_config(&mut self, config: PathBuf) {
         self.layout.config = config;
+    }
+
+    /// Sets the program to run from the next start.
+    pub fn use_program(&mut self, program: &'static str) {
+        self.program = program;
     }
 
     /// Sets `key` in the generated configuration file, for the next start.
@@ -130,7 +137,7 @@ impl Node {
             .append(true)
             .open(&self.layout.log)
             .with_context(|| format!("cannot write {}", self.layout.log.display()))?;
-        let mut command = spawner::bound_command(&find_binary(self.name.program())?);
+        let mut command = spawner::bound_command(&find_binary(self.program)?);
         command
             .arg("--config")
             .arg(&self.layout.config)

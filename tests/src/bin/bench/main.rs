@@ -23,6 +23,7 @@ mod report;
 mod resources;
 mod row;
 mod security;
+mod single_node;
 mod start;
 mod statistics;
 mod steps;
@@ -52,6 +53,9 @@ async fn run(options: &Options) -> Result<()> {
     let mut report = Report::new(machine::describe());
     if options.is_selected(Part::Start) {
         start::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::SingleNode) {
+        single_node::measure(options, &mut report).await?;
     }
     if options.is_selected(Part::Idle) {
         idle::measure(options, &mut report).await?;

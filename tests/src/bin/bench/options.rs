@@ -12,6 +12,9 @@ use super::row::Row;
 pub(crate) enum Part {
     /// Time from starting six processes to the first acknowledged record.
     Start,
+    /// Start-up time and idle memory of one `trimaran-server`, compared with a separate controller
+    /// and broker.
+    SingleNode,
     /// Memory and CPU usage of an idle cluster, with no partitions and with 10,000.
     Idle,
     /// Produce gaps when a partition leader is killed or paused, with few and many partitions.

@@ -66,7 +66,8 @@ async fn measure_cold_start(cluster: &mut Cluster) -> Result<(Duration, Duration
     Ok((all_ready, start.elapsed()))
 }
 
-async fn retry_until_ok(mut poll: impl AsyncFnMut() -> Result<()>) -> Result<()> {
+/// Repeats `poll` until it succeeds, and returns its last error after a timeout.
+pub(super) async fn retry_until_ok(mut poll: impl AsyncFnMut() -> Result<()>) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match poll().await {
