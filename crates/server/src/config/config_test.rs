@@ -1,1 +1,362 @@
 //! Tests of the way in which Kafka's settings become the configuration of each role.
+
+use trimaran_broker::server::config::ListenerAddresses;
+
+use super::*;
+
+/// A machine whose name is `broker`, with the given files.
+struct FakeHost(&'static [&'static str]);
+
+impl Host for FakeHost {
+    fn exists(&self, path: &Path) -> bool {
+        self.0.iter().any(|it| Path::new(it) == path)
+    }
+
+    fn is_own_name(&self, name: &str) -> bool {
+        name == "broker"
+    }
+}
+
+const IN_CONTAINER: &str = "TRIMARAN_CONTAINER=true";
+
+const SINGLE_NODE: &str = "
+    KAFKA_NODE_ID=1
+    KAFKA_PROCESS_ROLES=broker,controller
+    KAFKA_LISTENERS=CONTROLLER://:29093,OUTSIDE://:9092,INSIDE://:19092
+    KAFKA_ADVERTISED_LISTENERS=OUTSIDE://localhost:9092,INSIDE://broker:19092
+    KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT
+    KAFKA_INTER_BROKER_LISTENER_NAME=INSIDE
+    KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
+    KAFKA_CONTROLLER_QUORUM_VOTERS=1@broker:29093
+    KAFKA_LOG_DIRS=/data";
+
+const THREE_VOTERS: &str = "KAFKA_CONTROLLER_QUORUM_VOTERS=1@broker:29093,2@b:29093,3@c:29093";
+const STORES: &str = "KAFKA_SSL_KEYSTORE_LOCATION=node.pem KAFKA_SSL_TRUSTSTORE_LOCATION=ca.pem";
+
+fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
+    let pairs = text
+        .split_whitespace()
+        .map(|it| it.split_once('=').unwrap());
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned()))
+}
+
+/// Loads `variables`, of which later ones replace earlier ones.
+fn load_on(variables: &[&str], host: &FakeHost) -> Result<NodeConfig, String> {
+    let sources = Sources {
+        variables: variables.iter().flat_map(|it| pairs(it)).collect(),
+        ..Sources::default()
+    };
+    NodeConfig::load_on(&sources, host).map_err(|error| error.to_string())
+}
+
+fn load(variables: &[&str]) -> NodeConfig {
+    load_on(variables, &FakeHost(&[])).unwrap()
+}
+
+#[track_caller]
+fn assert_rejected(variables: &[&str], expected: &str) {
+    let error = load_on(variables, &FakeHost(&[])).unwrap_err();
+    assert!(error.contains(expected), "{error}");
+}
+
+fn load_file(text: &str, variables: &str, overrides: &str) -> NodeConfig {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), text).unwrap();
+    let sources = Sources {
+        file: Some(file.path().to_owned()),
+        variables: pairs(variables).collect(),
+        ignores_variables: false,
+        overrides: pairs(overrides).collect(),
+    };
+    NodeConfig::load_on(&sources, &FakeHost(&[])).unwrap()
+}
+
+/// Returns the listen address and the advertised address.
+fn describe(addresses: &ListenerAddresses) -> String {
+    match &addresses.advertised {
+        Some(advertised) => format!("{} as {advertised}", addresses.listen),
+        None => addresses.listen.to_string(),
+    }
+}
+
+fn metadata_directory(config: NodeConfig) -> String {
+    let directory = config.controller.unwrap().metadata_directory;
+    directory.display().to_string()
+}
+
+#[test]
+fn no_configuration_gives_one_node_on_loopback() {
+    let config = load(&[]);
+    let (broker, controller) = (config.broker.unwrap(), config.controller.unwrap());
+    assert_eq!(controller.listen_address.to_string(), "localhost:9093");
+    assert_eq!(
+        controller.metadata_directory,
+        Path::new("trimaran-data/controller")
+    );
+    assert_eq!(broker.controllers, ["localhost:9093"]);
+    assert_eq!(
+        describe(&broker.listeners.kafka.addresses),
+        "localhost:9092"
+    );
+    assert_eq!(describe(&broker.listeners.http.addresses), "localhost:8082");
+    assert_eq!(describe(&broker.listeners.inter_node), "127.0.0.1:8083");
+    assert!(!broker.listeners.allow_insecure && !controller.allow_insecure);
+}
+
+#[test]
+fn container_without_configuration_is_reachable_through_published_ports() {
+    let config = load(&[IN_CONTAINER]);
+    let listeners = &config.broker.as_ref().unwrap().listeners;
+    assert_eq!(
+        describe(&listeners.kafka.addresses),
+        "*:9092 as localhost:9092"
+    );
+    assert_eq!(describe(&listeners.http.addresses), "*:8082 as localhost:0");
+    assert_eq!(metadata_directory(config), "/var/lib/kafka/data/controller");
+}
+
+#[test]
+fn container_binds_the_advertised_listeners_if_none_is_declared() {
+    let advertised = "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092";
+    let listeners = load(&[IN_CONTAINER, advertised]).broker.unwrap().listeners;
+    assert_eq!(
+        describe(&listeners.kafka.addresses),
+        "*:29092 as kafka:29092"
+    );
+}
+
+#[test]
+fn listeners_are_divided_between_the_roles() {
+    let config = load(&[IN_CONTAINER, SINGLE_NODE]);
+    let (broker, controller) = (config.broker.unwrap(), config.controller.unwrap());
+    assert_eq!(controller.listen_address.to_string(), "*:29093");
+    assert_eq!(controller.own_address(), "broker:29093");
+    assert_eq!(broker.controllers, ["localhost:29093"]);
+    let listeners = broker.listeners;
+    let clients = listeners.clients();
+    let clients: Vec<_> = clients
+        .map(|it| (it.name.as_str(), describe(&it.addresses)))
+        .collect();
+    let expected = [
+        ("HTTP", "*:8082 as localhost:0"),
+        ("OUTSIDE", "*:9092 as localhost:9092"),
+        ("INSIDE", "*:19092 as broker:19092"),
+    ];
+    assert_eq!(clients, expected.map(|(name, it)| (name, it.to_owned())));
+    assert_eq!(describe(&listeners.inter_node), "*:8083 as broker:0");
+    assert!(listeners.inter_node.may_change_port && listeners.http.addresses.may_change_port);
+    assert!(!listeners.kafka.addresses.may_change_port);
+}
+
+#[test]
+fn exposed_plaintext_needs_the_container_or_consent() {
+    assert_rejected(&[SINGLE_NODE], "allow_insecure");
+    assert_rejected(
+        &[IN_CONTAINER, SINGLE_NODE, "KAFKA_ALLOW__INSECURE=false"],
+        "allow_insecure",
+    );
+    let config = load(&[SINGLE_NODE, "KAFKA_ALLOW__INSECURE=true"]);
+    assert!(config.controller.unwrap().allow_insecure);
+}
+
+#[test]
+fn forwarded_inter_broker_address_is_not_used_for_replication() {
+    let forwarded = "KAFKA_ADVERTISED_LISTENERS=OUTSIDE://localhost:9092,INSIDE://gateway:19092";
+    let config = load(&[IN_CONTAINER, SINGLE_NODE, THREE_VOTERS, forwarded]);
+    assert!(config.notes()[1].starts_with("gateway is not an address of this machine"));
+    let broker = config.broker.unwrap();
+    assert_eq!(describe(&broker.listeners.inter_node), "*:8083");
+    assert_eq!(broker.controllers, ["broker:29093", "b:29093", "c:29093"]);
+}
+
+#[test]
+fn undeclared_listeners_avoid_declared_ports() {
+    let config = load(&[
+        "KAFKA_LISTENERS=A://localhost:8082,B://localhost:8083,C://localhost:9093",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT,B:PLAINTEXT,C:PLAINTEXT",
+    ]);
+    let listeners = config.broker.unwrap().listeners;
+    assert_eq!(describe(&listeners.http.addresses), "localhost:0");
+    assert_eq!(describe(&listeners.inter_node), "localhost:0");
+    assert_eq!(config.controller.unwrap().own_address(), "localhost:9094");
+}
+
+#[test]
+fn undeclared_listeners_are_never_more_exposed_than_the_declared_ones() {
+    let map = |controller: &str, inside: &str| {
+        format!(
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:{controller},OUTSIDE:SASL_SSL,\
+             INSIDE:{inside}"
+        )
+    };
+    let listeners = |map: &str, voters: &str| {
+        let config = load(&[IN_CONTAINER, SINGLE_NODE, STORES, map, voters]);
+        let listeners = config.broker.unwrap().listeners;
+        assert_eq!(describe(&listeners.http.addresses), "localhost:8082");
+        let uses_tls = listeners.node_security.tls.is_some();
+        assert_eq!(config.controller.unwrap().security.tls.is_some(), uses_tls);
+        (listeners.inter_node.listen.to_string(), uses_tls)
+    };
+    let exposed = |uses_tls| ("*:8083".to_owned(), uses_tls);
+    assert_eq!(
+        listeners(&map("PLAINTEXT", "PLAINTEXT"), THREE_VOTERS),
+        exposed(false)
+    );
+    assert_eq!(
+        listeners(&map("SSL", "PLAINTEXT"), THREE_VOTERS),
+        exposed(true)
+    );
+    assert_eq!(
+        listeners(&map("SSL", "SASL_SSL"), THREE_VOTERS),
+        exposed(true)
+    );
+    for inside in ["SSL", "SASL_SSL", "SASL_PLAINTEXT"] {
+        let map = map("PLAINTEXT", inside);
+        assert_eq!(listeners(&map, ""), ("localhost:8083".to_owned(), false));
+        let cluster = [IN_CONTAINER, SINGLE_NODE, STORES, &map, THREE_VOTERS];
+        assert_rejected(&cluster, "would replicate in plaintext");
+    }
+    let sasl = map("SASL_SSL", "SASL_SSL");
+    assert_rejected(&[IN_CONTAINER, SINGLE_NODE, STORES, &sasl], "not with SASL");
+}
+
+#[test]
+fn broker_uses_the_stores_of_the_controller_listener_for_other_nodes() {
+    let config = load(&[
+        IN_CONTAINER,
+        SINGLE_NODE,
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:SSL,OUTSIDE:PLAINTEXT,INSIDE:PLAINTEXT
+         KAFKA_LISTENER_NAME_CONTROLLER_SSL_KEYSTORE_LOCATION=node.pem
+         KAFKA_LISTENER_NAME_CONTROLLER_SSL_TRUSTSTORE_LOCATION=ca.pem",
+    ]);
+    let broker = config.broker.unwrap().listeners.node_security.tls;
+    assert!(format!("{broker:?}").contains("node.pem"), "{broker:?}");
+    assert!(config.controller.unwrap().security.tls.is_some());
+}
+
+#[test]
+fn each_role_ignores_the_settings_of_the_other() {
+    let shared = "KAFKA_NUM_PARTITIONS=3 KAFKA_AUTO_LEADER_REBALANCE_ENABLE=false";
+    let controller = "KAFKA_PROCESS_ROLES=controller KAFKA_LISTENERS=CONTROLLER://:29093";
+    let config = load(&[IN_CONTAINER, SINGLE_NODE, shared, controller]);
+    assert!(config.broker.is_none());
+    assert_eq!(
+        config.controller.as_ref().unwrap().leader_check_interval,
+        None
+    );
+    assert_eq!(metadata_directory(config), "/data");
+
+    let broker = "KAFKA_PROCESS_ROLES=broker KAFKA_LISTENERS=OUTSIDE://:9092,INSIDE://:19092";
+    let config = load(&[IN_CONTAINER, SINGLE_NODE, shared, broker]);
+    assert!(config.controller.is_none());
+    let broker = config.broker.unwrap();
+    assert_eq!(broker.topics.partitions, 3);
+    assert_eq!(broker.controllers, ["broker:29093"]);
+}
+
+#[test]
+fn contradictions_are_rejected() {
+    for (variables, expected) in [
+        (
+            "KAFKA_PROCESS_ROLES=broker",
+            "add controller to process.roles",
+        ),
+        ("KAFKA_PROCESS_ROLES=controller", "exactly one listener"),
+        (
+            "KAFKA_PROCESS_ROLES=brokers",
+            "KAFKA_PROCESS_ROLES: 'process.roles' = 'brokers'",
+        ),
+        (
+            "KAFKA_INTER_BROKER_LISTENER_NAME=OTHER",
+            "no Kafka listener",
+        ),
+        ("KAFKA_NODE_ID=2", "not among the voters"),
+        ("KAFKA_BROKER_ID=2", "keep one of them"),
+    ] {
+        assert_rejected(&[IN_CONTAINER, SINGLE_NODE, variables], expected);
+    }
+    let anonymous = "KAFKA_PROCESS_ROLES=broker,controller";
+    assert_rejected(&[anonymous, THREE_VOTERS], "'node.id' is missing");
+}
+
+#[test]
+fn every_unknown_setting_is_reported_with_its_variable() {
+    let variables = ["KAFKA_NUM_PARTITONS=3 KAFKA_LISTENRS=PLAINTEXT://:9092"];
+    let expected = "KAFKA_LISTENRS: unknown key 'listenrs'; did you mean 'listeners'?\n\
+        KAFKA_NUM_PARTITONS: unknown key 'num.partitons'; did you mean 'num.partitions'?";
+    assert_eq!(load_on(&variables, &FakeHost(&[])).unwrap_err(), expected);
+}
+
+#[test]
+fn controller_founds_a_cluster_only_if_the_bootstrap_server_is_itself() {
+    let node = "KAFKA_PROCESS_ROLES=broker,controller KAFKA_NODE_ID=4
+        KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093
+        KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://broker:9092,CONTROLLER://broker:9093";
+    let servers = |list| format!("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS={list}");
+    for own in ["broker:9093", "localhost:9093"] {
+        let controller = load(&[IN_CONTAINER, node, &servers(own)])
+            .controller
+            .unwrap();
+        assert_eq!(controller.voters[0].to_string(), "4@broker:9093");
+    }
+    for other in ["other:9093", "localhost:19093", "broker:9093,other:9093"] {
+        assert_rejected(
+            &[IN_CONTAINER, node, &servers(other)],
+            "set controller.quorum.voters",
+        );
+    }
+}
+
+#[test]
+fn metadata_log_is_found_again_after_a_change_of_order_or_roles() {
+    let host = FakeHost(&["/b/controller/meta.properties"]);
+    for variables in [
+        "KAFKA_LOG_DIRS=/a,/b",
+        "KAFKA_LOG_DIRS=/b KAFKA_PROCESS_ROLES=controller",
+    ] {
+        let config = load_on(&[variables], &host).unwrap();
+        assert_eq!(metadata_directory(config), "/b/controller");
+    }
+    for (variables, expected) in [
+        ("KAFKA_LOG_DIRS=/a,/b", "/a/controller"),
+        (
+            "KAFKA_LOG_DIRS=/a,/b KAFKA_METADATA_LOG_DIR=/b/",
+            "/b/controller",
+        ),
+        ("KAFKA_LOG_DIRS=/a KAFKA_METADATA_LOG_DIR=/m", "/m"),
+    ] {
+        assert_eq!(metadata_directory(load(&[variables])), expected);
+    }
+}
+
+#[test]
+fn command_line_overrides_variables_which_override_the_file() {
+    let file = "broker.id=7\nlog.dir=/file\nnum.partitions=2\nbroker.rack=a\nnum.io.threads=8\n";
+    let variables =
+        "KAFKA_NODE_ID=8 KAFKA_NUM_PARTITIONS=3 KAFKA_BROKER_RACK=b KAFKA_LOG_DIRS=/variable";
+    let config = load_file(file, variables, "broker.rack=c log.dir=/argument");
+    assert!(config.notes()[1].starts_with("skipped num.io.threads: "));
+    let broker = config.broker.as_ref().unwrap();
+    assert_eq!((broker.broker_id.0, broker.topics.partitions), (8, 3));
+    assert_eq!(broker.rack.as_deref(), Some("c"));
+    assert_eq!(metadata_directory(config), "/argument/controller");
+}
+
+#[test]
+fn files_of_the_separate_programs_keep_their_meaning() {
+    let file = include_str!("../../../../deploy/broker-2.toml");
+    let config = load_file(file, "", "");
+    let alone = BrokerConfig::from_settings(trimaran_config::Settings::parse(file, &[]).unwrap());
+    assert!(config.controller.is_none());
+    assert_eq!(config.broker.unwrap(), alone.unwrap());
+
+    let file = include_str!("../../../../deploy/controller-2.toml");
+    let config = load_file(file, "", "");
+    let alone =
+        ControllerConfig::from_settings(trimaran_config::Settings::parse(file, &[]).unwrap());
+    assert!(config.broker.is_none());
+    assert_eq!(
+        format!("{:?}", config.controller.unwrap()),
+        format!("{:?}", alone.unwrap())
+    );
+}
