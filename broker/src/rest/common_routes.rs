@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{FromRequestParts, MatchedPath, Request, State};
+use axum::extract::{FromRequestParts, MatchedPath, Query, Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
@@ -16,7 +16,7 @@ use serde_json::json;
 use tower::layer::layer_fn;
 use tower::{Service as _, service_fn};
 use trimaran_api::problems::ProblemsResponse;
-use trimaran_api::{ApiError, exposition, paths};
+use trimaran_api::{ApiError, Probe, exposition, paths};
 
 use super::authentication::Identity;
 use super::caller::ClientContext;
@@ -104,11 +104,13 @@ async fn readyz(
     State(app): State<Arc<App>>,
     context: RequestContext,
     request: Request,
-) -> Response {
+) -> HttpResult {
+    let Query(query) = Query::<Vec<_>>::try_from_uri(request.uri()).unwrap_or_default();
+    let probe = Probe::from_query(&query)?;
     let identity = request.extensions().get::<Identity>();
     let report = match identity.is_some_and(Identity::lacks_login) {
-        true => app.readiness_report_without_details(),
-        false => app.readiness_report_for(&context),
+        true => app.readiness_report_without_details(probe),
+        false => app.readiness_report_for(&context, probe),
     };
     let status = if report.is_ready() {
         StatusCode::OK
@@ -129,7 +131,7 @@ async fn readyz(
         "replicas_lacking_room": out_of_service.out_of_space,
         "stray_logs_kept": out_of_service.retained_strays,
     });
-    (status, Json(body)).into_response()
+    Ok((status, Json(body)).into_response())
 }
 
 fn log_dir_json(dir: &DataDirStatus) -> serde_json::Value {

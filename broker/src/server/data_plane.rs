@@ -18,10 +18,10 @@ use trimaran_data_plane::replicas::{DataDirs, OpenProgress, Replicas};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{BrokerEpoch, DirectoryId, TopicId};
 
-use super::Fatal;
 use super::directory::LogDirs;
 use super::membership::RegisteredBroker;
 use super::tasks::Tasks;
+use super::{Fatal, rollout};
 use crate::cluster::ControllerClient;
 use crate::cluster::session::{DamageReport, SessionState};
 use crate::ops::status::readiness::{OutOfService, Phase, Readiness};
@@ -104,6 +104,7 @@ pub(super) async fn open(
         Arc::clone(readiness),
     );
     tasks.run_forever("failed directories", &stop, reporting);
+    watch_catch_up(&context, member.state, readiness, tasks, &stop);
     let (log_cleaner, log_scrub) = start_threads(config, &replicas)?;
     Ok(DataPlane {
         replicas,
@@ -114,6 +115,22 @@ pub(super) async fn open(
         peers: member.peers,
         stop,
     })
+}
+
+/// Starts the task that decides when a rolling update may continue.
+fn watch_catch_up(
+    context: &BrokerContext,
+    state: watch::Receiver<SessionState>,
+    readiness: &Arc<Readiness>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) {
+    let (broker, image) = (context.broker_id, context.image.clone());
+    let readiness = Arc::clone(readiness);
+    tasks.run_forever("catch-up", stop, async move {
+        rollout::wait_until_caught_up(broker, image, state, &readiness).await;
+        std::future::pending::<()>().await;
+    });
 }
 
 /// Starts the log cleaner and the log scrub, which run on their own threads.

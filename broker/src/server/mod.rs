@@ -32,6 +32,7 @@ pub mod logging;
 mod membership;
 mod observations;
 mod process;
+mod rollout;
 mod run;
 mod security;
 mod tasks;

@@ -9,6 +9,7 @@ use trimaran_api::ApiError;
 use trimaran_api::rpc::Connector;
 
 use super::access::AccessControl;
+use super::rollout::CatchUp;
 use crate::bootstrap::BootstrapState;
 use crate::config::ControllerConfig;
 use crate::proposer::{Proposer, UncleanElections};
@@ -27,6 +28,7 @@ pub(crate) struct App {
     access: AccessControl,
     node: OnceLock<Arc<Node>>,
     started: Notify,
+    catch_up: Arc<CatchUp>,
 }
 
 impl App {
@@ -39,6 +41,7 @@ impl App {
             access,
             node: OnceLock::new(),
             started: Notify::new(),
+            catch_up: Arc::default(),
         }
     }
 
@@ -56,8 +59,14 @@ impl App {
         &self.access
     }
 
-    /// Makes the started node available to handlers, and wakes those waiting for it.
+    pub(super) fn catch_up(&self) -> &CatchUp {
+        &self.catch_up
+    }
+
+    /// Makes the started node available to handlers, wakes those waiting for it, and watches it
+    /// until it has caught up.
     pub(crate) fn set_node(&self, node: Arc<Node>) {
+        tokio::spawn(Arc::clone(&self.catch_up).watch(Arc::clone(&node)));
         if self.node.set(node).is_err() {
             tracing::error!("the node was started twice");
         }

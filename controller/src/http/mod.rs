@@ -16,6 +16,7 @@ mod metadata;
 mod partitions;
 mod quorum;
 mod raft;
+mod rollout;
 mod router;
 mod security;
 mod status;

@@ -25,6 +25,7 @@ use trimaran_types::KafkaError;
 
 use super::app::App;
 use super::codec::{HandlerResult, HttpError, msgpack_response};
+use super::rollout;
 use crate::config::controller_name;
 use crate::raft::{
     APPEND_PATH, BoundsError, ImageSnapshot, PRE_VOTE_PATH, Raft, RaftNode, SNAPSHOT_PATH,
@@ -122,6 +123,7 @@ pub(super) async fn append(
         .check_history(&rpc.vote, rpc.prev_log_id.into_iter().chain(log_ids))
         .await
         .map_err(raft_stopped_error)?;
+    let commit_end = rollout::commit_end(&rpc);
     let response = if rpc.entries.is_empty() && is_heartbeat(&headers) {
         handle_heartbeat(node.handle(), rpc).await
     } else {
@@ -130,6 +132,7 @@ pub(super) async fn append(
     let response = response.map_err(raft_stopped_error)?;
     if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
         node.record_leader_contact();
+        app.catch_up().record_leader_commit(commit_end);
     }
     msgpack_response(&response)
 }

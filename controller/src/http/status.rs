@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, UNIX_EPOCH};
 
 use axum::Json;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use openraft::async_runtime::WatchReceiver as _;
@@ -16,7 +16,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use serde_json::json;
 use trimaran_api::controller::{CertificateStatus, ClusterStatus};
-use trimaran_api::exposition;
+use trimaran_api::{Probe, exposition};
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_transport::{CertificateInfo, Peer, TlsStatus};
 use trimaran_types::Timestamp;
@@ -72,8 +72,14 @@ pub(super) async fn healthz() -> Response {
 }
 
 /// Reports whether this controller is ready, with the reasons if not.
-pub(super) async fn readyz(State(app): State<Arc<App>>, peer: Peer) -> Response {
+pub(super) async fn readyz(
+    State(app): State<Arc<App>>,
+    peer: Peer,
+    Query(query): Query<Vec<(String, String)>>,
+) -> HandlerResult {
+    let probe = Probe::from_query(&query)?;
     let reasons = match app.node() {
+        Ok(node) if probe == Probe::Rollout => rollout_reasons(&app, &node),
         Ok(node) => not_ready_reasons(&node),
         Err(error) if app.access().is_authenticated(&peer) => vec![error.body.message.clone()],
         // The full reason names the addresses of other controllers.
@@ -84,11 +90,20 @@ pub(super) async fn readyz(State(app): State<Arc<App>>, peer: Peer) -> Response 
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    (
-        status,
-        Json(json!({"ready": reasons.is_empty(), "reasons": reasons})),
-    )
-        .into_response()
+    let body = json!({"ready": reasons.is_empty(), "reasons": reasons});
+    Ok((status, Json(body)).into_response())
+}
+
+/// Returns the reasons why a rolling update must wait for this controller; empty if it need not.
+fn rollout_reasons(app: &App, node: &Node) -> Vec<String> {
+    if app.catch_up().is_complete() && !node.raft.stopping().is_cancelled() {
+        return Vec::new();
+    }
+    let mut reasons = not_ready_reasons(node);
+    if reasons.is_empty() {
+        reasons.push("it has not caught up with the committed metadata log yet".to_owned());
+    }
+    reasons
 }
 
 /// Returns what `/readyz` reports to an authenticated caller.

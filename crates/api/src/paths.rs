@@ -121,7 +121,8 @@ pub const CLIENTS: &str = "/v1/clients";
 
 /// `GET` reports that the process is alive. Every listener serves it.
 pub const HEALTHZ: &str = "/healthz";
-/// `GET` reports that the node is ready, or why it is not. Every listener serves it.
+/// `GET` reports that the node is ready, or why it is not. Every listener serves it. The query
+/// selects a [`Probe`](crate::Probe).
 pub const READYZ: &str = "/readyz";
 /// `GET` returns the current problems of one broker. Both HTTP listeners of a broker serve it.
 pub const PROBLEMS: &str = "/v1/problems";

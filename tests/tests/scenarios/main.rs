@@ -47,6 +47,7 @@ mod reassignment_throttled;
 mod replicas_moved;
 mod retention;
 mod rolling_restart;
+mod rollout_probe;
 mod security;
 mod slow_disk;
 mod stale_leader;

@@ -5,10 +5,14 @@
 pub(crate) mod metrics;
 pub(crate) mod problems;
 pub(crate) mod readiness;
+pub(crate) mod rollout;
+#[cfg(test)]
+mod rollout_test;
 pub(crate) mod security;
 
 use std::sync::Arc;
 
+use trimaran_api::Probe;
 use trimaran_api::problems::Problem;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
@@ -26,32 +30,39 @@ impl App {
 
     /// Returns whether the broker is ready, and the state of its replicas and log directories.
     pub(crate) fn readiness_report(&self) -> ReadinessReport {
-        ReadinessReport {
-            reasons: self.readiness.reasons(),
-            out_of_service: self.readiness.out_of_service(),
-            log_dirs: self.readiness.log_dirs(),
-        }
+        self.readiness.report()
     }
 
     /// Returns the readiness report as the caller may see it. Without Describe on the cluster, it
     /// names no partitions, paths or addresses.
-    pub(crate) fn readiness_report_for(&self, context: &RequestContext) -> ReadinessReport {
+    pub(crate) fn readiness_report_for(
+        &self,
+        context: &RequestContext,
+        probe: Probe,
+    ) -> ReadinessReport {
         let may_describe = match self.ops() {
             Some(ops) => ops
                 .access(context)
                 .is_visible(Operation::Describe, Resource::CLUSTER),
             None => self.is_allowed_without_acls(context),
         };
-        if may_describe {
-            return self.readiness_report();
+        if !may_describe {
+            return self.readiness_report_without_details(probe);
         }
-        self.readiness_report_without_details()
+        let mut report = self.readiness_report();
+        if probe == Probe::Rollout {
+            report.reasons = self.readiness.rollout_reasons(true);
+        }
+        report
     }
 
     /// Returns the readiness report without partitions, paths and addresses, which anybody may see.
-    pub(crate) fn readiness_report_without_details(&self) -> ReadinessReport {
+    pub(crate) fn readiness_report_without_details(&self, probe: Probe) -> ReadinessReport {
         ReadinessReport {
-            reasons: self.readiness.reasons_without_details(),
+            reasons: match probe {
+                Probe::Serving => self.readiness.reasons_without_details(),
+                Probe::Rollout => self.readiness.rollout_reasons(false),
+            },
             out_of_service: OutOfService::default(),
             log_dirs: Vec::new(),
         }
@@ -152,14 +163,14 @@ mod tests {
             app.describe_local_problems(&alice).unwrap_err().code,
             denied
         );
-        let reasons = app.readiness_report_for(&alice).reasons;
+        let reasons = app.readiness_report_for(&alice, Probe::Serving).reasons;
         assert_eq!(reasons, ["the broker has failed; see its log"]);
 
         broker.allow("alice", Operation::Describe, Resource::CLUSTER);
         assert!(app.authorized_metrics_page(&alice).await.is_ok());
         assert!(app.describe_local_problems(&alice).is_ok());
         assert_eq!(
-            app.readiness_report_for(&alice).reasons,
+            app.readiness_report_for(&alice, Probe::Serving).reasons,
             ["/data/1 has failed"]
         );
     }

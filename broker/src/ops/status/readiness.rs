@@ -6,6 +6,8 @@ use tokio::sync::watch;
 pub(crate) use trimaran_data_plane::replicas::DataDirStatus;
 use trimaran_diagnosis::{DiskReport, LogDirReport};
 
+use super::rollout::Blocker;
+
 /// The phase of the broker's start-up or shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Phase {
@@ -77,6 +79,8 @@ pub(crate) struct Readiness {
     failure: OnceLock<String>,
     replicas: OnceLock<ReplicaStatusProbe>,
     dirs: OnceLock<DirStatusProbe>,
+    /// Empty once the broker has caught up.
+    rollout_blockers: watch::Sender<Vec<Blocker>>,
 }
 
 /// A callback that returns the replicas that are out of service.
@@ -120,6 +124,7 @@ impl Default for Readiness {
             failure: OnceLock::new(),
             replicas: OnceLock::new(),
             dirs: OnceLock::new(),
+            rollout_blockers: watch::Sender::new(vec![Blocker::stale_metadata()]),
         }
     }
 }
@@ -173,6 +178,37 @@ impl Readiness {
     /// serves as long as one is online.
     pub(crate) fn log_dirs(&self) -> Vec<DataDirStatus> {
         self.dirs.get().map_or_else(Vec::new, |dirs| (dirs.0)())
+    }
+
+    /// Returns whether the broker is ready, and the state of its replicas and log directories.
+    pub(crate) fn report(&self) -> ReadinessReport {
+        ReadinessReport {
+            reasons: self.reasons(),
+            out_of_service: self.out_of_service(),
+            log_dirs: self.log_dirs(),
+        }
+    }
+
+    /// Records what keeps the broker from having caught up.
+    pub(crate) fn set_rollout_blockers(&self, blockers: Vec<Blocker>) {
+        self.rollout_blockers.send_replace(blockers);
+    }
+
+    /// Returns the reasons why a rolling update must wait for this broker. The list is empty from
+    /// the time when the broker has caught up until it begins to stop.
+    pub(crate) fn rollout_reasons(&self, with_details: bool) -> Vec<String> {
+        let blockers = self.rollout_blockers.borrow().clone();
+        if blockers.is_empty() && *self.phase.borrow() != Phase::Stopping {
+            return Vec::new();
+        }
+        let reasons = match with_details {
+            true => self.reasons(),
+            false => self.reasons_without_details(),
+        };
+        if !reasons.is_empty() {
+            return reasons;
+        }
+        blockers.iter().map(|it| it.reason(with_details)).collect()
     }
 
     /// Returns whether client requests are accepted, which they are from the first time that the

@@ -10,7 +10,7 @@ use trimaran_api::controller::{
     UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use trimaran_api::problems::{ClusterProblemsResponse, ProblemsResponse};
-use trimaran_api::{headers, paths};
+use trimaran_api::{Probe, headers, paths};
 use trimaran_diagnosis::{Diagnosis, Explanation, LagReport, ProcessManager, Verdict};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 
@@ -244,6 +244,12 @@ fn broker_operations() -> Vec<Operation> {
         open(
             paths::READYZ,
             "Readiness check, with the reasons if the broker is not ready",
+        )
+        .query(
+            Probe::PARAMETER,
+            json!({ "enum": [Probe::ROLLOUT] }),
+            "`rollout` selects the check for rolling updates. It fails until the broker's replicas \
+             have been in sync once since its start, and then succeeds until the broker stops.",
         )
         .response::<Value>(200)
         .response::<Value>(503),

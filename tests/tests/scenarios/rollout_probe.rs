@@ -1,0 +1,177 @@
+//! `/readyz?probe=rollout` holds a rolling update until the restarted node has caught up, and ignores
+//! a later loss of the quorum.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::Value;
+use trimaran_tests::client::Login;
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, configured_scenario, scenario};
+use trimaran_tests::until;
+use trimaran_tests::workload::{Workload, WorkloadPlan};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const PLAIN: &str = "/readyz";
+const ROLLOUT: &str = "/readyz?probe=rollout";
+const TOPIC: &str = "orders";
+
+/// Sends requests as an orchestrator's probe does: without credentials, to an IP address.
+struct Prober(reqwest::Client);
+
+impl Prober {
+    fn new(cluster: &Cluster) -> Result<Self> {
+        Ok(Self(cluster.http_as(&Login::None)?))
+    }
+
+    async fn get(&self, cluster: &Cluster, node: NodeName, path: &str) -> Result<(u16, String)> {
+        let url = cluster.url(cluster.node(node)?.address(), path);
+        let request = self.0.get(url).header("connection", "close");
+        let response = request.send().await?;
+        Ok((response.status().as_u16(), response.text().await?))
+    }
+
+    /// Waits for a response with `status` that contains `text`, and returns its body.
+    async fn wait_for(
+        &self,
+        cluster: &Cluster,
+        (node, path): (NodeName, &str),
+        status: u16,
+        text: &str,
+    ) -> Result<String> {
+        until(&format!("{status} from {node}"), TIMEOUT, async || {
+            let (actual, body) = self.get(cluster, node, path).await?;
+            ensure!(actual == status && body.contains(text), "{actual}: {body}");
+            Ok(Some(body))
+        })
+        .await
+    }
+}
+
+#[test]
+fn restarted_broker_passes_the_probe_once_it_is_in_sync() {
+    scenario(&ClusterSpec::new(1, 3).with_links(), async |cluster| {
+        let (restarted, others) = (NodeName::Broker(3), [1, 2].map(NodeName::Broker));
+        let prober = Prober::new(cluster)?;
+        let mut workload = Workload::start(cluster, WorkloadPlan::new(TOPIC).partitions(3)).await?;
+        workload.write_through(cluster, cluster.node(others[0])?.address())?;
+        let admin = workload.admin();
+        admin.wait_for_full_isr(TOPIC, TIMEOUT).await?;
+        cluster.node_mut(restarted)?.terminate(TIMEOUT).await?;
+        workload.wait_for_progress(20).await?;
+
+        cluster.cut(&[restarted], &others)?;
+        cluster.restart(restarted).await?;
+        let reason = "not in sync with their leaders yet (orders-0, orders-1, orders-2)";
+        let probe = (restarted, ROLLOUT);
+        prober.wait_for(cluster, probe, 503, reason).await?;
+        let plain = prober.get(cluster, restarted, PLAIN).await?;
+        ensure!(plain.0 == 200, "{plain:?}");
+
+        cluster.heal(&[restarted], &others)?;
+        prober.wait_for(cluster, probe, 200, "").await?;
+        let topic = admin.topic(TOPIC).await?;
+        let is_in_sync = topic.partitions.iter().all(|it| it.isr.len() == 3);
+        ensure!(is_in_sync, "{topic:?}");
+        workload.finish().await?;
+
+        // The other brokers get their first probe only now.
+        cluster.kill(NodeName::Controller(1))?;
+        for broker in [restarted, others[0], others[1]] {
+            until("a heartbeat to fail", TIMEOUT, async || {
+                let log = cluster.node(broker)?.log();
+                Ok(log.contains("a heartbeat failed").then_some(()))
+            })
+            .await?;
+            let response = prober.get(cluster, broker, ROLLOUT).await?;
+            ensure!(response.0 == 200, "{broker}: {response:?}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn restarted_controller_passes_the_probe_once_it_has_the_committed_log() {
+    scenario(&ClusterSpec::new(3, 1).with_links(), async |cluster| {
+        let prober = Prober::new(cluster)?;
+        let (_, admin) = cluster.clients()?;
+        let active = admin.active_controller().await?;
+        let id = (1..=3).find(|id| *id != active).context("no follower")?;
+        let restarted = NodeName::Controller(id);
+        let others = (1..=3).filter(|other| *other != id);
+        let others: Vec<NodeName> = others.map(NodeName::Controller).collect();
+        cluster.kill(restarted)?;
+        admin.create_topic(TOPIC, 1, 1, &[]).await?;
+
+        cluster.cut(&[restarted], &others)?;
+        cluster.node_mut(restarted)?.start()?;
+        let probe = (restarted, ROLLOUT);
+        let reason = "no active controller is known";
+        prober.wait_for(cluster, probe, 503, reason).await?;
+        cluster.heal(&[restarted], &others)?;
+        prober.wait_for(cluster, probe, 200, "").await?;
+        // Each controller serves the snapshot from its own state.
+        let (_, image) = prober
+            .get(cluster, restarted, "/v1/metadata/snapshot")
+            .await?;
+        ensure!(image.contains(TOPIC), "{image}");
+
+        for other in others {
+            cluster.kill(other)?;
+        }
+        let plain = (restarted, PLAIN);
+        prober.wait_for(cluster, plain, 503, reason).await?;
+        let response = prober.get(cluster, restarted, ROLLOUT).await?;
+        ensure!(response.0 == 200, "{response:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn anonymous_probes_work_with_tls_and_reveal_no_topic() {
+    let audit_path = |cluster: &Cluster, node| cluster.path().join(format!("logs/{node}.audit"));
+    let (controller, broker) = (NodeName::Controller(1), NodeName::Broker(1));
+    let configure = |cluster: &Cluster| {
+        for node in [controller, broker] {
+            let path = audit_path(cluster, node);
+            cluster.node(node)?.set("audit.log", path.display())?;
+        }
+        Ok(())
+    };
+    configured_scenario(
+        &ClusterSpec::new(1, 1).secure(),
+        configure,
+        async |cluster| {
+            let prober = Prober::new(cluster)?;
+            for node in [controller, broker] {
+                prober.wait_for(cluster, (node, ROLLOUT), 200, "").await?;
+                for path in ["/readyz?probe=rolout", "/readyz?probe="] {
+                    let (status, body) = prober.get(cluster, node, path).await?;
+                    ensure!(status == 400 && body.contains("probe=rollout"), "{body}");
+                }
+            }
+
+            // The only replica is lost with the disk, which must stop the update.
+            let (_, admin) = cluster.clients()?;
+            admin.create_topic(TOPIC, 1, 1, &[]).await?;
+            cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
+            cluster.node_mut(broker)?.wipe()?;
+            cluster.restart(broker).await?;
+            let (probe, reason) = ((broker, ROLLOUT), "has lost its replicas");
+            let body = prober.wait_for(cluster, probe, 503, reason).await?;
+            ensure!(!body.contains(TOPIC), "{body}");
+            let operator = Prober(cluster.http().clone());
+            operator.wait_for(cluster, probe, 503, "(orders-0)").await?;
+
+            cluster.stop_all().await?;
+            for node in [controller, broker] {
+                for line in std::fs::read_to_string(audit_path(cluster, node))?.lines() {
+                    let event: Value = serde_json::from_str(line)?;
+                    let kind = event["event"].as_str().context("no event kind")?;
+                    ensure!(!matches!(kind, "denied" | "login_failed"), "{node}: {line}");
+                    ensure!(!line.contains("ANONYMOUS"), "{node}: {line}");
+                }
+            }
+            Ok(())
+        },
+    );
+}
