@@ -8,7 +8,7 @@ use trimaran_api::headers;
 use trimaran_api::rpc::{CallError, Connector, Request, Response};
 use trimaran_metadata::BrokerRegistration;
 use trimaran_transport::Upgraded;
-use trimaran_types::{BrokerId, ClusterId};
+use trimaran_types::{BrokerId, ClusterId, KafkaError};
 
 /// How long to wait for the other broker to accept a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -45,7 +45,8 @@ impl PeerClient {
         request: Request,
     ) -> Result<T, CallError> {
         let request = self.identify(request, broker_id);
-        request.call(&self.connector, address).await
+        let result = request.call(&self.connector, address).await;
+        result.map_err(|error| classify_error(error, address))
     }
 
     /// Sends one request, and returns a successful response with its body unread.
@@ -59,7 +60,8 @@ impl PeerClient {
         request: Request,
     ) -> Result<Response, CallError> {
         let request = self.identify(request, broker_id);
-        request.send(&self.connector, address).await
+        let result = request.send(&self.connector, address).await;
+        result.map_err(|error| classify_error(error, address))
     }
 
     /// Sends `GET path` to `broker`, for data that the caller can do without. Returns `None` if the
@@ -91,7 +93,8 @@ impl PeerClient {
         protocol: &'static str,
     ) -> Result<Upgraded, CallError> {
         let request = self.identify(Request::get(path).timeout(OPEN_TIMEOUT), broker_id);
-        request.upgrade(&self.connector, address, protocol).await
+        let result = request.upgrade(&self.connector, address, protocol).await;
+        result.map_err(|error| classify_error(error, address))
     }
 
     fn identify(&self, request: Request, broker_id: BrokerId) -> Request {
@@ -99,5 +102,41 @@ impl PeerClient {
             .header(headers::CLUSTER_ID, self.cluster_id.clone())
             .header(headers::TARGET_NODE, format!("broker-{broker_id}"))
             .header(headers::FORWARDED, HeaderValue::from_static("1"))
+    }
+}
+
+/// Treats a rejection by another node at the broker's address like a failed connection, as it is with
+/// TLS. The broker has not seen the request, and its name may soon resolve to its new address.
+fn classify_error(error: CallError, address: &str) -> CallError {
+    match error {
+        CallError::Refused(rejection)
+            if rejection.body.kafka_error == Some(KafkaError::InconsistentClusterId) =>
+        {
+            CallError::Unreachable {
+                address: address.to_owned(),
+                cause: rejection.body.message,
+            }
+        }
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_api::ApiError;
+
+    use super::*;
+
+    #[test]
+    fn only_a_rejection_by_another_node_counts_as_unreachable() {
+        let rejection = |code| CallError::Refused(ApiError::kafka(code, "this is broker-2"));
+        let expected = CallError::Unreachable {
+            address: "b1:8083".to_owned(),
+            cause: "this is broker-2".to_owned(),
+        };
+        let wrong_node = rejection(KafkaError::InconsistentClusterId);
+        assert_eq!(classify_error(wrong_node, "b1:8083"), expected);
+        let other = rejection(KafkaError::InvalidRequest);
+        assert_eq!(classify_error(other.clone(), "b1:8083"), other);
     }
 }

@@ -1,16 +1,25 @@
-//! Determines the advertised address of a listener when none is configured.
+//! Determines the advertised address of a listener when none is configured, and warns about
+//! advertised names that do not resolve.
 //!
 //! For a wildcard listener without an advertised address, Kafka either fails to start or resolves
 //! the host name, which Debian maps to 127.0.1.1. Trimaran uses the source address of its route to
 //! the controllers instead, which the other nodes of the cluster can usually reach.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::net::{UdpSocket, lookup_host};
 use trimaran_config::Address;
+use trimaran_metadata::BrokerRegistration;
 
 use super::Fatal;
+
+/// How long after the start the advertised names are checked. An orchestrator may publish the name of
+/// a node only once the node is running.
+const NAME_CHECK_DELAY: Duration = Duration::from_secs(10);
 
 /// Returns the address to advertise for a listener that is configured as `listening` and bound to
 /// `bound`.
@@ -32,10 +41,44 @@ pub(super) async fn advertised_address(
     Ok(address.to_string())
 }
 
+/// Logs one warning if any host name in `registration` does not resolve a while after the start. That
+/// is not an error, because a name for outside clients need not resolve here.
+pub(super) async fn warn_about_unresolved_names(registration: &BrokerRegistration) {
+    tokio::time::sleep(NAME_CHECK_DELAY).await;
+    let addresses = [
+        &registration.inter_node_address,
+        &registration.client_address,
+    ]
+    .into_iter()
+    .chain(&registration.kafka_address)
+    .chain(registration.listeners.iter().map(|it| &it.address));
+    let hosts: BTreeSet<&str> = addresses.map(|address| host_of(address)).collect();
+    let errors = join_all(hosts.iter().map(|host| lookup_error(host))).await;
+    let errors: Vec<String> = errors.into_iter().flatten().collect();
+    if !errors.is_empty() {
+        tracing::warn!(
+            cause = errors.join("; "),
+            "an advertised host name does not resolve on this node; clients and nodes that cannot \
+             resolve it either will fail to connect. Correct advertised.listeners or add the name \
+             to DNS, unless it is only meant for clients in another network"
+        );
+    }
+}
+
+async fn lookup_error(host: &str) -> Option<String> {
+    let error = lookup_host((host, 0)).await.err()?;
+    Some(format!("{host}: {error}"))
+}
+
+/// Returns the host of `host:port`, without the brackets of an IPv6 address.
+fn host_of(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_matches(['[', ']'])
+}
+
 /// Returns whether a certificate for `hosts` is valid for the address `host:port`.
 pub(super) fn is_certified(address: &str, hosts: &[String]) -> bool {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.trim_matches(['[', ']']);
+    let host = host_of(address);
     let wildcard = host
         .split_once('.')
         .map(|(_, domain)| format!("*.{domain}"));

@@ -13,6 +13,8 @@ const UNREACHABLE_SESSIONS_MAX: u32 = 2;
 /// How long to wait for unreachable controllers. Once they are back, they detect that this process
 /// has exited.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The least time to wait after a heartbeat has failed, so that another controller can respond.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Requests a controlled shutdown, and waits until the controllers have moved the leaderships and
 /// permit it.
@@ -51,14 +53,23 @@ pub(super) async fn hand_over(
     }
 }
 
-/// Returns once heartbeats have been failing for `duration`.
+/// Returns once `duration` has passed and heartbeats have been failing for [`FAILOVER_TIMEOUT`].
+///
+/// The time before the first failure counts too. When a whole cluster stops, a leader that has lost
+/// its quorum holds a heartbeat for half a session timeout. Waiting `duration` after that would use up
+/// most of the 10 seconds that Docker allows for stopping.
 async fn wait_until_unreachable(mut state: watch::Receiver<SessionState>, duration: Duration) {
+    let earliest = Instant::now() + duration;
     loop {
         if state.wait_for(|state| !state.is_connected).await.is_err() {
             return std::future::pending().await;
         }
         let reconnected = state.wait_for(|state| state.is_connected);
-        if tokio::time::timeout(duration, reconnected).await.is_err() {
+        let deadline = earliest.max(Instant::now() + FAILOVER_TIMEOUT.min(duration));
+        if tokio::time::timeout_at(deadline, reconnected)
+            .await
+            .is_err()
+        {
             return;
         }
     }
@@ -108,5 +119,18 @@ mod tests {
         let started = Instant::now();
         hand_over(&intent, &state.subscribe(), SESSION, TIMEOUT).await;
         assert_eq!(started.elapsed(), SESSION * 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn time_spent_on_an_unanswered_heartbeat_counts_as_waiting() {
+        let (state, intent) = channels();
+        let session = Duration::from_secs(9);
+        let heartbeat = async {
+            tokio::time::sleep(session / 2).await;
+            state.send_modify(|state| state.is_connected = false);
+        };
+        let (receiver, started) = (state.subscribe(), Instant::now());
+        tokio::join!(hand_over(&intent, &receiver, session, TIMEOUT), heartbeat);
+        assert_eq!(started.elapsed(), Duration::from_millis(5_500));
     }
 }

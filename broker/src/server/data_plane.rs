@@ -16,12 +16,12 @@ use trimaran_data_plane::log_scrub::LogScrub;
 use trimaran_data_plane::partition::LogDefaults;
 use trimaran_data_plane::replicas::{DataDirs, OpenProgress, Replicas};
 use trimaran_metadata::MetadataImage;
-use trimaran_types::{BrokerEpoch, DirectoryId, TopicId};
+use trimaran_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId};
 
 use super::directory::LogDirs;
 use super::membership::RegisteredBroker;
 use super::tasks::Tasks;
-use super::{Fatal, rollout};
+use super::{Fatal, advertised, rollout};
 use crate::cluster::ControllerClient;
 use crate::cluster::session::{DamageReport, SessionState};
 use crate::ops::status::readiness::{OutOfService, Phase, Readiness};
@@ -79,18 +79,11 @@ pub(super) async fn open(
     let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);
     recover(&replicas, (&image, &removed), recovery_threads, readiness).await?;
     member.removed.finish();
-    let probed_replicas = Arc::clone(&replicas);
-    readiness.set_replica_probe(move || OutOfService {
-        names: probed_replicas.out_of_service(),
-        reasons: probed_replicas.out_of_service_reasons(),
-        out_of_space: probed_replicas.lacking_space(),
-        retained_strays: probed_replicas.dirs().strays_kept(),
-    });
-    let probed_replicas = Arc::clone(&replicas);
-    readiness.set_dir_probe(move || probed_replicas.dir_statuses());
+    set_storage_probes(readiness, &replicas);
     replicas.remove_deleted();
     let fetchers = Arc::new(Fetchers::new(context.clone()));
     let mut assignments = Assignments::new(Arc::clone(&replicas), Arc::clone(&fetchers));
+    check_advertised_names(&image, config.broker_id, tasks, &stop);
     assignments.apply(image).await;
     report_damage(&replicas, member.damage, tasks, &stop);
     tasks.run_forever("assignments", &stop, assignments.run(member.image.clone()));
@@ -115,6 +108,35 @@ pub(super) async fn open(
         peers: member.peers,
         stop,
     })
+}
+
+/// Lets `readiness` report the state of the replicas and the log directories.
+fn set_storage_probes(readiness: &Readiness, replicas: &Arc<Replicas>) {
+    let probed_replicas = Arc::clone(replicas);
+    readiness.set_replica_probe(move || OutOfService {
+        names: probed_replicas.out_of_service(),
+        reasons: probed_replicas.out_of_service_reasons(),
+        out_of_space: probed_replicas.lacking_space(),
+        retained_strays: probed_replicas.dirs().strays_kept(),
+    });
+    let probed_replicas = Arc::clone(replicas);
+    readiness.set_dir_probe(move || probed_replicas.dir_statuses());
+}
+
+/// Starts the task that checks the host names that this broker has registered.
+fn check_advertised_names(
+    image: &MetadataImage,
+    broker: BrokerId,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) {
+    let Some(registration) = image.brokers.get(broker).cloned() else {
+        return;
+    };
+    tasks.run_forever("advertised names", stop, async move {
+        advertised::warn_about_unresolved_names(&registration).await;
+        std::future::pending::<()>().await;
+    });
 }
 
 /// Starts the task that decides when a rolling update may continue.

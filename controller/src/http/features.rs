@@ -66,6 +66,14 @@ enum QueriedNode {
 }
 
 impl QueriedNode {
+    /// Returns the name that the node reports. Unlike [`Self::name`], it exists for every id.
+    fn label(self) -> String {
+        match self {
+            Self::Controller(id) => format!("controller-{id}"),
+            Self::Broker(id, _) => format!("broker-{id}"),
+        }
+    }
+
     fn name(self) -> NodeName {
         match self {
             Self::Controller(id) => controller_name(id.0),
@@ -89,10 +97,7 @@ impl NodeReport {
 
     fn features(&self) -> NodeFeatures {
         NodeFeatures {
-            node: match self.target {
-                QueriedNode::Controller(id) => format!("controller-{id}"),
-                QueriedNode::Broker(id, _) => format!("broker-{id}"),
-            },
+            node: self.target.label(),
             version: self.status.as_ref().map(|status| status.version.clone()),
             metadata_version_max: self.level(),
             certificate: (self.status.as_ref()).and_then(|status| status.certificate.clone()),
@@ -115,9 +120,9 @@ async fn query_all_nodes(node: &Node) -> Vec<NodeReport> {
             .timeout(QUERY_TIMEOUT);
         let response = request.call::<ClusterStatus>(&node.connector, &address);
         let own = node.raft.identity().cluster_id;
-        // Ignore a response from another cluster.
+        // Ignore a response from another cluster, or from another node that has taken the address.
         let status = response.await.ok();
-        let status = status.filter(|status| status.cluster_id == Some(own));
+        let status = status.filter(|it| it.cluster_id == Some(own) && it.node == target.label());
         NodeReport { target, status }
     });
     join_all(queries).await

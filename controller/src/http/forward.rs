@@ -77,6 +77,11 @@ where
             let request = rpc::Request::new(parts.method.clone(), path)
                 .headers(pinning_headers(&node.connector, controller_name(leader)))
                 .headers(forwarded_headers(&parts.headers, remaining))
+                // A controller of another cluster may have taken over the leader's address.
+                .header(
+                    headers::CLUSTER_ID,
+                    node.raft.identity().cluster_id.to_string(),
+                )
                 .timeout(remaining)
                 .body(body.clone());
             forward(request, &node.connector, &address).await
@@ -163,14 +168,8 @@ fn is_not_controller(body: &ErrorBody) -> bool {
 /// remaining timeout and the marker that prevents a second hop.
 fn forwarded_headers(received: &HeaderMap, remaining: Duration) -> HeaderMap {
     let mut forwarded = HeaderMap::with_capacity(6);
-    let cluster = HeaderName::from_static(headers::CLUSTER_ID);
     let client_context = HeaderName::from_static(headers::CLIENT_CONTEXT);
-    for name in [
-        header::CONTENT_TYPE,
-        header::ACCEPT,
-        cluster,
-        client_context,
-    ] {
+    for name in [header::CONTENT_TYPE, header::ACCEPT, client_context] {
         if let Some(value) = received.get(&name) {
             forwarded.insert(name, value.clone());
         }

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -12,11 +13,13 @@ use http::uri::PathAndQuery;
 use http::{Request, Response};
 use hyper::body::{Body as _, Incoming};
 use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::{CaptureConnection, capture_connection};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::time::Sleep;
 use trimaran_certificates::{NodeName, NodeRole};
 
 use crate::dial::{Dialer, io_error_kind, node_uri, root_cause};
+use crate::stream::OpenedAt;
 use crate::tls::outbound::NodeTls;
 use crate::{Stream, Tls};
 
@@ -25,6 +28,9 @@ use crate::{Stream, Tls};
 const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of unused connections to one address.
 const POOL_IDLE_MAX: usize = 64;
+/// A younger connection is retained despite an error response, so that a run of errors does not cause
+/// a handshake for each request.
+const RECONNECT_AGE_MIN: Duration = Duration::from_secs(1);
 
 /// A connection that has switched from HTTP to another protocol, on either side.
 pub type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
@@ -113,6 +119,8 @@ impl Connector {
         *request.uri_mut() = node_uri(address, node.filter(|_| self.uses_tls()), target)
             .map_err(|error| TransportError::Unreachable(error.to_string()))?;
         let mut deadline = timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout)));
+        let is_name = address.parse::<SocketAddr>().is_err();
+        let connection = is_name.then(|| capture_connection(&mut request));
         let response = self.pool.request(request);
         let response = match &mut deadline {
             None => response.await,
@@ -123,7 +131,12 @@ impl Connector {
             },
         };
         match response {
-            Ok(response) => Ok(response.map(|body| ResponseBody { body, deadline })),
+            Ok(response) => {
+                if let Some(connection) = connection {
+                    retire_after_error(&connection, &response);
+                }
+                Ok(response.map(|body| ResponseBody { body, deadline }))
+            }
             Err(error) if error.is_connect() => {
                 Err(TransportError::Unreachable(root_cause(&error)))
             }
@@ -137,6 +150,19 @@ impl Connector {
     /// Returns an error of the kind that the operating system reported, such as `ConnectionRefused`.
     pub async fn probe(&self, address: &str) -> io::Result<Stream> {
         Ok(Stream::new(self.dialer.connect_tcp(address).await?, None))
+    }
+}
+
+/// Removes a connection from the pool after an error response, so that the host name is resolved
+/// again. The name may have led to an old address that now belongs to another node. That node rejects
+/// every request, and the retries would keep the connection in use forever.
+fn retire_after_error(connection: &CaptureConnection, response: &Response<Incoming>) {
+    let (status, opened_at) = (response.status(), response.extensions().get::<OpenedAt>());
+    if (status.is_client_error() || status.is_server_error())
+        && opened_at.is_some_and(|opened_at| opened_at.0.elapsed() >= RECONNECT_AGE_MIN)
+        && let Some(connected) = &*connection.connection_metadata()
+    {
+        connected.poison();
     }
 }
 
@@ -295,6 +321,30 @@ mod tests {
         // The client closes its end when it notices.
         assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
         pool_connection(&listener, &connector).await;
+    }
+
+    #[tokio::test]
+    async fn connection_to_a_name_is_replaced_after_an_error_response() {
+        let (listener, address, connector) = listen().await;
+        let address = address.replace("127.0.0.1", "localhost");
+        let success = "HTTP/1.1 204 No Content\r\n\r\n";
+        let conflict = "HTTP/1.1 409 Conflict\r\ncontent-length: 0\r\n\r\n";
+        let send = async || {
+            let response = connector.send(&address, request(), Some(LONG)).await;
+            tokio::task::yield_now().await;
+            response.unwrap().status()
+        };
+        let (_, mut stream) = tokio::join!(send(), accept_and_respond(&listener, success));
+        tokio::time::pause();
+        tokio::time::advance(RECONNECT_AGE_MIN).await;
+        tokio::time::resume();
+        for (response, expected) in [(success, 204), (conflict, 409)] {
+            let (status, _) = tokio::join!(send(), respond(&mut stream, response));
+            assert_eq!(status, expected);
+        }
+        let replacement = tokio::time::timeout(LONG, accept_and_respond(&listener, success));
+        let (status, _replacement) = tokio::join!(send(), replacement);
+        assert_eq!(status, 204);
     }
 
     #[tokio::test]

@@ -14,31 +14,34 @@ use tokio::net::TcpStream;
 use tower::Service;
 use trimaran_certificates::NodeName;
 
+use crate::resolver::Resolver;
 use crate::stream::Stream;
 use crate::tls::outbound::NodeTls;
 
 /// Idle time before the first keepalive probe.
-const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(10);
+const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(4);
 /// Interval between keepalive probes.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of unacknowledged keepalive probes after which the connection fails.
-const KEEPALIVE_PROBE_COUNT: u32 = 3;
-/// How long sent data may stay unacknowledged before the connection fails.
+const KEEPALIVE_PROBE_COUNT: u32 = 4;
+/// How long sent data may stay unacknowledged before the connection fails. A node that returns with
+/// another address never resets its old connections. The timeout also ends a connection to a live
+/// node that reads nothing, so it is only slightly shorter than the default session timeout.
 #[cfg(target_os = "linux")]
-const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(30);
+const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Opens outgoing connections.
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
     /// Resolves host names, and tries each address of a host.
-    tcp: HttpConnector,
+    tcp: HttpConnector<Resolver>,
     timeout: Duration,
     pub(crate) tls: Option<NodeTls>,
 }
 
 impl Dialer {
     pub(crate) fn new(timeout: Duration) -> Self {
-        let mut tcp = HttpConnector::new();
+        let mut tcp = HttpConnector::new_with_resolver(Resolver::system());
         // The addresses of a host share this time, so that a silent one cannot use all of it.
         tcp.set_connect_timeout(Some(timeout));
         tcp.set_nodelay(true);
@@ -169,6 +172,8 @@ mod tests {
         assert!(stream.nodelay().unwrap());
         let idle_time = SockRef::from(&stream).tcp_keepalive_time().unwrap();
         assert_eq!(idle_time, KEEPALIVE_IDLE_TIME);
+        let user_timeout = SockRef::from(&stream).tcp_user_timeout().unwrap();
+        assert_eq!(user_timeout, Some(UNACKNOWLEDGED_TIMEOUT));
         drop(listener);
         let error = dialer.connect_tcp(&address).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);

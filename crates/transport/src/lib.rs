@@ -22,6 +22,7 @@ mod host;
 mod keepalive;
 mod limits;
 mod listener;
+mod resolver;
 mod serve;
 mod stream;
 mod streams;

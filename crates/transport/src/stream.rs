@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 use crate::tls::Session;
 
@@ -32,9 +33,13 @@ impl Drop for Stream {
     }
 }
 
+/// The time when a connection joined the pool. Each of its responses has this extension.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OpenedAt(pub(crate) Instant);
+
 impl Connection for Stream {
     fn connected(&self) -> Connected {
-        Connected::new()
+        Connected::new().extra(OpenedAt(Instant::now()))
     }
 }
 

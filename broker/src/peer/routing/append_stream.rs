@@ -26,7 +26,7 @@ use trimaran_api::replica::append_stream::{
 };
 use trimaran_api::replica::{AppendResponse, RequiredAcks};
 use trimaran_api::rpc::CallError;
-use trimaran_types::{BrokerId, TopicIdPartition};
+use trimaran_types::{BrokerEpoch, BrokerId, TopicIdPartition};
 
 use super::remote::{Callee, NETWORK_SLACK};
 use crate::peer::PeerClient;
@@ -55,11 +55,15 @@ struct Outgoing {
     reply: oneshot::Sender<AppendResult>,
 }
 
-/// This broker's append streams and their addresses, by leader id. Cheap to clone.
+/// A leader's address and broker epoch. A stream belongs to one epoch, because a restarted leader
+/// may have the same name but another IP address, and nothing then closes the old connection.
+type Endpoint = (String, Option<BrokerEpoch>);
+
+/// This broker's append streams and their endpoints, by leader id. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct AppendStreams {
     peers: PeerClient,
-    links: Arc<Mutex<HashMap<BrokerId, (String, Link)>>>,
+    links: Arc<Mutex<HashMap<BrokerId, (Endpoint, Link)>>>,
 }
 
 impl AppendStreams {
@@ -131,8 +135,9 @@ impl AppendStreams {
     /// Returns the stream to a leader, opening a new one if there is none or it has closed.
     fn link_to(&self, callee: &Callee) -> Link {
         let mut links = self.links.lock();
-        if let Some((address, link)) = links.get(&callee.broker_id)
+        if let Some(((address, epoch), link)) = links.get(&callee.broker_id)
             && *address == callee.address
+            && *epoch == callee.broker_epoch
             && !link.appends.is_closed()
         {
             return link.clone();
@@ -140,7 +145,7 @@ impl AppendStreams {
         // Remove closed streams, so that entries for dead leaders do not accumulate.
         links.retain(|_, (_, link)| !link.appends.is_closed());
         let link = Link::start(self.peers.clone(), callee);
-        let entry = (callee.address.clone(), link.clone());
+        let entry = ((callee.address.clone(), callee.broker_epoch), link.clone());
         links.insert(callee.broker_id, entry);
         link
     }

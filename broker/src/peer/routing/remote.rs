@@ -13,7 +13,7 @@ use trimaran_api::replica::{
 use trimaran_api::rpc::{CallError, Request, Response};
 use trimaran_api::{headers, paths};
 use trimaran_records::RecordBatch;
-use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
+use trimaran_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::Records;
 use super::append_stream::AppendStreams;
@@ -37,6 +37,8 @@ pub(super) struct Remote {
 #[derive(Debug, Clone)]
 pub(super) struct Callee {
     pub(super) broker_id: BrokerId,
+    /// The epoch of the broker's registration, which changes when it restarts.
+    pub(super) broker_epoch: Option<BrokerEpoch>,
     pub(super) address: String,
     pub(super) partition: TopicIdPartition,
 }

@@ -13,7 +13,7 @@ use trimaran_api::rest::WriteOutcome;
 use trimaran_api::rpc::CallError;
 use trimaran_metadata::MetadataImage;
 use trimaran_records::RecordBatch;
-use trimaran_types::{BrokerId, Offset, TopicIdPartition};
+use trimaran_types::{BrokerEpoch, BrokerId, Offset, TopicIdPartition};
 
 use super::locate::{Failure, retry_until_deadline};
 use super::remote::{Callee, Remote};
@@ -102,7 +102,7 @@ impl PartitionRouter {
             deadline,
             |location| async {
                 let timeout = deadline.saturating_duration_since(Instant::now());
-                let response = match callee(location, partition) {
+                let response = match self.callee(location, partition) {
                     None => {
                         let appended = self.local.append(partition, batches.clone(), acks, timeout);
                         appended.await.map_err(RoutingError::from)
@@ -143,7 +143,7 @@ impl PartitionRouter {
             partition,
             deadline,
             |location| async {
-                match callee(location, partition) {
+                match self.callee(location, partition) {
                     None => {
                         let read = self.local.read(partition, query.clone()).await;
                         read.map_err(failed_idempotent_request)
@@ -200,7 +200,7 @@ impl PartitionRouter {
             partition,
             deadline,
             |location| async {
-                match callee(location, partition) {
+                match self.callee(location, partition) {
                     None if query.log_start_only => self
                         .local
                         .unconfirmed_offsets(partition)
@@ -242,7 +242,7 @@ impl PartitionRouter {
             deadline,
             |location| async {
                 let timeout = deadline.saturating_duration_since(Instant::now());
-                match callee(location, partition) {
+                match self.callee(location, partition) {
                     None => {
                         let deleted =
                             Arc::clone(&self.local).delete_records(partition, before, timeout);
@@ -264,8 +264,8 @@ impl PartitionRouter {
 }
 
 impl PartitionRouter {
-    /// Waits for `response`, but times out shortly after the leader is replaced. A new epoch of the
-    /// same leader does not count, because its pending requests continue.
+    /// Waits for `response`, but times out shortly after the leader is replaced or has restarted. A new
+    /// leader epoch of the same process does not count, because its pending requests continue.
     async fn unless_replaced<T>(
         &self,
         callee: &Callee,
@@ -277,6 +277,7 @@ impl PartitionRouter {
         let replaced = async {
             let leader_changed = images.wait_for(|image| match image.partition(callee.partition) {
                 None => true,
+                Some(_) if broker_epoch(image, callee.broker_id) != callee.broker_epoch => true,
                 Some(state) => match policy {
                     AbandonPolicy::OnNewLeader => {
                         state.leader.is_some() && state.leader != called_leader
@@ -297,17 +298,22 @@ impl PartitionRouter {
             }),
         }
     }
+
+    fn callee(&self, location: Location, partition: TopicIdPartition) -> Option<Callee> {
+        match location {
+            Location::Local => None,
+            Location::Remote { broker_id, address } => Some(Callee {
+                broker_id,
+                broker_epoch: broker_epoch(&self.image.borrow(), broker_id),
+                address,
+                partition,
+            }),
+        }
+    }
 }
 
-fn callee(location: Location, partition: TopicIdPartition) -> Option<Callee> {
-    match location {
-        Location::Local => None,
-        Location::Remote { broker_id, address } => Some(Callee {
-            broker_id,
-            address,
-            partition,
-        }),
-    }
+fn broker_epoch(image: &MetadataImage, broker: BrokerId) -> Option<BrokerEpoch> {
+    Some(image.brokers.get(broker)?.broker_epoch)
 }
 
 /// Classifies a failed append, which is retriable only if it certainly wrote nothing.

@@ -38,8 +38,9 @@ pub(super) struct LeaderLoop {
     stream: Option<IdleConnection>,
 }
 
-/// A leader's address and a connection to it with no request in flight.
-type IdleConnection = (String, Box<dyn FetchStream>);
+/// A leader's endpoint and a connection to it with no request in flight. A leader with a new epoch
+/// needs a new connection, because its name may resolve to another IP address now.
+type IdleConnection = (LeaderEndpoint, Box<dyn FetchStream>);
 
 /// A leader's inter-broker address and broker epoch.
 type LeaderEndpoint = (String, BrokerEpoch);
@@ -92,7 +93,7 @@ impl LeaderLoop {
         broker_epoch: BrokerEpoch,
     ) {
         self.positions.collect_replies(&self.throttle).await;
-        self.stream.take_if(|(to, _)| *to != endpoint.0);
+        self.stream.take_if(|(to, _)| to != endpoint);
         let is_reused = self.stream.is_some();
         if !is_reused {
             self.positions.reset_session();
@@ -112,7 +113,7 @@ impl LeaderLoop {
             }
             return;
         };
-        match self.send_request(&endpoint.0, &request).await {
+        match self.send_request(endpoint, &request).await {
             Ok(response) => {
                 self.backoff.reset();
                 let failures = &self.context.failures;
@@ -145,11 +146,11 @@ impl LeaderLoop {
         }
     }
 
-    /// Sends `request` to the leader at `address`, reusing the idle connection if there is one. The
+    /// Sends `request` to the leader at `endpoint`, reusing the idle connection if there is one. The
     /// connection is retained only after a complete response.
     async fn send_request(
         &mut self,
-        address: &str,
+        endpoint: &LeaderEndpoint,
         request: &IncrementalFetchRequest,
     ) -> Result<ReplicaFetchResponse, RpcError> {
         let wait_ms = request.wait_ms;
@@ -159,14 +160,14 @@ impl LeaderLoop {
                 Some((_, stream)) => stream,
                 None => {
                     let network = &self.context.network;
-                    network.connect(self.leader, address).await?
+                    network.connect(self.leader, &endpoint.0).await?
                 }
             };
             stream.report_progress_to(&progress);
             // New partitions must not wait for the long poll to end.
             let interrupt = self.followed.wait_for_addition().boxed();
             let response = stream.fetch(request, interrupt).await?;
-            self.stream = Some((address.to_owned(), stream));
+            self.stream = Some((endpoint.clone(), stream));
             Ok(response)
         };
         let limit = Duration::from_millis(wait_ms) + RESPONSE_GRACE;

@@ -9,7 +9,7 @@ use trimaran_api::ApiError;
 use trimaran_api::replica::append_stream::{AppendFrame, AppendResponseFrame, PROTOCOL};
 use trimaran_api::replica::{AppendResponse, RequiredAcks};
 use trimaran_api::rpc::{CallError, Connector};
-use trimaran_types::{BrokerId, ClusterId, KafkaError, LeaderEpoch, Offset};
+use trimaran_types::{BrokerEpoch, BrokerId, ClusterId, KafkaError, LeaderEpoch, Offset};
 
 use super::AppendStreams;
 use crate::peer::PeerClient;
@@ -32,6 +32,7 @@ impl Fixture {
         let peers = PeerClient::new(Connector::new(TIMEOUT), ClusterId::from_uuid(uuid(1)));
         let callee = Callee {
             broker_id: BrokerId(2),
+            broker_epoch: Some(BrokerEpoch(5)),
             address,
             partition: partition(1, 0),
         };
@@ -166,6 +167,24 @@ async fn broken_stream_gives_unknown_outcome_and_reconnects() {
     };
     let (result, _leader) = tokio::join!(retry, leader);
     assert_eq!(result.unwrap(), appended_at(1));
+}
+
+#[tokio::test]
+async fn restarted_leader_gets_a_new_stream_although_the_old_one_is_open() {
+    let mut fixture = Fixture::new().await;
+    let mut open_streams = Vec::new();
+    for (epoch, offset) in [(5, 0), (9, 1)] {
+        fixture.callee.broker_epoch = Some(BrokerEpoch(epoch));
+        let leader = tokio::time::timeout(TIMEOUT, async {
+            let mut leader = fixture.accept("101 Switching Protocols").await;
+            let frame = leader.next_frame().await;
+            leader.respond(frame.id, Ok(appended_at(offset))).await;
+            leader
+        });
+        let (result, leader) = tokio::join!(fixture.append("a", TIMEOUT), leader);
+        assert_eq!(result.unwrap(), appended_at(offset));
+        open_streams.push(leader.unwrap());
+    }
 }
 
 #[tokio::test]

@@ -21,6 +21,17 @@ fn with_bumped_epoch(image: &MetadataImage) -> MetadataImage {
     snapshot.image().unwrap()
 }
 
+/// Returns `image` with a new epoch for every broker.
+fn with_restarted_brokers(image: &MetadataImage) -> MetadataImage {
+    let mut snapshot = Snapshot::from_image(image);
+    for record in &mut snapshot.records {
+        if let MetadataRecord::RegisterBroker(broker) = record {
+            broker.broker_epoch = BrokerEpoch(1);
+        }
+    }
+    snapshot.image().unwrap()
+}
+
 /// Returns whether the router still waits for a slow leader after the metadata changes to
 /// `changed`.
 async fn keeps_waiting_after_change(policy: AbandonPolicy, changed: MetadataImage) -> bool {
@@ -31,6 +42,7 @@ async fn keeps_waiting_after_change(policy: AbandonPolicy, changed: MetadataImag
     let router = PartitionRouter::new(BrokerId(1), images, local, peers);
     let callee = Callee {
         broker_id: BrokerId(2),
+        broker_epoch: Some(BrokerEpoch(0)),
         address: address(),
         partition: partition(1, 0),
     };
@@ -47,11 +59,12 @@ async fn keeps_waiting_after_change(policy: AbandonPolicy, changed: MetadataImag
 }
 
 #[tokio::test(start_paused = true)]
-async fn append_is_abandoned_only_when_another_broker_leads() {
+async fn append_is_abandoned_only_when_another_process_leads() {
     let led_by = |leader| image("t", &[leader]);
     let bumped_epoch = with_bumped_epoch(&led_by(Some(2)));
     for (changed, append_waits, read_waits) in [
         (bumped_epoch, true, true),
+        (with_restarted_brokers(&led_by(Some(2))), false, false),
         (led_by(None), true, false),
         (led_by(Some(3)), false, false),
         (MetadataImage::default(), false, false),
