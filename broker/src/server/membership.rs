@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
 use trimaran_commit_log::LogDir;
+use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
 use trimaran_transport::{NodeRole, Tls};
 use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, IncarnationId};
@@ -65,6 +66,9 @@ pub(super) async fn join(
     let feed_client = Arc::new(controller_client().following_active());
     let log_dirs = &config.logs.dirs;
     let stored_cluster = directory::stored_cluster_id(log_dirs)?;
+    if let Some(stored) = stored_cluster {
+        check_cluster_id(config, stored, "the log directories", "log.dirs")?;
+    }
     // Lock initialised directories before reading or writing anything else in them.
     let journal = config.logs.journal;
     let lock_dirs =
@@ -85,6 +89,8 @@ pub(super) async fn join(
     tasks.run("metadata follower", stop, follower.run());
     report_diverged_history(readiness, feed.clone(), tasks, stop);
     let cluster_id = wait_until_caught_up(&mut feed, readiness).await?;
+    let controllers_key = "controller.quorum.bootstrap.servers";
+    check_cluster_id(config, cluster_id, "the controllers", controllers_key)?;
     let locked_dirs = match locked_dirs {
         Some(locked_dirs) => locked_dirs,
         None => lock_dirs(cluster_id).await?,
@@ -126,6 +132,25 @@ pub(super) async fn join(
         offline_directories,
         damage,
     })
+}
+
+/// Fails if `cluster.id` is set and differs from `found`, which is the id of `owners`. The setting `key`
+/// selects those.
+fn check_cluster_id(
+    config: &BrokerConfig,
+    found: ClusterId,
+    owners: &str,
+    key: &str,
+) -> Result<(), Fatal> {
+    let Some(configured) = config.cluster_id.filter(|id| *id != found) else {
+        return Ok(());
+    };
+    let text = config.explicit_settings.get("cluster.id").cloned();
+    Err(Fatal::Setting(ConfigError::Value {
+        key: "cluster.id".to_owned(),
+        value: text.unwrap_or_else(|| configured.to_string()),
+        cause: format!("{owners} belong to cluster {found}; correct cluster.id or {key}"),
+    }))
 }
 
 /// Creates a connector that, with TLS, accepts only nodes of `role` at the other end.

@@ -88,7 +88,7 @@ impl ControllerConfig {
             voters,
             metadata_directory: PathBuf::from(directory),
             listen_address,
-            cluster_id: settings.optional("cluster.id")?,
+            cluster_id: settings.optional::<String>("cluster.id")?.as_deref().map(ClusterId::from_setting),
             allow_insecure: settings.or("allow_insecure", false)?,
             security: SecurityConfig::from_settings(&settings, node_id)?,
             allowed_hosts: settings.list("http.allowed.hosts")?,

@@ -6,10 +6,6 @@
 enum KafkaMapping {
     /// The setting has a different name in Trimaran.
     Renamed(&'static str),
-    /// A topic default, which is stored in the cluster metadata.
-    TopicDefault,
-    /// A topic default with a different name and unit. The factor converts from Kafka's unit.
-    ScaledTopicDefault(&'static str, u64),
     /// A broker setting that Kafka also allows in controller files.
     BrokerOnly,
     /// Trimaran handles this differently, as the text explains.
@@ -18,9 +14,7 @@ enum KafkaMapping {
     NoEquivalent,
 }
 
-use KafkaMapping::{
-    Alternative, BrokerOnly, NoEquivalent, Renamed, ScaledTopicDefault, TopicDefault,
-};
+use KafkaMapping::{Alternative, BrokerOnly, NoEquivalent, Renamed};
 
 const NO_ZOOKEEPER: &str =
     "there is no ZooKeeper: controller.quorum.bootstrap.servers lists the controllers";
@@ -37,10 +31,10 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
         "bootstrap.servers",
         Renamed("controller.quorum.bootstrap.servers"),
     ),
-    ("compression.gzip.level", TopicDefault),
-    ("compression.lz4.level", TopicDefault),
-    ("compression.type", TopicDefault),
-    ("compression.zstd.level", TopicDefault),
+    ("compression.gzip.level", BrokerOnly),
+    ("compression.lz4.level", BrokerOnly),
+    ("compression.type", BrokerOnly),
+    ("compression.zstd.level", BrokerOnly),
     (
         "controller.quorum.bootstrap.servers",
         Renamed("controller.quorum.voters"),
@@ -61,43 +55,45 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("group.min.session.timeout.ms", BrokerOnly),
     ("group.", NoEquivalent),
     ("host.name", Renamed("listeners.kafka")),
-    ("log.cleaner.delete.retention.ms", TopicDefault),
-    ("log.cleaner.max.compaction.lag.ms", TopicDefault),
-    ("log.cleaner.min.cleanable.ratio", TopicDefault),
-    ("log.cleaner.min.compaction.lag.ms", TopicDefault),
-    ("log.cleanup.policy", TopicDefault),
-    ("log.flush.interval.messages", TopicDefault),
-    ("log.flush.interval.ms", TopicDefault),
-    ("log.index.interval.bytes", TopicDefault),
-    ("log.index.size.max.bytes", TopicDefault),
-    ("log.local.retention.", TopicDefault),
-    ("log.message.timestamp.after.max.ms", TopicDefault),
-    ("log.message.timestamp.before.max.ms", TopicDefault),
-    ("log.message.timestamp.type", TopicDefault),
-    ("log.preallocate", TopicDefault),
-    ("log.remote.copy.lag.", TopicDefault),
-    ("log.retention.bytes", TopicDefault),
+    ("log.cleaner.delete.retention.ms", BrokerOnly),
+    ("log.cleaner.max.compaction.lag.ms", BrokerOnly),
+    ("log.cleaner.min.cleanable.ratio", BrokerOnly),
+    ("log.cleaner.min.compaction.lag.ms", BrokerOnly),
+    ("log.cleanup.policy", BrokerOnly),
+    ("log.flush.interval.messages", BrokerOnly),
+    ("log.flush.interval.ms", BrokerOnly),
+    ("log.index.interval.bytes", BrokerOnly),
+    ("log.index.size.max.bytes", BrokerOnly),
+    ("log.local.retention.bytes", BrokerOnly),
+    ("log.local.retention.ms", BrokerOnly),
+    ("log.message.timestamp.after.max.ms", BrokerOnly),
+    ("log.message.timestamp.before.max.ms", BrokerOnly),
+    ("log.message.timestamp.type", BrokerOnly),
+    ("log.preallocate", BrokerOnly),
+    ("log.remote.copy.lag.bytes", BrokerOnly),
+    ("log.remote.copy.lag.ms", BrokerOnly),
+    ("log.retention.bytes", BrokerOnly),
     ("log.retention.check.interval.ms", BrokerOnly),
     (
         "log.retention.hours",
-        ScaledTopicDefault("log.retention.ms", HOUR_MS),
+        BrokerOnly,
     ),
     (
         "log.retention.minutes",
-        ScaledTopicDefault("log.retention.ms", 60_000),
+        BrokerOnly,
     ),
-    ("log.retention.ms", TopicDefault),
-    ("log.roll.hours", ScaledTopicDefault("log.roll.ms", HOUR_MS)),
+    ("log.retention.ms", BrokerOnly),
+    ("log.roll.hours", BrokerOnly),
     (
         "log.roll.jitter.hours",
-        ScaledTopicDefault("log.roll.jitter.ms", HOUR_MS),
+        BrokerOnly,
     ),
-    ("log.roll.jitter.ms", TopicDefault),
-    ("log.roll.ms", TopicDefault),
-    ("log.segment.bytes", TopicDefault),
-    ("log.segment.delete.delay.ms", TopicDefault),
-    ("max.decompressed.message.bytes", TopicDefault),
-    ("message.max.bytes", TopicDefault),
+    ("log.roll.jitter.ms", BrokerOnly),
+    ("log.roll.ms", BrokerOnly),
+    ("log.segment.bytes", BrokerOnly),
+    ("log.segment.delete.delay.ms", BrokerOnly),
+    ("max.decompressed.message.bytes", BrokerOnly),
+    ("message.max.bytes", BrokerOnly),
     (
         "metadata.log.max.record.bytes.between.snapshots",
         Renamed("metadata.log.entries.between.snapshots"),
@@ -110,7 +106,7 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
         "metrics.",
         Alternative("metrics are exposed in Prometheus format at /metrics"),
     ),
-    ("min.insync.replicas", TopicDefault),
+    ("min.insync.replicas", BrokerOnly),
     ("num.network.threads", BrokerOnly),
     ("num.partitions", BrokerOnly),
     ("num.recovery.threads.per.data.dir", BrokerOnly),
@@ -128,12 +124,13 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
         Alternative("there is no schema registry"),
     ),
     ("transaction.max.timeout.ms", BrokerOnly),
+    ("transaction.state.log.min.isr", BrokerOnly),
     ("transaction.state.log.num.partitions", BrokerOnly),
     ("transaction.state.log.replication.factor", BrokerOnly),
     ("transaction.state.log.segment.bytes", BrokerOnly),
     ("transaction.", NoEquivalent),
     ("transactional.id.expiration.ms", BrokerOnly),
-    ("unclean.leader.election.enable", TopicDefault),
+    ("unclean.leader.election.enable", BrokerOnly),
     ("zookeeper.", Alternative(NO_ZOOKEEPER)),
     // Other settings found in Kafka's configuration files.
     ("alter.", NoEquivalent),
@@ -170,11 +167,9 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("socket.", NoEquivalent),
 ];
 
-const HOUR_MS: u64 = 60 * 60 * 1_000;
-
 /// Returns advice for the unknown `key` if it is a Kafka setting. `is_known` tests whether this
 /// node supports a key.
-pub(crate) fn advice(key: &str, value: &str, is_known: impl Fn(&str) -> bool) -> Option<String> {
+pub(crate) fn advice(key: &str, is_known: impl Fn(&str) -> bool) -> Option<String> {
     let matches_key = |name: &str| key == name || (name.ends_with('.') && key.starts_with(name));
     let (_, mapping) = MAPPINGS.iter().find(|(name, _)| matches_key(name))?;
     match mapping {
@@ -182,8 +177,6 @@ pub(crate) fn advice(key: &str, value: &str, is_known: impl Fn(&str) -> bool) ->
             Some(format!("in Trimaran it is called '{native_key}'"))
         }
         Renamed(_) => None,
-        TopicDefault => Some(topic_default_advice(key, value, 1)),
-        ScaledTopicDefault(name, factor) => Some(topic_default_advice(name, value, *factor)),
         BrokerOnly => Some(
             "this setting belongs in the broker configuration; remove it from this file".to_owned(),
         ),
@@ -194,61 +187,28 @@ pub(crate) fn advice(key: &str, value: &str, is_known: impl Fn(&str) -> bool) ->
     }
 }
 
-fn topic_default_advice(name: &str, value: &str, factor: u64) -> String {
-    let value = match value.trim().parse::<u64>() {
-        Ok(number) => number.saturating_mul(factor).to_string(),
-        Err(_) => value.trim().to_owned(),
-    };
-    format!(
-        "topic defaults are stored in the cluster metadata: remove this key and run 'trimaran \
-         config set {name}={value}'"
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn kafka_settings_get_advice() {
-        let advice = |key, value| advice(key, value, |name| name.contains("listeners.")).unwrap();
-        for (key, value, expected) in [
-            ("port", "9092", "'listeners.kafka'"),
-            ("host.name", "h", "'listeners.kafka'"),
-            ("advertised.port", "9092", "'advertised.listeners.kafka'"),
-            ("advertised.host.name", "h", "'advertised.listeners.kafka'"),
-            (
-                "log.retention.hours",
-                "168",
-                "'trimaran config set log.retention.ms=604800000'",
-            ),
-            ("log.retention.hours", "-1", "log.retention.ms=-1'"),
-            (
-                "log.cleanup.policy",
-                "compact",
-                "log.cleanup.policy=compact'",
-            ),
-            ("zookeeper.connect", "h:2181", "no ZooKeeper"),
-            ("num.io.threads", "8", "no equivalent"),
-            (
-                "group.initial.rebalance.delay.ms",
-                "0",
-                "the broker configuration",
-            ),
-            ("group.share.enable", "true", "no equivalent"),
-            (
-                "offsets.topic.segment.bytes",
-                "1",
-                "the broker configuration",
-            ),
+        let advice = |key| advice(key, |name| name.contains("listeners.")).unwrap();
+        for (key, expected) in [
+            ("port", "'listeners.kafka'"),
+            ("host.name", "'listeners.kafka'"),
+            ("advertised.port", "'advertised.listeners.kafka'"),
+            ("advertised.host.name", "'advertised.listeners.kafka'"),
+            ("log.retention.hours", "the broker configuration"),
+            ("zookeeper.connect", "no ZooKeeper"),
+            ("num.io.threads", "no equivalent"),
+            ("group.initial.rebalance.delay.ms", "the broker configuration"),
+            ("group.share.enable", "no equivalent"),
+            ("offsets.topic.segment.bytes", "the broker configuration"),
             // The same value would mean a different timeout.
-            (
-                "controller.quorum.fetch.timeout.ms",
-                "2000",
-                "three to four times",
-            ),
+            ("controller.quorum.fetch.timeout.ms", "three to four times"),
         ] {
-            let advice = advice(key, value);
+            let advice = advice(key);
             assert!(advice.contains(expected), "{key}: {advice}");
         }
     }
@@ -256,8 +216,8 @@ mod tests {
     #[test]
     fn other_keys_get_no_advice() {
         for key in ["listeners.clients", "log.dirz", "portal", "socket"] {
-            assert_eq!(advice(key, "", |_| true), None, "{key}");
+            assert_eq!(advice(key, |_| true), None, "{key}");
         }
-        assert_eq!(advice("port", "1", |_| false), None);
+        assert_eq!(advice("port", |_| false), None);
     }
 }

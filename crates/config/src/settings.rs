@@ -94,6 +94,13 @@ impl Settings {
         self.values.get(key).map(|value| value.trim())
     }
 
+    /// Returns whether `key` has a value that only disables a limit or a feature. [`Settings::finish`]
+    /// accepts such a key even if it is never read.
+    pub fn turns_off(&self, key: &str) -> bool {
+        self.peek(key)
+            .is_some_and(|value| unlimited::turns_off(key, value))
+    }
+
     /// Treats `kafka_key` as an alias of `native_key`, translating its value with `convert`. An
     /// override under either name takes precedence over the file.
     ///
@@ -381,17 +388,17 @@ impl Settings {
         self.values
             .retain(|key, value| read_keys.contains(key) || !unlimited::turns_off(key, value));
         self.values.extend(self.normalised.into_inner());
-        let unknown = |(key, value): (&String, &String)| UnknownKey {
+        let unknown = |key: &String| UnknownKey {
             key: key.clone(),
-            advice: kafka::advice(key, value, |name| read_keys.contains(name))
+            advice: kafka::advice(key, |name| read_keys.contains(name))
                 .or_else(|| kafka_security::advice(key))
                 .or_else(|| {
                     nearest(&read_keys, key).map(|nearest| format!("did you mean '{nearest}'?"))
                 })
                 .or_else(|| kafka_security::general_advice(key)),
         };
-        let is_unknown = |(key, _): &(&String, &String)| !read_keys.contains(*key);
-        let keys: Vec<UnknownKey> = self.values.iter().filter(is_unknown).map(unknown).collect();
+        let is_unknown = |key: &&String| !read_keys.contains(*key);
+        let keys: Vec<UnknownKey> = self.values.keys().filter(is_unknown).map(unknown).collect();
         if keys.is_empty() {
             let values = self.values.iter();
             let visible =

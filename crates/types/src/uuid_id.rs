@@ -2,7 +2,8 @@
 //! prints them.
 
 use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use base64::engine::DecodePaddingMode;
+use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig, URL_SAFE_NO_PAD};
 use uuid::Uuid;
 
 /// The error for a string that is not a 22-character base64url id.
@@ -148,8 +149,62 @@ uuid_ids! {
     TopicId;
 }
 
+/// Decodes like Java's `Base64.getUrlDecoder`, which ignores the unused bits of the last character.
+const LENIENT_DECODER: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::URL_SAFE,
+    GeneralPurposeConfig::new()
+        .with_decode_allow_trailing_bits(true)
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+impl ClusterId {
+    /// Returns the id that the `cluster.id` setting denotes. Kafka accepts any text there, so text
+    /// that does not decode to 16 bytes maps to its hash.
+    ///
+    /// The result is stored in every directory of the cluster, so this mapping must never change.
+    pub fn from_setting(text: &str) -> Self {
+        let bytes = LENIENT_DECODER.decode(text).ok();
+        let decoded = bytes.and_then(|bytes| Uuid::from_slice(&bytes).ok());
+        Self(decoded.unwrap_or_else(|| Uuid::from_u128(fnv1a(text.as_bytes()))))
+    }
+}
+
+/// Computes the 128-bit FNV-1a hash.
+fn fnv1a(bytes: &[u8]) -> u128 {
+    const OFFSET_BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
+    const PRIME: u128 = (1 << 88) + 0x13b;
+    bytes.iter().fold(OFFSET_BASIS, |hash, byte| {
+        (hash ^ u128::from(*byte)).wrapping_mul(PRIME)
+    })
+}
+
 impl DirectoryId {
     /// The directory id of a replica whose broker has reported the log as corrupt or missing
     /// (KIP-858, `LOST`). No real directory has this id.
     pub const LOST: Self = Self(Uuid::from_u128(1));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_setting_denotes_a_cluster_id() {
+        for (text, expected) in [
+            ("4L6g3nShT-eMCtK--X86sw", "4L6g3nShT-eMCtK--X86sw"),
+            ("4L6g3nShT-eMCtK--X86sw==", "4L6g3nShT-eMCtK--X86sw"),
+            ("MkU3OEVBNTcwNTJENDM2Qk", "MkU3OEVBNTcwNTJENDM2Qg"),
+            ("my-cluster", "_qxnDmskYTLNgqtjP87-XA"),
+            ("MkU3OEVBNTcwNTJENDM2Qk1", "gCSuLoyBXkpElehiEdps1g"),
+        ] {
+            assert_eq!(ClusterId::from_setting(text).to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn stored_and_transmitted_ids_are_parsed_strictly() {
+        for text in ["MkU3OEVBNTcwNTJENDM2Qk", "my-cluster"] {
+            assert!(text.parse::<ClusterId>().is_err(), "{text}");
+        }
+    }
 }

@@ -88,6 +88,13 @@ const BROKER: &[&str] = &[
     "transaction.state.log.replication.factor=1",
     "transaction.state.log.segment.bytes=1048576",
     "transactional.id.expiration.ms=3600000",
+    "transaction.state.log.min.isr=1",
+    "cluster.id=MkU3OEVBNTcwNTJENDM2Qk",
+    "log.retention.hours=168",
+    "log.retention.ms=-1",
+    "log.retention.bytes=-1",
+    "log.flush.interval.messages=9223372036854775807",
+    "min.insync.replicas=2",
     "allow_insecure=true",
 ];
 

@@ -29,8 +29,8 @@ const ROWS: &[Row] = &[
     (BROKER, "log.dirz=/tmp/x", &["did you mean", "log.dirs"]),
     (
         BROKER,
-        "log.retention.hours=2",
-        &["trimaran config set log.retention.ms=7200000"],
+        "log.retention.hours=two",
+        &["log.retention.hours", "two"],
     ),
     (
         BROKER,

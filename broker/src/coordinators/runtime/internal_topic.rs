@@ -39,6 +39,8 @@ pub struct InternalTopicConfig {
     /// The replication factor. If it is absent, the topic is created on the available brokers and
     /// later grows to the cluster's default.
     pub replication_factor: Option<i64>,
+    /// The topic's `min.insync.replicas`. If it is absent, the cluster's default applies.
+    pub min_isr: Option<i32>,
     /// The segment size. It is small, so that a new coordinator has little uncompacted data to
     /// load.
     pub segment_bytes: u64,
@@ -53,6 +55,7 @@ impl InternalTopicConfig {
             name,
             partitions: 50,
             replication_factor: None,
+            min_isr: None,
             segment_bytes: 100 * 1024 * 1024,
             creation_timeout: Duration::from_secs(10),
         }
@@ -118,16 +121,20 @@ pub(super) async fn ensure_exists(
         name: name.to_owned(),
         value: Some(value),
     };
+    let mut configs = vec![
+        config_entry("cleanup.policy", "compact".to_owned()),
+        config_entry("compression.type", "producer".to_owned()),
+        config_entry("segment.bytes", config.segment_bytes.to_string()),
+    ];
+    if let Some(min_isr) = config.min_isr {
+        configs.push(config_entry("min.insync.replicas", min_isr.to_string()));
+    }
     let request = CreateTopicRequest {
         name: topic.to_owned(),
         partitions: Some(i64::from(config.partitions)),
         replication_factor: config.replication_factor,
         assignments: None,
-        configs: vec![
-            config_entry("cleanup.policy", "compact".to_owned()),
-            config_entry("compression.type", "producer".to_owned()),
-            config_entry("segment.bytes", config.segment_bytes.to_string()),
-        ],
+        configs,
         validate_only: false,
     };
     let request = Request::post(paths::TOPICS).json(&request);

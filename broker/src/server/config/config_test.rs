@@ -60,10 +60,8 @@ fn each_error_names_the_key_and_the_remedy() {
         ("num.partitions = 'two'", "expected a whole number"),
         ("broker.id = 2", "'node.id' is the same setting"),
         ("process.roles = 'controller'", "trimaran-controller"),
-        (
-            "log.segment.bytes = 1",
-            "trimaran config set log.segment.bytes=1",
-        ),
+        ("log.segment.bytes = 1", "expected 14 to 2147483647"),
+        ("transaction.state.log.min.isr = 0", "between 1 and"),
         ("logging.format = 'xml'", "expected 'text' or 'json'"),
         ("max.connections = 0", "between 1 and 2147483647"),
         ("num.network.threads = 0", "between 1 and 1024"),
@@ -87,12 +85,6 @@ fn each_error_names_the_key_and_the_remedy() {
         ("num.partitions = ''", "expected a whole number"),
         ("max.connection.creation.rate = 10", "unknown key"),
         ("authorizer.class.name = 'x'", "StandardAuthorizer"),
-        // An empty policy means unlimited retention, so it must not count as unset.
-        ("log.cleanup.policy = ''", "trimaran config set"),
-        (
-            "log.retention.hours = -1\nlog.retention.ms = 5",
-            "trimaran config set log.retention.ms=5",
-        ),
     ];
     for (line, expected_fragment) in table {
         let error = parse_config(line).unwrap_err();
@@ -140,10 +132,10 @@ fn kafka_file_is_accepted_or_all_required_changes_are_listed() {
         config.listeners.http.addresses.listen.to_string(),
         "localhost:8090"
     );
-    let extra_settings = "log.retention.hours=168\nzookeeper.connect=h:2181\nnum.io.threads=8\n";
+    let extra_settings = "log.retention.huors=168\nzookeeper.connect=h:2181\nnum.io.threads=8\n";
     let error = parse(&format!("{valid_config}{extra_settings}")).unwrap_err();
     for expected_fragment in [
-        "log.retention.ms=604800000",
+        "did you mean 'log.retention.hours'?",
         "no ZooKeeper",
         "'num.io.threads'",
     ] {
@@ -270,7 +262,7 @@ fn unlimited_values_select_the_upper_bound() {
 #[test]
 fn empty_values_leave_settings_unset() {
     let empty = "broker.rack = ''\nlog.dir = ''\ncontroller.quorum.voters = ''\nbroker.id = -1\n\
-                 advertised.listeners = ''\nmetric.reporters = ''\n\
+                 advertised.listeners = ''\nmetric.reporters = ''\ncluster.id = ''\n\
                  authorizer.class.name = ''\nssl.keystore.location = ''\n";
     assert_eq!(parse_config(empty), parse_config(""));
     let config = parse_config("advertised.listeners = 'PLAINTEXT://:19092'").unwrap();

@@ -45,6 +45,7 @@ pub(super) fn groups_config(
             creation_timeout: request_timeout.min(CREATION_TIMEOUT),
             partitions: settings.bounded("offsets.topic.num.partitions", 50, 1, 10_000)?,
             replication_factor: replication_factor(settings, "offsets.topic.replication.factor")?,
+            min_isr: None,
             segment_bytes: settings.limit(
                 "offsets.topic.segment.bytes",
                 100 * MIB as u64,
@@ -135,6 +136,7 @@ pub(super) fn transactions_config(
                 settings,
                 "transaction.state.log.replication.factor",
             )?,
+            min_isr: settings.optional_bounded("transaction.state.log.min.isr", 1, i32::MAX)?,
             segment_bytes: settings.limit(
                 "transaction.state.log.segment.bytes",
                 100 * MIB as u64,

@@ -9,6 +9,7 @@ const UNSET_IF_EMPTY: &[&str] = &[
     "advertised.listeners.kafka",
     "authorizer.class.name",
     "broker.rack",
+    "cluster.id",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
     "log.dir",

@@ -1,6 +1,7 @@
 //! Reads the settings of the log directories and their maintenance: retention, compaction and
 //! scrubbing.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use trimaran_config::{ConfigError, Settings};
 use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig};
 use trimaran_metadata::settings::CLEANER_RATE;
 
+use super::topic_defaults::{self, RETENTION_MS, UNLIMITED_RETENTION};
 use super::{DAY_MS, MIB, NEVER_MS, duration_setting};
 
 /// The log directories and their maintenance.
@@ -34,9 +36,9 @@ pub struct LogsConfig {
     /// `log.initial.task.delay.ms`: the delay between start-up and the first retention check and
     /// scrub; default 30,000.
     pub initial_task_delay: Duration,
-    /// `log.retention.ms=-1`: records do not expire unless their topic or the cluster sets a retention
-    /// time.
-    pub is_retention_unlimited: bool,
+    /// The configured defaults of topics, such as `log.retention.ms`, with the names and values that they
+    /// have in the cluster metadata.
+    pub topic_defaults: BTreeMap<String, String>,
 }
 
 impl LogsConfig {
@@ -44,11 +46,13 @@ impl LogsConfig {
     pub fn log_defaults(&self) -> LogConfig {
         let expiration_ms = self.producer_id_expiration.as_millis();
         let defaults = LogConfig::default();
+        let retention = self.topic_defaults.get(RETENTION_MS);
+        let is_retention_unlimited = retention.is_some_and(|time| time == UNLIMITED_RETENTION);
         LogConfig {
             producer_id_expiration_ms: u64::try_from(expiration_ms).unwrap_or(u64::MAX),
             retention_ms: defaults
                 .retention_ms
-                .filter(|_| !self.is_retention_unlimited),
+                .filter(|_| !is_retention_unlimited),
             ..defaults
         }
     }
@@ -80,26 +84,9 @@ impl LogsConfig {
                 0,
                 NEVER_MS,
             )?,
-            is_retention_unlimited: is_retention_unlimited(settings)?,
+            topic_defaults: topic_defaults::read(settings)?,
         })
     }
-}
-
-/// Whether the file sets unlimited retention, the only retention time that it may set. Any other time
-/// remains an unknown key, whose error explains how to set it for the cluster.
-fn is_retention_unlimited(settings: &Settings) -> Result<bool, ConfigError> {
-    let mut is_unlimited = false;
-    for (key, max_value) in [
-        ("log.retention.hours", i64::from(i32::MAX)),
-        ("log.retention.minutes", i64::from(i32::MAX)),
-        ("log.retention.ms", i64::MAX),
-    ] {
-        let time = settings.peek(key).and_then(|text| text.parse::<i64>().ok());
-        if time.is_some_and(|time| time == -1 || time == max_value) {
-            is_unlimited = settings.optional::<i64>(key)?.is_some();
-        }
-    }
-    Ok(is_unlimited)
 }
 
 fn journal(settings: &Settings) -> Result<Option<JournalLimits>, ConfigError> {

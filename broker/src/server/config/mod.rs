@@ -5,8 +5,8 @@
 //!
 //! `kafka` first translates the Kafka settings that have another name or form in Trimaran.
 //! `addresses` reads the listeners, with the help of `listener_names` and `listener_security`.
-//! `authorization`, `logs` and `coordinators` read the settings of their subject, and this file reads
-//! the rest.
+//! `authorization`, `logs`, `topic_defaults` and `coordinators` read the settings of their subject, and
+//! this file reads the rest.
 
 mod addresses;
 mod authorization;
@@ -15,6 +15,7 @@ mod kafka;
 mod listener_names;
 mod listener_security;
 mod logs;
+pub(super) mod topic_defaults;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,8 +23,8 @@ use std::time::Duration;
 
 use trimaran_config::{ConfigError, Settings};
 use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig, ReplicationConfig};
-use trimaran_types::BrokerId;
 use trimaran_types::limits::REPLICATION_FACTOR_MAX;
+use trimaran_types::{BrokerId, ClusterId};
 
 pub use addresses::{
     AddressLimitsConfig, ClientListenerConfig, ListenerAddresses, ListenersConfig,
@@ -45,6 +46,8 @@ use crate::server::logging;
 pub struct BrokerConfig {
     /// `node.id`: unique among the brokers of the cluster.
     pub broker_id: BrokerId,
+    /// `cluster.id`: the only cluster that the broker may join; by default, that of its controllers.
+    pub cluster_id: Option<ClusterId>,
     /// `broker.rack`: the failure domain, for the placement of replicas.
     pub rack: Option<String>,
     /// The log directories and their maintenance.
@@ -146,8 +149,10 @@ impl BrokerConfig {
         let listeners = ListenersConfig::from_settings(&mut settings)?;
         let request_timeout =
             duration_setting(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
+        let cluster_id: Option<String> = settings.optional("cluster.id")?;
         let mut config = Self {
             broker_id: BrokerId(settings.required("node.id", "set it to this broker's unique id")?),
+            cluster_id: cluster_id.as_deref().map(ClusterId::from_setting),
             rack: settings.optional("broker.rack")?,
             logs: LogsConfig::from_settings(&settings)?,
             controllers: addresses::controllers(&settings)?,
@@ -185,13 +190,9 @@ impl BrokerConfig {
             // Only the lists describe the listeners that have no keys of their own.
             config.explicit_settings.extend(lists.into_iter().flatten());
         }
-        if config.logs.is_retention_unlimited {
-            // Topics inherit the value under this name, whichever unit the file uses.
-            let retention = config
-                .explicit_settings
-                .entry("log.retention.ms".to_owned());
-            retention.or_insert_with(|| "-1".to_owned());
-        }
+        // Topics inherit the defaults under these names, whichever units the file uses.
+        let topic_defaults = config.logs.topic_defaults.clone();
+        config.explicit_settings.extend(topic_defaults);
         Ok(config)
     }
 }

@@ -136,6 +136,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "request.timeout.ms",
     "rest.compat",
     "transaction.max.timeout.ms",
+    "transaction.state.log.min.isr",
     "transaction.state.log.num.partitions",
     "transaction.state.log.replication.factor",
     "transaction.state.log.segment.bytes",
