@@ -12,10 +12,6 @@ use crate::ops::status::metrics::Metrics;
 use crate::ops::status::problems::Problems;
 use crate::ops::status::readiness::Readiness;
 
-/// Memory limit for all fetch sessions, enough for about 500,000 partitions. Above it, clients
-/// fetch without a session.
-const FETCH_SESSION_BYTES_MAX: usize = 64 * 1024 * 1024;
-
 /// State shared by all request handlers.
 #[derive(Debug)]
 pub(crate) struct App {
@@ -51,7 +47,7 @@ impl App {
             metrics,
             body_budget: ByteBudget::new(config.body_bytes_max),
             response_budget: ByteBudget::new(config.response_bytes_max),
-            fetch_session_budget: ByteBudget::new(FETCH_SESSION_BYTES_MAX),
+            fetch_session_budget: ByteBudget::new(config.fetch_session_bytes_max),
             security: Arc::new(security),
             ops: OnceLock::new(),
         }

@@ -39,11 +39,14 @@ pub struct RequestsConfig {
     /// 30,000.
     pub timeout: Duration,
     /// `queued.max.request.bytes`: the memory limit for request bodies across all connections;
-    /// default 256 MiB.
+    /// default 256 MiB, or less on a small machine.
     pub body_bytes_max: usize,
     /// `queued.max.response.bytes`: the memory limit, across all connections, for records waiting
-    /// to be sent to clients and other brokers; default 256 MiB.
+    /// to be sent to clients and other brokers; default 256 MiB, or less on a small machine.
     pub response_bytes_max: usize,
+    /// The memory limit for all fetch sessions, above which clients fetch without a session. 64 MiB
+    /// are enough for about 500,000 partitions.
+    pub fetch_session_bytes_max: usize,
 }
 
 /// Defaults of new topics.

@@ -219,6 +219,7 @@ impl TestBroker {
             timeout: Duration::from_millis(200),
             body_bytes_max: 64 * 1024 * 1024,
             response_bytes_max: 64 * 1024 * 1024,
+            fetch_session_bytes_max: 64 * 1024 * 1024,
         };
         let app = Arc::new(App::new(readiness, metrics, &requests, security));
         let (images, image_receiver) =

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
-use trimaran_commit_log::LogDir;
+use trimaran_commit_log::{LogDir, TAILS_BYTES_DEFAULT};
 use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
 use trimaran_transport::{NodeRole, Tls};
@@ -70,11 +70,8 @@ pub(super) async fn join(
         check_cluster_id(config, stored, "the log directories", "log.dirs")?;
     }
     // Lock initialised directories before reading or writing anything else in them.
-    let journal = config.logs.journal;
-    let lock_dirs =
-        |cluster_id| directory::lock_directories(log_dirs, cluster_id, config.broker_id, journal);
     let locked_dirs = match stored_cluster {
-        Some(cluster_id) => Some(lock_dirs(cluster_id).await?),
+        Some(cluster_id) => Some(lock_dirs(config, cluster_id).await?),
         None => None,
     };
     let follower = MetadataFollower::open(FollowerStart {
@@ -93,7 +90,7 @@ pub(super) async fn join(
     check_cluster_id(config, cluster_id, "the controllers", controllers_key)?;
     let locked_dirs = match locked_dirs {
         Some(locked_dirs) => locked_dirs,
-        None => lock_dirs(cluster_id).await?,
+        None => lock_dirs(config, cluster_id).await?,
     };
     readiness.set_phase(Phase::Registering);
     let identity = identity(config, addresses, &locked_dirs);
@@ -132,6 +129,17 @@ pub(super) async fn join(
         offline_directories,
         damage,
     })
+}
+
+/// Locks the log directories, and fits their caches to the available memory.
+async fn lock_dirs(config: &BrokerConfig, cluster_id: ClusterId) -> Result<LogDirs, Fatal> {
+    let (dirs, journal) = (&config.logs.dirs, config.logs.journal);
+    let mut locked =
+        directory::lock_directories(dirs, cluster_id, config.broker_id, journal).await?;
+    for dir in &mut locked.dirs {
+        dir.limit_caches(config.resources.budget(TAILS_BYTES_DEFAULT, 0));
+    }
+    Ok(locked)
 }
 
 /// Fails if `cluster.id` is set and differs from `found`, which is the id of `owners`. The setting `key`

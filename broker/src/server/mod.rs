@@ -36,6 +36,7 @@ mod rollout;
 mod run;
 mod security;
 mod tasks;
+mod topic_defaults;
 
 pub use fatal::Fatal;
 pub use handle::{ReadinessProbe, run};

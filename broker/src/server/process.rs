@@ -1,10 +1,9 @@
 //! The process's interface to the operating system: stop signals, the limit on open files and the
 //! available memory.
 
-use std::fs;
-
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use trimaran_config::Resources;
 
 use super::Fatal;
 
@@ -73,25 +72,19 @@ fn required_descriptors(connections_max: usize, client_listeners: usize) -> u64 
         .saturating_add(OTHER_FILES)
 }
 
-const MEMINFO_PATH: &str = "/proc/meminfo";
-const CGROUP_LIMIT_PATH: &str = "/sys/fs/cgroup/memory.max";
-
 /// Returns the machine's total memory, or the container's limit if that is lower. Returns `None` if
 /// neither can be determined.
 pub(super) fn available_memory_bytes() -> Option<u64> {
-    let read = |path| fs::read_to_string(path).unwrap_or_default();
-    parse_memory_limit(&read(MEMINFO_PATH), &read(CGROUP_LIMIT_PATH))
+    Resources::detect().memory_bytes
 }
 
-fn parse_memory_limit(machine: &str, container: &str) -> Option<u64> {
-    let total = machine
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))
-        .and_then(|rest| rest.trim().strip_suffix("kB")?.trim().parse::<u64>().ok())
-        .and_then(|kib| kib.checked_mul(1024));
-    // The container has no limit if the file is missing or contains `max`.
-    let limit = container.trim().parse().ok();
-    total.into_iter().chain(limit).min()
+/// Logs the limits from which the defaults of memory budgets and thread counts are derived.
+pub(super) fn log_resources(resources: Resources) {
+    tracing::info!(
+        memory_mib = resources.memory_bytes.map(|bytes| bytes >> 20),
+        processors = resources.processors,
+        "detected the limits of the machine or container"
+    );
 }
 
 #[cfg(test)]
@@ -105,17 +98,5 @@ mod tests {
         assert_eq!(limit.current, limit.maximum);
         assert_eq!(required_descriptors(4_096, 2), 12_288);
         assert_eq!(required_descriptors(usize::MAX, 2), u64::MAX);
-    }
-
-    #[test]
-    fn limit_is_the_lower_of_machine_memory_and_cgroup_limit() {
-        let machine = "MemFree:  5 kB\nMemTotal:       24682496 kB\n";
-        assert_eq!(parse_memory_limit(machine, ""), Some(24_682_496 * 1024));
-        assert_eq!(parse_memory_limit("MemTotal: 4 kB", "max\n"), Some(4096));
-        assert_eq!(
-            parse_memory_limit(machine, "2147483648\n"),
-            Some(2_147_483_648)
-        );
-        assert_eq!(parse_memory_limit("MemTotal: many", ""), None);
     }
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use trimaran_config::{Address, ConfigError, Settings, split_scheme};
+use trimaran_config::{Address, ConfigError, Resources, Settings, split_scheme};
 use trimaran_transport::AllowedHost;
 use trimaran_types::{ClusterId, ControllerId};
 
@@ -52,7 +52,8 @@ pub struct ControllerConfig {
     /// `metadata.log.entries.kept`: the number of entries retained before a snapshot. Default
     /// 20,000.
     pub log_entries_retained: u64,
-    /// `metadata.feed.cache.bytes`: recent entries kept in memory for the feed. Default 32 MiB.
+    /// `metadata.feed.cache.bytes`: recent entries kept in memory for the feed. Default 32 MiB, or less
+    /// on a small machine.
     pub feed_cache_bytes_max: usize,
 }
 
@@ -88,7 +89,10 @@ impl ControllerConfig {
             voters,
             metadata_directory: PathBuf::from(directory),
             listen_address,
-            cluster_id: settings.optional::<String>("cluster.id")?.as_deref().map(ClusterId::from_setting),
+            cluster_id: settings
+                .optional::<String>("cluster.id")?
+                .as_deref()
+                .map(ClusterId::from_setting),
             allow_insecure: settings.or("allow_insecure", false)?,
             security: SecurityConfig::from_settings(&settings, node_id)?,
             allowed_hosts: settings.list("http.allowed.hosts")?,
@@ -117,7 +121,7 @@ impl ControllerConfig {
             )?,
             feed_cache_bytes_max: settings.bounded(
                 "metadata.feed.cache.bytes",
-                32 * 1024 * 1024,
+                Resources::detect().budget(32 * 1024 * 1024, 1024 * 1024),
                 64 * 1024,
                 1024 * 1024 * 1024,
             )?,

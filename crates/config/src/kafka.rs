@@ -74,20 +74,11 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("log.remote.copy.lag.ms", BrokerOnly),
     ("log.retention.bytes", BrokerOnly),
     ("log.retention.check.interval.ms", BrokerOnly),
-    (
-        "log.retention.hours",
-        BrokerOnly,
-    ),
-    (
-        "log.retention.minutes",
-        BrokerOnly,
-    ),
+    ("log.retention.hours", BrokerOnly),
+    ("log.retention.minutes", BrokerOnly),
     ("log.retention.ms", BrokerOnly),
     ("log.roll.hours", BrokerOnly),
-    (
-        "log.roll.jitter.hours",
-        BrokerOnly,
-    ),
+    ("log.roll.jitter.hours", BrokerOnly),
     ("log.roll.jitter.ms", BrokerOnly),
     ("log.roll.ms", BrokerOnly),
     ("log.segment.bytes", BrokerOnly),
@@ -202,7 +193,10 @@ mod tests {
             ("log.retention.hours", "the broker configuration"),
             ("zookeeper.connect", "no ZooKeeper"),
             ("num.io.threads", "no equivalent"),
-            ("group.initial.rebalance.delay.ms", "the broker configuration"),
+            (
+                "group.initial.rebalance.delay.ms",
+                "the broker configuration",
+            ),
             ("group.share.enable", "no equivalent"),
             ("offsets.topic.segment.bytes", "the broker configuration"),
             // The same value would mean a different timeout.

@@ -393,7 +393,8 @@ impl Settings {
             advice: kafka::advice(key, |name| read_keys.contains(name))
                 .or_else(|| kafka_security::advice(key))
                 .or_else(|| {
-                    nearest(&read_keys, key).map(|nearest| format!("did you mean '{nearest}'?"))
+                    let nearest = crate::nearest_key(read_keys.iter().map(String::as_str), key);
+                    nearest.map(|nearest| format!("did you mean '{nearest}'?"))
                 })
                 .or_else(|| kafka_security::general_advice(key)),
         };
@@ -408,18 +409,6 @@ impl Settings {
             Err(ConfigError::UnknownKeys { keys })
         }
     }
-}
-
-/// Returns the known key of which `key` is probably a misspelling.
-fn nearest<'a>(known_keys: &'a BTreeSet<String>, key: &str) -> Option<&'a String> {
-    let distance_max = (key.len() / 6).max(2);
-    let distances = known_keys
-        .iter()
-        .map(|candidate| (strsim::damerau_levenshtein(candidate, key), candidate));
-    let (_, nearest) = distances
-        .filter(|(distance, _)| *distance <= distance_max)
-        .min()?;
-    Some(nearest)
 }
 
 #[cfg(test)]

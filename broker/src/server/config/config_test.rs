@@ -269,3 +269,28 @@ fn empty_values_leave_settings_unset() {
     let advertised = config.listeners.kafka.addresses.advertised.unwrap();
     assert_eq!((advertised.host(), advertised.port()), ("", 19092));
 }
+
+#[test]
+fn only_the_default_budgets_follow_the_memory_limit() {
+    let budgets_mib = |memory_mib: u64, extra_settings: &str| {
+        let settings = Settings::parse(&format!("{MINIMAL_CONFIG}{extra_settings}"), &[]).unwrap();
+        let resources = Resources {
+            memory_bytes: Some(memory_mib << 20),
+            ..Resources::default()
+        };
+        let config = BrokerConfig::for_resources(settings, resources).unwrap();
+        let budgets = [
+            config.requests.body_bytes_max,
+            config.requests.response_bytes_max,
+            config.requests.fetch_session_bytes_max,
+            config.replication.append_bytes_max,
+            config.log_cleaner.dedupe_bytes_max,
+        ];
+        budgets.map(|bytes| bytes / MIB)
+    };
+    assert_eq!(budgets_mib(4_096, ""), [256, 256, 64, 64, 128]);
+    assert_eq!(budgets_mib(512, ""), [32, 32, 8, 16, 16]);
+    assert_eq!(budgets_mib(256, ""), [16, 32, 4, 16, 8]);
+    let explicit = "queued.max.request.bytes = '100MiB'";
+    assert_eq!(budgets_mib(256, explicit), [100, 32, 4, 16, 8]);
+}

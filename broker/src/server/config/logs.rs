@@ -8,7 +8,7 @@ use std::time::Duration;
 use trimaran_commit_log::{
     JOURNAL_BYTES_DEFAULT, JOURNAL_BYTES_MAX, JOURNAL_BYTES_MIN, JournalLimits, LogConfig,
 };
-use trimaran_config::{ConfigError, Settings};
+use trimaran_config::{ConfigError, Resources, Settings};
 use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig};
 use trimaran_metadata::settings::CLEANER_RATE;
 
@@ -50,9 +50,7 @@ impl LogsConfig {
         let is_retention_unlimited = retention.is_some_and(|time| time == UNLIMITED_RETENTION);
         LogConfig {
             producer_id_expiration_ms: u64::try_from(expiration_ms).unwrap_or(u64::MAX),
-            retention_ms: defaults
-                .retention_ms
-                .filter(|_| !is_retention_unlimited),
+            retention_ms: defaults.retention_ms.filter(|_| !is_retention_unlimited),
             ..defaults
         }
     }
@@ -132,13 +130,16 @@ fn dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {
 }
 
 /// Reads the settings of log compaction, with Kafka's defaults.
-pub(super) fn cleaner_config(settings: &Settings) -> Result<LogCleanerConfig, ConfigError> {
+pub(super) fn cleaner_config(
+    settings: &Settings,
+    resources: Resources,
+) -> Result<LogCleanerConfig, ConfigError> {
     Ok(LogCleanerConfig {
         is_enabled: settings.or("log.cleaner.enable", true)?,
         threads: settings.bounded("log.cleaner.threads", 1, 1, 16)?,
         dedupe_bytes_max: settings.limit(
             "log.cleaner.dedupe.buffer.size",
-            128 * MIB,
+            resources.budget(128 * MIB, MIB),
             MIB,
             64 * 1024 * MIB,
         )?,
@@ -228,7 +229,7 @@ mod tests {
 
     fn read_cleaner(text: &str) -> Result<LogCleanerConfig, String> {
         let settings = Settings::parse(text, &[]).map_err(|error| error.to_string())?;
-        cleaner_config(&settings).map_err(|error| error.to_string())
+        cleaner_config(&settings, Resources::default()).map_err(|error| error.to_string())
     }
 
     #[test]

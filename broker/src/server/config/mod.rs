@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use trimaran_config::{ConfigError, Settings};
+use trimaran_config::{ConfigError, Resources, Settings};
 use trimaran_data_plane::config::{LogCleanerConfig, LogScrubConfig, ReplicationConfig};
 use trimaran_types::limits::REPLICATION_FACTOR_MAX;
 use trimaran_types::{BrokerId, ClusterId};
@@ -80,6 +80,8 @@ pub struct BrokerConfig {
     pub log_cleaner: LogCleanerConfig,
     /// The background check of logs for corruption.
     pub log_scrub: LogScrubConfig,
+    /// The memory and processors from which the defaults were derived.
+    pub resources: Resources,
     /// The level and format of the process log.
     pub logging: LoggingConfig,
     /// The settings given explicitly in the file or on the command line, by name, with values
@@ -142,7 +144,11 @@ impl BrokerConfig {
     ///
     /// # Errors
     /// Returns the first invalid setting or unknown key.
-    pub fn from_settings(mut settings: Settings) -> Result<Self, ConfigError> {
+    pub fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
+        Self::for_resources(settings, Resources::detect())
+    }
+
+    fn for_resources(mut settings: Settings, resources: Resources) -> Result<Self, ConfigError> {
         kafka::translate(&mut settings)?;
         let lists = [listener_names::LISTENERS, listener_names::ADVERTISED]
             .map(|key| Some((key.to_owned(), settings.peek(key)?.to_owned())));
@@ -159,12 +165,12 @@ impl BrokerConfig {
             authorization: AuthorizationConfig::from_settings(&settings, &listeners)?,
             listeners,
             session: session_config(&settings)?,
-            replication: replication_config(&settings)?,
-            requests: requests_config(&settings, request_timeout)?,
+            replication: replication_config(&settings, resources)?,
+            requests: requests_config(&settings, request_timeout, resources)?,
             rest_compat: settings.or("rest.compat", RestCompat::default())?,
             network_threads: settings.bounded(
                 "num.network.threads",
-                network_threads_default(),
+                network_threads_default(resources),
                 1,
                 NETWORK_THREADS_MAX,
             )?,
@@ -176,8 +182,9 @@ impl BrokerConfig {
             },
             groups: coordinators::groups_config(&settings, request_timeout)?,
             transactions: coordinators::transactions_config(&settings, request_timeout)?,
-            log_cleaner: logs::cleaner_config(&settings)?,
+            log_cleaner: logs::cleaner_config(&settings, resources)?,
             log_scrub: logs::scrub_config(&settings)?,
+            resources,
             logging: LoggingConfig {
                 level: log_level(&settings)?,
                 format: settings.or("logging.format", LogFormat::Text)?,
@@ -201,9 +208,8 @@ const NETWORK_THREADS_MAX: usize = 1_024;
 
 /// Returns half of the processors. The other half is left for syncs, kernel networking and other
 /// processes.
-fn network_threads_default() -> usize {
-    let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    (processors / 2).clamp(1, NETWORK_THREADS_MAX)
+fn network_threads_default(resources: Resources) -> usize {
+    (resources.processors / 2).clamp(1, NETWORK_THREADS_MAX)
 }
 
 const MIB: usize = 1024 * 1024;
@@ -211,24 +217,34 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Ten years: the upper bound of times that Kafka lets an operator set to "never".
 const NEVER_MS: u64 = 10 * 365 * DAY_MS;
 
-fn requests_config(settings: &Settings, timeout: Duration) -> Result<RequestsConfig, ConfigError> {
+fn requests_config(
+    settings: &Settings,
+    timeout: Duration,
+    resources: Resources,
+) -> Result<RequestsConfig, ConfigError> {
     Ok(RequestsConfig {
         timeout,
-        body_bytes_max: request_bytes_max(settings)?,
+        body_bytes_max: request_bytes_max(settings, resources)?,
         response_bytes_max: settings.limit(
             "queued.max.response.bytes",
-            256 * MIB,
+            resources.budget(256 * MIB, 32 * MIB),
             32 * MIB,
             64 * 1024 * MIB,
         )?,
+        fetch_session_bytes_max: resources.budget(64 * MIB, MIB),
     })
 }
 
 /// Parses `queued.max.request.bytes`. In Kafka, -1 and 0 mean unlimited; here they select the
 /// largest budget.
-fn request_bytes_max(settings: &Settings) -> Result<usize, ConfigError> {
+fn request_bytes_max(settings: &Settings, resources: Resources) -> Result<usize, ConfigError> {
     let (key, largest) = ("queued.max.request.bytes", 64 * 1024 * MIB);
-    match settings.limit(key, 256 * MIB, 16 * MIB, largest) {
+    match settings.limit(
+        key,
+        resources.budget(256 * MIB, 16 * MIB),
+        16 * MIB,
+        largest,
+    ) {
         Err(_) if matches!(settings.peek(key), Some("-1" | "0")) => Ok(largest),
         result => result,
     }
@@ -265,7 +281,10 @@ fn log_level(settings: &Settings) -> Result<String, ConfigError> {
     }
 }
 
-fn replication_config(settings: &Settings) -> Result<ReplicationConfig, ConfigError> {
+fn replication_config(
+    settings: &Settings,
+    resources: Resources,
+) -> Result<ReplicationConfig, ConfigError> {
     Ok(ReplicationConfig {
         lag_time_max: duration_setting(settings, "replica.lag.time.max.ms", 20_000, 100, NEVER_MS)?,
         lag_bytes_max: settings.limit(
@@ -277,7 +296,7 @@ fn replication_config(settings: &Settings) -> Result<ReplicationConfig, ConfigEr
         fetch_wait_max: duration_setting(settings, "replica.fetch.wait.max.ms", 500, 1, 60_000)?,
         append_bytes_max: settings.limit(
             "queued.append.max.bytes",
-            64 * MIB,
+            resources.budget(64 * MIB, 16 * MIB),
             16 * MIB,
             64 * 1024 * MIB,
         )?,

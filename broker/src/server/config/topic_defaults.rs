@@ -52,7 +52,8 @@ fn value(
     let Some(text) = settings.optional::<String>(key)? else {
         return Ok(None);
     };
-    let plain = without_unit(key, &text).map_err(|cause| ConfigError::invalid(key, &text, cause))?;
+    let plain =
+        without_unit(key, &text).map_err(|cause| ConfigError::invalid(key, &text, cause))?;
     match allowed.normalise(&plain) {
         Ok(value) => Ok(Some(value)),
         Err(error) => {

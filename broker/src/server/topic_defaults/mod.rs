@@ -53,11 +53,14 @@ pub(super) async fn apply(
         controllers: Arc::clone(&member.controllers),
         images: member.image.clone(),
     };
-    if writer.merge() == Merge::default() && writer.base.is_empty() {
+    let Merge {
+        overrides, base, ..
+    } = writer.merge();
+    if base.is_empty() && writer.base.is_empty() {
         return Ok(());
     }
     writer.write_at_start().await?;
-    for (name, value) in writer.merge().overrides {
+    for (name, value) in overrides {
         let configured = writer.configured.get(&name).map_or("", String::as_str);
         tracing::warn!(
             "the cluster default {name}={value} takes precedence over this broker's configuration, \
@@ -148,8 +151,12 @@ impl DefaultsWriter {
         let Merge { changes, base, .. } = merge(&self.configured, &self.base, &before);
         if !changes.is_empty() {
             let entries = changes.clone().into_iter();
-            self.commit(entries.map(|(name, value)| ConfigEntry { name, value }).collect())
-                .await?;
+            self.commit(
+                entries
+                    .map(|(name, value)| ConfigEntry { name, value })
+                    .collect(),
+            )
+            .await?;
         }
         if base != self.base {
             self.save_base(base).await;

@@ -12,6 +12,7 @@
 //! A log that the metadata does not mention is renamed as stray and never deleted (invariant
 //! P-TOMBSTONE). The caller decides whether a metadata record has deleted it.
 
+mod cache_limits;
 mod checkpoint_file;
 mod checkpoints;
 mod clean_shutdown;

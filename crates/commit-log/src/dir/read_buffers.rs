@@ -12,13 +12,20 @@ use parking_lot::Mutex;
 /// Smaller buffers are not pooled, because the allocator already reuses them.
 const BYTES_MIN: usize = 64 * 1024;
 
-/// The maximum total capacity of idle buffers.
+/// The default limit on the total capacity of idle buffers.
 const IDLE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// A pool of reusable read buffers.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ReadBuffers {
     idle: Mutex<IdleBuffers>,
+    idle_bytes_max: usize,
+}
+
+impl Default for ReadBuffers {
+    fn default() -> Self {
+        Self::new(IDLE_BYTES_MAX)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -31,6 +38,14 @@ struct IdleBuffers {
 }
 
 impl ReadBuffers {
+    /// Creates a pool that keeps idle buffers with a total capacity of at most `idle_bytes_max`.
+    pub(crate) fn new(idle_bytes_max: usize) -> Self {
+        Self {
+            idle: Mutex::default(),
+            idle_bytes_max,
+        }
+    }
+
     /// Returns an empty buffer with capacity for `bytes_max`.
     pub(crate) fn take(self: &Arc<Self>, bytes_max: usize) -> ReadBuffer {
         let pooled = match bytes_max {
@@ -66,10 +81,10 @@ impl IdleBuffers {
         Some(buffer)
     }
 
-    fn release(&mut self, buffer: Vec<u8>) {
+    fn release(&mut self, buffer: Vec<u8>, bytes_max: usize) {
         self.bytes += buffer.capacity();
         self.buffers.push(buffer);
-        while self.bytes > IDLE_BYTES_MAX {
+        while self.bytes > bytes_max {
             self.bytes -= self.buffers.remove(0).capacity();
             self.untouched = self.untouched.saturating_sub(1);
         }
@@ -117,7 +132,7 @@ impl Drop for ReadBuffer {
             self.pool
                 .idle
                 .lock()
-                .release(std::mem::take(&mut self.bytes));
+                .release(std::mem::take(&mut self.bytes), self.pool.idle_bytes_max);
         }
     }
 }

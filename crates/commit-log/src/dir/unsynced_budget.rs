@@ -44,9 +44,12 @@ impl Default for UnsyncedLimits {
 impl UnsyncedLimits {
     /// Sets the limit to 1/32 of the machine's memory. Linux starts writeback at a tenth of free
     /// memory and throttles all writers from a seventh, and three brokers may share a machine.
+    ///
+    /// Dirty pages count against a container's limit, so they never get more than 1/16 of the memory.
     pub fn for_memory(bytes: u64) -> Self {
+        let lower_bound = LIMIT_LOWER_BOUND.min(bytes / 16);
         Self {
-            bytes_max: (bytes / 32).clamp(LIMIT_LOWER_BOUND, LIMIT_UPPER_BOUND),
+            bytes_max: (bytes / 32).clamp(lower_bound, LIMIT_UPPER_BOUND),
             ..Self::default()
         }
     }
@@ -227,5 +230,12 @@ mod tests {
         assert_eq!(budget.bytes(), 1);
         drop((a, b, c));
         assert_eq!(budget.bytes(), 0);
+    }
+
+    #[test]
+    fn limit_follows_the_memory() {
+        let limit_mib = |mib: u64| UnsyncedLimits::for_memory(mib << 20).bytes_max >> 20;
+        let limits = [256, 512, 1_024, 4_096, 65_536].map(limit_mib);
+        assert_eq!(limits, [16, 32, 64, 128, 1_024]);
     }
 }
