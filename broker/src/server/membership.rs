@@ -246,17 +246,14 @@ pub(super) async fn wait_for_own_registration(
     config: &BrokerConfig,
     image: &watch::Receiver<Arc<MetadataImage>>,
     state: &watch::Receiver<SessionState>,
-) -> Result<Arc<MetadataImage>, Fatal> {
+) -> Result<(), Fatal> {
     let (mut image, state) = (image.clone(), state.clone());
     let has_registration = |image: &Arc<MetadataImage>| {
         let epoch: BrokerEpoch = state.borrow().broker_epoch;
         let registration = image.brokers.get(config.broker_id);
         registration.is_some_and(|registration| registration.broker_epoch >= epoch)
     };
-    let result = image
-        .wait_for(has_registration)
-        .await
-        .map(|image| Arc::clone(&image));
+    let result = image.wait_for(has_registration).await.map(drop);
     result.map_err(|_| Fatal::TaskEnded {
         task: "metadata follower",
     })

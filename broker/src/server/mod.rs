@@ -12,6 +12,7 @@
 //! - `security` reads the certificates and opens the audit log.
 //! - `listeners` opens the ports, and `advertised` determines their advertised addresses.
 //! - `membership` joins the cluster, and `directory` locks the log directories.
+//! - `topic_defaults` writes the configured defaults of topics to the cluster metadata.
 //! - `data_plane` opens the logs and starts replication.
 //! - `observations` connects the running components to the metrics.
 //! - `controlled_shutdown` hands over the leaderships.

@@ -15,7 +15,7 @@ use super::observations::{self, MetricSources};
 use super::process::{self, StopSignals};
 use super::security::{self, ListenerGuards};
 use super::tasks::Tasks;
-use super::{Fatal, ReadinessProbe, controlled_shutdown, membership};
+use super::{Fatal, ReadinessProbe, controlled_shutdown, membership, topic_defaults};
 use crate::cluster::session::{SessionIntent, SessionState};
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::runtime::ReplicaGrowth;
@@ -69,6 +69,7 @@ async fn serve(
     readiness: Arc<Readiness>,
 ) -> Result<(), Fatal> {
     let mut signals = StopSignals::listen()?;
+    process::log_resources(config.resources);
     process::raise_open_file_limit(config.listeners.connections_max, guards.clients.len());
     let (tasks, mut failures) = Tasks::new();
     let app = Arc::new(App::new(
@@ -135,7 +136,9 @@ async fn start(
     let (addresses, tls) = (network.addresses, network.node_tls.as_ref());
     let client_address = addresses.client.clone();
     let member = membership::join(config, addresses, tls, readiness, tasks, stop).await?;
-    let image = membership::wait_for_own_registration(config, &member.image, &member.state).await?;
+    membership::wait_for_own_registration(config, &member.image, &member.state).await?;
+    topic_defaults::apply(config, &member, tasks, stop).await?;
+    let image = Arc::clone(&member.image.borrow());
     let (state, intent) = (member.state.clone(), member.intent.clone());
     let (images, feed, cluster_id) = (member.image.clone(), member.feed.clone(), member.cluster_id);
     follow_fencing(readiness, &state, tasks, stop);
