@@ -8,6 +8,7 @@ pub fn nearest_key<'a>(
     let distance_max = (key.len() / 6).max(2);
     let distances = known_keys
         .into_iter()
+        .filter(|candidate| candidate.len().abs_diff(key.len()) <= distance_max)
         .map(|candidate| (strsim::damerau_levenshtein(candidate, key), candidate));
     let (_, nearest) = distances
         .filter(|(distance, _)| *distance <= distance_max)

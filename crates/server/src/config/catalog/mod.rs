@@ -65,6 +65,10 @@ pub(crate) fn classify(key: &str, value: &str) -> Treatment {
     if value.is_empty() && !keeps_empty {
         return Treatment::Replace(Vec::new());
     }
+    // Kafka also reads the OAuth settings of a listener with the mechanism's prefix.
+    if is_read && let Some((listener, _)) = key.split_once(".oauthbearer.sasl.oauthbearer.") {
+        return replace_with(&[&format!("{listener}.{setting}")], value);
+    }
     match rule {
         Rule::Broker => Treatment::Broker,
         Rule::Controller => Treatment::Controller,
@@ -201,3 +205,6 @@ fn server_callback_handler(key: &str, value: &str) -> Treatment {
         _ => Treatment::Reject(security_advice(key).unwrap_or_default()),
     }
 }
+
+#[cfg(test)]
+mod catalog_test;

@@ -142,7 +142,7 @@ pub(crate) fn read(
         let rule = if is_service_link(name, variables) {
             Some(Skip("Kubernetes or Docker set it to describe a service"))
         } else {
-            rule(suffix, text.trim())
+            rule(suffix, text.trim(), variables)
         };
         let secret_path = || format!("{SECRETS_DIRECTORY}/{}", text.trim());
         let (key, value) = match rule {
@@ -164,7 +164,7 @@ pub(crate) fn read(
                 })?;
                 (key.to_owned(), content)
             }
-            None => (key_of(suffix), text.clone()),
+            None => (key_of(suffix, variables), text.clone()),
         };
         environment.add(name, key, &value)?;
     }
@@ -204,7 +204,7 @@ fn unusable(name: &str, cause: String) -> ConfigError {
 }
 
 /// Returns the rule for the variable `KAFKA_<suffix>`, or `None` if the general mapping applies.
-fn rule(suffix: &str, value: &str) -> Option<Rule> {
+fn rule(suffix: &str, value: &str, variables: &BTreeMap<String, String>) -> Option<Rule> {
     if suffix.ends_with("OPTS") && SECURITY_PROPERTIES.iter().any(|it| value.contains(it)) {
         // The options of JMX secure only JMX.
         return Some(if suffix == "JMX_OPTS" {
@@ -216,9 +216,13 @@ fn rule(suffix: &str, value: &str) -> Option<Rule> {
     if suffix == "REST_LISTENERS" && value == "http://0.0.0.0:8082" {
         return Some(REST_PROXY);
     }
+    let is_old_address = matches!(suffix, "ADVERTISED_HOST_NAME" | "ADVERTISED_PORT");
+    if is_old_address && value_of("ADVERTISED_LISTENERS", variables).is_some() {
+        return Some(Skip("KAFKA_ADVERTISED_LISTENERS takes precedence"));
+    }
     let covers = |name: &str| {
         let is_prefix = name.ends_with('_') && suffix.starts_with(name);
-        name == suffix || (is_prefix && !catalog::resembles_setting(&key_of(suffix)))
+        name == suffix || (is_prefix && !catalog::resembles_setting(&key_of(suffix, variables)))
     };
     let mut rules = RULES.iter();
     let (rule, _) = rules.find(|(_, names)| names.split_whitespace().any(covers))?;
@@ -226,12 +230,12 @@ fn rule(suffix: &str, value: &str) -> Option<Rule> {
 }
 
 /// Returns the key that the variable `KAFKA_<suffix>` sets.
-fn key_of(suffix: &str) -> String {
+fn key_of(suffix: &str, variables: &BTreeMap<String, String>) -> String {
     let suffix = suffix.strip_prefix("CFG_").unwrap_or(suffix);
     let dotted = suffix.to_ascii_lowercase().replace('_', ".");
     let key = dotted.replace("...", "-").replace("..", "_");
     if let Some(rest) = key.strip_prefix(LISTENER_PREFIX) {
-        return listener_key(rest).unwrap_or(key);
+        return listener_key(rest, variables).unwrap_or(key);
     }
     // A single underscore is also accepted where one of Trimaran's own keys has an underscore.
     let own_key = catalog::names().find(|name| name.contains('_') && name.replace('_', ".") == key);
@@ -240,17 +244,32 @@ fn key_of(suffix: &str) -> String {
 
 /// Restores the underscores in a listener's name: `plaintext.host.ssl.client.auth` becomes
 /// `listener.name.plaintext_host.ssl.client.auth`. The name ends where a setting begins.
-fn listener_key(name_and_setting: &str) -> Option<String> {
+fn listener_key(name_and_setting: &str, variables: &BTreeMap<String, String>) -> Option<String> {
+    let protocol_map = value_of("LISTENER_SECURITY_PROTOCOL_MAP", variables).unwrap_or_default();
+    let is_declared = |name: &str| {
+        let mut entries = protocol_map.split(',').filter_map(|it| it.split_once(':'));
+        entries.any(|(declared, _)| declared.trim().eq_ignore_ascii_case(name))
+    };
     let candidates = name_and_setting.match_indices('.').map(|(index, _)| {
         let (name, setting) = name_and_setting.split_at(index);
-        format!("{LISTENER_PREFIX}{}{setting}", name.replace('.', "_"))
+        let name = name.replace('.', "_");
+        (
+            is_declared(&name),
+            format!("{LISTENER_PREFIX}{name}{setting}"),
+        )
     });
-    let exact = candidates.clone().find(|key| catalog::is_setting(key));
-    exact.or_else(|| {
-        candidates
-            .clone()
-            .find(|key| catalog::resembles_setting(key))
-    })
+    // `A_PLAIN_SSL_CLIENT_AUTH` can belong to the listener `A_PLAIN` or to the mechanism `PLAIN`
+    // of the listener `A`, so a declared name is preferred, and then the shortest one.
+    let plausible = candidates.filter(|(_, key)| catalog::resembles_setting(key));
+    let best = plausible.min_by_key(|(is_declared, key)| (!is_declared, !catalog::is_setting(key)));
+    best.map(|(_, key)| key)
+}
+
+/// Returns the value of `KAFKA_<suffix>` or `KAFKA_CFG_<suffix>`, unless it is empty.
+fn value_of<'a>(suffix: &str, variables: &'a BTreeMap<String, String>) -> Option<&'a str> {
+    let names = [format!("{PREFIX}{suffix}"), format!("{PREFIX}CFG_{suffix}")];
+    let values = names.iter().filter_map(|name| variables.get(name));
+    values.map(|value| value.trim()).find(|it| !it.is_empty())
 }
 
 /// Returns whether Kubernetes or a Docker link has injected the variable `name`. They do so for
@@ -277,3 +296,6 @@ fn is_service_link(name: &str, variables: &BTreeMap<String, String>) -> bool {
     });
     describes_service || describes_port || is_url || is_link
 }
+
+#[cfg(test)]
+mod environment_test;
