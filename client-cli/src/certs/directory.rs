@@ -22,26 +22,48 @@ pub(crate) const COMMON_NAME_RULES: &str = "RULE:^CN=([^,]+)$/$1/,DEFAULT";
 
 /// A directory with `ca.pem`, `ca.key`, and `NAME.pem` with the key and the chain of each holder.
 #[derive(Debug, Clone)]
-pub(crate) struct CertificateDirectory(PathBuf);
+pub(crate) struct CertificateDirectory {
+    path: PathBuf,
+    /// The CA that is used in place of `ca.pem` and `ca.key`.
+    issuer: Option<IssuerFiles>,
+}
+
+/// The files of a CA outside the directory.
+#[derive(Debug, Clone)]
+pub(super) struct IssuerFiles {
+    pub(super) certificate: PathBuf,
+    pub(super) key: PathBuf,
+}
 
 impl CertificateDirectory {
     pub(crate) const fn new(path: PathBuf) -> Self {
-        Self(path)
+        Self { path, issuer: None }
+    }
+
+    /// Uses the CA in `issuer`, if there is one, in place of the directory's own.
+    pub(super) fn with_issuer(self, issuer: Option<IssuerFiles>) -> Self {
+        Self { issuer, ..self }
     }
 
     /// Returns the path of the CA's certificate.
     pub(crate) fn authority_path(&self) -> PathBuf {
-        self.0.join("ca.pem")
+        match &self.issuer {
+            Some(issuer) => issuer.certificate.clone(),
+            None => self.path.join("ca.pem"),
+        }
     }
 
     /// Returns the path of the CA's private key.
     pub(super) fn authority_key_path(&self) -> PathBuf {
-        self.0.join("ca.key")
+        match &self.issuer {
+            Some(issuer) => issuer.key.clone(),
+            None => self.path.join("ca.key"),
+        }
     }
 
     /// Returns the path of the file with the key and the certificate of `name`.
     pub(crate) fn keystore_path(&self, name: &str) -> PathBuf {
-        self.0.join(format!("{name}.pem"))
+        self.path.join(format!("{name}.pem"))
     }
 
     /// Returns whether either file of the CA exists.
@@ -54,7 +76,7 @@ impl CertificateDirectory {
         if self.has_authority() {
             return Err(Failure::failed(format!(
                 "{} already has a CA, and replacing it would invalidate all its certificates",
-                self.0.display()
+                self.path.display()
             ))
             .try_next("trimaran certs list, or another directory: --dir DIR"));
         }
@@ -104,30 +126,37 @@ impl CertificateDirectory {
     }
 
     fn load_authority(&self) -> Result<Authority> {
-        let directory = self.0.display();
-        if !self.has_authority() {
+        let directory = self.path.display();
+        if self.issuer.is_none() && !self.has_authority() {
             return Err(Failure::failed(format!("{directory} has no CA"))
                 .try_next(format!("trimaran certs create-ca --dir {directory}")));
         }
+        let (location, renewal) = match &self.issuer {
+            Some(issuer) => (
+                issuer.certificate.display(),
+                "the same command with a valid CA",
+            ),
+            None => (directory, "trimaran certs create-ca --dir NEW_DIR"),
+        };
         let not_after = read_certificate(&self.authority_path())?.not_after;
         if not_after <= SystemTime::now() {
             let expiry = format_utc(not_after);
             return Err(
-                Failure::failed(format!("the CA in {directory} expired at {expiry}"))
-                    .try_next("trimaran certs create-ca --dir NEW_DIR"),
+                Failure::failed(format!("the CA in {location} expired at {expiry}"))
+                    .try_next(renewal),
             );
         }
         let certificate = files::read_value(&self.authority_path())?;
         let key = files::read_value(&self.authority_key_path())
             .map_err(|failure| failure.try_next("the same command where the CA's key is kept"))?;
         Authority::load(&format!("{certificate}\n"), &format!("{key}\n"))
-            .map_err(|error| Failure::failed(format!("cannot use the CA in {directory}: {error}")))
+            .map_err(|error| Failure::failed(format!("cannot use the CA in {location}: {error}")))
     }
 
     /// Returns the paths of all `.pem` files, sorted, with the CA first.
     pub(super) fn certificate_paths(&self) -> Result<Vec<PathBuf>> {
-        let entries = fs::read_dir(&self.0).map_err(|error| {
-            Failure::failed(format!("cannot read {}: {error}", self.0.display()))
+        let entries = fs::read_dir(&self.path).map_err(|error| {
+            Failure::failed(format!("cannot read {}: {error}", self.path.display()))
                 .try_next("trimaran certs create-ca, or another directory: --dir DIR")
         })?;
         let paths = entries.flatten().map(|entry| entry.path());

@@ -16,6 +16,7 @@ pub(crate) use directory::{
 use crate::failure::{Failure, Result};
 use crate::files;
 use crate::output::{Printer, notice};
+use directory::IssuerFiles;
 use list::CertificateFile;
 
 /// The longest validity, in days.
@@ -62,6 +63,8 @@ enum CertsCommand {
         hosts: Vec<String>,
         #[command(flatten)]
         options: IssueOptions,
+        #[command(flatten)]
+        issuer: IssuerOptions,
     },
     /// Create the key and the certificate with which a client logs in, in NAME.pem.
     CreateClient {
@@ -70,6 +73,8 @@ enum CertsCommand {
         name: String,
         #[command(flatten)]
         options: IssueOptions,
+        #[command(flatten)]
+        issuer: IssuerOptions,
     },
     /// Show the holder, the hosts and the expiry of each certificate.
     #[command(visible_alias = "ls")]
@@ -86,9 +91,36 @@ struct IssueOptions {
     force: bool,
 }
 
+#[derive(Debug, Args)]
+struct IssuerOptions {
+    /// The certificate of the CA that signs. Default: ca.pem in the directory.
+    #[arg(long, value_name = "FILE", requires = "issuer_key")]
+    issuer_cert: Option<PathBuf>,
+    /// The unencrypted key of that CA: PKCS#1, SEC1 or PKCS#8. Default: ca.key in the directory.
+    #[arg(long, value_name = "FILE", requires = "issuer_cert")]
+    issuer_key: Option<PathBuf>,
+}
+
+impl CertsCommand {
+    /// Returns the CA that `--issuer-cert` and `--issuer-key` name.
+    fn issuer_files(&self) -> Result<Option<IssuerFiles>> {
+        let (Self::CreateNode { issuer, .. } | Self::CreateClient { issuer, .. }) = self else {
+            return Ok(None);
+        };
+        let (Some(certificate), Some(key)) = (&issuer.issuer_cert, &issuer.issuer_key) else {
+            return Ok(None);
+        };
+        Ok(Some(IssuerFiles {
+            certificate: files::absolute(certificate)?,
+            key: files::absolute(key)?,
+        }))
+    }
+}
+
 impl CertsArguments {
     pub(crate) fn run(self, mut printer: Printer) -> Result {
-        let directory = CertificateDirectory::new(files::absolute(&self.dir)?);
+        let directory = CertificateDirectory::new(files::absolute(&self.dir)?)
+            .with_issuer(self.command.issuer_files()?);
         let (path, next_steps) = match self.command {
             CertsCommand::List => return list::run(&directory, &mut printer),
             CertsCommand::CreateCa { name, days } => create_ca(&directory, &name, days)?,
@@ -96,8 +128,9 @@ impl CertsArguments {
                 nodes,
                 hosts,
                 options,
+                ..
             } => create_node(&directory, nodes, hosts, options)?,
-            CertsCommand::CreateClient { name, options } => {
+            CertsCommand::CreateClient { name, options, .. } => {
                 create_client(&directory, &name, options)?
             }
         };
@@ -273,6 +306,23 @@ mod tests {
         assert!(new.not_after > old.not_after);
         assert_eq!((new.nodes, new.hosts), (nodes, hosts));
         assert_eq!(files::mode(&path), 0o600);
+    }
+
+    #[test]
+    fn issuer_outside_the_directory_signs_and_is_not_copied() {
+        let (temporary, authority) = directory_with_ca();
+        let output = temporary.path().join("output");
+        let issue = |certificate| {
+            let key = authority.authority_key_path();
+            let issuer = Some(IssuerFiles { certificate, key });
+            let directory = CertificateDirectory::new(output.clone()).with_issuer(issuer);
+            create_node(&directory, vec![NodeName::broker(0)], Vec::new(), NEW)
+        };
+        let missing = issue(temporary.path().join("tls.crt")).unwrap_err();
+        assert!(missing.text().contains("tls.crt"), "{}", missing.text());
+        let (path, _) = issue(authority.authority_path()).unwrap();
+        assert_eq!(path, output.join("broker-0.pem"));
+        assert_eq!(std::fs::read_dir(&output).unwrap().count(), 1);
     }
 
     #[test]

@@ -13,11 +13,12 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
-use rustls::pki_types::{DnsName, PrivateKeyDer};
+use rustls::pki_types::DnsName;
 
+use crate::signing_key::read_signing_key;
 use crate::subject::format_name;
 use crate::validity::to_date_time;
-use crate::{CertificateError, NodeName, info, read_certificates, read_private_key};
+use crate::{CertificateError, NodeName, info, read_certificates};
 
 /// A new certificate and its private key.
 #[derive(Clone)]
@@ -73,7 +74,7 @@ impl Authority {
         })
     }
 
-    /// Loads an existing CA, whose key is unencrypted PKCS#8.
+    /// Loads an existing CA, whose key is unencrypted PKCS#1, SEC1 or PKCS#8.
     ///
     /// # Errors
     /// Fails if either text is invalid, the certificate is not a CA's, or the key does not match it.
@@ -193,19 +194,6 @@ fn host_name(host: &str) -> Result<SanType, CertificateError> {
     let invalid = || CertificateError::InvalidHost(host.to_owned());
     DnsName::try_from(host.strip_prefix("*.").unwrap_or(host)).map_err(|_| invalid())?;
     Ok(SanType::DnsName(host.try_into().map_err(|_| invalid())?))
-}
-
-fn read_signing_key(pem: &str) -> Result<KeyPair, CertificateError> {
-    match read_private_key(pem.as_bytes(), None) {
-        Ok(PrivateKeyDer::Pkcs8(key)) => {
-            KeyPair::try_from(&key).map_err(|_| CertificateError::UnsupportedKey)
-        }
-        Ok(_) | Err(CertificateError::PasswordMissing) => Err(issue_error(
-            "the CA's key must be unencrypted PKCS#8; convert it with \
-             'openssl pkcs8 -topk8 -nocrypt -in old.key -out ca.key'",
-        )),
-        Err(error) => Err(error),
-    }
 }
 
 fn encode_certificate(der: &[u8]) -> String {

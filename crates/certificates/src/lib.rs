@@ -12,6 +12,7 @@ mod info;
 mod node_name;
 mod pem;
 mod provider;
+mod signing_key;
 mod subject;
 mod validity;
 

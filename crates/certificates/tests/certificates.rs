@@ -4,13 +4,19 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rustls::RootCertStore;
+use rustls::pki_types::UnixTime;
+use rustls::server::WebPkiClientVerifier;
 use trimaran_certificates::{
-    Authority, CertificateError, CertificateInfo, NodeName, NodeRole, read_certificates,
-    read_private_key, valid_for_days,
+    Authority, CertificateError, CertificateInfo, NodeName, NodeRole, crypto_provider,
+    read_certificates, read_private_key, valid_for_days,
 };
 
 const CERTIFICATE: &str = include_str!("data/sec1.pem");
 const KEY: &str = include_str!("data/sec1.key");
+const RSA_AUTHORITY: &str = include_str!("data/authority-pkcs1.pem");
+const P256_AUTHORITY: &str = include_str!("data/authority-sec1-p256.pem");
+const P384_AUTHORITY: &str = include_str!("data/authority-sec1-p384.pem");
 
 #[test]
 fn subject_is_formatted_as_java_does() {
@@ -80,6 +86,33 @@ fn loaded_authority_issues_the_requested_names() {
     };
     let described = CertificateInfo::all_from_pem(&issued.unwrap().keystore_pem());
     assert_eq!(described, Ok(vec![expected]));
+}
+
+#[test]
+fn authority_with_a_pkcs1_or_sec1_key_issues_certificates_that_verify() {
+    for pem in [RSA_AUTHORITY, P256_AUTHORITY, P384_AUTHORITY] {
+        let authority = Authority::load(pem, pem).unwrap();
+        let hosts = ["broker.example.org".to_owned()];
+        let issued = authority.issue_node(&[NodeName::broker(0)], &hosts, valid_for_days(1));
+        let chain = read_certificates(issued.unwrap().certificate_pem.as_bytes()).unwrap();
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(read_certificates(pem.as_bytes()).unwrap());
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), crypto_provider());
+        let verifier = verifier.build().unwrap();
+        verifier
+            .verify_client_cert(&chain[0], &[], UnixTime::now())
+            .unwrap();
+    }
+}
+
+#[test]
+fn authority_rejects_a_foreign_or_encrypted_key() {
+    for key in [RSA_AUTHORITY, P384_AUTHORITY, KEY] {
+        let error = Authority::load(P256_AUTHORITY, key).unwrap_err();
+        assert!(matches!(error, CertificateError::KeyMismatch { .. }));
+    }
+    let error = Authority::load(P256_AUTHORITY, include_str!("data/encrypted.key")).unwrap_err();
+    assert!(error.to_string().contains("-nocrypt"), "{error}");
 }
 
 #[test]
