@@ -34,5 +34,6 @@ pub use bootstrap::DirectoryError;
 pub use config::{ControllerConfig, InvalidVoterAddress, SecurityConfig, VoterAddress};
 pub use recovery::{RecoverArguments, RecoveryError, recover};
 pub use server::{
-    Controller, EXIT_NEEDS_OPERATOR, Fatal, ReadinessProbe, StartError, check_certificates, run,
+    Controller, EXIT_NEEDS_OPERATOR, Fatal, ReadinessProbe, StartError, check_certificates,
+    check_directory, run,
 };

@@ -1,7 +1,8 @@
-//! Checks which cluster the log directories belong to, and locks them.
+//! Checks whom the log directories belong to, and locks them.
 //!
 //! A directory with an I/O error is skipped as long as another one is usable. A directory of
-//! another cluster or node aborts the start, because only the operator can correct that mistake.
+//! another product, role, cluster or node aborts the start, because only the operator can correct
+//! that mistake.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,9 +10,11 @@ use std::sync::Arc;
 use trimaran_commit_log::{
     Disk, JournalLimits, LogDir, LogDirError, MetaProperties, RealDisk, UnsyncedLimits,
 };
+use trimaran_config::{DirectoryRole, UnusableDirectory, check_data_directory};
 use trimaran_types::{BrokerId, ClusterId, DirectoryId};
 use uuid::Uuid;
 
+use super::config::BrokerConfig;
 use super::{Fatal, process};
 
 /// The usable log directories, and the unusable ones with their errors.
@@ -19,6 +22,31 @@ use super::{Fatal, process};
 pub(super) struct LogDirs {
     pub(super) dirs: Vec<LogDir>,
     pub(super) unusable: Vec<(PathBuf, String)>,
+}
+
+/// Checks that this broker may use its log directories. Writes nothing, and blocks.
+///
+/// # Errors
+/// Fails if any directory holds data that is not this broker's, or if none is writable.
+pub fn check_log_directories(config: &BrokerConfig) -> Result<(), Fatal> {
+    let log_dirs = &config.logs.dirs;
+    let mut inaccessible = Vec::new();
+    for log_dir in log_dirs {
+        match check_data_directory(log_dir, DirectoryRole::Broker) {
+            Err(error @ UnusableDirectory::Inaccessible { .. }) => inaccessible.push(error),
+            checked => checked?,
+        }
+        match LogDir::check_owner(&RealDisk, log_dir, config.broker_id) {
+            // Locking the directory reports this error, and skips the directory if it can.
+            Err(LogDirError::Io { .. }) => {}
+            checked => checked?,
+        }
+    }
+    let is_any_usable = inaccessible.len() < log_dirs.len();
+    match inaccessible.into_iter().next() {
+        Some(error) if !is_any_usable => Err(error.into()),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the cluster that the directories belong to, or `None` if they are all new.
@@ -93,7 +121,9 @@ fn lock_all(
     for log_dir in log_dirs {
         let directory_id = DirectoryId::from_uuid(Uuid::new_v4());
         let disk = Arc::new(RealDisk);
-        let opened = LogDir::open(disk, log_dir, cluster_id, broker_id, directory_id);
+        // A directory whose owner cannot be read must not get a lock file.
+        let opened = LogDir::check_owner(&RealDisk, log_dir, broker_id)
+            .and_then(|()| LogDir::open(disk, log_dir, cluster_id, broker_id, directory_id));
         let opened = opened.and_then(|mut dir| {
             if let Some(bytes) = process::available_memory_bytes() {
                 dir.limit_unsynced(UnsyncedLimits::for_memory(bytes));

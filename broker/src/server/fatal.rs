@@ -2,10 +2,9 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use trimaran_commit_log::LogDirError;
-use trimaran_config::directory_advice;
+use trimaran_config::{UnusableDirectory, directory_advice};
 use trimaran_data_plane::replicas::OpenAllError;
 use trimaran_transport::{BindError, TlsError};
 
@@ -85,16 +84,9 @@ pub enum Fatal {
     /// The log directory cannot be used.
     #[error(transparent)]
     Directory(LogDirError),
-    /// The log directory is not writable.
-    #[error("cannot use {}: {cause}: {advice}", path.display())]
-    Forbidden {
-        /// The file or directory.
-        path: PathBuf,
-        /// The I/O error.
-        cause: io::Error,
-        /// The remedy to show to the operator.
-        advice: &'static str,
-    },
+    /// The log directory is not writable, or holds the data of another product or role.
+    #[error(transparent)]
+    UnusableDirectory(#[from] UnusableDirectory),
     /// The metadata log belongs to another cluster.
     #[error(transparent)]
     Metadata(#[from] FollowerError),
@@ -127,12 +119,12 @@ pub enum Fatal {
 impl From<LogDirError> for Fatal {
     fn from(error: LogDirError) -> Self {
         match error {
-            LogDirError::Io { path, source } => match directory_advice(&source) {
-                Some(advice) => Self::Forbidden {
+            LogDirError::Io { path, source } => match directory_advice(&path, &source) {
+                Some(advice) => Self::UnusableDirectory(UnusableDirectory::Inaccessible {
                     path,
                     cause: source,
                     advice,
-                },
+                }),
                 None => Self::Directory(LogDirError::Io { path, source }),
             },
             other => Self::Directory(other),
@@ -147,7 +139,7 @@ impl Fatal {
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Bind { error, .. } => error.needs_operator(),
-            Self::Forbidden { .. } | Self::Metadata(_) | Self::Session(_) => true,
+            Self::UnusableDirectory(_) | Self::Metadata(_) | Self::Session(_) => true,
             Self::Insecure { .. } | Self::Tls { .. } | Self::NodeTls(_) => true,
             Self::Setting(_) => true,
             Self::AuditLog { cause, .. } => cause.kind() != io::ErrorKind::StorageFull,
@@ -177,6 +169,8 @@ fn is_foreign(error: &LogDirError) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use super::*;
 
     #[test]

@@ -39,6 +39,7 @@ mod security;
 mod tasks;
 mod topic_defaults;
 
+pub use directory::check_log_directories;
 pub use fatal::Fatal;
 pub use handle::{ReadinessProbe, run};
 pub use security::check_certificates;

@@ -54,6 +54,7 @@ pub(super) fn serve_on(
     config: BrokerConfig,
     probe: &ReadinessProbe,
 ) -> Result<(), Fatal> {
+    super::check_log_directories(&config)?;
     let guards = ListenerGuards::load(&config)?;
     let authorizer = security::open_authorizer(&config)?;
     let audit = authorizer.audit.clone();

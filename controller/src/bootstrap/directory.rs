@@ -1,9 +1,9 @@
 //! [`MetadataDirectory`]: the controller's directory, its lock and its identity.
 //!
 //! `meta.properties` identifies the owner of the directory. It is replaced atomically: write a
-//! temporary file, sync it, rename it, and sync the directory. A directory of another node or
-//! cluster is rejected. So is one that lost its metadata log after Raft was initialised, because
-//! the node could then vote twice in one term.
+//! temporary file, sync it, rename it, and sync the directory. A directory of another
+//! product, role, node or cluster is rejected before anything is written. So is one that lost its
+//! metadata log after Raft was initialised, because the node could then vote twice in one term.
 
 use std::fs::{File, TryLockError};
 use std::io::Write as _;
@@ -11,7 +11,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use trimaran_config::directory_advice;
+use trimaran_config::{DirectoryRole, UnusableDirectory, check_data_directory, directory_advice};
 use trimaran_types::{ClusterId, ControllerId};
 
 use super::meta_properties::{InvalidMetaProperties, MetaProperties};
@@ -23,10 +23,13 @@ const RAFT: &str = "raft";
 /// Why a directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
+    /// The directory is not writable, or holds the data of another product or role.
+    #[error(transparent)]
+    Unusable(#[from] UnusableDirectory),
     /// A file system operation failed.
     #[error(
         "cannot {operation} {path}: {cause}{}",
-        directory_advice(.cause).map(|advice| format!(": {advice}")).unwrap_or_default()
+        directory_advice(Path::new(.path), .cause).map(|advice| format!(": {advice}")).unwrap_or_default()
     )]
     Io {
         /// The operation that failed.
@@ -98,9 +101,10 @@ impl DirectoryError {
     /// a full disk may clear by itself.
     pub fn needs_operator(&self) -> bool {
         match self {
-            Self::Io { cause, .. } => directory_advice(cause).is_some(),
+            Self::Io { path, cause, .. } => directory_advice(Path::new(path), cause).is_some(),
             Self::InUse { .. } => false,
-            Self::Damaged { .. }
+            Self::Unusable(_)
+            | Self::Damaged { .. }
             | Self::OtherNode { .. }
             | Self::OtherCluster { .. }
             | Self::LogMissing { .. } => true,
@@ -118,6 +122,24 @@ pub(crate) struct MetadataDirectory {
 }
 
 impl MetadataDirectory {
+    /// Checks that [`Self::open`] may use `path`, without locking or writing anything. Blocks.
+    ///
+    /// # Errors
+    /// Fails if the directory is not writable, or holds data that is not this node's.
+    pub(crate) fn check(
+        path: &Path,
+        node_id: ControllerId,
+        cluster_id: Option<ClusterId>,
+    ) -> Result<(), DirectoryError> {
+        check_data_directory(path, DirectoryRole::Controller)?;
+        match read_properties(path) {
+            Err(DirectoryError::Io { cause, .. }) if cause.kind() == io::ErrorKind::NotFound => {
+                Ok(())
+            }
+            properties => check_identity(path, &properties?, node_id, cluster_id),
+        }
+    }
+
     /// Locks the directory at `path`, creating it if necessary, and reads its identity. An empty
     /// directory gets a new directory id. Blocks.
     ///
@@ -128,6 +150,7 @@ impl MetadataDirectory {
         node_id: ControllerId,
         cluster_id: Option<ClusterId>,
     ) -> Result<Self, DirectoryError> {
+        Self::check(path, node_id, cluster_id)?;
         create_private_directory(path).map_err(io_error("create", path))?;
         let lock = lock(path)?;
         let properties = match read_properties(path) {
@@ -138,13 +161,13 @@ impl MetadataDirectory {
             }
             properties => properties?,
         };
-        let directory = Self {
+        // Another process may have changed the directory before it was locked.
+        check_identity(path, &properties, node_id, cluster_id)?;
+        Ok(Self {
             path: path.to_owned(),
             properties,
             _lock: lock,
-        };
-        directory.check(node_id, cluster_id)?;
-        Ok(directory)
+        })
     }
 
     /// Locks an existing controller directory, regardless of its node id. Blocks.
@@ -154,47 +177,7 @@ impl MetadataDirectory {
     pub(crate) fn open_existing(path: &Path) -> Result<Self, DirectoryError> {
         // Read first, so that no lock file is created in an unrelated directory.
         let node_id = read_properties(path)?.node_id;
-        let lock = lock(path)?;
-        let directory = Self {
-            path: path.to_owned(),
-            properties: read_properties(path)?,
-            _lock: lock,
-        };
-        directory.check(node_id, None)?;
-        Ok(directory)
-    }
-
-    fn check(
-        &self,
-        node_id: ControllerId,
-        cluster_id: Option<ClusterId>,
-    ) -> Result<(), DirectoryError> {
-        let path = self.path.display().to_string();
-        let found = self.properties.node_id;
-        if found != node_id {
-            return Err(DirectoryError::OtherNode {
-                path,
-                found,
-                expected: node_id,
-            });
-        }
-        if let Some(expected) = cluster_id
-            && let Some(found) = self.properties.cluster_id
-            && found != expected
-        {
-            return Err(DirectoryError::OtherCluster {
-                path,
-                found,
-                expected,
-            });
-        }
-        if self.properties.is_raft_initialized && !self.raft_path().exists() {
-            return Err(DirectoryError::LogMissing {
-                path,
-                node: node_id,
-            });
-        }
-        Ok(())
+        Self::open(path, node_id, None)
     }
 
     /// Returns the identity of the directory.
@@ -218,8 +201,42 @@ impl MetadataDirectory {
     }
 }
 
+fn check_identity(
+    directory: &Path,
+    properties: &MetaProperties,
+    node_id: ControllerId,
+    cluster_id: Option<ClusterId>,
+) -> Result<(), DirectoryError> {
+    let path = directory.display().to_string();
+    let found = properties.node_id;
+    if found != node_id {
+        return Err(DirectoryError::OtherNode {
+            path,
+            found,
+            expected: node_id,
+        });
+    }
+    if let Some(expected) = cluster_id
+        && let Some(found) = properties.cluster_id
+        && found != expected
+    {
+        return Err(DirectoryError::OtherCluster {
+            path,
+            found,
+            expected,
+        });
+    }
+    if properties.is_raft_initialized && !directory.join(RAFT).exists() {
+        return Err(DirectoryError::LogMissing {
+            path,
+            node: node_id,
+        });
+    }
+    Ok(())
+}
+
 /// Creates `path` for its owner only. A directory that exists keeps its permissions, because it may
-/// be a mount point or be shared with a broker.
+/// be a mount point.
 fn create_private_directory(path: &Path) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent)?;

@@ -153,6 +153,19 @@ impl Controller {
     }
 }
 
+/// Checks that this controller may use its directory, as a start would. Writes nothing, and blocks.
+///
+/// # Errors
+/// Fails if the directory is not writable, or holds data that is not this controller's.
+pub fn check_directory(config: &ControllerConfig) -> Result<(), StartError> {
+    let path = &config.metadata_directory;
+    Ok(MetadataDirectory::check(
+        path,
+        config.node_id,
+        config.cluster_id,
+    )?)
+}
+
 /// Loads the certificates of `config` as a start would, and opens nothing else.
 ///
 /// # Errors

@@ -9,5 +9,5 @@ mod process;
 mod running;
 
 pub use error::{Fatal, StartError};
-pub use lifecycle::{Controller, ReadinessProbe, check_certificates};
+pub use lifecycle::{Controller, ReadinessProbe, check_certificates, check_directory};
 pub use process::{EXIT_NEEDS_OPERATOR, run};

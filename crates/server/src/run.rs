@@ -49,6 +49,12 @@ pub fn run(config: NodeConfig, health_socket: Option<&Path>) -> anyhow::Result<(
     start_logging(&config)?;
     check(&config)?;
     // The directories of both roles are checked here, before either role writes anything.
+    if let Some(config) = &config.broker {
+        broker::check_log_directories(config)?;
+    }
+    if let Some(config) = &config.controller {
+        controller::check_directory(config)?;
+    }
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if config.broker.is_some() {
         runtime.worker_threads(COMBINED_CONTROLLER_THREADS);

@@ -30,4 +30,5 @@ pub use running::Cluster;
 pub use scenario::{block_on, configured_scenario, is_long_run, scenario};
 pub use security::{ADMIN, ADMIN_PASSWORD};
 pub use slow_disk::SlowDisk;
+pub use spawner::bound_command;
 pub use spec::{ClusterSpec, Storage};

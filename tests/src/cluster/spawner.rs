@@ -34,7 +34,7 @@ static HAS_SETPRIV: LazyLock<bool> = LazyLock::new(|| {
 
 /// Returns a command for `program` that is killed when this process exits, if `setpriv` is
 /// available.
-pub(super) fn bound_command(program: &std::path::Path) -> Command {
+pub fn bound_command(program: &std::path::Path) -> Command {
     if *HAS_SETPRIV {
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL"]).arg(program);

@@ -1,0 +1,112 @@
+//! Determines whether this process may write a directory, and advises the operator if it may not.
+
+use std::fs;
+use std::io::{Error, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use super::{DirectoryRole, UnusableDirectory, belongs_to_volume, is_partition_name};
+
+/// Returns the top-level entries that a node modifies. It ignores all others, including the
+/// subdirectory `controller` of a combined node.
+const fn own_entries(role: DirectoryRole) -> &'static [&'static str] {
+    match role {
+        DirectoryRole::Broker => &["LOCK", "meta.properties", "logs", "metadata"],
+        DirectoryRole::Controller => &["LOCK", "raft", "raft.synced-end"],
+    }
+}
+
+/// Fails if this process cannot read `directory`, or cannot write to the node's files in it.
+pub(super) fn check(directory: &Path, role: DirectoryRole) -> Result<(), UnusableDirectory> {
+    let inaccessible = |path: &Path, cause: Error| {
+        advice(directory, path, &cause).map_or(Ok(()), |advice| {
+            Err(UnusableDirectory::Inaccessible {
+                path: path.to_owned(),
+                cause,
+                advice,
+            })
+        })
+    };
+    // The final dot makes the check fail for a file.
+    if let Err(cause) = probe(&directory.join("."), true) {
+        return inaccessible(directory, cause);
+    }
+    let own = own_entries(role).iter().map(|name| directory.join(name));
+    let mut pending: Vec<_> = own.map(|path| (path.is_dir(), path)).collect();
+    while let Some((is_directory, path)) = pending.pop() {
+        if let Err(cause) = probe(&path, is_directory) {
+            inaccessible(&path, cause)?;
+        } else if is_directory {
+            let entries = fs::read_dir(&path).into_iter().flatten();
+            pending.extend(entries.map_while(Result::ok).filter_map(|entry| {
+                let is_directory = entry.file_type().ok()?.is_dir();
+                let name = entry.file_name().into_string().ok()?;
+                // The only nested directories in use are partitions; retired logs are not opened.
+                let is_used = match is_directory {
+                    true => is_partition_name(&name),
+                    false => !belongs_to_volume(&name),
+                };
+                is_used.then(|| (is_directory, entry.path()))
+            }));
+        }
+    }
+    Ok(())
+}
+
+/// Opens a file for writing without modifying it. A directory is only opened for reading.
+fn probe(path: &Path, is_directory: bool) -> Result<(), Error> {
+    let mut options = fs::OpenOptions::new();
+    options.read(true).write(!is_directory).open(path).map(drop)
+}
+
+/// Returns `path` or its closest ancestor that this process can see.
+fn nearest_existing(path: &Path) -> &Path {
+    let existing = path.ancestors().find(|ancestor| ancestor.exists());
+    existing.unwrap_or_else(|| Path::new("."))
+}
+
+/// Returns the likely cause and the remedy if `error`, which occurred at `path`, results from the
+/// node's setup and will recur until the operator fixes it.
+pub fn directory_advice(path: &Path, error: &Error) -> Option<String> {
+    advice(path, path, error)
+}
+
+/// Returns the advice for `path`, which is `directory` or an entry below it.
+fn advice(directory: &Path, path: &Path, error: &Error) -> Option<String> {
+    let process = fs::metadata("/proc/self").ok()?;
+    let (uid, gid) = (process.uid(), process.gid());
+    let existing = nearest_existing(path);
+    let remedy = match error.kind() {
+        ErrorKind::NotADirectory => {
+            return Some("a component of the path is a file, not a directory".to_owned());
+        }
+        ErrorKind::ReadOnlyFilesystem => "It is mounted read-only for this process: mount the \
+             volume without ':ro' (Kubernetes: without readOnly), or choose a directory on a \
+             writable volume. A systemd unit with ProtectSystem=strict may write only to the paths \
+             in ReadWritePaths=: add the directory there ('systemctl edit' creates a drop-in for it)"
+            .to_owned(),
+        ErrorKind::PermissionDenied => {
+            let directory = directory.display();
+            let first = match existing == path {
+                true => "Give this user ownership and write permission",
+                false => "Create it, let this user enter its parents, and give this user ownership",
+            };
+            format!(
+                "{first} (chown -R {uid}:{gid} {directory}; for a container, on the volume's \
+                 source), or run as the owner. In Kubernetes, set the pod's \
+                 securityContext.fsGroup to {gid}"
+            )
+        }
+        _ => return None,
+    };
+    let owner = fs::metadata(existing).map(|metadata| {
+        format!(
+            ", and {} belongs to uid {} with mode {:o}",
+            existing.display(),
+            metadata.uid(),
+            metadata.mode() & 0o7777
+        )
+    });
+    let owner = owner.unwrap_or_default();
+    Some(format!("this process runs as uid {uid}{owner}. {remedy}"))
+}

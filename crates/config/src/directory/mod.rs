@@ -1,0 +1,108 @@
+//! Checks a configured data directory before a node writes to it.
+//!
+//! `contents` determines which program the data belongs to, and `access` determines whether this
+//! process may write it. Neither modifies the directory.
+
+mod access;
+mod contents;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use access::directory_advice;
+
+/// The role for which a directory is configured.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DirectoryRole {
+    /// An entry of `log.dirs`.
+    Broker,
+    /// The value of `metadata.log.dir`.
+    Controller,
+}
+
+impl DirectoryRole {
+    const fn setting(self) -> &'static str {
+        match self {
+            Self::Broker => "log.dirs",
+            Self::Controller => "metadata.log.dir",
+        }
+    }
+}
+
+/// Why a node must not use a directory. Only an operator can correct any of these.
+#[derive(Debug, thiserror::Error)]
+pub enum UnusableDirectory {
+    /// The directory holds the data of another product.
+    #[error(
+        "{} holds data of {product} (found {}), which Trimaran cannot use and has not modified: \
+         set {} to an empty directory, or mount an empty volume. To migrate, copy the topics from \
+         the running {product} cluster with MirrorMaker 2, or pipe their records into 'trimaran \
+         produce'",
+        .directory.display(),
+        .evidence.display(),
+        .role.setting()
+    )]
+    Foreign {
+        /// The configured directory.
+        directory: PathBuf,
+        /// The role for which it is configured.
+        role: DirectoryRole,
+        /// The product's name.
+        product: &'static str,
+        /// The entry that identifies the product, relative to `directory`.
+        evidence: PathBuf,
+    },
+    /// A broker was given a controller's directory.
+    #[error(
+        "{} is the metadata directory of a Trimaran controller, which a broker cannot share: set \
+         log.dirs to another directory, or correct process.roles",
+        .0.display()
+    )]
+    BelongsToController(PathBuf),
+    /// A controller was given a broker's directory.
+    #[error(
+        "{} is the log directory of a Trimaran broker, which a controller cannot share: set \
+         metadata.log.dir to another directory. A combined node keeps its metadata log in the \
+         subdirectory 'controller'",
+        .0.display()
+    )]
+    BelongsToBroker(PathBuf),
+    /// This process cannot write to the directory, or to one of the node's files in it.
+    #[error("cannot use {}: {cause}: {advice}", .path.display())]
+    Inaccessible {
+        /// The file or directory.
+        path: PathBuf,
+        /// The operating system's error.
+        cause: io::Error,
+        /// The users involved, and the remedy.
+        advice: String,
+    },
+}
+
+/// Checks that a node may use `directory`, which need not exist. Writes nothing, and blocks.
+///
+/// Entries that belong to no known program, such as `lost+found`, are ignored. So are I/O errors
+/// that the node's setup does not explain, because opening the directory reports them.
+///
+/// # Errors
+/// Fails if the directory holds the data of another product or role, or is not writable.
+pub fn check_data_directory(
+    directory: &Path,
+    role: DirectoryRole,
+) -> Result<(), UnusableDirectory> {
+    // The contents come first, so that the operator is not told to make foreign data writable.
+    contents::check(directory, role)?;
+    access::check(directory, role)
+}
+
+/// Returns whether an entry belongs to the volume rather than to a program that uses it, as
+/// `lost+found`, `.snapshot` and `.zfs` do.
+fn belongs_to_volume(name: &str) -> bool {
+    name == "lost+found" || name.starts_with('.')
+}
+
+/// Returns whether `name` has the form `<topic>-<partition>`.
+fn is_partition_name(name: &str) -> bool {
+    name.rsplit_once('-')
+        .is_some_and(|(_, partition)| partition.parse::<u32>().is_ok())
+}

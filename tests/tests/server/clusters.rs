@@ -1,0 +1,139 @@
+//! Tests clusters of several processes.
+
+use std::cell::Cell;
+
+use anyhow::Result;
+use rustix::process::Signal;
+use trimaran_tests::cluster::block_on;
+
+use crate::support::client::{create_topic, expect_records, metadata, produce, wait_until_in_sync};
+use crate::support::{Server, in_namespace, local_address};
+
+const VOTERS: &str = "1@localhost:19093,2@localhost:29093,3@localhost:39093";
+const SERVERS: &str = "localhost:19092,localhost:29092,localhost:39092";
+
+/// Returns a node with only the settings that Kafka needs, so the default ports of Trimaran's other
+/// listeners conflict between the nodes.
+fn kafka_style_node(id: u32, roles: &str, listeners: &str, voters: &str) -> Result<Server> {
+    let mut server = Server::unconfigured()?;
+    server.set("process.roles", roles);
+    server.set("node.id", id);
+    server.set("listeners", listeners);
+    server.set("controller.listener.names", "CONTROLLER");
+    server.set("controller.quorum.voters", voters);
+    server.set("log.dirs", server.path("data").display());
+    server.address = format!("localhost:{id}9092");
+    Ok(server)
+}
+
+async fn start_all(servers: &mut [Server]) -> Result<()> {
+    servers.iter_mut().try_for_each(Server::spawn)?;
+    for server in servers {
+        server.wait_until_ready().await?;
+    }
+    Ok(())
+}
+
+async fn start_three_combined_nodes() -> Result<Vec<Server>> {
+    let node = |id| {
+        let listeners = format!("PLAINTEXT://localhost:{id}9092,CONTROLLER://localhost:{id}9093");
+        kafka_style_node(id, "broker,controller", &listeners, VOTERS)
+    };
+    let mut servers = (1..=3).map(node).collect::<Result<Vec<_>>>()?;
+    start_all(&mut servers).await?;
+    create_topic(SERVERS, "orders", 3).await?;
+    Ok(servers)
+}
+
+#[test]
+fn rolling_restart_of_combined_nodes_loses_no_record() -> Result<()> {
+    in_namespace(async || {
+        let mut servers = start_three_combined_nodes().await?;
+        let is_finished = Cell::new(false);
+        let restarting = async {
+            for server in &mut servers {
+                server.stop().await?;
+                produce(SERVERS, "probe", &server.address).await?;
+                server.start().await?;
+                wait_until_in_sync(&server.address, "orders").await?;
+                wait_until_in_sync(&server.address, "probe").await?;
+            }
+            is_finished.set(true);
+            anyhow::Ok(())
+        };
+        let producing = async {
+            let mut acknowledged = Vec::new();
+            while !is_finished.get() {
+                let value = acknowledged.len().to_string();
+                produce(SERVERS, "orders", &value).await?;
+                acknowledged.push(value);
+            }
+            anyhow::Ok(acknowledged)
+        };
+        // A record in this topic shows that the cluster accepts writes while a node is down.
+        create_topic(SERVERS, "probe", 3).await?;
+        let (acknowledged, ()) = tokio::try_join!(producing, restarting)?;
+        expect_records(SERVERS, "orders", &acknowledged).await?;
+        expect_records(SERVERS, "probe", &SERVERS.split(',').collect::<Vec<_>>()).await
+    })
+}
+
+#[test]
+fn combined_nodes_that_stop_at_once_exit_with_status_0_and_keep_their_records() -> Result<()> {
+    in_namespace(async || {
+        let mut servers = start_three_combined_nodes().await?;
+        produce(SERVERS, "orders", "first").await?;
+        for server in &mut servers {
+            server.signal(Signal::TERM)?;
+        }
+        for server in &mut servers {
+            assert_eq!(server.wait_for_exit().await?, Some(0));
+            assert!(server.path("data/logs/.kafka_cleanshutdown").exists());
+        }
+        start_all(&mut servers).await?;
+        produce(SERVERS, "orders", "second").await?;
+        expect_records(SERVERS, "orders", &["first", "second"]).await
+    })
+}
+
+#[test]
+fn roles_run_in_separate_processes() -> Result<()> {
+    in_namespace(async || {
+        let voter = "1@localhost:19093";
+        let mut servers = [
+            kafka_style_node(1, "controller", "CONTROLLER://localhost:19093", voter)?,
+            kafka_style_node(2, "broker", "PLAINTEXT://localhost:29092", voter)?,
+            kafka_style_node(3, "broker", "PLAINTEXT://localhost:39092", voter)?,
+        ];
+        start_all(&mut servers).await?;
+        create_topic(SERVERS, "orders", 2).await?;
+        produce(SERVERS, "orders", "first").await?;
+        expect_records(SERVERS, "orders", &["first"]).await?;
+        assert_eq!(metadata(SERVERS).await?.brokers.len(), 2);
+        assert!(!servers[0].path("data/logs").exists());
+        assert!(!servers[1].path("data/controller").exists());
+        for server in servers.iter_mut().rev() {
+            server.stop().await?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn server_opens_the_files_and_directories_of_the_separate_programs() -> Result<()> {
+    block_on(async {
+        let address = local_address()?;
+        let mut servers = [Server::broker(&address)?, Server::controller(&address)?];
+        let kafka = servers[0].address.clone();
+        start_all(&mut servers).await?;
+        create_topic(&kafka, "orders", 1).await?;
+        produce(&kafka, "orders", "first").await?;
+        for server in &mut servers {
+            server.stop().await?;
+            server.program = "trimaran-server";
+        }
+        start_all(&mut servers).await?;
+        produce(&kafka, "orders", "second").await?;
+        expect_records(&kafka, "orders", &["first", "second"]).await
+    })
+}

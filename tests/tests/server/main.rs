@@ -1,0 +1,11 @@
+//! Runs the real `trimaran-server` as its users do: with no configuration, with Kafka's files and
+//! variables, and on volumes that it must not use.
+//!
+//! Tests that need fixed ports, wildcard addresses or mounts run in private namespaces. They report
+//! that they are skipped if the system forbids those. With `TRIMARAN_REQUIRE_FAULTS=1`, they fail
+//! instead.
+
+mod clusters;
+mod configuration;
+mod single_node;
+mod support;

@@ -1,0 +1,251 @@
+//! [`Server`]: a server process with its own temporary directory.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
+use trimaran_tests::cluster::{bound_command, find_binary, free_port};
+use trimaran_tests::until;
+
+use super::TIMEOUT;
+
+/// The text that `trimaran-server` logs once all its roles serve.
+pub(crate) const READY_LINE: &str = "Kafka Server started";
+
+/// Returns a loopback address with an unused port.
+pub(crate) fn local_address() -> Result<String> {
+    Ok(format!("127.0.0.1:{}", free_port()?))
+}
+
+/// Asserts that `text` contains each of `parts`.
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "'{part}' is missing from:\n{text}");
+    }
+}
+
+/// A server that can be started repeatedly. The public fields apply at the next start. Dropping it
+/// kills the process and prints its log, which the test runner shows if the test fails.
+pub(crate) struct Server {
+    /// The executable's name.
+    pub(crate) program: &'static str,
+    /// The content of the properties file. If it is empty, the server gets no file.
+    pub(crate) properties: BTreeMap<String, String>,
+    pub(crate) arguments: Vec<String>,
+    /// The whole environment, apart from `PATH`.
+    pub(crate) variables: BTreeMap<String, String>,
+    /// The uid and gid to run as, if not this process's.
+    pub(crate) user: Option<u32>,
+    /// The address at which clients reach the Kafka listener.
+    pub(crate) address: String,
+    directory: TempDir,
+    child: Option<Child>,
+}
+
+impl Server {
+    /// Returns a `trimaran-server` without any configuration.
+    pub(crate) fn unconfigured() -> Result<Self> {
+        Ok(Self {
+            program: "trimaran-server",
+            properties: BTreeMap::new(),
+            arguments: Vec::new(),
+            variables: BTreeMap::new(),
+            user: None,
+            address: "localhost:9092".to_owned(),
+            directory: tempfile::tempdir()?,
+            child: None,
+        })
+    }
+
+    /// Returns a single combined node on free loopback ports, with its data in `self.path("data")`.
+    pub(crate) fn combined() -> Result<Self> {
+        let mut server = Self::unconfigured()?;
+        let (kafka, controller) = (local_address()?, local_address()?);
+        let (http, inter_node) = (local_address()?, local_address()?);
+        let listeners = format!(
+            "PLAINTEXT://{kafka},CONTROLLER://{controller},HTTP://{http},INTER_NODE://{inter_node}"
+        );
+        server.set("process.roles", "broker,controller");
+        server.set("node.id", "1");
+        server.set("listeners", listeners);
+        server.set("controller.listener.names", "CONTROLLER");
+        server.set("controller.quorum.voters", format!("1@{controller}"));
+        server.set("log.dirs", server.path("data").display());
+        server.address = kafka;
+        Ok(server)
+    }
+
+    /// Returns a `trimaran-controller` that is the only voter, with its data in `self.path("data")`.
+    pub(crate) fn controller(address: &str) -> Result<Self> {
+        let mut server = Self::unconfigured()?;
+        server.program = "trimaran-controller";
+        server.set("node.id", "1");
+        server.set("controller.quorum.voters", format!("1@{address}"));
+        server.set("metadata.log.dir", server.path("data").display());
+        Ok(server)
+    }
+
+    /// Returns a `trimaran-broker` on free loopback ports, with its data in `self.path("data")`.
+    pub(crate) fn broker(controller: &str) -> Result<Self> {
+        let mut server = Self::unconfigured()?;
+        server.program = "trimaran-broker";
+        server.address = local_address()?;
+        server.set("node.id", "1");
+        server.set("controller.quorum.bootstrap.servers", controller);
+        server.set("log.dirs", server.path("data").display());
+        server.set("listeners.kafka", server.address.clone());
+        server.set("listeners.client", local_address()?);
+        server.set("listeners.inter_node", local_address()?);
+        Ok(server)
+    }
+
+    /// Returns a path in the server's temporary directory, which is also its working directory.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Sets a key of the properties file.
+    pub(crate) fn set(&mut self, key: &str, value: impl ToString) {
+        self.properties.insert(key.to_owned(), value.to_string());
+    }
+
+    /// Sets an environment variable.
+    pub(crate) fn set_variable(&mut self, name: &str, value: impl ToString) {
+        self.variables.insert(name.to_owned(), value.to_string());
+    }
+
+    /// Starts the process with an empty log, and does not wait for it.
+    pub(crate) fn spawn(&mut self) -> Result<()> {
+        ensure!(self.child.is_none(), "the server is already running");
+        let program = find_binary(self.program)?.canonicalize()?;
+        let mut command = bound_command(&program);
+        command.current_dir(self.directory.path());
+        if let Some(user) = self.user {
+            // Another user may be unable to enter the build directory.
+            let copy = self.path(self.program);
+            if !copy.exists() && fs::hard_link(&program, &copy).is_err() {
+                fs::copy(&program, &copy)?;
+            }
+            command = bound_command(&Path::new(".").join(self.program));
+            command.current_dir(self.directory.path());
+            command.uid(user).gid(user);
+        }
+        if !self.properties.is_empty() {
+            let lines = self.properties.iter();
+            let lines: Vec<_> = lines
+                .map(|(key, value)| format!("{key}={value}\n"))
+                .collect();
+            fs::write(self.path("server.properties"), lines.concat())?;
+            command.args(["--config", "server.properties"]);
+        }
+        let log = File::create(self.path("server.log"))?;
+        command
+            .args(&self.arguments)
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .envs(&self.variables)
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log);
+        self.child = Some(command.spawn()?);
+        Ok(())
+    }
+
+    /// Starts the process and waits until it serves.
+    pub(crate) async fn start(&mut self) -> Result<()> {
+        self.spawn()?;
+        self.wait_until_ready().await
+    }
+
+    /// Waits until the process serves. A `trimaran-controller` only has to listen.
+    pub(crate) async fn wait_until_ready(&mut self) -> Result<()> {
+        let text = match self.program {
+            "trimaran-broker" => ": serving",
+            "trimaran-controller" => "controller starts",
+            _ => READY_LINE,
+        };
+        self.wait_for_log(text).await
+    }
+
+    /// Waits until the log contains `text`, and fails at once if the process exits without it.
+    pub(crate) async fn wait_for_log(&mut self, text: &str) -> Result<()> {
+        let what = format!("the log line '{text}'");
+        let is_logged = until(&what, TIMEOUT, async || {
+            let has_exited = self.child()?.try_wait()?.is_some();
+            let is_logged = self.log().contains(text);
+            Ok((is_logged || has_exited).then_some(is_logged))
+        });
+        ensure!(is_logged.await?, "the server exited before '{text}'");
+        Ok(())
+    }
+
+    /// Sends a signal to the process.
+    pub(crate) fn signal(&mut self, signal: Signal) -> Result<()> {
+        Ok(kill_process(Pid::from_child(self.child()?), signal)?)
+    }
+
+    /// Waits for the process to exit. Returns its status, or `None` if a signal ended it.
+    pub(crate) async fn wait_for_exit(&mut self) -> Result<Option<i32>> {
+        let exit = until("the server to exit", TIMEOUT, async || {
+            Ok(self.child()?.try_wait()?)
+        });
+        let status = exit.await?;
+        self.child = None;
+        Ok(status.code())
+    }
+
+    /// Sends SIGTERM, and fails unless the process exits with status 0.
+    pub(crate) async fn stop(&mut self) -> Result<()> {
+        self.signal(Signal::TERM)?;
+        let status = self.wait_for_exit().await?;
+        ensure!(status == Some(0), "the exit status is {status:?}");
+        Ok(())
+    }
+
+    /// Sends SIGKILL and waits for the process to exit.
+    pub(crate) async fn kill(&mut self) -> Result<()> {
+        self.signal(Signal::KILL)?;
+        self.wait_for_exit().await.map(drop)
+    }
+
+    /// Runs the process until it exits by itself with `expected`, and returns its output.
+    pub(crate) async fn run_until_exit(&mut self, expected: i32) -> Result<String> {
+        self.spawn()?;
+        let status = self.wait_for_exit().await?;
+        ensure!(status == Some(expected), "the exit status is {status:?}");
+        Ok(self.log())
+    }
+
+    /// Returns the standard output and standard error of the latest start.
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(self.path("server.log")).unwrap_or_default()
+    }
+
+    /// Returns the lines of the log that contain `text`.
+    pub(crate) fn log_lines(&self, text: &str) -> Vec<String> {
+        let log = self.log();
+        let lines = log.lines().filter(|line| line.contains(text));
+        lines.map(str::to_owned).collect()
+    }
+
+    fn child(&mut self) -> Result<&mut Child> {
+        self.child.as_mut().context("the server is not running")
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        if let Some(mut child) = self.child.take() {
+            // The process may already have exited.
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+        eprintln!("--- {} at {}\n{}", self.program, self.address, self.log());
+    }
+}
