@@ -7,5 +7,6 @@
 
 mod clusters;
 mod configuration;
+mod directories;
 mod single_node;
 mod support;

@@ -145,6 +145,7 @@ const RULES: &[Rule] = &[
             "encoding_rs",
             "humantime",
             "java-properties",
+            "rustix",
         ]),
     },
     Rule {

@@ -5,6 +5,10 @@ use std::io::{Error, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use rustix::fs::{Access, AtFlags, CWD, StatVfsMountFlags};
+use rustix::io::Errno;
+use rustix::process::{getegid, geteuid};
+
 use super::{DirectoryRole, UnusableDirectory, belongs_to_volume, is_partition_name};
 
 /// Returns the top-level entries that a node modifies. It ignores all others, including the
@@ -16,7 +20,7 @@ const fn own_entries(role: DirectoryRole) -> &'static [&'static str] {
     }
 }
 
-/// Fails if this process cannot read `directory`, or cannot write to the node's files in it.
+/// Fails if this process cannot create `directory`, or cannot write to it or to the node's files.
 pub(super) fn check(directory: &Path, role: DirectoryRole) -> Result<(), UnusableDirectory> {
     let inaccessible = |path: &Path, cause: Error| {
         advice(directory, path, &cause).map_or(Ok(()), |advice| {
@@ -27,14 +31,19 @@ pub(super) fn check(directory: &Path, role: DirectoryRole) -> Result<(), Unusabl
             })
         })
     };
+    let existing = nearest_existing(directory);
+    let needed = match existing == directory {
+        true => needed_access(true),
+        false => Access::WRITE_OK | Access::EXEC_OK,
+    };
     // The final dot makes the check fail for a file.
-    if let Err(cause) = probe(&directory.join("."), true) {
+    if let Err(cause) = probe(&existing.join("."), needed) {
         return inaccessible(directory, cause);
     }
     let own = own_entries(role).iter().map(|name| directory.join(name));
     let mut pending: Vec<_> = own.map(|path| (path.is_dir(), path)).collect();
     while let Some((is_directory, path)) = pending.pop() {
-        if let Err(cause) = probe(&path, is_directory) {
+        if let Err(cause) = probe(&path, needed_access(is_directory)) {
             inaccessible(&path, cause)?;
         } else if is_directory {
             let entries = fs::read_dir(&path).into_iter().flatten();
@@ -53,10 +62,27 @@ pub(super) fn check(directory: &Path, role: DirectoryRole) -> Result<(), Unusabl
     Ok(())
 }
 
-/// Opens a file for writing without modifying it. A directory is only opened for reading.
-fn probe(path: &Path, is_directory: bool) -> Result<(), Error> {
-    let mut options = fs::OpenOptions::new();
-    options.read(true).write(!is_directory).open(path).map(drop)
+fn needed_access(is_directory: bool) -> Access {
+    match is_directory {
+        true => Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK,
+        false => Access::READ_OK | Access::WRITE_OK,
+    }
+}
+
+/// Asks the kernel whether this process has the `needed` access to `path`.
+fn probe(path: &Path, needed: Access) -> Result<(), Error> {
+    let Err(error) = rustix::fs::access(path, needed) else {
+        return Ok(());
+    };
+    // Only this call considers capabilities, but the seccomp filters of older container runtimes
+    // reject it, so its error is not meaningful.
+    if rustix::fs::accessat(CWD, path, needed, AtFlags::EACCESS).is_ok() {
+        return Ok(());
+    }
+    // The kernel reports the permissions first, but they cannot be changed on a read-only mount.
+    let is_read_only = error == Errno::ACCESS
+        && rustix::fs::statvfs(path).is_ok_and(|it| it.f_flag.contains(StatVfsMountFlags::RDONLY));
+    Err(if is_read_only { Errno::ROFS } else { error }.into())
 }
 
 /// Returns `path` or its closest ancestor that this process can see.
@@ -73,8 +99,7 @@ pub fn directory_advice(path: &Path, error: &Error) -> Option<String> {
 
 /// Returns the advice for `path`, which is `directory` or an entry below it.
 fn advice(directory: &Path, path: &Path, error: &Error) -> Option<String> {
-    let process = fs::metadata("/proc/self").ok()?;
-    let (uid, gid) = (process.uid(), process.gid());
+    let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
     let existing = nearest_existing(path);
     let remedy = match error.kind() {
         ErrorKind::NotADirectory => {

@@ -5,6 +5,8 @@
 
 mod access;
 mod contents;
+#[cfg(test)]
+mod directory_test;
 
 use std::io;
 use std::path::{Path, PathBuf};
