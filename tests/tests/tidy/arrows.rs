@@ -108,6 +108,11 @@ const RULES: &[Rule] = &[
         ]),
     },
     Rule {
+        name: "base2histogram",
+        internal: &[],
+        external: ExternalCrates::Only(&[]),
+    },
+    Rule {
         name: "raft-store",
         internal: &[],
         external: ExternalCrates::AnyExcept(&["axum", "reqwest", "hyper"]),
