@@ -312,7 +312,8 @@ impl Session {
         }
         match (old.is_fenced, new.is_fenced) {
             (true, false) => tracing::info!(epoch = %new.broker_epoch, "in service"),
-            (false, true) => tracing::warn!(
+            // A controlled shutdown ends with the broker being fenced.
+            (false, true) if !new.should_shut_down => tracing::warn!(
                 epoch = %new.broker_epoch,
                 "the controllers have fenced this broker; it will be unfenced once its \
                  heartbeats reach them"
