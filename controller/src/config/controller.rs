@@ -188,8 +188,8 @@ fn apply_kafka_aliases(settings: &mut Settings) -> Result<(), ConfigError> {
                 key: "process.roles".to_owned(),
                 value: roles,
                 cause:
-                    "this is a controller; run each broker as a separate trimaran-broker process \
-                     with its own configuration file and directory"
+                    "must be 'controller'; trimaran-server runs both roles, and trimaran-broker \
+                     runs a broker"
                         .to_owned(),
             });
         }

@@ -34,8 +34,8 @@ pub(super) fn translate(settings: &mut Settings) -> Result<(), ConfigError> {
         Some(roles) if roles.trim() != "broker" => Err(ConfigError::Value {
             key: "process.roles".to_owned(),
             value: roles,
-            cause: "must be 'broker'; run controllers as separate trimaran-controller processes, \
-                 each with its own configuration file"
+            cause: "must be 'broker'; trimaran-server runs both roles, and trimaran-controller \
+                 runs a controller"
                 .to_owned(),
         }),
         _ => Ok(()),

@@ -264,8 +264,8 @@ fn split_entries(list: &str) -> Result<Vec<(String, &str)>, String> {
         let name = split_scheme(text).0.unwrap_or("HTTP").to_ascii_uppercase();
         if name == CONTROLLER {
             return Err(format!(
-                "'{text}' belongs in a controller's configuration file; controllers run as \
-                 separate processes"
+                "'{text}' belongs in a controller's configuration file; trimaran-server runs \
+                 both roles in one process"
             ));
         }
         if entries.iter().any(|(other, _)| *other == name) {

@@ -160,6 +160,24 @@ fn exposed_plaintext_needs_the_container_or_consent() {
 }
 
 #[test]
+fn container_does_not_assume_a_plaintext_controller_beside_a_protected_listener() {
+    let is_allowed = |client: &str| {
+        let listeners = format!("KAFKA_LISTENERS={client}://:9092,CONTROLLER://:9093");
+        let controller = load(&[IN_CONTAINER, &listeners]).controller;
+        controller.unwrap().allow_insecure
+    };
+    assert!(is_allowed("PLAINTEXT"));
+    assert!(!is_allowed("SASL_PLAINTEXT"));
+}
+
+#[test]
+fn brokers_of_a_cluster_advertise_distinct_http_addresses() {
+    let config = load(&[IN_CONTAINER, SINGLE_NODE, THREE_VOTERS]);
+    let http = config.broker.unwrap().listeners.http;
+    assert_eq!(describe(&http.addresses), "*:8082 as broker:0");
+}
+
+#[test]
 fn forwarded_inter_broker_address_is_not_used_for_replication() {
     let forwarded = "KAFKA_ADVERTISED_LISTENERS=OUTSIDE://localhost:9092,INSIDE://gateway:19092";
     let config = load(&[IN_CONTAINER, SINGLE_NODE, THREE_VOTERS, forwarded]);

@@ -5,7 +5,7 @@
 //! The HTTP listener follows the first Kafka listener. Neither is ever more exposed than the listeners
 //! that the operator declared.
 
-use trimaran_broker::server::config::{INTER_NODE, ListenersConfig};
+use trimaran_broker::server::config::{INTER_NODE, ListenerAddresses, ListenersConfig};
 use trimaran_config::{Address, ConfigError, listener_prefix, split_scheme};
 use trimaran_security::SecurityProtocol;
 
@@ -87,6 +87,7 @@ pub(super) struct Listeners {
 /// configuration has been parsed.
 #[derive(Debug, Default)]
 pub(super) struct Implied {
+    is_single_node: bool,
     has_http: bool,
     has_inter_node: bool,
     /// The advertised address of the inter-broker listener, if the inter-node listener follows it.
@@ -225,6 +226,13 @@ impl Listeners {
             .map_or("CONTROLLER", String::as_str)
     }
 
+    /// Returns whether the operator declared the controller's protocol, or protected no listener at all.
+    /// Kafka assumes PLAINTEXT for a controller under the same condition.
+    pub(super) fn permits_plaintext_controller(&self) -> bool {
+        self.protocol(self.controller_name()).is_some()
+            || !self.listen.listeners.iter().any(|it| self.is_protected(it))
+    }
+
     /// Returns the protocol that the operator chose for the traffic between brokers.
     fn declared_inter_broker_protocol(&self) -> Option<SecurityProtocol> {
         let name = self.inter_broker_name.as_deref().unwrap_or(INTER_NODE);
@@ -311,7 +319,10 @@ impl Listeners {
             );
         }
         let uses_tls = declared_tls.unwrap_or_else(|| has_node_keystore(settings));
-        let mut implied = Implied::default();
+        let mut implied = Implied {
+            is_single_node: topology.is_single_node,
+            ..Implied::default()
+        };
         self.place_http(settings, &mut implied);
         self.place_inter_node(topology, uses_tls, &mut implied)?;
         Ok(implied)
@@ -408,32 +419,42 @@ impl Implied {
     /// Lets the undeclared listeners move to a free port, and chooses their advertised hosts. Returns a
     /// note if other brokers may not be able to reach this one.
     pub(super) fn complete(self, config: &mut ListenersConfig, host: &dyn Host) -> Option<String> {
-        // Port 0 is later replaced by the port that the listener is bound to.
-        let (http, kafka) = (&mut config.http.addresses, &config.kafka.addresses);
+        let (http, inter_node) = (&mut config.http.addresses, &mut config.inter_node);
         http.may_change_port = self.has_http;
-        if self.has_http && http.advertised.is_none() && http.listen.host() == kafka.listen.host() {
-            http.advertised = kafka.advertised.as_ref().map(|it| it.with_port(0));
-        }
-        let inter_node = &mut config.inter_node;
         inter_node.may_change_port = self.has_inter_node;
-        let is_undecided = inter_node.advertised.is_none() && inter_node.listen.is_wildcard();
+        // An advertised port 0 is later replaced by the port that the listener is bound to.
+        let advertise = |addresses: &mut ListenerAddresses, address: &Address| {
+            if addresses.may_change_port && addresses.listen.is_wildcard() {
+                addresses
+                    .advertised
+                    .get_or_insert_with(|| address.with_port(0));
+            }
+        };
+        if self.is_single_node
+            && let Some(address) = &config.kafka.addresses.advertised
+        {
+            // In a cluster, several brokers may share this host, each with another published port.
+            advertise(http, address);
+        }
         let address = self
             .inter_broker
-            .filter(|it| is_undecided && !it.is_wildcard())?;
-        if is_loopback(&address) {
+            .filter(|it| !it.is_wildcard() && !is_loopback(it))?;
+        if !inter_node.listen.is_wildcard() || inter_node.advertised.is_some() {
             return None;
         }
         if host.is_own_name(address.host()) {
-            inter_node.advertised = Some(address.with_port(0));
+            advertise(http, &address);
+            advertise(inter_node, &address);
             return None;
         }
-        Some(format!(
+        let note = format!(
             "{} is not an address of this machine, so other brokers replicate through the machine's \
              own address and port {}; if they cannot reach it, publish that port and set \
              advertised.listeners.inter_node",
             address.host(),
             inter_node.listen.port()
-        ))
+        );
+        Some(note).filter(|_| !self.is_single_node)
     }
 }
 

@@ -99,8 +99,7 @@ impl NodeConfig {
                     Source::Variable(variable.name),
                 );
             }
-            let skipped = environment.skipped.iter();
-            notes.extend(skipped.map(|(name, reason)| format!("skipped {name}: {reason}")));
+            notes.extend(describe_skipped(environment.skipped));
         }
         for (key, value) in &sources.overrides {
             values.set(key, value.clone(), Source::Argument);
@@ -115,6 +114,16 @@ impl NodeConfig {
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
+}
+
+/// Returns one line for each reason, because Kubernetes injects dozens of variables for one reason.
+fn describe_skipped(variables: Vec<(String, &'static str)>) -> impl Iterator<Item = String> {
+    let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (name, reason) in variables {
+        by_reason.entry(reason).or_default().push(name);
+    }
+    let groups = by_reason.into_iter();
+    groups.map(|(reason, names)| format!("skipped {}: {reason}", names.join(", ")))
 }
 
 #[cfg(test)]

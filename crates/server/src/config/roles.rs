@@ -38,7 +38,9 @@ pub(super) fn configure(
     } else if is_container {
         // Only published ports leave a container, and each insecure listener logs a warning.
         topology.broker.derive(ALLOW_INSECURE, "true");
-        topology.controller.derive(ALLOW_INSECURE, "true");
+        if listeners.permits_plaintext_controller() {
+            topology.controller.derive(ALLOW_INSECURE, "true");
+        }
     }
     let mut distributor = Distributor {
         // While a cluster migrates to TLS, its controllers accept both protocols.
@@ -57,8 +59,7 @@ pub(super) fn configure(
     let broker = roles.has_broker().then(|| {
         let implied = listeners.configure_broker(&mut topology)?;
         let mut config = BrokerConfig::from_settings(topology.broker.into_settings())?;
-        let note = implied.complete(&mut config.listeners, host);
-        notes.extend(note.filter(|_| !topology.is_single_node));
+        notes.extend(implied.complete(&mut config.listeners, host));
         Ok(config)
     });
     Ok(NodeConfig {
