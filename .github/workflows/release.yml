@@ -105,7 +105,7 @@ jobs:
           trap 'docker logs trimaran' EXIT
           timeout 60 bash -c 'until docker exec trimaran trimaran-server health; do sleep 1; done'
           docker exec trimaran trimaran topic create orders
-          echo 'a boat' | docker exec --interactive trimaran trimaran produce orders
+          echo '{"what": "a boat"}' | docker exec --interactive trimaran trimaran produce orders
           docker exec trimaran trimaran consume orders | grep 'a boat'
       - name: Push the image
         env:

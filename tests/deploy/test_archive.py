@@ -31,7 +31,7 @@ def test_server_starts_without_configuration_and_stores_records(unpacked: Path, 
         with background(*command("trimaran-server"), log=log) as server:
             wait_until("the server has started", lambda: "Kafka Server started" in log.read_text())
             run(*command("trimaran", "topic", "create", "orders"))
-            run(*command("trimaran", "produce", "orders"), stdin="a boat\n")
+            run(*command("trimaran", "produce", "orders"), stdin='{"what": "a boat"}\n')
             assert "a boat" in run(*command("trimaran", "consume", "orders"))
             server.terminate()
             assert server.wait(120) == 0
