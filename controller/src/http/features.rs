@@ -17,6 +17,7 @@ use trimaran_types::{BrokerEpoch, BrokerId, ControllerId};
 use super::app::{App, Node};
 use super::codec::HandlerResult;
 use super::forward::{ADMIN_WAIT, ensure_active, on_leader};
+use super::status::cluster_status;
 use crate::config::{broker_name, controller_name, pinning_headers};
 use crate::decide::features::{SupportedLevels, highest_common_level, update_features};
 use crate::proposer::Confirm;
@@ -27,9 +28,10 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the cluster's level and the highest level that each node supports.
 pub(super) async fn status(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
+    let own_status = &cluster_status(&app);
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         ensure_active(&call.node)?;
-        let reports = query_all_nodes(&call.node).await;
+        let reports = query_all_nodes(&call.node, own_status).await;
         let image = call.node.raft.published().image();
         let supported = supported_levels(&reports);
         call.respond(&FeaturesStatus {
@@ -43,9 +45,10 @@ pub(super) async fn status(State(app): State<Arc<App>>, request: Request) -> Han
 
 /// Changes the cluster's level, and responds after the commit.
 pub(super) async fn update(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
+    let own_status = &cluster_status(&app);
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: UpdateFeaturesRequest = call.message()?;
-        let supported = supported_levels(&query_all_nodes(&call.node).await);
+        let supported = supported_levels(&query_all_nodes(&call.node, own_status).await);
         let decided = call.propose(Confirm::Quorum, move |view| {
             update_features(view, &request, &supported)
         });
@@ -105,8 +108,9 @@ impl NodeReport {
     }
 }
 
-/// Queries all voters and registered brokers concurrently.
-async fn query_all_nodes(node: &Node) -> Vec<NodeReport> {
+/// Queries the other voters and the registered brokers concurrently. This controller's report is
+/// `own_status`, because its own voter address may be unusable from here.
+async fn query_all_nodes(node: &Node, own_status: &ClusterStatus) -> Vec<NodeReport> {
     let image = node.raft.published().image();
     let voters = quorum_status(&node.raft).voters.into_iter();
     let voters = voters.map(|voter| (QueriedNode::Controller(voter.controller_id), voter.address));
@@ -115,6 +119,10 @@ async fn query_all_nodes(node: &Node) -> Vec<NodeReport> {
         (target, broker.inter_node_address.clone())
     });
     let queries = voters.chain(brokers).map(|(target, address)| async move {
+        if target.label() == own_status.node {
+            let status = Some(own_status.clone());
+            return NodeReport { target, status };
+        }
         let request = rpc::Request::get(paths::CLUSTER)
             .headers(pinning_headers(&node.connector, target.name()))
             .timeout(QUERY_TIMEOUT);

@@ -27,7 +27,12 @@ use super::codec::{HandlerResult, encode_response};
 
 /// Returns the node's status, even before bootstrap completes.
 pub(super) async fn cluster(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
-    let status = ClusterStatus {
+    encode_response(&headers, &cluster_status(&app))
+}
+
+/// Returns this controller's identity, release and certificate.
+pub(super) fn cluster_status(app: &App) -> ClusterStatus {
+    ClusterStatus {
         cluster_id: app.bootstrap().status().cluster_id,
         node: app.name().to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -36,8 +41,7 @@ pub(super) async fn cluster(State(app): State<Arc<App>>, headers: HeaderMap) -> 
             .access()
             .tls()
             .map(|tls| certificate_status(&tls.status())),
-    };
-    encode_response(&headers, &status)
+    }
 }
 
 fn certificate_status(status: &TlsStatus) -> CertificateStatus {

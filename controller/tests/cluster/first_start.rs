@@ -125,3 +125,22 @@ async fn only_a_sole_voter_tells_callers_to_keep_its_address() {
         assert_eq!(received.contains_key(headers::SOLE_VOTER), voters == 1);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sole_voter_reports_its_features_without_using_its_voter_address() {
+    // The voter address is a socket that never responds.
+    let mut listeners = listeners(2).await;
+    let addresses = addresses(&listeners);
+    let data_dir = tempfile::tempdir().unwrap();
+    let config = config(0, &addresses[..1], data_dir.path(), "");
+    let listener = listeners.pop().unwrap();
+    let controller = Controller::start_on(config, listener).await.unwrap();
+    let url = format!("http://{}/v1/features", addresses[1]);
+    let features = eventually("the controller is active", || async {
+        let (status, body) = send_request(http().get(&url)).await;
+        (status == 200).then_some(body)
+    })
+    .await;
+    assert_eq!(features["nodes"][0]["version"], env!("CARGO_PKG_VERSION"));
+    controller.stop().await.unwrap();
+}
