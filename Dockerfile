@@ -51,11 +51,14 @@ COPY --from=system / /
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # Group 0 can write to the data directories, because OpenShift runs containers with an arbitrary user in that group.
 # /bitnami/kafka/data is the default data directory if a KAFKA_CFG_ variable is set.
-# The links are the paths that Testcontainers' modules for Confluent's images call.
+# Testcontainers' modules for Confluent's images call the files in /etc/confluent. The empty ones have nothing to do,
+# because the server reads the variables itself.
 RUN groupadd --gid 1000 trimaran \
     && useradd --uid 1000 --gid 1000 --no-create-home --home-dir /var/lib/kafka trimaran \
     && install -d -o 1000 -g 0 -m 775 /var/lib/kafka /var/lib/kafka/data /bitnami/kafka /bitnami/kafka/data \
     && install -d /etc/kafka/docker /etc/kafka/secrets /etc/confluent/docker /mnt/shared/config \
+    && install /dev/null /etc/confluent/docker/bash-config \
+    && install /dev/null /etc/confluent/docker/configure \
     && ln -s /etc/kafka/docker/run /etc/confluent/docker/run \
     && ln -s /etc/kafka/docker/run /etc/confluent/docker/launch
 COPY --chmod=755 deploy/image/run /etc/kafka/docker/run

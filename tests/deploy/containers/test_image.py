@@ -1,0 +1,148 @@
+"""Builds the image with `make image`, and runs single containers of it."""
+
+import json
+import os
+import subprocess
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from containers.clients import JAVA, Client
+from containers.engine import CGROUP_PARENT, Container, Engine
+from support.programs import REPOSITORY, program, run
+from support.wait import wait_until
+
+DATA = "/var/lib/kafka/data"
+VALUES = ["a", "b", "c"]
+
+
+def start_node(engine: Engine, *arguments: str) -> tuple[Container, Client]:
+    """Starts a node with its Kafka port published, and returns it with a client on the host."""
+    node = engine.start("--publish=127.0.0.1:9092:9092", *arguments)
+    node.wait_until_healthy()
+    return node, Client(engine.command(), ["localhost:9092"])
+
+
+def assert_serves(client: Client) -> None:
+    assert client.sees_all_brokers()
+    client.produce("events", VALUES)
+    assert client.consume("events") == VALUES
+
+
+def test_builder_has_the_pinned_rust_version() -> None:
+    channel = tomllib.loads((REPOSITORY / "rust-toolchain.toml").read_text())["toolchain"]["channel"]
+    assert f"ARG BUILDER=docker.io/library/rust:{channel}-bookworm\n" in (REPOSITORY / "Dockerfile").read_text()
+
+
+def test_build_context_has_every_workspace_member() -> None:
+    members = tomllib.loads((REPOSITORY / "Cargo.toml").read_text())["workspace"]["members"]
+    assert {f"!{member.split('/')[0]}" for member in members} <= set((REPOSITORY / ".dockerignore").read_text().split())
+
+
+def test_make_image_names_a_missing_program(engine: Engine, tmp_path: Path) -> None:
+    command = engine.command("make", "-C", REPOSITORY, "image", "ENGINE=podman", f"PROGRAMS={tmp_path}")
+    result = subprocess.run(command, capture_output=True, text=True)
+    assert result.returncode != 0
+    assert f"{tmp_path}/trimaran-server does not exist. Run `make build`" in result.stderr
+
+
+def test_image_has_the_version_the_licence_and_both_programs(engine: Engine, image: str) -> None:
+    version = run(program("trimaran"), "--version").split()[1]
+    labels = json.loads(engine.podman("image", "inspect", image))[0]["Labels"]
+    assert labels["org.opencontainers.image.version"] == version
+    shell = engine.start(image, "sleep", "infinity")
+    for name in ["trimaran", "trimaran-server"]:
+        assert shell.execute(name, "--version").split()[:2] == [name, version]
+    assert shell.execute("cat", "/usr/local/share/doc/trimaran/LICENSE") == (REPOSITORY / "LICENSE").read_text().strip()
+
+
+def test_image_is_smaller_than_150_mb(engine: Engine, image: str) -> None:
+    if program("trimaran-server").parent.name != "release":
+        pytest.skip("the target applies to optimised programs")
+    assert int(engine.podman("image", "inspect", "--format={{.Size}}", image)) < 150_000_000
+
+
+def test_without_variables_one_unprivileged_node_serves_as_process_1(engine: Engine, image: str) -> None:
+    node, client = start_node(engine, image)
+    assert_serves(client)
+    assert node.execute("readlink", "/proc/1/exe") == "/usr/local/bin/trimaran-server"
+    assert node.execute("stat", "--format=%u:%g", "/proc/1") == "1000:1000"
+    assert "events" in node.execute("trimaran", "topic", "list")
+
+
+def test_sigterm_exits_with_0_and_the_volume_keeps_the_records(engine: Engine, image: str) -> None:
+    node, client = start_node(engine, f"--volume=data:{DATA}", image)
+    assert_serves(client)
+    assert node.stop() == 0
+    engine.podman("rm", node.name)
+    _, client = start_node(engine, f"--volume=data:{DATA}", image)
+    assert client.consume("events") == VALUES
+
+
+def test_killed_container_restarts_with_its_records(engine: Engine, image: str) -> None:
+    node, client = start_node(engine, image)
+    assert_serves(client)
+    engine.podman("kill", node.name)
+    assert node.exit_status() == 137
+    engine.podman("start", node.name)
+    node.wait_until_healthy()
+    assert client.consume("events") == VALUES
+
+
+def test_runs_as_an_arbitrary_user_with_a_read_only_root(engine: Engine, image: str) -> None:
+    restrictions = ["--read-only", "--read-only-tmpfs=false", "--cap-drop=all", "--security-opt=no-new-privileges"]
+    # Podman would give a new volume to the container's user, which Docker and Kubernetes do not.
+    engine.start(f"--volume=data:{DATA}", image, "true").exit_status()
+    node, client = start_node(engine, "--user=123456:0", f"--volume=data:{DATA}", *restrictions, image)
+    assert node.execute("stat", "--format=%u", DATA) == "1000"
+    assert_serves(client)
+    assert node.stop() == 0
+
+
+def test_health_check_fails_while_the_broker_has_no_controller(engine: Engine, image: str) -> None:
+    engine.podman("network", "create", "cluster")
+
+    def start(role: str, node_id: int) -> Container:
+        settings = [f"PROCESS_ROLES={role}", f"NODE_ID={node_id}", "CONTROLLER_QUORUM_VOTERS=1@controller:9093"]
+        return engine.start("--network=cluster", f"--name={role}", *(f"--env=KAFKA_{setting}" for setting in settings), image)
+
+    broker = start("broker", 2)
+    wait_until("the health socket exists", lambda: broker.execute("sh", "-c", 'ls "$TRIMARAN_HEALTH_SOCKET"'))
+    assert not broker.is_healthy()
+    controller = start("controller", 1)
+    controller.wait_until_healthy()
+    broker.wait_until_healthy()
+
+
+@pytest.mark.parametrize(("owner", "mode", "cause"), [(1000, "ro", "read-only"), (4321, "rw", "chown")])
+def test_unwritable_volume_exits_with_one_message(
+    engine: Engine, image: str, tmp_path: Path, owner: int, mode: str, cause: str
+) -> None:
+    tmp_path.chmod(0o755)
+    os.chown(tmp_path, owner, owner)
+    node = engine.start(f"--volume={tmp_path}:{DATA}:{mode}", image)
+    assert node.exit_status() == 2
+    [message] = [line for line in node.logs().splitlines() if cause in line]
+    assert DATA in message
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_defaults_follow_the_container_limits(engine: Engine, image: str) -> None:
+    node, client = start_node(engine, "--memory=256m", "--cpus=1", image)
+    assert_serves(client)
+    assert "memory_mib=256 processors=1" in node.logs()
+
+
+def test_testcontainers_starts_the_image_as_apache_and_as_confluent(engine: Engine, image: str, class_path: str) -> None:
+    # Ryuk, which removes abandoned containers, and the startup checks would pull images.
+    variables = ["TESTCONTAINERS_RYUK_DISABLED=true", "TESTCONTAINERS_CHECKS_DISABLE=true"]
+    java = [*JAVA, f"-Duser.home={engine.directory}", "-cp", class_path]
+    output = run(*engine.command(*variables, *java, "StartContainers", image, CGROUP_PARENT))
+    assert output.split() == ["KafkaContainer", "ConfluentKafkaContainer"]
+
+
+def test_confluent_scripts_start_the_node_as_the_python_and_go_modules_call_them(engine: Engine, image: str) -> None:
+    node, client = start_node(engine, image, "sh", "-ec", "cd /etc/confluent/docker; . ./bash-config; ./configure; ./launch")
+    wait_until("the node logs its start", lambda: "Kafka Server started" in node.logs())
+    assert_serves(client)
