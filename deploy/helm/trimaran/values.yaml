@@ -100,7 +100,7 @@ auth:
   # A Secret with that user's password in the key `password`. Default: Helm generates one at the installation.
   existingSecret: ""
 
-# Spreads the replicas of each partition over the zones. It needs Kubernetes 1.35, or 1.33 with the feature gate
+# Spreads the replicas of each partition over the zones. It needs Kubernetes 1.35, or 1.34 with the feature gate
 # PodTopologyLabelsAdmission.
 rackAwareness:
   enabled: false
@@ -121,8 +121,9 @@ external:
   # Without `addresses`, a broker advertises POD_NAME.DOMAIN. Without both, it advertises the IP address of its
   # Kubernetes node, which works only with NodePort.
   domain: ""
-  # NodePort: the port of broker 0. Broker 1 has the next port, and so on.
-  firstNodePort: 31092
+  # NodePort: the port of broker 0. Broker 1 has the next port, and so on. Kubernetes assigns the ports from 30086 to
+  # other Services before the lower ones, which are therefore likely to be free.
+  firstNodePort: 30050
   # LoadBalancer: the port of every load balancer, and the networks that may connect to it.
   port: 9094
   sourceRanges: []

@@ -15,7 +15,7 @@ fail() {
 
 add_rack() {
     [ -n "$RACK" ] || fail "rackAwareness is enabled, but this pod has no label $RACK_LABEL." \
-        "Kubernetes copies the zone and the region from the node's labels since version 1.35, or 1.33 with the feature" \
+        "Kubernetes copies the zone and the region from the node's labels since version 1.35, or 1.34 with the feature" \
         "gate PodTopologyLabelsAdmission. Label the node and delete this pod, or set rackAwareness.enabled=false."
     settings+=("broker.rack=$RACK")
 }

@@ -62,6 +62,8 @@ spec:
         - action: replace
           targetLabel: cluster
           replacement: {{ $.Values.monitoring.clusterLabel | default (printf "%s.%s" $name $.Release.Namespace) | quote }}
+        # The alert rules recognise a node that has never responded by this name.
+        - {action: replace, targetLabel: job, replacement: trimaran}
         # A node's series continue when its pod gets another address.
         - action: replace
           targetLabel: instance

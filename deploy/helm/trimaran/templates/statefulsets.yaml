@@ -7,7 +7,8 @@
 {{- $selector := include "trimaran.componentSelector" (list $ $role) }}
 {{- $isBroker := eq $role "broker" }}
 {{- $hasAdmin := and $isBroker $.Values.auth.enabled }}
-{{- $probe := printf "port: %s, scheme: %s" (ternary "http" "controller" $isBroker) (include "trimaran.httpScheme" $ | upper) }}
+{{- /* Probes avoid the HTTP listener, which clients can exhaust, and which may require a client certificate. */}}
+{{- $probe := printf "port: %s, scheme: %s" (ternary "inter-node" "controller" $isBroker) (include "trimaran.httpScheme" $ | upper) }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet

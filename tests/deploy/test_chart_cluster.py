@@ -1,0 +1,315 @@
+"""Installs the Helm chart in a real Kubernetes control plane, and runs its pods with kubernetes/kubelet.py."""
+
+import base64
+import contextlib
+import http.client
+import json
+import shlex
+import socket
+import ssl
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from kubernetes.control_plane import ControlPlane, Json, control_plane
+from kubernetes.kubelet import Kubelet, Pod
+from kubernetes.values import LOAD_BALANCERS, PLAINTEXT, SINGLE, VALUE_SETS
+from support.programs import REPOSITORY, background, program, run
+from support.wait import wait_until
+
+# Without minReadySeconds, only the readiness probe holds back a rolling update.
+NO_PAUSE = ("brokers.minReadySeconds=0", "controllers.minReadySeconds=0")
+PRODUCTION = (*NO_PAUSE, *LOAD_BALANCERS, "rackAwareness.enabled=true", "monitoring.enabled=true")
+BROKERS = [f"trimaran-broker-{ordinal}" for ordinal in range(3)]
+CONTROLLERS = [f"trimaran-controller-{ordinal}" for ordinal in range(3)]
+MIN_ISR = 2
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
+    with control_plane(tmp_path_factory.mktemp("kubernetes")) as plane:
+        yield plane
+
+
+def secret(plane: ControlPlane, namespace: str, name: str) -> dict[str, str]:
+    data = plane.request("GET", f"/api/v1/namespaces/{namespace}/secrets/{name}")["data"]
+    return {key: base64.b64decode(value).decode() for key, value in data.items()}
+
+
+def stateful_sets(plane: ControlPlane, namespace: str) -> list[Json]:
+    return list(plane.request("GET", f"/apis/apps/v1/namespaces/{namespace}/statefulsets")["items"])
+
+
+def wait_for_rollout(kubelet: Kubelet) -> None:
+    def is_complete() -> bool:
+        if kubelet.init_failures:
+            pytest.fail(f"init containers failed: {kubelet.init_failures}")
+        return all(
+            it["status"].get("observedGeneration") == it["metadata"]["generation"]
+            and it["status"].get("currentRevision") == it["status"].get("updateRevision")
+            and it["status"].get("readyReplicas") == it["spec"]["replicas"]
+            for it in stateful_sets(kubelet.plane, kubelet.namespace)
+        )
+
+    kubelet.wait_until("all pods are updated and ready", is_complete)
+
+
+def run_notes(kubelet: Kubelet, helm_output: str) -> None:
+    """Runs the commands of NOTES.txt. `kubectl exec` needs a real kubelet, so a shell function replaces it."""
+    commands = [line for line in helm_output.partition("NOTES:")[2].splitlines() if line.startswith("  ")]
+    pod = kubelet.pods[BROKERS[0]]
+    in_pod = shlex.join(pod.command_line(pod.manifest["spec"]["containers"][0], []))
+    prelude = f"""kubectl() {{
+        if [[ "$*" != *" exec "*"{BROKERS[0]} -- "* ]]; then command kubectl "$@"; return; fi
+        while [ "$1" != -- ]; do shift; done
+        {in_pod} "${{@:2}}"
+    }}"""
+    script = kubelet.directory / "notes.sh"
+    script.write_text("\n".join([prelude, *commands]))
+    kubelet.plane.run("bash", "-euo", "pipefail", script)
+
+
+@pytest.mark.parametrize("name", VALUE_SETS)
+def test_api_server_accepts_the_objects_and_their_restricted_pods(plane: ControlPlane, name: str) -> None:
+    plane.create_namespace(name)
+    plane.apply_chart(name, *VALUE_SETS[name])
+    jobs = plane.request("GET", f"/apis/batch/v1/namespaces/{name}/jobs")["items"]
+    expected = len(jobs) + sum(it["spec"]["replicas"] for it in stateful_sets(plane, name))
+    path = f"/api/v1/namespaces/{name}/pods"
+    wait_until("the controllers have created all pods", lambda: len(plane.request("GET", path)["items"]) == expected)
+
+
+def test_namespace_rejects_a_pod_that_is_not_restricted(plane: ControlPlane) -> None:
+    plane.create_namespace("escalation")
+    plane.apply_chart("escalation", *PLAINTEXT, *SINGLE, "securityContext.allowPrivilegeEscalation=true")
+    path = "/api/v1/namespaces/escalation/events"
+    wait_until("the pods are rejected", lambda: "violates PodSecurity" in json.dumps(plane.request("GET", path)))
+
+
+def test_credentials_survive_an_upgrade_and_a_reinstallation(plane: ControlPlane) -> None:
+    def credentials(*names: str) -> list[dict[str, str]]:
+        return [secret(plane, "stable", f"trimaran-{name}") for name in names]
+
+    plane.create_namespace("stable")
+    plane.apply_chart("stable", "monitoring.enabled=true")
+    first = credentials("admin", "ca", "monitoring")
+    plane.apply_chart("stable", "monitoring.enabled=true", "image.tag=next", "commonLabels.team=data", "brokers.replicas=4")
+    assert credentials("admin", "ca", "monitoring") == first
+    plane.run("helm", "uninstall", "-n", "stable", "trimaran")
+    plane.apply_chart("stable")
+    assert credentials("admin", "ca") == first[:2]
+
+
+def test_upgrade_rejects_changes_that_damage_the_cluster(plane: ControlPlane) -> None:
+    plane.create_namespace("guards")
+    plane.apply_chart("guards")
+    for values, message in [
+        (["controllers.replicas=5"], "Set controllers.replicas=3"),
+        (["brokers.replicas=2"], "broker drain ID' for each id from 2 upwards"),
+        (PLAINTEXT, "The cluster runs with tls.enabled=true"),
+    ]:
+        with pytest.raises(AssertionError, match=message):
+            plane.apply_chart("guards", *values)
+    plane.apply_chart("guards", "brokers.replicas=2", "brokers.allowScaleDown=true")
+
+
+@contextlib.contextmanager
+def load(kubelet: Kubelet, topic: str, bootstrap: str) -> Iterator[Callable[[], None]]:
+    """Produces during the block, and then checks the topic. Yields a function that waits for more acknowledgements."""
+    stop, log, authority = (kubelet.directory / f"{topic}.{suffix}" for suffix in ("stop", "log", "pem"))
+    authority.write_text(kubelet.request("GET", "configmaps/trimaran-ca")["data"]["ca.crt"])
+    settings = {
+        "bootstrap.servers": bootstrap,
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": str(authority),
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.username": "admin",
+        "sasl.password": secret(kubelet.plane, kubelet.namespace, "trimaran-admin")["password"],
+    }
+    kubelet.pods[BROKERS[0]].execute("trimaran", "topic", "create", topic, "--partitions=6")
+    script = Path(__file__).parent / "kubernetes/load.py"
+    output = kubelet.directory / f"{topic}.json"
+    client = [
+        "sh",
+        "-c",
+        f'exec "$@" >{shlex.quote(str(output))}',
+        "sh",
+        sys.executable,
+        str(script),
+        json.dumps(settings),
+        topic,
+    ]
+    output.touch()
+
+    def wait_for_progress() -> None:
+        size = output.stat().st_size
+        kubelet.wait_until("more records are acknowledged", lambda: output.read_text()[size:].count("\n") >= 2)
+
+    with background(*kubelet.plane.network.gateway.command(*client, stop), log=log) as process:
+        wait_for_progress()
+        yield wait_for_progress
+        wait_for_progress()
+        stop.touch()
+        assert process.wait(timeout=300) == 0
+    result = json.loads(output.read_text().splitlines()[-1])
+    assert result["errors"] == []
+    assert sorted(result["stored"]) == sorted(result["acknowledged"])
+    assert sorted(number for _, _, number in result["stored"]) == list(range(len(result["stored"])))
+
+
+def scrape(pod: Pod, port: int, tls: Json, directory: Path) -> tuple[int, str]:
+    """Requests /metrics as a PodMonitor's tlsConfig describes. `directory` has a folder for each Secret."""
+    authority, certificate, key = (
+        directory / it["name"] / it["key"] for it in (tls["ca"]["secret"], tls["cert"]["secret"], tls["keySecret"])
+    )
+    context = ssl.create_default_context(cafile=authority)
+    context.load_cert_chain(certificate, key)
+    with pod.host.entered(), contextlib.closing(http.client.HTTPConnection(pod.host.address, port)) as connection:
+        connection.sock = context.wrap_socket(
+            socket.create_connection((pod.host.address, port), 60), server_hostname=tls["serverName"]
+        )
+        connection.request("GET", "/metrics")
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+
+
+class TestRunningCluster:
+    """Three controllers and three brokers with the default security, racks, external access and monitoring."""
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def kubelet(cls, plane: ControlPlane, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubelet]:
+        plane.create_namespace("running")
+        with Kubelet(plane, "running", tmp_path_factory.mktemp("running")) as kubelet:
+            plane.apply_chart("running", *PRODUCTION)
+            wait_for_rollout(kubelet)
+            yield kubelet
+
+    def test_commands_of_the_notes_work(self, kubelet: Kubelet) -> None:
+        plane = kubelet.plane
+        run_notes(kubelet, plane.run("helm", "get", "notes", "-n", "running", "trimaran"))
+        assert "hello" in kubelet.pods[BROKERS[1]].execute("trimaran", "consume", "greetings")
+        login = ["--ca-file=ca.pem", "--user=admin", "--password-file=admin.password"]
+        server = "--server=https://trimaran.running.svc.cluster.local:8082"
+        assert "User:admin" in plane.run(program("trimaran"), "whoami", server, *login)
+
+    def test_server_is_unprivileged_and_cannot_read_the_authority_key(self, kubelet: Kubelet) -> None:
+        key = secret(kubelet.plane, "running", "trimaran-ca")["tls.key"].splitlines()[1]
+        for name in (BROKERS[0], CONTROLLERS[0]):
+            pod = kubelet.pods[name]
+            assert pod.execute("id", "-u") == "1000\n"
+            files = pod.execute("find", "/etc", "/run", "-type", "f", "-exec", "cat", "{}", "+")
+            assert "BEGIN CERTIFICATE" in files and key not in files
+
+    def test_rack_is_the_zone_of_the_node(self, kubelet: Kubelet) -> None:
+        brokers = json.loads(kubelet.pods[BROKERS[0]].execute("trimaran", "broker", "list", "--json"))["brokers"]
+        assert {it["broker_id"]: it["rack"] for it in brokers} == {0: "zone-a", 1: "zone-b", 2: "zone-c"}
+
+    def test_pod_monitor_can_scrape_every_node(self, kubelet: Kubelet, tmp_path: Path) -> None:
+        plane = kubelet.plane
+        jobs = "/apis/batch/v1/namespaces/running/jobs"
+        kubelet.wait_until(
+            "the Job has added the ACL", lambda: plane.request("GET", jobs)["items"][0]["status"].get("succeeded")
+        )
+        (tmp_path / "trimaran-monitoring").mkdir()
+        for key, text in secret(plane, "running", "trimaran-monitoring").items():
+            (tmp_path / "trimaran-monitoring" / key).write_text(text)
+        spec = plane.request("GET", "/apis/monitoring.coreos.com/v1/namespaces/running/podmonitors/trimaran")["spec"]
+        scraped = []
+        for endpoint in spec["podMetricsEndpoints"]:
+            for name, pod in list(kubelet.pods.items()):
+                if pod.matches(spec["selector"]["matchLabels"]) and (port := pod.port(endpoint["port"])):
+                    status, text = scrape(pod, port, endpoint["tlsConfig"], tmp_path)
+                    assert status == 200 and f"trimaran_{name.split('-')[1]}_" in text, text
+                    scraped.append(name)
+        assert sorted(scraped) == BROKERS + CONTROLLERS
+
+    def test_rolling_update_with_new_addresses_loses_nothing(self, kubelet: Kubelet) -> None:
+        old = {name: kubelet.pods[name].host.address for name in BROKERS + CONTROLLERS}
+        with load(kubelet, "orders", "trimaran.running.svc.cluster.local:9092"):
+            change = [rf"config.{role}.logging\.level=info" for role in ("broker", "controller")]
+            kubelet.plane.apply_chart("running", *PRODUCTION, *change)
+            wait_for_rollout(kubelet)
+        new = {name: kubelet.pods[name].host.address for name in old}
+        assert all(new[name] != old[name] for name in old)
+        assert set(new.values()) & set(old.values()), "no pod took the address of another"
+        # The metadata log has every ISR that ever existed, which sampling could miss.
+        lines = kubelet.pods[BROKERS[0]].execute("trimaran", "metadata", "log", "--json").splitlines()
+        changes = [record for line in lines if "isr" in (record := json.loads(line)["data"])]
+        assert min(len(change["isr"]) for change in changes) == MIN_ISR, changes
+
+    def test_brokers_stay_ready_without_a_quorum(self, kubelet: Kubelet) -> None:
+        brokers = [kubelet.pods[name] for name in BROKERS]
+        with load(kubelet, "payments", "trimaran-broker-0.kafka.example:9094") as wait_for_progress:
+            kubelet.unschedulable = set(CONTROLLERS[1:])
+            for pod in brokers:
+                pod.readiness_results.clear()
+            for name, status in zip(CONTROLLERS[1:], (201, 429), strict=True):
+                # The disruption budget permits only the first eviction.
+                eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+                kubelet.request("POST", f"pods/{name}/eviction", eviction, expect=(status,))
+            kubelet.request("DELETE", f"pods/{CONTROLLERS[2]}")
+            kubelet.wait_until("two controllers are down", lambda: not kubelet.unschedulable & set(kubelet.pods))
+            # These probes span more than a broker's session timeout.
+            count = max(len(pod.readiness_results) for pod in brokers) + 7
+            kubelet.wait_until("the brokers were probed", lambda: all(len(pod.readiness_results) >= count for pod in brokers))
+            assert all(all(pod.readiness_results) for pod in brokers)
+            wait_for_progress()
+            kubelet.unschedulable = set()
+            wait_for_rollout(kubelet)
+        brokers[0].execute("trimaran", "health", "--wait=120s")
+
+
+def run_single_node(plane: ControlPlane, namespace: str, directory: Path, *values: str) -> str:
+    """Runs one controller, one broker and the commands of NOTES.txt, and returns the broker's advertised listeners."""
+    with Kubelet(plane, namespace, directory) as kubelet:
+        output = plane.apply_chart(namespace, *SINGLE, *NO_PAUSE, *values)
+        wait_for_rollout(kubelet)
+        run_notes(kubelet, output)
+        return kubelet.pods[BROKERS[0]].execute("trimaran", "config", "get", "advertised.listeners", "--broker=0")
+
+
+def test_plaintext_cluster_advertises_a_node_port(plane: ControlPlane, tmp_path: Path) -> None:
+    plane.create_namespace("open")
+    with_ports = ("external.enabled=true", "external.firstNodePort=30060", "external.externalTrafficPolicy=Local")
+    advertised = run_single_node(plane, "open", tmp_path, *PLAINTEXT, *with_ports)
+    assert f"EXTERNAL://{plane.network.gateway.address}:30060" in advertised
+    assert plane.request("GET", "/api/v1/namespaces/open/services/trimaran-external-0")["spec"]["ports"][0]["nodePort"] == 30060
+
+
+def test_cluster_runs_with_the_users_authority_and_password(plane: ControlPlane, tmp_path: Path) -> None:
+    plane.create_namespace("issuer")
+    # cert-manager writes ECDSA keys in this format, SEC1.
+    text = (REPOSITORY / "crates/certificates/tests/data/authority-sec1-p256.pem").read_text()
+    key, marker, rest = text.partition("-----BEGIN CERTIFICATE")
+    for name, data in {"ca": {"tls.key": key, "tls.crt": marker + rest}, "admin": {"password": "a test password"}}.items():
+        plane.request("POST", "/api/v1/namespaces/issuer/secrets", {"metadata": {"name": name}, "stringData": data})
+    external = ("external.enabled=true", "external.addresses={2001:db8::1}", "external.firstNodePort=30070")
+    values = ("tls.existingSecret=ca", "auth.existingSecret=admin", *external)
+    assert "EXTERNAL://[2001:db8::1]:30070" in run_single_node(plane, "issuer", tmp_path, *values)
+
+
+def test_cluster_runs_with_ready_made_certificates(plane: ControlPlane, tmp_path: Path) -> None:
+    plane.create_namespace("supplied")
+    certs = (program("trimaran"), "certs", f"--dir={tmp_path}/certs")
+    run(*certs, "create-ca")
+    for role in ("controller", "broker"):
+        run(*certs, "create-node", f"{role}-0", f"--host=*.trimaran-{role}.supplied.svc.cluster.local")
+    data = {path.name: path.read_text() for path in tmp_path.glob("certs/*.pem")}
+    plane.request("POST", "/api/v1/namespaces/supplied/secrets", {"metadata": {"name": "nodes"}, "stringData": data})
+    run_single_node(plane, "supplied", tmp_path, "tls.nodeCertificatesSecret=nodes")
+
+
+def test_init_container_explains_a_missing_zone_or_certificate(plane: ControlPlane, tmp_path: Path) -> None:
+    plane.create_namespace("incomplete")
+    plane.request(
+        "POST", "/api/v1/namespaces/incomplete/secrets", {"metadata": {"name": "nodes"}, "stringData": {"ca.pem": "x"}}
+    )
+    with Kubelet(plane, "incomplete", tmp_path) as kubelet:
+        kubelet.first_node = 3
+        plane.apply_chart("incomplete", *SINGLE, "rackAwareness.enabled=true", "tls.nodeCertificatesSecret=nodes")
+        kubelet.wait_until("both pods have failed", lambda: len(kubelet.init_failures) == 2)
+    assert "has no label topology.kubernetes.io/zone" in kubelet.init_failures[BROKERS[0]]
+    assert "has no key controller-0.pem" in kubelet.init_failures[CONTROLLERS[0]]
