@@ -8,5 +8,6 @@
 mod clusters;
 mod configuration;
 mod directories;
+mod file_defaults;
 mod single_node;
 mod support;
