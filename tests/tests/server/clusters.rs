@@ -9,8 +9,9 @@ use trimaran_tests::cluster::block_on;
 use crate::support::client::{create_topic, expect_records, metadata, produce, wait_until_in_sync};
 use crate::support::{Server, in_namespace, local_address};
 
-const VOTERS: &str = "1@localhost:19093,2@localhost:29093,3@localhost:39093";
-const SERVERS: &str = "localhost:19092,localhost:29092,localhost:39092";
+// The ports are below the ephemeral range, so no other socket takes one while its node is down.
+const VOTERS: &str = "1@localhost:11093,2@localhost:12093,3@localhost:13093";
+const SERVERS: &str = "localhost:11092,localhost:12092,localhost:13092";
 
 /// Returns a node with only the settings that Kafka needs, so the default ports of Trimaran's other
 /// listeners conflict between the nodes.
@@ -22,7 +23,7 @@ fn kafka_style_node(id: u32, roles: &str, listeners: &str, voters: &str) -> Resu
     server.set("controller.listener.names", "CONTROLLER");
     server.set("controller.quorum.voters", voters);
     server.set("log.dirs", server.path("data").display());
-    server.address = format!("localhost:{id}9092");
+    server.address = format!("localhost:1{id}092");
     Ok(server)
 }
 
@@ -36,7 +37,7 @@ async fn start_all(servers: &mut [Server]) -> Result<()> {
 
 async fn start_three_combined_nodes() -> Result<Vec<Server>> {
     let node = |id| {
-        let listeners = format!("PLAINTEXT://localhost:{id}9092,CONTROLLER://localhost:{id}9093");
+        let listeners = format!("PLAINTEXT://localhost:1{id}092,CONTROLLER://localhost:1{id}093");
         kafka_style_node(id, "broker,controller", &listeners, VOTERS)
     };
     let mut servers = (1..=3).map(node).collect::<Result<Vec<_>>>()?;
@@ -99,11 +100,11 @@ fn combined_nodes_that_stop_at_once_exit_with_status_0_and_keep_their_records() 
 #[test]
 fn roles_run_in_separate_processes() -> Result<()> {
     in_namespace(async || {
-        let voter = "1@localhost:19093";
+        let voter = "1@localhost:11093";
         let mut servers = [
-            kafka_style_node(1, "controller", "CONTROLLER://localhost:19093", voter)?,
-            kafka_style_node(2, "broker", "PLAINTEXT://localhost:29092", voter)?,
-            kafka_style_node(3, "broker", "PLAINTEXT://localhost:39092", voter)?,
+            kafka_style_node(1, "controller", "CONTROLLER://localhost:11093", voter)?,
+            kafka_style_node(2, "broker", "PLAINTEXT://localhost:12092", voter)?,
+            kafka_style_node(3, "broker", "PLAINTEXT://localhost:13092", voter)?,
         ];
         start_all(&mut servers).await?;
         create_topic(SERVERS, "orders", 2).await?;
