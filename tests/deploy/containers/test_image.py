@@ -136,7 +136,11 @@ def test_defaults_follow_the_container_limits(engine: Engine, image: str) -> Non
 
 def test_testcontainers_starts_the_image_as_apache_and_as_confluent(engine: Engine, image: str, class_path: str) -> None:
     # Ryuk, which removes abandoned containers, and the startup checks would pull images.
-    variables = ["TESTCONTAINERS_RYUK_DISABLED=true", "TESTCONTAINERS_CHECKS_DISABLE=true"]
+    variables = [
+        "TESTCONTAINERS_RYUK_DISABLED=true",
+        "TESTCONTAINERS_CHECKS_DISABLE=true",
+        "TESTCONTAINERS_HOST_OVERRIDE=localhost",
+    ]
     java = [*JAVA, f"-Duser.home={engine.directory}", "-cp", class_path]
     output = run(*engine.command(*variables, *java, "StartContainers", image, CGROUP_PARENT))
     assert output.split() == ["KafkaContainer", "ConfluentKafkaContainer"]
