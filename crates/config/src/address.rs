@@ -91,6 +91,11 @@ impl Address {
         }
     }
 
+    /// Returns `localhost` with the given port.
+    pub fn localhost(port: u16) -> Self {
+        Self::new("localhost", port)
+    }
+
     fn new(host: &str, port: u16) -> Self {
         let host = host.to_owned();
         Self { host, port }

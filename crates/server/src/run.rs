@@ -22,6 +22,8 @@ use crate::health::{self, Probes};
 const READY_TARGET: &str = "trimaran_server::ready";
 /// How often readiness is checked until the node is ready for the first time.
 const READY_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+/// How long the controller may take to close its log after the broker has failed.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The stack of the broker's thread, which is that of a main thread.
 const BROKER_STACK_BYTES: usize = 8 * 1024 * 1024;
 /// The controller's worker threads in a process that also runs a broker.
@@ -62,8 +64,8 @@ pub fn run(config: NodeConfig, health_socket: Option<&Path>) -> anyhow::Result<(
     let runtime = runtime.enable_all().build();
     let runtime = runtime.context("cannot start the worker threads")?;
     let result = runtime.block_on(serve(config, health_socket));
-    // Do not wait for running tasks, because nothing may be written after a failure.
-    runtime.shutdown_background();
+    // A hung task must not prevent the process from exiting.
+    runtime.shutdown_timeout(Duration::from_secs(1));
     result
 }
 
@@ -121,14 +123,19 @@ async fn serve(config: NodeConfig, health_socket: Option<&Path>) -> anyhow::Resu
         }
         anyhow::Ok(())
     };
-    tokio::select! {
-        result = stop_request => result?,
+    let result = tokio::select! {
+        result = stop_request => result,
         result = wait_for_exit(controller.as_mut()) => return result,
+    };
+    match controller {
+        Some(controller) if result.is_ok() => Ok(controller.stop().await?),
+        Some(controller) => {
+            // RocksDB aborts a process that exits while it is in use, which would hide the exit status.
+            drop(tokio::time::timeout(ABORT_TIMEOUT, controller.stop_immediately()).await);
+            result
+        }
+        None => result,
     }
-    if let Some(controller) = controller {
-        controller.stop().await?;
-    }
-    Ok(())
 }
 
 /// Installs the signal handlers, and returns a future that waits for SIGTERM or SIGINT.

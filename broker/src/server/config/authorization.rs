@@ -37,6 +37,11 @@ pub struct AuthorizationConfig {
 }
 
 impl AuthorizationConfig {
+    /// Returns whether requests that no ACL allows are denied.
+    pub fn is_enforced(&self) -> bool {
+        self.mode == AuthorizerMode::Enforce
+    }
+
     pub(super) fn from_settings(
         settings: &Settings,
         listeners: &ListenersConfig,

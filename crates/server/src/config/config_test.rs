@@ -150,7 +150,7 @@ fn listeners_are_divided_between_the_roles() {
 
 #[test]
 fn exposed_plaintext_needs_the_container_or_consent() {
-    assert_rejected(&[SINGLE_NODE], "allow_insecure");
+    assert_rejected(&[SINGLE_NODE], "the listener OUTSIDE is not encrypted");
     assert_rejected(
         &[IN_CONTAINER, SINGLE_NODE, "KAFKA_ALLOW__INSECURE=false"],
         "allow_insecure",
@@ -163,7 +163,8 @@ fn exposed_plaintext_needs_the_container_or_consent() {
 fn container_does_not_assume_a_plaintext_controller_beside_a_protected_listener() {
     let is_allowed = |client: &str| {
         let listeners = format!("KAFKA_LISTENERS={client}://:9092,CONTROLLER://:9093");
-        let controller = load(&[IN_CONTAINER, &listeners]).controller;
+        let voters = "KAFKA_CONTROLLER_QUORUM_VOTERS=1@broker:9093";
+        let controller = load(&[IN_CONTAINER, &listeners, voters]).controller;
         controller.unwrap().allow_insecure
     };
     assert!(is_allowed("PLAINTEXT"));
@@ -288,6 +289,10 @@ fn contradictions_are_rejected() {
             "KAFKA_INTER_BROKER_LISTENER_NAME=OTHER",
             "no Kafka listener",
         ),
+        (
+            "KAFKA_CONTROLLER_QUORUM_VOTERS=",
+            "'controller.quorum.voters' is missing",
+        ),
         ("KAFKA_NODE_ID=2", "not among the voters"),
         ("KAFKA_BROKER_ID=2", "keep one of them"),
     ] {
@@ -357,7 +362,8 @@ fn command_line_overrides_variables_which_override_the_file() {
     let broker = config.broker.as_ref().unwrap();
     assert_eq!((broker.broker_id.0, broker.topics.partitions), (8, 3));
     assert_eq!(broker.rack.as_deref(), Some("c"));
-    assert_eq!(metadata_directory(config), "/argument/controller");
+    // `log.dirs` wins over `log.dir` wherever it is set, as in Kafka.
+    assert_eq!(metadata_directory(config), "/variable/controller");
 }
 
 #[test]
@@ -376,5 +382,99 @@ fn files_of_the_separate_programs_keep_their_meaning() {
     assert_eq!(
         format!("{:?}", config.controller.unwrap()),
         format!("{:?}", alone.unwrap())
+    );
+}
+
+#[test]
+fn metadata_directory_cannot_abandon_an_existing_log() {
+    let variables = ["KAFKA_LOG_DIRS=/a KAFKA_METADATA_LOG_DIR=/m"];
+    let error = load_on(&variables, &FakeHost(&["/a/controller/meta.properties"])).unwrap_err();
+    assert!(
+        error.contains("is in /a/controller; move that directory to /m"),
+        "{error}"
+    );
+    let moved = load_on(&variables, &FakeHost(&["/m/meta.properties"])).unwrap();
+    assert_eq!(metadata_directory(moved), "/m");
+}
+
+#[test]
+fn bitnami_variables_select_its_volume_unless_the_data_is_elsewhere() {
+    let directory = |variable, files| {
+        metadata_directory(load_on(&[IN_CONTAINER, variable], &FakeHost(files)).unwrap())
+    };
+    let (bitnami, apache) = (
+        "/bitnami/kafka/data/controller",
+        "/var/lib/kafka/data/controller",
+    );
+    assert_eq!(directory("KAFKA_CFG_NODE_ID=0", &[]), bitnami);
+    assert_eq!(
+        directory("KAFKA_NODE_ID=0", &["/bitnami/kafka/data/meta.properties"]),
+        bitnami
+    );
+    assert_eq!(
+        directory(
+            "KAFKA_CFG_NODE_ID=0",
+            &["/var/lib/kafka/data/meta.properties"]
+        ),
+        apache
+    );
+}
+
+#[test]
+fn empty_variable_does_not_erase_the_value_in_the_file() {
+    let config = load_file("authorizer.mode=enforce\n", "KAFKA_AUTHORIZER_MODE=", "");
+    assert!(config.broker.unwrap().authorization.is_enforced());
+}
+
+#[test]
+fn container_keeps_default_listeners_local_beside_a_protected_one() {
+    let https = [
+        "KAFKA_LISTENERS=HTTPS://:8443",
+        "KAFKA_LISTENERS_CLIENT=https://:8443",
+    ];
+    for listener in https {
+        let listeners = load(&[IN_CONTAINER, STORES, listener])
+            .broker
+            .unwrap()
+            .listeners;
+        assert_eq!(describe(&listeners.kafka.addresses), "localhost:9092");
+    }
+    let config = load(&[IN_CONTAINER, "KAFKA_LISTENERS_KAFKA=SASL_PLAINTEXT://:9092"]);
+    let notes = config.notes().join("\n");
+    assert!(
+        notes.contains("authorizer.mode=off") && notes.contains("ACLs do not protect"),
+        "{notes}"
+    );
+    let listeners = config.broker.unwrap().listeners;
+    assert_eq!(describe(&listeners.http.addresses), "localhost:8082");
+    assert_eq!(describe(&listeners.inter_node), "localhost:8083");
+}
+
+#[test]
+fn http_follows_the_listener_on_all_addresses() {
+    let listeners =
+        "KAFKA_LISTENERS=INSIDE://broker:19092,CONTROLLER://broker:29093,OUTSIDE://0.0.0.0:9092";
+    let broker = load(&[IN_CONTAINER, SINGLE_NODE, listeners])
+        .broker
+        .unwrap();
+    assert_eq!(
+        broker.listeners.http.addresses.listen.to_string(),
+        "0.0.0.0:8082"
+    );
+}
+
+#[test]
+fn security_settings_without_effect_are_skipped() {
+    let unused = "KAFKA_SSL_CLIENT_AUTH=none KAFKA_SASL_ENABLED_MECHANISMS=PLAIN
+        KAFKA_SUPER_USERS=User:admin KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true";
+    let config = load(&[unused]);
+    let skipped = config
+        .notes()
+        .iter()
+        .filter(|it| it.starts_with("skipped "));
+    assert_eq!(skipped.count(), 4);
+    assert_rejected(
+        &["KAFKA_SSL_CLIENT_AUTH=required"],
+        "only to listeners with TLS",
     );
 }

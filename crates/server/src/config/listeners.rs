@@ -2,7 +2,7 @@
 //!
 //! Every listener of a Kafka broker serves clients, the inter-broker one included. Trimaran's brokers
 //! replicate over a port of their own, which follows the inter-broker listener unless it is declared.
-//! The HTTP listener follows the first Kafka listener. Neither is ever more exposed than the listeners
+//! The HTTP listener follows the Kafka listeners. Neither is ever more exposed than the listeners
 //! that the operator declared.
 
 use trimaran_broker::server::config::{INTER_NODE, ListenerAddresses, ListenersConfig};
@@ -126,7 +126,8 @@ impl Listeners {
 
     /// Applies the defaults of Kafka's images: a container listens on all of its addresses.
     pub(super) fn apply_container_defaults(&mut self, values: &Values, roles: Roles) {
-        if !roles.has_broker() || self.has_broker_listener() || values.has(KAFKA_KEY) {
+        let has_own_keys = values.has(KAFKA_KEY) || values.has(HTTP_KEY);
+        if !roles.has_broker() || self.has_broker_listener() || has_own_keys {
             return;
         }
         let advertised = self.advertised.listeners.iter();
@@ -218,6 +219,11 @@ impl Listeners {
         protocol.is_some_and(|it| it.uses_tls() || it.uses_sasl())
     }
 
+    /// Returns whether any of the broker's listeners has TLS or SASL.
+    pub(super) fn protects_clients(&self) -> bool {
+        self.of_broker(&self.listen).any(|it| self.is_protected(it))
+    }
+
     /// Returns the name of the controller's listener.
     pub(super) fn controller_name(&self) -> &str {
         let declared = self.of_controller(&self.listen).next().map(|it| &it.name);
@@ -229,8 +235,7 @@ impl Listeners {
     /// Returns whether the operator declared the controller's protocol, or protected no listener at all.
     /// Kafka assumes PLAINTEXT for a controller under the same condition.
     pub(super) fn permits_plaintext_controller(&self) -> bool {
-        self.protocol(self.controller_name()).is_some()
-            || !self.listen.listeners.iter().any(|it| self.is_protected(it))
+        self.protocol(self.controller_name()).is_some() || !self.protects_clients()
     }
 
     /// Returns the protocol that the operator chose for the traffic between brokers.
@@ -351,9 +356,18 @@ impl Listeners {
             // The broker's own default applies, and determines the Kafka listener's.
             return;
         }
-        let is_open = !self.kafka_listeners().any(|it| self.is_protected(it));
-        let first = self.kafka_listeners().next().filter(|_| is_open);
-        settings.derive(HTTP_KEY, self.implied_address(first, HTTP_PORT));
+        // Without consent, the error about a declared listener is the one that the operator can act on.
+        let is_open = settings
+            .get("allow_insecure")
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        let is_wildcard =
+            |it: &&Listener| it.address(KAFKA_PORT).is_some_and(|it| it.is_wildcard());
+        let widest = self
+            .kafka_listeners()
+            .find(is_wildcard)
+            .or(self.kafka_listeners().next());
+        let followed = widest.filter(|_| is_open && !self.protects_clients());
+        settings.derive(HTTP_KEY, self.implied_address(followed, HTTP_PORT));
     }
 
     fn inter_broker_listener(&self) -> Result<Option<&Listener>, ConfigError> {

@@ -7,6 +7,7 @@
 //!    those that describe listeners. Both fill in the defaults of a single node.
 //! 3. `catalog` decides for every other setting which role reads it, or that it is skipped or rejected.
 //! 4. `roles` passes the result to the parsers of the broker and the controller, which validate it.
+//!    `security` adjusts what Kafka accepts, but their stricter rules would not.
 //!
 //! Only `host` and this file perform I/O.
 
@@ -15,6 +16,7 @@ mod environment;
 mod host;
 mod listeners;
 mod roles;
+mod security;
 mod topology;
 mod values;
 
@@ -44,6 +46,33 @@ pub struct Sources {
     pub ignores_variables: bool,
     /// The settings on the command line.
     pub overrides: Vec<(String, String)>,
+}
+
+/// The surroundings of a node, on which its defaults depend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Platform {
+    Machine,
+    Container,
+    /// The image, with variables that were written for Bitnami's.
+    BitnamiContainer,
+}
+
+impl Platform {
+    fn detect(sources: &Sources) -> Self {
+        let marker = sources.variables.get(CONTAINER_VARIABLE);
+        let mut names = sources.variables.keys();
+        if !marker.is_some_and(|it| matches!(it.trim(), "true" | "1")) {
+            Self::Machine
+        } else if names.any(|name| name.starts_with("KAFKA_CFG_")) {
+            Self::BitnamiContainer
+        } else {
+            Self::Container
+        }
+    }
+
+    fn is_container(self) -> bool {
+        self != Self::Machine
+    }
 }
 
 /// The configuration of a node. It has at least one role.
@@ -77,9 +106,9 @@ impl NodeConfig {
     }
 
     fn load_on(sources: &Sources, host: &dyn Host) -> Result<Self, InvalidConfig> {
-        let is_container = sources.variables.get(CONTAINER_VARIABLE);
-        let is_container = is_container.is_some_and(|it| matches!(it.trim(), "true" | "1"));
-        let mounted = Some(Path::new(CONTAINER_FILE)).filter(|it| is_container && host.exists(it));
+        let platform = Platform::detect(sources);
+        let mounted = Some(Path::new(CONTAINER_FILE));
+        let mounted = mounted.filter(|it| platform.is_container() && host.exists(it));
         let mut values = Values::default();
         let mut notes = Vec::new();
         if let Some(path) = sources.file.as_deref().or(mounted) {
@@ -106,7 +135,7 @@ impl NodeConfig {
         }
         let original = values.clone();
         let explain = |errors: Vec<ConfigError>| InvalidConfig(original.explain(&errors));
-        roles::configure(values, is_container, host, notes).map_err(explain)
+        roles::configure(values, platform, host, notes).map_err(explain)
     }
 
     /// Returns what the operator should know about the way in which the settings were read: the roles

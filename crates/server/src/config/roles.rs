@@ -5,12 +5,12 @@ use trimaran_broker::server::logging::check_level;
 use trimaran_config::{ConfigError, LISTENER_PREFIX, UnknownKey, listener_prefix};
 use trimaran_controller::ControllerConfig;
 
-use super::NodeConfig;
 use super::catalog::{Treatment, classify};
 use super::host::Host;
 use super::listeners::Listeners;
 use super::topology::{Roles, Topology};
 use super::values::{Entry, Values, unusable};
+use super::{NodeConfig, Platform, security};
 
 const ALLOW_INSECURE: &str = "allow_insecure";
 const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -18,33 +18,36 @@ const CLIENT_AUTH: &str = "ssl.client.auth";
 /// Builds the configuration of each role. `notes` are those about the environment.
 pub(super) fn configure(
     mut values: Values,
-    is_container: bool,
+    platform: Platform,
     host: &dyn Host,
     mut notes: Vec<String>,
 ) -> Result<NodeConfig, Vec<ConfigError>> {
     let one = |error| vec![error];
     let mut listeners = Listeners::take(&mut values).map_err(one)?;
     let roles = Roles::take(&mut values, &listeners).map_err(one)?;
-    if is_container {
+    if platform.is_container() {
         listeners.apply_container_defaults(&values, roles);
     }
-    let topology = Topology::take(&mut values, roles, &listeners, is_container, host);
+    let topology = Topology::take(&mut values, roles, &listeners, platform, host);
     let mut topology = topology.map_err(one)?;
     notes.insert(0, topology.describe());
     let logging = take_logging(&mut values, &mut topology.broker).map_err(one)?;
+    let is_consent_waived = platform.is_container() && !values.has(ALLOW_INSECURE);
     if let Some(entry) = values.take(ALLOW_INSECURE) {
         topology.broker.insert(ALLOW_INSECURE, entry.clone());
         topology.controller.insert(ALLOW_INSECURE, entry);
-    } else if is_container {
+    } else if is_consent_waived {
         // Only published ports leave a container, and each insecure listener logs a warning.
         topology.broker.derive(ALLOW_INSECURE, "true");
         if listeners.permits_plaintext_controller() {
             topology.controller.derive(ALLOW_INSECURE, "true");
         }
     }
+    notes.extend(security::skip_unused(&mut values, &listeners));
+    let nodes_use_tls = listeners.nodes_use_tls(roles).map_err(one)?;
     let mut distributor = Distributor {
         // While a cluster migrates to TLS, its controllers accept both protocols.
-        is_controller_plaintext: listeners.nodes_use_tls(roles).map_err(one)? == Some(false)
+        is_controller_plaintext: !nodes_use_tls.unwrap_or_else(|| security::has_keystore(&values))
             && !values.has("ssl.allow.plaintext"),
         listeners: &listeners,
         topology: &mut topology,
@@ -59,7 +62,11 @@ pub(super) fn configure(
     let broker = roles.has_broker().then(|| {
         let implied = listeners.configure_broker(&mut topology)?;
         let mut config = BrokerConfig::from_settings(topology.broker.into_settings())?;
+        if is_consent_waived {
+            security::keep_defaults_local(&mut config.listeners);
+        }
         notes.extend(implied.complete(&mut config.listeners, host));
+        notes.extend(security::describe_authorization(&config));
         Ok(config)
     });
     Ok(NodeConfig {

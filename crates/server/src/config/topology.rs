@@ -1,13 +1,14 @@
 //! [`Topology`]: the roles of a node, its id, the controllers that it uses and its directories.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use trimaran_config::{Address, ConfigError};
 use trimaran_controller::VoterAddress;
 
+use super::Platform;
 use super::host::Host;
 use super::listeners::{CONTROLLER_PORT, Listeners, is_loopback};
-use super::values::{Source, Values, elements, unusable};
+use super::values::{Values, elements, unusable};
 
 const ROLES: &str = "process.roles";
 const VOTERS: &str = "controller.quorum.voters";
@@ -89,7 +90,7 @@ impl Topology {
         values: &mut Values,
         roles: Roles,
         listeners: &Listeners,
-        is_container: bool,
+        platform: Platform,
         host: &dyn Host,
     ) -> Result<Self, ConfigError> {
         let mut topology = Self {
@@ -106,7 +107,7 @@ impl Topology {
         topology.broker.derive("node.id", node_id.to_string());
         topology.controller.derive("node.id", node_id.to_string());
         topology.take_controllers(values, node_id, listeners)?;
-        topology.take_directories(values, is_container, host);
+        topology.take_directories(values, platform, host)?;
         Ok(topology)
     }
 
@@ -144,35 +145,53 @@ impl Topology {
         Ok(())
     }
 
-    fn take_directories(&mut self, values: &mut Values, is_container: bool, host: &dyn Host) {
-        let is_bitnami = values.iter().any(|(_, entry)| {
-            matches!(&entry.source, Source::Variable(name) if name.starts_with("KAFKA_CFG_"))
-        });
-        let default = match (is_container, is_bitnami) {
-            (false, _) => DATA_DIRECTORY,
-            (true, false) => CONTAINER_DATA_DIRECTORY,
-            (true, true) => BITNAMI_DATA_DIRECTORY,
-        };
-        let log_dirs = values.take_either("log.dirs", "log.dir");
+    fn take_directories(
+        &mut self,
+        values: &mut Values,
+        platform: Platform,
+        host: &dyn Host,
+    ) -> Result<(), ConfigError> {
+        let default = default_directory(platform, host);
+        // As in Kafka, `log.dir` applies only if `log.dirs` is not set anywhere.
+        let log_dirs = [values.take("log.dirs"), values.take("log.dir")]
+            .into_iter()
+            .flatten()
+            .next();
         let log_dirs = log_dirs.map_or_else(|| default.to_owned(), |entry| entry.value);
-        let configured = values.take(METADATA_DIRECTORY).map(|entry| entry.value);
-        let candidates: Vec<&Path> = match &configured {
-            Some(directory) => vec![Path::new(directory)],
-            None => elements(&log_dirs).map(Path::new).collect(),
-        };
+        let directories: Vec<&Path> = elements(&log_dirs).map(Path::new).collect();
+        let holds_metadata = |it: &PathBuf| host.exists(&it.join("meta.properties"));
+        let nested = |it: &Path| it.join(CONTROLLER_SUBDIRECTORY);
         // An existing metadata log is found again after a change of the roles or of the order.
-        let existing = candidates.iter().map(|it| it.join(CONTROLLER_SUBDIRECTORY));
-        let mut existing = existing.filter(|it| host.exists(&it.join("meta.properties")));
-        let first = candidates.first().copied().unwrap_or(Path::new(default));
-        let is_shared =
-            self.roles.has_broker() && elements(&log_dirs).any(|it| Path::new(it) == first);
-        let directory = existing.next().unwrap_or_else(|| match is_shared {
-            true => first.join(CONTROLLER_SUBDIRECTORY),
-            false => first.to_owned(),
-        });
+        let existing = directories.iter().map(|it| nested(it)).find(holds_metadata);
+        let configured = values.take(METADATA_DIRECTORY).map(|entry| entry.value);
+        let base = configured
+            .as_deref()
+            .map(Path::new)
+            .or(directories.first().copied());
+        let base = base.unwrap_or(Path::new(default));
+        let is_shared = self.roles.has_broker() && directories.contains(&base);
+        let chosen = match is_shared || holds_metadata(&nested(base)) {
+            true => nested(base),
+            false => base.to_owned(),
+        };
+        let directory = match (existing, &configured) {
+            (Some(existing), None) => existing,
+            (Some(existing), Some(text))
+                if self.roles.has_controller() && !holds_metadata(&chosen) =>
+            {
+                let cause = format!(
+                    "this node's metadata log is in {}; move that directory to {}, or remove this key",
+                    existing.display(),
+                    chosen.display()
+                );
+                return Err(ConfigError::invalid(METADATA_DIRECTORY, text, cause));
+            }
+            _ => chosen,
+        };
         self.controller
             .derive(METADATA_DIRECTORY, directory.to_string_lossy());
         self.broker.derive("log.dirs", log_dirs);
+        Ok(())
     }
 
     /// Describes the roles and directories, which may be defaults that the operator did not write.
@@ -180,16 +199,37 @@ impl Topology {
         let id = self.broker.get("node.id").unwrap_or_default();
         let logs = self.broker.get("log.dirs").unwrap_or_default();
         let metadata = self.controller.get(METADATA_DIRECTORY).unwrap_or_default();
+        let controller = if self.is_single_node {
+            "the only controller"
+        } else {
+            "a controller"
+        };
         match self.roles {
             Roles::Broker => format!("node {id} is a broker, with its records in {logs}"),
             Roles::Controller => {
                 format!("node {id} is a controller, with its metadata in {metadata}")
             }
             Roles::Combined => format!(
-                "node {id} is a broker and a controller, with its records in {logs} and its \
+                "node {id} is a broker and {controller}, with its records in {logs} and its \
                  metadata in {metadata}"
             ),
         }
+    }
+}
+
+/// Returns the default of `log.dirs`. In a container, a directory with data is preferred, so that
+/// renaming the variables does not start an empty cluster.
+fn default_directory(platform: Platform, host: &dyn Host) -> &'static str {
+    let [preferred, other] = match platform {
+        Platform::Machine => return DATA_DIRECTORY,
+        Platform::Container => [CONTAINER_DATA_DIRECTORY, BITNAMI_DATA_DIRECTORY],
+        Platform::BitnamiContainer => [BITNAMI_DATA_DIRECTORY, CONTAINER_DATA_DIRECTORY],
+    };
+    let has_data = |it: &str| host.exists(&Path::new(it).join("meta.properties"));
+    if has_data(other) && !has_data(preferred) {
+        other
+    } else {
+        preferred
     }
 }
 
@@ -241,7 +281,16 @@ fn sole_voter(servers: Option<&str>, listeners: &Listeners) -> Result<String, Co
         (None, None) => format!("localhost:{}", listeners.unused_port(CONTROLLER_PORT)),
     };
     let Some(servers) = servers else {
-        return Ok(own);
+        // Nodes that expect each other would otherwise each found a cluster of their own.
+        return match listen.is_none_or(|it| is_loopback(&it)) {
+            true => Ok(own),
+            false => Err(ConfigError::Missing {
+                key: VOTERS.to_owned(),
+                purpose: format!(
+                    "set it to id@host:port of every controller; for a single node, to its id and {own}"
+                ),
+            }),
+        };
     };
     let port = listen.map_or(CONTROLLER_PORT, |it| it.port());
     let is_own = |it: Address| it.to_string() == own || (is_loopback(&it) && it.port() == port);

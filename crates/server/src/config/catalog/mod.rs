@@ -100,7 +100,8 @@ pub(super) fn resembles_setting(key: &str) -> bool {
 }
 
 /// Returns whether the server resolves `key` itself instead of calling [`classify`].
-pub(super) fn is_server_setting(key: &str) -> bool {
+#[cfg(test)]
+fn is_server_setting(key: &str) -> bool {
     matches!(rule(key), Some(Rule::Server))
 }
 

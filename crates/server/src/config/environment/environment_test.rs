@@ -243,7 +243,7 @@ fn values_are_trimmed_but_passwords_keep_their_spaces() {
 }
 
 #[test]
-fn empty_variables_only_reach_the_catalog() {
+fn empty_variables_are_ignored() {
     let pairs = [
         "CLUSTER_ID=",
         "KAFKA_ADVERTISED_LISTENERS=\r",
@@ -251,7 +251,7 @@ fn empty_variables_only_reach_the_catalog() {
         "KAFKA_SSL_KEY_CREDENTIALS=",
         "KAFKA_SUPER_USERS=",
     ];
-    assert_eq!(settings(&pairs), ["super.users="]);
+    assert_eq!(settings(&pairs), [""; 0]);
 }
 
 #[test]

@@ -178,16 +178,14 @@ impl Environment {
             true => value.trim_end_matches(['\r', '\n']),
             false => value.trim(),
         };
-        // Compose turns an undefined `${NAME}` into an empty value. For other keys, the catalog
-        // decides what that means.
-        if value.is_empty() && catalog::is_server_setting(&key) {
+        // Compose turns an undefined `${NAME}` into an empty value, which must not erase the file's.
+        if value.is_empty() {
             return Ok(());
         }
         let (name, value) = (name.to_owned(), value.to_owned());
-        match self.settings.iter_mut().find(|other| other.key == key) {
+        match self.settings.iter().find(|other| other.key == key) {
             None => self.settings.push(Variable { name, key, value }),
-            Some(other) if value.is_empty() || other.value == value => {}
-            Some(other) if other.value.is_empty() => *other = Variable { name, key, value },
+            Some(other) if other.value == value => {}
             Some(other) => {
                 let other = &other.name;
                 let cause = format!("{other} gives {key} a different value; keep one of them");

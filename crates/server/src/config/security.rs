@@ -1,0 +1,92 @@
+//! Reconciles the security settings of a Kafka configuration with Trimaran's stricter rules.
+
+use trimaran_broker::server::config::{BrokerConfig, ListenerAddresses, ListenersConfig};
+use trimaran_config::Address;
+
+use super::listeners::Listeners;
+use super::values::Values;
+
+const AUTHORIZER_KEYS: [&str; 2] = ["authorizer.class.name", "authorizer.mode"];
+const KEYSTORE_KEYS: [&str; 2] = ["ssl.keystore.location", "ssl.keystore.key"];
+
+/// Returns whether any listener has a keystore.
+pub(super) fn has_keystore(values: &Values) -> bool {
+    let mut keys = values.iter().map(|(key, _)| key);
+    keys.any(|key| values.has(key) && KEYSTORE_KEYS.iter().any(|it| key.ends_with(it)))
+}
+
+/// Removes the security settings that have no effect, in Kafka too, on a node that secures nothing.
+/// Returns a note for each.
+pub(super) fn skip_unused(values: &mut Values, listeners: &Listeners) -> Vec<String> {
+    let has_own_keys = values.has("listeners.kafka") || values.has("listeners.client");
+    let authenticates_http = values
+        .iter()
+        .any(|(key, _)| key.ends_with("http.authentication"));
+    if listeners.protects_clients() || has_keystore(values) || has_own_keys || authenticates_http {
+        return Vec::new();
+    }
+    let mut unused = vec![("sasl.enabled.mechanisms", "no listener uses SASL")];
+    if values
+        .get("ssl.client.auth")
+        .is_some_and(|it| it.eq_ignore_ascii_case("none"))
+    {
+        unused.push(("ssl.client.auth", "no listener uses TLS"));
+    }
+    if !AUTHORIZER_KEYS.iter().any(|key| values.has(key)) {
+        let keys = ["super.users", "allow.everyone.if.no.acl.found"];
+        unused.extend(keys.map(|key| (key, "there is no authoriser")));
+    }
+    unused.retain(|(key, _)| values.take(key).is_some());
+    let notes = unused
+        .iter()
+        .map(|(key, reason)| format!("skipped {key}: {reason}"));
+    notes.collect()
+}
+
+/// Moves insecure listeners that exist only by default to localhost, if another listener is protected.
+/// A container waives `allow_insecure` only for what the operator declared.
+pub(super) fn keep_defaults_local(config: &mut ListenersConfig) {
+    if !config
+        .clients()
+        .any(|it| it.security.tls.is_some() || it.security.authenticates())
+    {
+        return;
+    }
+    let keep_local = |addresses: &mut ListenerAddresses, is_insecure: bool| {
+        if addresses.is_default && is_insecure {
+            addresses.listen = Address::localhost(addresses.listen.port());
+            addresses.advertised = None;
+        }
+    };
+    for client in [&mut config.http, &mut config.kafka] {
+        let is_insecure = client.weakness().is_some();
+        keep_local(&mut client.addresses, is_insecure);
+    }
+    keep_local(&mut config.inter_node, config.node_security.tls.is_none());
+}
+
+/// Returns notes on the ways in which ACLs apply differently than in Kafka.
+pub(super) fn describe_authorization(config: &BrokerConfig) -> Vec<String> {
+    let mut notes = Vec::new();
+    if !config.authorization.is_enforced() {
+        return notes;
+    }
+    if !AUTHORIZER_KEYS
+        .iter()
+        .any(|key| config.explicit_settings.contains_key(*key))
+    {
+        notes.push(
+            "ACLs are enforced on all listeners, because one authenticates clients; set \
+             authorizer.mode=off to allow everything, as Kafka does without an authoriser"
+                .to_owned(),
+        );
+    }
+    if config.listeners.node_security.tls.is_none() {
+        notes.push(
+            "ACLs do not protect the controller's port and the inter-node port, because the nodes \
+             have no certificates; let only other nodes reach those ports"
+                .to_owned(),
+        );
+    }
+    notes
+}
