@@ -137,18 +137,19 @@ fn dynamic_default_takes_precedence_until_it_is_unset() {
 }
 
 #[test]
-fn unlimited_values_of_earlier_releases_write_nothing() {
+fn unlimited_retention_becomes_the_cluster_default() {
     let spec = ClusterSpec::new(1, 1)
-        .broker_setting("log.retention.ms", -1)
+        .broker_setting("log.retention.hours", -1)
         .broker_setting("log.retention.bytes", -1);
     scenario(&spec, async |cluster: &mut Cluster| {
         let (rest, admin) = cluster.clients()?;
         let path = format!("/v3/clusters/{}/broker-configs", admin.cluster_id().await?);
-        let response = rest.get(&path).await?;
-        ensure!(response.body["data"] == serde_json::json!([]), "{response}");
-        let log_dir = cluster.node(BROKER)?.data_path();
-        ensure!(log_dir.join("meta.properties").exists());
-        ensure!(!log_dir.join("metadata/topic-defaults").exists());
+        for name in ["log.retention.ms", "log.retention.bytes"] {
+            let response = rest.get(&path).await?;
+            let mut defaults = response.body["data"].as_array().into_iter().flatten();
+            let is_unlimited = defaults.any(|it| it["name"] == name && it["value"] == "-1");
+            ensure!(is_unlimited, "{name}: {response}");
+        }
         Ok(())
     });
 }

@@ -10,6 +10,7 @@ pub(in crate::server) const RETENTION_MS: &str = "log.retention.ms";
 /// The value of an unlimited retention time.
 pub(in crate::server) const UNLIMITED_RETENTION: &str = "-1";
 
+const RETENTION_BYTES: &str = "log.retention.bytes";
 const LAG_MIN: &str = "log.cleaner.min.compaction.lag.ms";
 const LAG_MAX: &str = "log.cleaner.max.compaction.lag.ms";
 
@@ -24,7 +25,8 @@ const IN_HOURS: [(&str, i64, &str); 2] = [
 ];
 
 /// Returns the configured topic defaults, with the names and normalised values of the cluster
-/// metadata. A value that only turns a feature off, such as `log.retention.bytes=-1`, is left out.
+/// metadata. A value that only turns a feature off, such as `log.local.retention.ms=-2`, is left out.
+/// Unlimited retention is kept, so that another broker's limit cannot take its place.
 pub(super) fn read(settings: &Settings) -> Result<BTreeMap<String, String>, ConfigError> {
     let mut defaults = BTreeMap::new();
     for (key, low, name) in IN_HOURS {
@@ -35,7 +37,9 @@ pub(super) fn read(settings: &Settings) -> Result<BTreeMap<String, String>, Conf
     for setting in TOPIC_SETTINGS {
         let value = match setting.cluster_name {
             Some(RETENTION_MS) => retention_ms(settings)?,
-            Some(name) if !settings.turns_off(name) => value(settings, name, setting.values)?,
+            Some(name) if name == RETENTION_BYTES || !settings.turns_off(name) => {
+                value(settings, name, setting.values)?
+            }
             _ => None,
         };
         defaults.extend(setting.cluster_name.map(str::to_owned).zip(value));
@@ -156,10 +160,10 @@ mod tests {
     }
 
     #[test]
-    fn values_that_turn_a_feature_off_are_left_out() {
+    fn values_that_turn_a_feature_off_are_left_out_except_retention() {
         let file = "log.retention.bytes=-1 log.flush.interval.ms=9223372036854775807 \
                     log.local.retention.ms=-2";
-        assert_eq!(defaults(file).as_deref(), Ok(""));
+        assert_eq!(defaults(file).as_deref(), Ok("log.retention.bytes=-1"));
     }
 
     #[test]

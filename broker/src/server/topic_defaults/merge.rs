@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::server::config::topic_defaults::{RETENTION_MS, UNLIMITED_RETENTION};
-
 /// Normalised values by the name of the cluster setting.
 pub(super) type Values = BTreeMap<String, String>;
 
@@ -26,12 +24,6 @@ pub(super) struct Merge {
 pub(super) fn merge(configured: &Values, base: &Values, cluster: &Values) -> Merge {
     let mut merge = Merge::default();
     for (name, value) in configured {
-        // Unlimited retention applies to this broker's replicas without a cluster default. It must
-        // still replace an earlier time: removing that would expose the replicas of the brokers that
-        // have not restarted yet to the built-in seven days.
-        if name == RETENTION_MS && value == UNLIMITED_RETENTION && !base.contains_key(name) {
-            continue;
-        }
         merge.base.insert(name.clone(), value.clone());
         match cluster.get(name) {
             Some(current) if current == value => {}
@@ -54,6 +46,7 @@ pub(super) fn merge(configured: &Values, base: &Values, cluster: &Values) -> Mer
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::server::config::topic_defaults::RETENTION_MS;
 
     fn retention(value: Option<&str>) -> Values {
         let entry = value.map(|value| (RETENTION_MS.to_owned(), value.to_owned()));
@@ -157,12 +150,10 @@ mod tests {
     }
 
     #[test]
-    fn unlimited_retention_is_written_only_to_replace_a_configured_time() {
-        assert_eq!(Cluster::default().start(0, Some("-1")), Merge::default());
-        let mut cluster = Cluster::started_with("1");
-        for broker in [0, 0, 1, 2] {
-            cluster.start(broker, Some("-1"));
-            assert_eq!(cluster.defaults, retention(Some("-1")));
-        }
+    fn new_broker_does_not_limit_an_unlimited_retention() {
+        let mut cluster = Cluster::default();
+        cluster.start(0, Some("-1"));
+        assert_eq!(cluster.start(1, Some("1")).overrides, retention(Some("-1")));
+        assert_eq!(cluster.defaults, retention(Some("-1")));
     }
 }
