@@ -4,8 +4,8 @@
 //! a failure the client moves on to the next address. Retries pause only after each round over all
 //! addresses, so that one dead controller costs no delay.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use trimaran_api::rpc::{CallError, Connector, Request, Response};
 use trimaran_api::{headers, paths};
-use trimaran_types::{Backoff, KafkaError};
+use trimaran_types::{Backoff, ClusterId, KafkaError};
 
 /// Delays after each round in which every controller failed.
 const ROUND_BACKOFF: Backoff = Backoff::from_millis(20, 200);
@@ -43,6 +43,8 @@ pub(crate) struct ControllerClient {
     /// Another client, which is told to prefer the active controller whenever that responds here.
     informed_client: Option<Arc<Self>>,
     has_joined: AtomicBool,
+    /// The cluster that every request names, once it is set.
+    cluster_id: OnceLock<ClusterId>,
     /// Whether a controller of another cluster has already been logged.
     foreign_cluster_logged: AtomicBool,
 }
@@ -83,6 +85,7 @@ impl ControllerClient {
             follows_active: false,
             informed_client: None,
             has_joined: AtomicBool::new(false),
+            cluster_id: OnceLock::new(),
             foreign_cluster_logged: AtomicBool::new(false),
         }
     }
@@ -130,6 +133,13 @@ impl ControllerClient {
         self.has_joined.store(true, Ordering::Relaxed);
     }
 
+    /// Makes every later request name the broker's cluster. A controller of another cluster that has
+    /// taken over an old address then rejects the request, and the next controller is tried.
+    pub(crate) fn bind_to_cluster(&self, cluster_id: ClusterId) {
+        self.cluster_id.get_or_init(|| cluster_id);
+        self.mark_joined();
+    }
+
     /// Makes one attempt, and decodes the response.
     ///
     /// # Errors
@@ -170,6 +180,10 @@ impl ControllerClient {
         address: &str,
         request: Request,
     ) -> Result<Response, CallError> {
+        let request = match self.cluster_id.get() {
+            Some(cluster_id) => request.header(headers::CLUSTER_ID, cluster_id.to_string()),
+            None => request,
+        };
         request.send(&self.connector, address).await
     }
 

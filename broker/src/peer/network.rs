@@ -24,9 +24,7 @@ use trimaran_data_plane::transfer_progress::TransferProgress;
 use trimaran_replication::leader::{IsrProposal, IsrResponse, ProposedMember};
 use trimaran_transport::Upgraded;
 use trimaran_types::limits::{BATCH_BYTES_MAX, REPLICA_FETCH_BYTES_MAX};
-use trimaran_types::{
-    BrokerEpoch, BrokerId, ClusterId, MetadataOffset, TopicIdPartition, TopicPartition,
-};
+use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
 
 use super::PeerClient;
 use super::stream::{
@@ -49,11 +47,9 @@ const LEGACY_WAIT_MS_MAX: u64 = 50;
 pub(crate) struct NodeNetwork {
     /// This broker.
     pub(crate) broker_id: BrokerId,
-    /// This broker's cluster.
-    pub(crate) cluster_id: ClusterId,
     /// The client for calls to other brokers.
     pub(crate) peers: PeerClient,
-    /// The client for the controller quorum.
+    /// The client for the controller quorum, which adds the cluster id to each request.
     pub(crate) controllers: Arc<ControllerClient>,
 }
 
@@ -84,7 +80,6 @@ impl Network for NodeNetwork {
         };
         async move {
             let request = Request::post(paths::ALTER_PARTITIONS)
-                .header(headers::CLUSTER_ID, self.cluster_id.to_string())
                 .header(http::header::ACCEPT, headers::MSGPACK)
                 .timeout(ALTER_ISR_TIMEOUT)
                 .msgpack(&request);

@@ -52,12 +52,12 @@ pub(super) async fn open(
 ) -> Result<DataPlane, Fatal> {
     let stop = CancellationToken::new();
     let controllers = member.controllers;
+    controllers.bind_to_cluster(member.cluster_id);
     let context = BrokerContext {
         broker_id: config.broker_id,
         broker_epoch: watch_broker_epoch(&member.state, tasks, &stop),
         network: Arc::new(NodeNetwork {
             broker_id: config.broker_id,
-            cluster_id: member.cluster_id,
             peers: member.peers.clone(),
             controllers: Arc::clone(&controllers),
         }),

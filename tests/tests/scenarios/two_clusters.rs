@@ -15,6 +15,40 @@ fn nodes_of_another_cluster_are_rejected() {
     scenario(&ClusterSpec::three_and_three(), run);
 }
 
+/// Addresses are reused when the nodes of several clusters run in one container network.
+#[test]
+fn change_is_not_applied_by_a_foreign_controller_at_an_old_address() {
+    let spec = ClusterSpec::new(1, 1);
+    scenario(&spec, async |cluster| {
+        let name = NodeName::Controller(1);
+        let mut other = Cluster::start(&spec).await?;
+        let (_, admin) = cluster.clients()?;
+        let ours = admin.cluster_id().await?;
+        other.kill(name)?;
+        cluster.kill(name)?;
+        let replaced = cluster.node(name)?;
+        let node = other.node_mut(name)?;
+        let data = node.data_path().display().to_string();
+        node.use_config(replaced.config_path().to_owned());
+        node.add_arguments(set("metadata.log.dir", &data));
+        node.start()?;
+        until("the foreign controller to serve", TIMEOUT, async || {
+            is_ready(cluster.http(), replaced.address()).await.map(Some)
+        })
+        .await?;
+
+        let path = format!("/v3/clusters/{ours}/topics");
+        let topic = serde_json::json!({ "topic_name": "misplaced" });
+        let response = admin.rest().post(&path, &topic).await?;
+        ensure!(!response.is_success(), "{response}");
+        let snapshot = format!("http://{}/v1/metadata/snapshot", replaced.address());
+        let snapshot = cluster.http().get(snapshot).send().await?;
+        let theirs = snapshot.error_for_status()?.text().await?;
+        ensure!(!theirs.contains("misplaced"), "{theirs}");
+        Ok(())
+    });
+}
+
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut workload = Workload::start(cluster, WorkloadPlan::new("ours")).await?;
     let ours = workload.admin().cluster_id().await?;
