@@ -166,6 +166,10 @@ fn anonymous_probes_work_with_tls_and_reveal_no_topic() {
             for node in [controller, broker] {
                 for line in std::fs::read_to_string(audit_path(cluster, node))?.lines() {
                     let event: Value = serde_json::from_str(line)?;
+                    // The harness logs in as the administrator, also before the broker can verify that.
+                    if event["user"] == "admin" {
+                        continue;
+                    }
                     let kind = event["event"].as_str().context("no event kind")?;
                     ensure!(!matches!(kind, "denied" | "login_failed"), "{node}: {line}");
                     ensure!(!line.contains("ANONYMOUS"), "{node}: {line}");
