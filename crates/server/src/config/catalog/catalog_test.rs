@@ -214,7 +214,8 @@ fn every_rejection_says_what_to_do() {
 #[test]
 fn settings_with_another_form_are_replaced() {
     const ELECTION: &str = "controller.quorum.election.timeout.ms";
-    let rows: [(&str, &str, &[(&str, &str)]); 8] = [
+    type Pairs = &'static [(&'static str, &'static str)];
+    let rows: [(&str, &str, Pairs); 8] = [
         ("controlled.shutdown.enable", "True", &[]),
         (
             "controlled.shutdown.enable",
