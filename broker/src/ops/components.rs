@@ -19,6 +19,7 @@ use crate::cluster::producer_ids::ProducerIds;
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::transactions::TransactionCoordinators;
 use crate::ops::groups::NextRecordTimestamps;
+use crate::ops::records::fetch::ReplicaSelector;
 use crate::ops::records::produce::{LocalBroker, Sticky};
 use crate::ops::security::{ClientRegistry, Security, Throttles};
 use crate::peer::PeerClient;
@@ -32,7 +33,7 @@ const METADATA_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// metadata.
 const LOOKUPS_MAX: usize = 16;
 
-/// The limits on client requests.
+/// The settings of client requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestsConfig {
     /// `request.timeout.ms`: how long a produce or admin request waits for its result; default
@@ -47,6 +48,8 @@ pub struct RequestsConfig {
     /// The memory limit for all fetch sessions, above which clients fetch without a session. 64 MiB
     /// are enough for about 500,000 partitions.
     pub fetch_session_bytes_max: usize,
+    /// `replica.selector.class`: the replica to which a leader sends consumers; by default, itself.
+    pub replica_selector: ReplicaSelector,
 }
 
 /// Defaults of new topics.
@@ -266,6 +269,10 @@ impl Ops {
     /// Returns the timeout of produce and admin requests.
     pub(crate) fn request_timeout(&self) -> Duration {
         self.parts.requests.timeout
+    }
+
+    pub(super) fn replica_selector(&self) -> ReplicaSelector {
+        self.parts.requests.replica_selector
     }
 
     pub(super) fn topic_defaults(&self) -> &TopicDefaults {

@@ -69,6 +69,7 @@ pub(super) async fn open(
             log: config.logs.log_defaults(),
         }),
         failures: Arc::default(),
+        follower_reads: Arc::default(),
     };
     let LogDirs { dirs, unusable } = member.locked_dirs;
     let dirs = DataDirs::new(dirs, unusable).map_err(|cause| Fatal::System {

@@ -153,6 +153,7 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("quota.", NoEquivalent),
     ("remote.log.", NoEquivalent),
     ("replica.fetch.", NoEquivalent),
+    ("replica.selector.class", BrokerOnly),
     ("replica.socket.", NoEquivalent),
     ("share.", NoEquivalent),
     ("socket.", NoEquivalent),

@@ -10,6 +10,7 @@ use trimaran_types::{BrokerEpoch, BrokerId};
 
 use crate::config::ReplicationConfig;
 use crate::failures::Failures;
+use crate::follower_reads::FollowerReads;
 use crate::lease::Lease;
 use crate::network::Network;
 use crate::partition::LogDefaults;
@@ -34,6 +35,8 @@ pub struct BrokerContext {
     pub log_defaults: Arc<LogDefaults>,
     /// Where components record failures that persist.
     pub failures: Arc<Failures>,
+    /// The fetches that determine whether and how followers serve consumers.
+    pub follower_reads: Arc<FollowerReads>,
 }
 
 impl BrokerContext {

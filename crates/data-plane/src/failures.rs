@@ -137,6 +137,12 @@ impl Failures {
         }
     }
 
+    /// Returns whether the latest attempt failed, however recently the failure began.
+    pub(crate) fn is_failing(&self, kind: FailureKind, subject: impl Into<Subject>) -> bool {
+        self.has_entries.load(Ordering::Relaxed)
+            && self.entries.lock().contains_key(&(kind, subject.into()))
+    }
+
     /// Removes the failures that have expired, and those for which `applies` returns false.
     pub(crate) fn retain(&self, applies: impl Fn(FailureKind, Subject) -> bool) {
         let now = Instant::now();

@@ -19,6 +19,7 @@ pub mod context;
 mod error_chain;
 pub mod failures;
 pub mod fetcher;
+pub mod follower_reads;
 pub mod isr_changes;
 pub mod lease;
 pub mod log_cleaner;

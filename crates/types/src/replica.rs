@@ -289,6 +289,8 @@ pub struct IncrementalFetchRequest {
     pub changed: Vec<FetchPartition>,
     /// The partitions that the follower no longer fetches.
     pub removed: Vec<TopicIdPartition>,
+    /// Whether consumers read from the follower, so that it needs each new high watermark at once.
+    pub serves_consumers: bool,
 }
 
 /// A follower's position in one partition.

@@ -37,6 +37,7 @@ mod many_new_partitions;
 mod members_at_random;
 mod metrics_documented;
 mod missed_tombstones;
+mod nearest_replica;
 mod negative_offsets;
 mod no_fault;
 mod partition_leader_killed;

@@ -13,6 +13,7 @@ use super::fields::{
     CONSUMER_ID, LeaderHints, decode_isolation, duration, recoverable, topic_fields, topic_ref,
 };
 use crate::kafka::error::downgrade_storage_error;
+use crate::kafka::fields::wire_broker_id;
 use crate::kafka::{Context, Request, WithMemoryShare};
 use crate::ops::records::TopicRef;
 use crate::ops::records::fetch::{Fetch, FetchPosition, Fetcher, PartitionFetch, SessionAction};
@@ -99,6 +100,7 @@ fn decode(version: i16, body: FetchRequest, isolation: Isolation) -> Fetch {
             _ => Fetcher::Tool,
         },
         accepts_followers: version >= FOLLOWER_READS_FROM,
+        client_rack: Some(body.rack_id).filter(|rack| !rack.is_empty()),
         wait: duration(body.max_wait_ms),
         bytes_min: byte_count(body.min_bytes),
         bytes_max: byte_count(body.max_bytes),
@@ -187,7 +189,6 @@ fn response_topic(topic: TopicRef, partitions: Vec<ResponsePartition>) -> Respon
     }
 }
 
-/// Encodes a partition. The leader never names a follower as the preferred read replica.
 fn encode_partition(
     version: i16,
     isolation: Isolation,
@@ -195,10 +196,9 @@ fn encode_partition(
     hints: &mut LeaderHints<'_>,
 ) -> ResponsePartition {
     let partition_index = partition.position.partition;
+    let lists_aborted = isolation == Isolation::ReadCommitted && !partition.is_redirected();
     let mut response = match partition.result {
         Ok(fetched) => {
-            let lists_aborted =
-                isolation == Isolation::ReadCommitted && partition.diverging.is_none();
             let aborted = fetched
                 .bounds
                 .aborted
@@ -213,6 +213,7 @@ fn encode_partition(
                 last_stable_offset: fetched.bounds.last_stable.0,
                 log_start_offset: fetched.bounds.log_start.0,
                 aborted_transactions: lists_aborted.then(|| aborted.collect()),
+                preferred_read_replica: partition.preferred_replica.map_or(-1, wire_broker_id),
                 records: fetched.batches.into(),
                 ..Default::default()
             }

@@ -127,6 +127,7 @@ const FIXED_DEFAULTS: &[(&str, Option<&str>)] = &[
     ("log.retention.minutes", None),
     ("log.roll.hours", Some("168")),
     ("log.roll.jitter.hours", Some("0")),
+    ("replica.selector.class", None),
 ];
 
 /// Kafka's spelling of an unlimited `long`.

@@ -22,7 +22,7 @@ use trimaran_data_plane::replicas::{
     FollowerSession, LogDirContent, MarkerWriter, ReplicaInDir, ReplicaState, marker_in,
 };
 use trimaran_records::{EndMarker, RecordBatch, validate_forwarded_batch};
-use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
+use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::{LocalPartitions, Records};
 
@@ -359,6 +359,16 @@ impl LocalPartitions for FakePartitions {
     ) -> BoxFuture<'_, Result<Records, PartitionError>> {
         self.read(partition, query)
     }
+
+    fn delegate_read(&self, _: TopicIdPartition, _: BrokerId, _: Offset) -> bool {
+        false
+    }
+
+    fn is_replicating(&self, _: TopicIdPartition, _: BrokerId) -> bool {
+        false
+    }
+
+    fn record_follower_read(&self, _: BrokerId, _: Duration) {}
 
     fn search_replica(
         &self,

@@ -14,7 +14,7 @@ use trimaran_data_plane::partition::{
 };
 use trimaran_data_plane::replicas::{FollowerSession, LogDirContent, ReplicaState, Replicas};
 use trimaran_records::RecordBatch;
-use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
+use trimaran_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::Records;
 
@@ -109,6 +109,21 @@ pub(crate) trait LocalPartitions: Send + Sync + std::fmt::Debug + 'static {
         partition: TopicIdPartition,
         query: ReadQuery,
     ) -> BoxFuture<'_, Result<Records, PartitionError>>;
+
+    /// Returns whether the local leader may send a consumer at `offset` to the ISR member `follower`.
+    fn delegate_read(
+        &self,
+        partition: TopicIdPartition,
+        follower: BrokerId,
+        offset: Offset,
+    ) -> bool;
+
+    /// Returns whether the local follower can expect new records from `leader`.
+    fn is_replicating(&self, partition: TopicIdPartition, leader: BrokerId) -> bool;
+
+    /// Records that a consumer waits up to `wait` on a local follower of `leader`, which then requests
+    /// each new high watermark at once.
+    fn record_follower_read(&self, leader: BrokerId, wait: Duration);
 
     /// Searches the replica's whole log by timestamp.
     fn search_replica(
@@ -253,6 +268,23 @@ impl LocalPartitions for Replicas {
         query: ReadQuery,
     ) -> BoxFuture<'_, Result<Records, PartitionError>> {
         async move { Self::read_replica(self, partition, &query).await }.boxed()
+    }
+
+    fn delegate_read(
+        &self,
+        partition: TopicIdPartition,
+        follower: BrokerId,
+        offset: Offset,
+    ) -> bool {
+        Self::delegate_read(self, partition, follower, offset)
+    }
+
+    fn is_replicating(&self, partition: TopicIdPartition, leader: BrokerId) -> bool {
+        Self::is_replicating(self, partition, leader)
+    }
+
+    fn record_follower_read(&self, leader: BrokerId, wait: Duration) {
+        self.context().follower_reads.record_consumer(leader, wait);
     }
 
     fn search_replica(

@@ -117,6 +117,10 @@ async fn await_response(
     fetching: impl Future<Output = ReplicaFetchResponse>,
 ) -> Result<ReplicaFetchResponse, MessageError> {
     let unexpected = |cause: &str| MessageError::Io(io::Error::other(cause.to_owned()));
+    // The interrupt may have been read together with its request.
+    if input.starts_with(&INTERRUPT) {
+        interrupt.trigger();
+    }
     tokio::pin!(fetching);
     loop {
         tokio::select! {

@@ -294,6 +294,7 @@ async fn fetch_in_another_brokers_name_ends_the_stream() {
                     first_partition: None,
                     changed: Vec::new(),
                     removed: Vec::new(),
+                    serves_consumers: false,
                 };
                 let mut wire = BytesMut::new();
                 fetch_stream::encode_request(&request, &mut wire);

@@ -263,11 +263,31 @@ fn unlimited_values_select_the_upper_bound() {
 fn empty_values_leave_settings_unset() {
     let empty = "broker.rack = ''\nlog.dir = ''\ncontroller.quorum.voters = ''\nbroker.id = -1\n\
                  advertised.listeners = ''\nmetric.reporters = ''\ncluster.id = ''\n\
-                 authorizer.class.name = ''\nssl.keystore.location = ''\n";
+                 authorizer.class.name = ''\nssl.keystore.location = ''\n\
+                 replica.selector.class = ''\n";
     assert_eq!(parse_config(empty), parse_config(""));
     let config = parse_config("advertised.listeners = 'PLAINTEXT://:19092'").unwrap();
     let advertised = config.listeners.kafka.addresses.advertised.unwrap();
     assert_eq!((advertised.host(), advertised.port()), ("", 19092));
+}
+
+#[test]
+fn replica_selector_accepts_only_kafkas_own_classes() {
+    use crate::ops::records::fetch::ReplicaSelector;
+
+    let selector = |class: &str| {
+        let setting = format!("replica.selector.class = 'org.apache.kafka.common.replica.{class}'");
+        parse_config(&setting).map(|config| config.requests.replica_selector)
+    };
+    let default = parse_config("").unwrap().requests.replica_selector;
+    assert_eq!(default, ReplicaSelector::Leader);
+    assert_eq!(selector("LeaderSelector"), Ok(ReplicaSelector::Leader));
+    assert_eq!(
+        selector("RackAwareReplicaSelector"),
+        Ok(ReplicaSelector::RackAware)
+    );
+    let error = selector("Custom").unwrap_err().to_string();
+    assert!(error.contains("RackAwareReplicaSelector"), "{error}");
 }
 
 #[test]

@@ -15,6 +15,7 @@ const UNSET_IF_EMPTY: &[&str] = &[
     "log.dir",
     "log.dirs",
     "max.connections.per.ip.overrides",
+    "replica.selector.class",
     "super.users",
 ];
 

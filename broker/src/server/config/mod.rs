@@ -48,7 +48,7 @@ pub struct BrokerConfig {
     pub broker_id: BrokerId,
     /// `cluster.id`: the only cluster that the broker may join; by default, that of its controllers.
     pub cluster_id: Option<ClusterId>,
-    /// `broker.rack`: the failure domain, for the placement of replicas.
+    /// `broker.rack`: the failure domain, for the placement and the selection of replicas.
     pub rack: Option<String>,
     /// The log directories and their maintenance.
     pub logs: LogsConfig,
@@ -62,7 +62,7 @@ pub struct BrokerConfig {
     pub session: SessionConfig,
     /// The replication of partitions.
     pub replication: ReplicationConfig,
-    /// The limits on client requests.
+    /// The settings of client requests.
     pub requests: RequestsConfig,
     /// `rest.compat`: the proxy that the v2 API imitates unless a request selects one; default
     /// `confluent`.
@@ -232,6 +232,9 @@ fn requests_config(
             64 * 1024 * MIB,
         )?,
         fetch_session_bytes_max: resources.budget(64 * MIB, MIB),
+        replica_selector: settings
+            .optional("replica.selector.class")?
+            .unwrap_or_default(),
     })
 }
 

@@ -13,7 +13,8 @@
 //! - request: follower id u32, broker epoch u64, maximum wait in milliseconds u64, maximum bytes
 //!   u64, the partition to read first, count u32; `count` positions: partition, leader epoch i32,
 //!   fetch offset i64, flushed end offset i64, last fetched epoch i32, log start offset i64; then,
-//!   until the end of the frame, the partitions to remove from the session;
+//!   until the end of the frame, the partitions to remove from the session. If the last of them is
+//!   all zeros, the follower serves consumers; an earlier release ignores it as an unknown partition;
 //! - response: count u32; `count` results: partition, Kafka error code i16 (0 for none), high
 //!   watermark i64, log start offset i64, diverging epoch i32, its end offset i64, size of the
 //!   records u32; then the records of all results.
@@ -73,6 +74,9 @@ pub fn encode_request(request: &IncrementalFetchRequest, out: &mut BytesMut) {
     for partition in &request.removed {
         encode_partition(out, *partition);
     }
+    if request.serves_consumers {
+        encode_partition(out, NO_PARTITION);
+    }
     set_length(out, frame_start, 0);
 }
 
@@ -97,6 +101,7 @@ pub fn decode_request(
     while frame.has_remaining() {
         removed.push(decode_partition(&mut frame)?);
     }
+    let serves_consumers = removed.pop_if(|last| *last == NO_PARTITION).is_some();
     let partitions = session_partitions.saturating_add(changed.len());
     if partitions > PARTITIONS_MAX {
         return Err(FetchFrameError::TooManyPartitions { partitions });
@@ -109,10 +114,12 @@ pub fn decode_request(
         first_partition: (first != NO_PARTITION).then_some(first),
         changed,
         removed,
+        serves_consumers,
     })
 }
 
-/// Placeholder for a request that names no first partition.
+/// A partition that cannot exist. It stands for no first partition, and marks a follower that serves
+/// consumers.
 const NO_PARTITION: TopicIdPartition = TopicIdPartition {
     topic_id: TopicId::from_uuid(uuid::Uuid::nil()),
     partition: PartitionIndex(0),
@@ -266,6 +273,7 @@ mod tests {
             first_partition: changed.first().map(|(first, _)| partition(*first)),
             changed: changed.iter().map(position).collect(),
             removed: removed.iter().copied().map(partition).collect(),
+            serves_consumers: false,
         }
     }
 
@@ -298,6 +306,23 @@ mod tests {
             rejected,
             Err(FetchFrameError::TooManyPartitions { partitions })
         );
+    }
+
+    #[test]
+    fn consumer_marker_is_encoded_as_the_removal_of_an_unknown_partition() {
+        let encode = |request: &IncrementalFetchRequest| {
+            let mut wire = BytesMut::new();
+            encode_request(request, &mut wire);
+            frame(&wire)
+        };
+        let mut plain = fetch_request(&[(4, 10)], &[1]);
+        let marked = IncrementalFetchRequest {
+            serves_consumers: true,
+            ..plain.clone()
+        };
+        plain.removed.push(NO_PARTITION);
+        assert_eq!(encode(&marked), encode(&plain));
+        assert_eq!(decode_request(encode(&marked), 0), Ok(marked));
     }
 
     #[test]

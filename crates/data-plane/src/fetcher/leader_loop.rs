@@ -101,7 +101,11 @@ impl LeaderLoop {
         let wait = self.context.replication.fetch_wait_max;
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let (started, identity) = (Instant::now(), (self.context.broker_id, broker_epoch));
-        let Some(request) = self.positions.build_request(started, identity, wait_ms) else {
+        let serves_consumers = self.serves_consumers();
+        let request = self
+            .positions
+            .build_request(started, identity, wait_ms, serves_consumers);
+        let Some(request) = request else {
             // Do not sleep while changes are pending: removals send no notification, and owners'
             // replies may be outstanding.
             if self.followed.has_no_changes() {
@@ -122,7 +126,11 @@ impl LeaderLoop {
                 let is_empty = response.partitions.is_empty();
                 self.positions.deliver(response, &self.throttle).await;
                 let is_early = request.wait_ms > 10 && started.elapsed() < LONG_POLL_MIN;
-                if is_empty && is_early && self.followed.has_no_changes() {
+                if is_empty
+                    && is_early
+                    && self.followed.has_no_changes()
+                    && serves_consumers == self.serves_consumers()
+                {
                     tokio::time::sleep(EMPTY_RESPONSE_DELAY).await;
                 }
             }
@@ -146,6 +154,10 @@ impl LeaderLoop {
         }
     }
 
+    fn serves_consumers(&self) -> bool {
+        self.context.follower_reads.has_consumers(self.leader)
+    }
+
     /// Sends `request` to the leader at `endpoint`, reusing the idle connection if there is one. The
     /// connection is retained only after a complete response.
     async fn send_request(
@@ -164,9 +176,17 @@ impl LeaderLoop {
                 }
             };
             stream.report_progress_to(&progress);
-            // New partitions must not wait for the long poll to end.
-            let interrupt = self.followed.wait_for_addition().boxed();
-            let response = stream.fetch(request, interrupt).await?;
+            // New partitions and the first consumer must not wait for the long poll to end.
+            let (followed, reads) = (&self.followed, &self.context.follower_reads);
+            let leader = self.leader;
+            let interrupt = async move {
+                tokio::select! {
+                    biased;
+                    () = followed.wait_for_addition() => {}
+                    () = reads.wait_for_consumers(leader), if !request.serves_consumers => {}
+                }
+            };
+            let response = stream.fetch(request, interrupt.boxed()).await?;
             self.stream = Some((endpoint.clone(), stream));
             Ok(response)
         };

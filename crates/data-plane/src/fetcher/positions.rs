@@ -144,6 +144,7 @@ impl Positions {
         now: Instant,
         (replica_id, broker_epoch): (BrokerId, BrokerEpoch),
         wait_ms: u64,
+        serves_consumers: bool,
     ) -> Option<IncrementalFetchRequest> {
         while self.next_resume_at().is_some_and(|until| until <= now) {
             let expired = self.pauses.pop_first();
@@ -176,6 +177,7 @@ impl Positions {
             first_partition: self.first_partition,
             changed,
             removed,
+            serves_consumers,
         })
     }
 

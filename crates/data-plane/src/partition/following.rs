@@ -33,6 +33,8 @@ pub(super) struct Following {
     catch_up_window: CatchUpWindow,
     durable_start: DurableStart,
     reported_stall: ReportedStall,
+    /// Whether the leader rejected the latest fetch of this leader epoch.
+    is_rejected: bool,
 }
 
 impl Following {
@@ -43,7 +45,16 @@ impl Following {
             catch_up_window: CatchUpWindow::default(),
             durable_start: DurableStart::new(writer, log_start),
             reported_stall: ReportedStall::default(),
+            is_rejected: false,
         }
+    }
+
+    pub(super) const fn is_rejected(&self) -> bool {
+        self.is_rejected
+    }
+
+    pub(super) const fn set_rejected(&mut self, is_rejected: bool) {
+        self.is_rejected = is_rejected;
     }
 
     pub(super) const fn durable_start(&self) -> &DurableStart {
@@ -130,6 +141,7 @@ impl Following {
 
     /// Stops the fetcher for this leader epoch.
     pub(super) fn stop_fetching(&mut self) {
+        self.is_rejected = false;
         for SyncedReply { reply, .. } in self.synced_replies.drain(..) {
             let _ = reply.send(NextFetch::STOP);
         }

@@ -102,6 +102,7 @@ impl PartitionStart {
             log_start,
             high_watermark,
             lag: 0,
+            is_fetch_rejected: false,
             first_unstable: self.log.first_unstable_offset(),
             flushed_end: self.log.flushed_end(),
             log_end,

@@ -5,7 +5,7 @@
 //! of a settled fetch is parked without the owner.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -25,6 +25,8 @@ pub(crate) struct FetchWaiter {
     sequence: u64,
     updates: Mutex<WaiterUpdates>,
     woken: Notify,
+    /// Whether the follower serves consumers, so that a new high watermark ends its long poll.
+    serves_consumers: AtomicBool,
 }
 
 impl Default for FetchWaiter {
@@ -34,6 +36,7 @@ impl Default for FetchWaiter {
             sequence: NEXT_SEQUENCE.fetch_add(1, Ordering::Relaxed),
             updates: Mutex::default(),
             woken: Notify::default(),
+            serves_consumers: AtomicBool::new(false),
         }
     }
 }
@@ -43,7 +46,8 @@ impl Default for FetchWaiter {
 pub(crate) struct WaiterUpdates {
     /// Partitions whose next fetch must go to the owner.
     pub(crate) needs_owner: Vec<TopicIdPartition>,
-    /// Partitions whose high watermark or log start offset changed. These do not wake the poll.
+    /// Partitions whose high watermark or log start offset changed. These wake the poll only if the
+    /// follower serves consumers.
     pub(crate) moved: Vec<TopicIdPartition>,
     /// Whether the follower has another request waiting.
     pub(crate) is_interrupted: bool,
@@ -53,6 +57,12 @@ impl FetchWaiter {
     fn wake(&self, partition: TopicIdPartition) {
         self.updates.lock().needs_owner.push(partition);
         self.woken.notify_one();
+    }
+
+    pub(crate) fn set_serves_consumers(&self, serves_consumers: bool) {
+        // The lock on `updates` orders this: the poll either takes an update after it, or is woken.
+        self.serves_consumers
+            .store(serves_consumers, Ordering::Relaxed);
     }
 
     /// Wakes the long poll so that it checks again.
@@ -83,6 +93,8 @@ struct FollowerState {
     replica: BrokerId,
     /// The offsets last sent to this follower.
     sent: Option<SentBounds>,
+    /// The log start offset that this follower last reported.
+    log_start: Option<Offset>,
     parked: Option<ParkedFetch>,
 }
 
@@ -98,6 +110,17 @@ struct ParkedFetch {
 }
 
 impl ParkedFetch {
+    /// Notifies the waiter, once, that the follower may need new offsets.
+    fn mark_moved(&mut self, partition: TopicIdPartition) {
+        if std::mem::replace(&mut self.has_moved, true) {
+            return;
+        }
+        self.waiter.updates.lock().moved.push(partition);
+        if self.waiter.serves_consumers.load(Ordering::Relaxed) {
+            self.waiter.wake_poll();
+        }
+    }
+
     /// Marks the fetch as unsettled, so that a repeat of it goes to the owner.
     fn unsettle(&mut self, partition: TopicIdPartition) {
         if std::mem::take(&mut self.settled) {
@@ -151,13 +174,18 @@ impl ParkedFetches {
         }
     }
 
-    /// Parks a fetch without the owner, if it repeats a settled one.
+    /// Records the follower's log start offset, and parks its fetch without the owner if it repeats a
+    /// settled one.
     pub(crate) fn park_again(&self, fetch: &FollowerFetch, waiter: &Arc<FetchWaiter>) -> bool {
         let mut followers = self.followers.lock();
         let follower = followers
             .iter_mut()
             .find(|follower| follower.replica == fetch.replica);
-        match follower.and_then(|follower| follower.parked.as_mut()) {
+        let Some(follower) = follower else {
+            return false;
+        };
+        follower.log_start = Some(fetch.log_start);
+        match &mut follower.parked {
             Some(parked) if parked.settled && parked.fetch == *fetch => {
                 if parked.waiter.sequence <= waiter.sequence {
                     parked.waiter = Arc::clone(waiter);
@@ -193,16 +221,31 @@ impl ParkedFetches {
         }
     }
 
-    /// Marks the high watermark or log start offset as changed for the next responses, without
-    /// waking any fetch.
+    /// Marks the high watermark or log start offset as changed for the next responses. Only
+    /// the fetch of a follower that serves consumers is woken.
     pub(super) fn mark_bounds_changed(&self) {
         for follower in self.followers.lock().iter_mut() {
-            if let Some(parked) = &mut follower.parked
-                && !std::mem::replace(&mut parked.has_moved, true)
-            {
-                parked.waiter.updates.lock().moved.push(self.partition);
+            if let Some(parked) = &mut follower.parked {
+                parked.mark_moved(self.partition);
             }
         }
+    }
+
+    /// Makes the next response to a follower include the offsets, even if they are unchanged.
+    pub(crate) fn resend_bounds(&self, replica: BrokerId) {
+        let mut followers = self.followers.lock();
+        if let Some(follower) = followers.iter_mut().find(|it| it.replica == replica) {
+            follower.sent = None;
+            if let Some(parked) = &mut follower.parked {
+                parked.mark_moved(self.partition);
+            }
+        }
+    }
+
+    /// Returns a follower's log start offset, or `None` until it has fetched in this leader epoch.
+    pub(crate) fn log_start_of(&self, replica: BrokerId) -> Option<Offset> {
+        let followers = self.followers.lock();
+        followers.iter().find(|it| it.replica == replica)?.log_start
     }
 
     /// Wakes all parked fetches and removes all followers. The owner calls this when its role ends.
@@ -257,6 +300,7 @@ fn add_follower(
     followers.push(FollowerState {
         replica,
         sent: last_sent,
+        log_start: parked.as_ref().map(|parked| parked.fetch.log_start),
         parked,
     });
 }
@@ -264,6 +308,7 @@ fn add_follower(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt as _;
     use trimaran_types::{BrokerEpoch, LeaderEpoch, PartitionIndex, TopicId};
 
     const PARTITION: TopicIdPartition = TopicIdPartition {
@@ -375,6 +420,19 @@ mod tests {
         assert!(followers.is_parked(BrokerId(2), Offset(5)));
         followers.mark_bounds_changed();
         assert_eq!(updates(), (0, 1));
+    }
+
+    #[test]
+    fn new_bounds_wake_only_a_follower_that_serves_consumers() {
+        for serves_consumers in [false, true] {
+            let followers = ParkedFetches::new(PARTITION);
+            let waiter = Arc::new(FetchWaiter::default());
+            waiter.set_serves_consumers(serves_consumers);
+            followers.park(fetch(5, 5), true, Arc::clone(&waiter));
+            followers.mark_bounds_changed();
+            assert_eq!(waiter.woken().now_or_never().is_some(), serves_consumers);
+            assert_eq!(waiter.take().moved, [PARTITION]);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -38,6 +38,8 @@ pub struct PartitionStatus {
     pub high_watermark: Offset,
     /// How far a follower is behind the leader's last reported high watermark.
     pub lag: u64,
+    /// Whether the leader rejected this follower's latest fetch.
+    pub is_fetch_rejected: bool,
     /// The first offset of the earliest transaction that is open or whose marker is not yet
     /// committed.
     pub first_unstable: Option<Offset>,

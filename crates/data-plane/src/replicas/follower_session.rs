@@ -1,8 +1,9 @@
 //! [`FollowerSession`]: the incremental fetch session of one follower on one stream (KIP-227).
 //!
 //! A fetch completes as soon as any partition has records, an error or a divergence, or when it
-//! times out. Only changed positions, updated partitions and moved high watermarks are visited, so
-//! idle partitions cost nothing. A busy owner or a disk read delays only its own partition.
+//! times out. If the follower serves consumers, a new high watermark completes it too. Only changed
+//! positions, updated partitions and moved high watermarks are visited, so idle partitions cost
+//! nothing. A busy owner or a disk read delays only its own partition.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -130,10 +131,12 @@ impl FollowerSession {
             first_partition: first,
             changed,
             removed,
+            serves_consumers: false,
         }
     }
 
     fn apply_request(&mut self, request: IncrementalFetchRequest) {
+        self.waiter.set_serves_consumers(request.serves_consumers);
         for position in request.changed {
             let id = position.partition;
             if position.flushed_end < position.fetch_offset {
@@ -196,10 +199,21 @@ impl Replicas {
         let deadline = Instant::now() + wait;
         let follower = (request.replica_id, request.broker_epoch);
         let (first, bytes_max) = (request.first_partition, request.bytes_max);
+        let serves_consumers = request.serves_consumers;
+        // A stream's first request does not prove that responses reach the follower.
+        if session.follower.is_some() {
+            let reads = &self.context.follower_reads;
+            reads.record_follower(request.replica_id, wait);
+        }
         session.apply_request(request);
         loop {
             session.apply_updates();
-            let results = self.query_owners(session, follower, first, bytes_max).await;
+            let mut results = self.query_owners(session, follower, first, bytes_max).await;
+            if serves_consumers && results.is_empty() {
+                let moved = std::mem::take(&mut session.moved);
+                let moved = moved.iter().filter_map(|id| session.positions.get(id));
+                results.extend(moved.filter_map(|it| self.new_bounds(follower.0, it)));
+            }
             if !results.is_empty() || session.is_interrupted || Instant::now() >= deadline {
                 return self.build_response(session, follower.0, results);
             }

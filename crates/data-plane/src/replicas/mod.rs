@@ -20,6 +20,7 @@ mod follower_session;
 mod leader_proof;
 mod open_all;
 mod overview;
+mod read_delegation;
 mod report;
 mod shutdown;
 mod space_watch;

@@ -14,6 +14,7 @@ mod links;
 mod new_partitions_test;
 mod pair;
 mod quorum;
+mod read_delegation_test;
 mod scrub_test;
 mod startup_deletion_test;
 

@@ -133,6 +133,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "replica.fetch.wait.max.ms",
     "replica.lag.bytes.max",
     "replica.lag.time.max.ms",
+    "replica.selector.class",
     "request.timeout.ms",
     "rest.compat",
     "transaction.max.timeout.ms",

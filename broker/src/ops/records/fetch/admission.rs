@@ -83,14 +83,16 @@ async fn admit(
 /// Returns the error for an offset outside the local log.
 ///
 /// An epoch error takes precedence, so that the client finds the truncation point and does not reset its position. A
-/// consumer that sends no epoch may have mistaken a lagging follower for the leader, so it is sent to the leader.
+/// consumer that sends no epoch may have mistaken a lagging follower for the leader, so it is sent to the leader. So
+/// is one that names its rack, whose offset the follower has deleted since it was selected.
 pub(super) fn out_of_range_error(
     ops: &Ops,
     id: TopicIdPartition,
     known_epoch: Option<LeaderEpoch>,
     fetch: &Fetch,
 ) -> KafkaError {
-    let may_expect_leader = known_epoch.is_none() && fetch.fetcher == Fetcher::Consumer;
+    let may_expect_leader = fetch.fetcher == Fetcher::Consumer
+        && (known_epoch.is_none() || fetch.client_rack.is_some());
     match replica_in_epoch(ops, id, known_epoch) {
         Ok(replica) if may_expect_leader && !replica.is_leader => KafkaError::NotLeaderOrFollower,
         Ok(_) => KafkaError::OffsetOutOfRange,

@@ -7,6 +7,7 @@
 mod admission;
 mod partition_data;
 mod permissions;
+mod replica_selection;
 mod session;
 
 use std::time::Duration;
@@ -28,6 +29,8 @@ use crate::ops::{App, Ops, RequestContext};
 use admission::{DivergingEpoch, admit_all, out_of_range_error};
 use partition_data::FetchedPartition;
 use permissions::{FetchPermission, fail_revoked};
+pub(crate) use replica_selection::ReplicaSelector;
+use replica_selection::redirect_all;
 pub(crate) use session::FetchSession;
 
 /// The maximum size of the records in one response, even if the client requests more. It allows
@@ -51,6 +54,8 @@ pub(crate) struct Fetch {
     pub(crate) fetcher: Fetcher,
     /// Whether a consumer can handle the response of a follower (KIP-392).
     pub(crate) accepts_followers: bool,
+    /// The rack of a consumer that wants to read from the nearest replica.
+    pub(crate) client_rack: Option<String>,
     /// How long to wait for `bytes_min`.
     pub(crate) wait: Duration,
     pub(crate) bytes_min: usize,
@@ -120,6 +125,9 @@ impl Fetch {
         self.bytes_max = self.bytes_max.min(RESPONSE_BYTES_MAX);
         // A minimum above the maximum could never be reached.
         self.bytes_min = self.bytes_min.min(self.bytes_max.max(1));
+        if self.fetcher != Fetcher::Consumer {
+            self.client_rack = None;
+        }
         if matches!(self.fetcher, Fetcher::Broker(_) | Fetcher::FutureReplica) {
             self.isolation = Isolation::ReadUncommitted;
         }
@@ -147,6 +155,8 @@ pub(crate) struct PartitionFetch {
     pub(crate) result: Result<FetchedPartition, KafkaError>,
     /// Set instead of reading records if the client's log has diverged from this one.
     pub(crate) diverging: Option<DivergingEpoch>,
+    /// Set instead of reading records if the consumer should read from another broker.
+    pub(crate) preferred_replica: Option<BrokerId>,
     /// The leader to retry with, after a leadership error.
     pub(crate) leader: Option<Box<PartitionLeader>>,
     /// The offset after the records that were last read.
@@ -156,6 +166,11 @@ pub(crate) struct PartitionFetch {
 }
 
 impl PartitionFetch {
+    /// Returns whether the response tells the client to truncate or to go elsewhere, and so has no records.
+    pub(crate) const fn is_redirected(&self) -> bool {
+        self.diverging.is_some() || self.preferred_replica.is_some()
+    }
+
     fn has_records(&self) -> bool {
         self.result.as_ref().is_ok_and(|result| result.bytes() > 0)
     }
@@ -256,6 +271,7 @@ async fn long_poll(
         let mut partition_fetches: Vec<&mut PartitionFetch> =
             topics.iter_mut().flat_map(|topic| &mut topic.1).collect();
         admit_all(ops, &mut partition_fetches, fetch).await;
+        redirect_all(ops, context, &mut partition_fetches, fetch);
         let is_complete = read_all((ops, app), &mut partition_fetches, fetch, &mut share).await;
         if is_complete || Instant::now() >= deadline {
             return share;
@@ -310,6 +326,7 @@ fn new_partition_fetch(
         id,
         result: id.map(|_| FetchedPartition::EMPTY),
         diverging: None,
+        preferred_replica: None,
         leader: None,
         next_offset: position.offset,
         position,
@@ -330,7 +347,7 @@ async fn read_all(
     let mut bytes = 0;
     let mut is_complete = partition_fetches.is_empty();
     for partition_fetch in partition_fetches {
-        let (Ok(id), None) = (partition_fetch.id, partition_fetch.diverging) else {
+        let (Ok(id), false) = (partition_fetch.id, partition_fetch.is_redirected()) else {
             is_complete = true;
             continue;
         };

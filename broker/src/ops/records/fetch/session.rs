@@ -177,7 +177,7 @@ impl FetchSession {
                 reported_offsets.is_none()
                     || reported_offsets != current_offsets
                     || entry.has_records()
-                    || entry.diverging.is_some()
+                    || entry.is_redirected()
             });
             if let Some(last) = entries.iter().rfind(|entry| entry.has_records()) {
                 self.last_served = Some((topic.clone(), last.position.partition));

@@ -27,6 +27,9 @@ impl Owner {
         } = fetched;
         let actions = match (self.replication.role_mut(), parse_response(&result)) {
             (Role::Follower(follower), Some(response)) => {
+                if position.leader_epoch == follower.leader_epoch() {
+                    self.following.set_rejected(result.error.is_some());
+                }
                 let log = &self.log;
                 follower.on_fetch_response(&position, &response, |epoch| {
                     log.end_offset_for_epoch(epoch)

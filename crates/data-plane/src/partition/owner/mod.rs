@@ -329,6 +329,7 @@ impl Owner {
             log_start: self.log.log_start(),
             high_watermark: self.replication.high_watermark(),
             lag: self.replication.role().lag(),
+            is_fetch_rejected: self.following.is_rejected(),
             first_unstable: self.log.first_unstable_offset(),
             flushed_end: self.log.flushed_end(),
             log_end: self.log.log_end(),

@@ -420,6 +420,7 @@ async fn follower_gets_records_appended_after_an_overdue_reply() {
             log_start: Offset(0),
         }],
         removed: Vec::new(),
+        serves_consumers: false,
     };
     let pending = replicas.follower_fetch(&mut session, request.clone());
     let has_records = |result: &FetchPartitionResult| !result.records.is_empty();

@@ -221,6 +221,7 @@ impl Pair {
                 log: LogConfig::default(),
             }),
             failures: Arc::default(),
+            follower_reads: Arc::default(),
         }
     }
 

@@ -43,7 +43,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         log.cleaner.threads log.initial.task.delay.ms log.journal.bytes
         log.retention.check.interval.ms log.scrub.interval.ms log.scrub.io.max.bytes.per.second
         num.partitions num.recovery.threads.per.data.dir producer.id.expiration.ms
-        replica.fetch.wait.max.ms replica.lag.bytes.max replica.lag.time.max.ms"),
+        replica.fetch.wait.max.ms replica.lag.bytes.max replica.lag.time.max.ms
+        replica.selector.class"),
     // Defaults of topics.
     (Broker,
         "compression.gzip.level compression.lz4.level compression.type compression.zstd.level
@@ -290,9 +291,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
           "Java classes cannot be loaded, so ssl.principal.mapping.rules and \
            sasl.oauthbearer.sub.claim.name determine a client's principal"),
         "principal.builder.class"),
-    (Only(&["org.apache.kafka.common.replica.LeaderSelector"],
-          "consumers are never redirected from the leader to a follower"),
-        "replica.selector.class"),
     (Only(&["9092"], "Kafka 3 has replaced this setting with listeners and advertised.listeners"),
         "advertised.port port"),
 
