@@ -1,6 +1,8 @@
 //! [`TimestampBounds`] limits how far producer timestamps may differ from the broker's clock
 //! (KIP-937).
 
+use std::ops::RangeInclusive;
+
 use trimaran_types::Timestamp;
 
 const BEFORE_MAX_SETTING: &str = "message.timestamp.before.max.ms";
@@ -51,6 +53,12 @@ impl TimestampBounds {
         after_ms_max: u64::MAX,
     };
 
+    /// The timestamps that [`Self::check`] accepts at `now`, apart from -1.
+    pub(crate) const fn range(&self, now: Timestamp) -> RangeInclusive<i64> {
+        let earliest = now.0.saturating_sub_unsigned(self.before_ms_max);
+        earliest..=now.0.saturating_add_unsigned(self.after_ms_max)
+    }
+
     /// Checks one timestamp against the wall clock. The value -1 means "no timestamp" and always
     /// passes.
     ///
@@ -83,6 +91,27 @@ impl TimestampBounds {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_range_agrees_with_the_check_at_the_extremes() {
+        let limits = [0, 1, 10, i64::MAX.unsigned_abs(), u64::MAX - 1, u64::MAX];
+        let times = [i64::MIN, i64::MIN + 1, -10, 0, 1, 9, 10, 11, 21, i64::MAX];
+        for (before_ms_max, after_ms_max) in limits.into_iter().zip(limits.into_iter().rev()) {
+            let bounds = TimestampBounds {
+                before_ms_max,
+                after_ms_max,
+            };
+            for now in times.map(Timestamp) {
+                for time in times {
+                    assert_eq!(
+                        bounds.range(now).contains(&time),
+                        bounds.check(Timestamp(time), now).is_ok(),
+                        "{bounds:?} {now:?} {time}"
+                    );
+                }
+            }
+        }
+    }
 
     #[test]
     fn bounds_are_inclusive_and_a_missing_timestamp_is_accepted() {

@@ -99,11 +99,11 @@ impl<'a> StreamDecoder<'a> {
         })
     }
 
-    /// Decodes into the capacity of the empty `buffer`; returns `false` at the end of the input.
-    pub(super) fn decode_chunk(&mut self, buffer: &mut Vec<u8>) -> Result<bool, CodecError> {
+    /// Decodes into `buffer` and returns the number of bytes written, or `None` at the end of the input.
+    pub(super) fn decode_chunk(&mut self, buffer: &mut [u8]) -> Result<Option<usize>, CodecError> {
         let is_exhausted = self.input.pos() == self.input.src.len();
         if is_exhausted && self.is_between_frames {
-            return Ok(false);
+            return Ok(None);
         }
         let mut output = OutBuffer::around(buffer);
         let decoded = self.context.decompress_stream(&mut output, &mut self.input);
@@ -111,7 +111,7 @@ impl<'a> StreamDecoder<'a> {
         if is_exhausted && output.pos() == 0 && !self.is_between_frames {
             return Err(CodecError::malformed(INVALID_FRAME));
         }
-        Ok(true)
+        Ok(Some(output.pos()))
     }
 
     pub(super) fn into_context(self) -> DCtx<'static> {

@@ -88,7 +88,14 @@ impl RecordBatch {
     /// # Errors
     /// Fails on a truncated batch, trailing bytes, invalid header fields or a checksum mismatch.
     pub fn parse(bytes: Bytes) -> Result<Self, BatchError> {
-        let header = Self::verify_first(&bytes)?;
+        let header = BatchHeader::parse(&bytes)?;
+        Self::verify(bytes, header)
+    }
+
+    /// Completes [`Self::parse`] for a caller that has already parsed `header` from `bytes`.
+    #[inline]
+    pub(crate) fn verify(bytes: Bytes, header: BatchHeader) -> Result<Self, BatchError> {
+        verify_checksum(&bytes, &header)?;
         let batch_bytes = header.total_bytes();
         if bytes.len() > batch_bytes {
             return Err(BatchError::TrailingBytes {

@@ -79,10 +79,10 @@ pub struct BatchHeader {
     pub record_count: u32,
 }
 
+#[inline]
 fn read_field<const N: usize>(bytes: &[u8; BATCH_HEADER_BYTES], position: usize) -> [u8; N] {
-    let mut out = [0; N];
-    out.copy_from_slice(&bytes[position..position + N]);
-    out
+    let field = bytes[position..].first_chunk();
+    *field.expect("every field lies within the header")
 }
 
 impl BatchHeader {

@@ -20,6 +20,7 @@ mod header;
 mod record;
 mod record_iter;
 mod scan;
+mod scan_short;
 mod split;
 mod varint;
 

@@ -2,13 +2,14 @@
 //!
 //! The scan checks the structure of every record and skips keys, values and headers. It allocates nothing per record.
 //! A record that lies within one decompressed chunk is parsed from a slice; only a record that crosses a chunk
-//! boundary is read through the stream.
+//! boundary is read through the stream. Most records take the fast path in [`super::scan_short`].
 //!
 //! Apart from offset deltas, which it leaves to its caller, it accepts exactly what [`super::RecordViews`] can read.
 
 use trimaran_types::Timestamp;
 use trimaran_types::limits::STORED_HEADERS_MAX;
 
+use super::scan_short::parse_short_record;
 use super::varint::{read_varint, read_varlong};
 use super::{BATCH_HEADER_BYTES, BatchError, BatchHeader, RecordBatch};
 use crate::compression::DecompressStream;
@@ -58,10 +59,12 @@ pub fn scan_records(
     // A batch that compaction has emptied has no compressed block, whatever its codec.
     let is_emptied = block.is_empty() && header.record_count == 0;
     let codec = Codec::from_compression(header.attributes.compression()).filter(|_| !is_emptied);
-    let stream = codec.map(|codec| DecompressStream::new(codec, block, limits));
     let mut input = Input {
         plain: block,
-        stream: stream.transpose()?,
+        stream: match codec {
+            Some(codec) => Some(DecompressStream::new(codec, batch, limits)?),
+            None => None,
+        },
         position: 0,
         earlier_bytes: 0,
         failure: None,
@@ -82,18 +85,17 @@ fn scan(
     let (base, mut index) = (header.base_timestamp, 0);
     while index < header.record_count {
         input.has_more();
-        let mut rest = input.available();
-        let available = rest.len();
+        let (available, mut consumed) = (input.available(), 0);
         while index < header.record_count
-            && let Some(mut body) = take_whole_record(&mut rest)
+            && let Some((record, end)) = parse_short_record(available, consumed, index, base)
         {
-            visit(parse(&mut body, index, base).map_err(|what| malformed(index, what))?);
+            visit(record);
+            consumed = end;
             index += 1;
         }
-        let consumed = available - rest.len();
         input.position += consumed;
         if index < header.record_count {
-            let record = parse_across_chunks(input, index, base);
+            let record = parse_next(input, index, base);
             visit(record.map_err(|what| malformed(index, what))?);
             index += 1;
         }
@@ -106,6 +108,21 @@ fn scan(
         ));
     }
     Ok(())
+}
+
+/// The general parser: reads the next record, wherever it ends, or explains why it is malformed.
+fn parse_next(
+    input: &mut Input<'_>,
+    index: u32,
+    base_timestamp: Timestamp,
+) -> Result<RecordSummary, &'static str> {
+    let mut rest = input.available();
+    let Some(mut body) = take_whole_record(&mut rest) else {
+        return parse_across_chunks(input, index, base_timestamp);
+    };
+    let record = parse(&mut body, index, base_timestamp);
+    input.position += input.available().len() - rest.len();
+    record
 }
 
 /// Takes the body of the next record if all of it is in `rest`.
@@ -232,7 +249,12 @@ impl Input<'_> {
     }
 
     /// Decompresses until at least one byte is available; returns `false` at the end.
+    #[inline]
     fn has_more(&mut self) -> bool {
+        !self.available().is_empty() || (self.stream.is_some() && self.refill())
+    }
+
+    fn refill(&mut self) -> bool {
         while self.failure.is_none() && self.available().is_empty() {
             let Some(stream) = &mut self.stream else {
                 return false;
@@ -297,5 +319,81 @@ impl RecordBody for StreamedBody<'_, '_> {
             bytes -= step;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{BatchBuilder, TimestampType};
+
+    const BASE: Timestamp = Timestamp(5_000_000);
+
+    type Parsed = Option<(RecordSummary, usize)>;
+
+    fn parse_generally(bytes: &[u8], start: usize) -> Parsed {
+        let mut rest = &bytes[start..];
+        let record = parse(&mut take_whole_record(&mut rest)?, 1, BASE).ok()?;
+        Some((record, bytes.len() - rest.len()))
+    }
+
+    /// Encodes three records, and returns their bytes and the start of the second one, which has the given fields.
+    fn records(delta: i64, key: Option<&[u8]>, value_bytes: usize) -> (Vec<u8>, usize) {
+        let mut builder = BatchBuilder::new(TimestampType::CreateTime);
+        let headers = [("h", Some(&b"1"[..])), ("", None)];
+        let (timestamp, value) = (Timestamp(BASE.0 + delta), vec![2; value_bytes]);
+        builder.push(BASE, None, None, &[]).unwrap();
+        builder
+            .push(timestamp, key, Some(&value), &headers)
+            .unwrap();
+        builder.push(BASE, None, None, &[]).unwrap();
+        (builder.build().unwrap().record_bytes().to_vec(), 7)
+    }
+
+    #[test]
+    fn the_fast_path_accepts_a_damaged_record_exactly_if_the_general_parser_does() {
+        let (valid, start) = records(-70, Some(b"k"), 2);
+        for at in start..valid.len() {
+            assert_eq!(
+                parse_short_record(&valid[..at], start, 1, BASE),
+                parse_generally(&valid[..at], start)
+            );
+            for byte in 0..=u8::MAX {
+                let mut bytes = valid.clone();
+                bytes[at] = byte;
+                assert_eq!(
+                    parse_short_record(&bytes, start, 1, BASE),
+                    parse_generally(&bytes, start),
+                    "{bytes:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_varint_of_four_bytes_is_left_to_the_general_parser() {
+        for (delta, is_short) in [((1 << 20) - 1, true), (1 << 20, false)] {
+            let (bytes, start) = records(delta, None, 0);
+            let parsed = parse_generally(&bytes, start);
+            assert_eq!(parsed.unwrap().0.timestamp, Timestamp(BASE.0 + delta));
+            let expected = parsed.filter(|_| is_short);
+            assert_eq!(parse_short_record(&bytes, start, 1, BASE), expected);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn the_fast_path_parses_valid_records_like_the_general_parser(
+            delta in prop_oneof![-100..100_i64, -10_000..10_000_i64, -1_000_000..1_000_000_i64],
+            key in prop::option::of(prop::collection::vec(any::<u8>(), 0..100)),
+            value_bytes in prop_oneof![0..100_usize, 0..20_000_usize],
+        ) {
+            let (bytes, start) = records(delta, key.as_deref(), value_bytes);
+            let expected = parse_generally(&bytes, start);
+            prop_assert!(expected.is_some());
+            prop_assert_eq!(parse_short_record(&bytes, start, 1, BASE), expected);
+        }
     }
 }

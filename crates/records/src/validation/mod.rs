@@ -9,6 +9,8 @@ mod error;
 mod produced_batch;
 mod renumber;
 
+use std::ops::Range;
+
 use trimaran_types::{Offset, Timestamp};
 
 pub use error::{RecordFault, RejectedRecord, ValidationError};
@@ -122,6 +124,8 @@ struct Findings<'a> {
     now: Timestamp,
     /// The header's timestamp, if the producer marked the batch as `LogAppendTime`.
     claimed_append_time: Option<Timestamp>,
+    /// Record timestamps that need no further check. The range is empty if the batch claims an append time.
+    accepted_timestamps: Range<i64>,
     record_bytes_max: usize,
     max_timestamp: Timestamp,
     has_wrong_offsets: bool,
@@ -138,6 +142,12 @@ impl<'a> Findings<'a> {
             rules,
             now,
             claimed_append_time: is_append_time.then_some(header.max_timestamp),
+            accepted_timestamps: if is_append_time {
+                0..0
+            } else {
+                let (earliest, latest) = rules.timestamp_bounds.range(now).into_inner();
+                earliest..latest.saturating_add(1)
+            },
             record_bytes_max: match header.attributes.compression() {
                 Compression::None => usize::MAX,
                 _ => rules.decompressed_record_bytes_max,
@@ -151,9 +161,21 @@ impl<'a> Findings<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn add(&mut self, record: RecordSummary) {
         self.max_timestamp = self.max_timestamp.max(record.timestamp);
+        let is_accepted = record.offset_delta.cast_unsigned() == record.index
+            && record.body_bytes <= self.record_bytes_max
+            && (record.has_key || !self.rules.requires_keys)
+            && self.accepted_timestamps.contains(&record.timestamp.0);
+        if !is_accepted {
+            self.find_faults(record);
+        }
+    }
+
+    /// Applies each rule to a record that may violate one.
+    #[cold]
+    fn find_faults(&mut self, record: RecordSummary) {
         self.has_wrong_offsets |= record.offset_delta.cast_unsigned() != record.index;
         if record.body_bytes > self.record_bytes_max {
             self.oversized.get_or_insert(record);
@@ -163,7 +185,6 @@ impl<'a> Findings<'a> {
         }
     }
 
-    #[inline]
     fn check(&self, record: &RecordSummary) -> Result<(), RecordFault> {
         if self.rules.requires_keys && !record.has_key {
             return Err(RecordFault::MissingKey);
@@ -180,7 +201,6 @@ impl<'a> Findings<'a> {
         Ok(bounds.check(record.timestamp, self.now)?)
     }
 
-    #[cold]
     fn reject(&mut self, index: u32, fault: RecordFault) {
         self.rejected_count += 1;
         self.has_invalid_timestamp |= fault != RecordFault::MissingKey;

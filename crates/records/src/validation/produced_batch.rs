@@ -77,15 +77,12 @@ impl ProducedBatch {
             return Err(ValidationError::Corrupt("it is shorter than a header"));
         }
         // A field that was damaged in transit must be reported as corruption, which producers retry.
-        if let Err(error) = BatchHeader::parse(&self.0) {
-            let is_intact = has_valid_checksum(&self.0);
-            return Err(if is_intact {
-                error.into()
-            } else {
-                WRONG_CHECKSUM
-            });
-        }
-        match RecordBatch::parse(self.0) {
+        let header = match BatchHeader::parse(&self.0) {
+            Ok(header) => header,
+            Err(error) if has_valid_checksum(&self.0) => return Err(error.into()),
+            Err(_) => return Err(WRONG_CHECKSUM),
+        };
+        match RecordBatch::verify(self.0, header) {
             Ok(batch) => validate_batch(batch, rules, now),
             Err(BatchError::Checksum { .. }) => Err(WRONG_CHECKSUM),
             Err(error) => Err(error.into()),

@@ -202,6 +202,26 @@ fn every_record_that_violates_a_topic_rule_is_listed() {
 }
 
 #[test]
+fn timestamp_bounds_are_inclusive_and_also_apply_to_a_claimed_append_time() {
+    let rules = RecordRules {
+        timestamp_bounds: TimestampBounds {
+            before_ms_max: 10,
+            after_ms_max: 20,
+        },
+        ..RecordRules::PERMISSIVE
+    };
+    let error_for = |batch| validate_batch(batch, &rules, NOW).err();
+    for (time, is_valid) in [(989, false), (990, true), (1_020, true), (1_021, false)] {
+        let expected = (!is_valid).then_some(KafkaError::InvalidTimestamp);
+        let claimed = batch_at(&[(NOW.0, "a")]).with_append_time(Timestamp(time));
+        for batch in [batch_at(&[(time, "a")]), claimed] {
+            let error = error_for(batch).map(|error| error.kafka_error());
+            assert_eq!(error, expected, "{time}");
+        }
+    }
+}
+
+#[test]
 fn the_decompressed_record_limit_applies_only_to_compressed_batches() {
     let batches = in_every_codec(&batch_at(&[(1, "a"), (1, "0123456789")]));
     for (bytes_max, expected) in [(17, [true; 5]), (16, [true, false, false, false, false])] {
