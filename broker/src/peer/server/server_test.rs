@@ -96,9 +96,9 @@ impl Leader {
         leader
     }
 
-    /// Sends `GET path` as a broker of the cluster `cluster_id`, and returns the error.
-    async fn rejection(&self, cluster_id: ClusterId, path: &str) -> ApiError {
-        let peers = PeerClient::new(connector(), cluster_id);
+    /// Sends `GET path` as a broker of the same cluster, and returns the error.
+    async fn rejection(&self, path: &str) -> ApiError {
+        let peers = PeerClient::new(connector(), cluster_id());
         match peers
             .send(BrokerId(1), &self.address, Request::get(path))
             .await
@@ -167,13 +167,15 @@ async fn forwarded_error_keeps_the_leaders_code_and_write_outcome() {
 #[tokio::test]
 async fn stream_requires_the_cluster_id_and_an_upgrade_header() {
     let leader = Leader::serving().await;
-    let foreign = ClusterId::from_uuid(uuid(1));
-    let foreign = leader.rejection(foreign, paths::APPEND_STREAM).await;
-    assert_eq!(
-        foreign.body.kafka_error,
-        Some(KafkaError::InconsistentClusterId)
+    let foreign = PeerClient::new(connector(), ClusterId::from_uuid(uuid(1)));
+    let request = Request::get(paths::APPEND_STREAM);
+    let result = foreign.send(BrokerId(1), &leader.address, request).await;
+    // The caller treats a broker of another cluster like a failed connection.
+    assert!(
+        matches!(&result, Err(CallError::Unreachable { cause, .. }) if cause.contains("belongs to cluster")),
+        "{result:?}"
     );
-    let plain = leader.rejection(cluster_id(), paths::APPEND_STREAM).await;
+    let plain = leader.rejection(paths::APPEND_STREAM).await;
     assert_eq!(plain.status, 426);
     assert_eq!(plain.body.details.unwrap()["outcome"], "nothing-written");
 }
@@ -181,7 +183,7 @@ async fn stream_requires_the_cluster_id_and_an_upgrade_header() {
 #[tokio::test]
 async fn requests_are_rejected_until_the_server_is_started() {
     let leader = Leader::starting(None).await;
-    let error = leader.rejection(cluster_id(), paths::REPLICA_FETCH).await;
+    let error = leader.rejection(paths::REPLICA_FETCH).await;
     assert_eq!(error, ApiError::new(503, "starting"));
 }
 
