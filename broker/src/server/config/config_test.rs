@@ -286,7 +286,7 @@ fn replica_selector_accepts_only_kafkas_own_classes() {
         selector("RackAwareReplicaSelector"),
         Ok(ReplicaSelector::RackAware)
     );
-    let error = selector("Custom").unwrap_err().to_string();
+    let error = selector("Custom").unwrap_err();
     assert!(error.contains("RackAwareReplicaSelector"), "{error}");
 }
 
