@@ -194,6 +194,7 @@ fn plaintext_on_all_addresses_is_rejected_except_in_a_container() -> Result<()> 
         server.set("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093");
         server.set("advertised.listeners", "PLAINTEXT://localhost:9092");
         server.set("controller.listener.names", "CONTROLLER");
+        server.set("controller.quorum.voters", "1@localhost:9093");
         server.set("log.dirs", server.path("data").display());
         assert_contains(&server.run_until_exit(2).await?, &["allow_insecure"]);
 
