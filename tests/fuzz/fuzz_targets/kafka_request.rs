@@ -72,7 +72,11 @@ fn check_request(frame: &Bytes) {
     let length = encoded.get_u32() as usize;
     assert_eq!(length, encoded.remaining(), "the length prefix is wrong");
     let decoded = decode_request(encoded.copy_to_bytes(length));
-    assert_eq!(decoded, Ok((header, request)));
+    let expected = Ok((header, request));
+    // A quota may be NaN, which is not equal to itself but has the same text.
+    if decoded != expected {
+        assert_eq!(format!("{decoded:?}"), format!("{expected:?}"));
+    }
 }
 
 fn check_embedded<T: Debug + PartialEq>(
