@@ -17,7 +17,9 @@ use reqwest::{Client, RequestBuilder, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
-use trimaran_api::client::{CallError, ClientError, ClientSecurity, secure_http_client};
+use trimaran_api::client::{
+    BodyDecoder, CallError, ClientError, ClientSecurity, decode_body, secure_http_client,
+};
 use trimaran_api::rest::{ClusterData, ResourceList};
 use trimaran_types::{ClusterId, KafkaError};
 
@@ -124,11 +126,23 @@ impl Connection {
         Ok(response)
     }
 
+    /// Sends one request as [`Connection::try_once`] does, but converts the body of a success with
+    /// `decode`.
+    pub(crate) async fn try_once_with_decoder<T>(
+        &self,
+        request: impl Fn(&Client, &str) -> RequestBuilder,
+        decode: BodyDecoder<T>,
+    ) -> Result<T, RequestError> {
+        let response = self.servers.try_once(request, decode).await;
+        let (_, decoded) = response.map_err(|error| error.with_access_remedy(&self.target))?;
+        Ok(decoded)
+    }
+
     async fn try_once_with_headers<T: DeserializeOwned>(
         &self,
         request: impl Fn(&Client, &str) -> RequestBuilder,
     ) -> Result<(HeaderMap, T), RequestError> {
-        let response = self.servers.try_once(request).await;
+        let response = self.servers.try_once(request, decode_body::<T>).await;
         response.map_err(|error| error.with_access_remedy(&self.target))
     }
 

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::{Client, RequestBuilder, Response, StatusCode};
-use serde::de::DeserializeOwned;
-use trimaran_api::client::{CallError, TlsFailure, decode_response, http_client};
+use trimaran_api::client::{BodyDecoder, CallError, TlsFailure, decode_response_with, http_client};
 use trimaran_api::paths;
 use trimaran_types::KafkaError;
 
@@ -55,16 +54,18 @@ impl Servers {
     ///
     /// After a TLS failure the other addresses are tried at once, because the certificate of a
     /// single broker may be at fault. `request` receives the client and the base URL.
-    pub(super) async fn try_once<T: DeserializeOwned>(
+    pub(super) async fn try_once<T>(
         &self,
         request: impl Fn(&Client, &str) -> RequestBuilder,
+        decode: BodyDecoder<T>,
     ) -> Result<(HeaderMap, T), RequestError> {
         let mut tls_error = None;
         let mut untried = self.addresses.len();
         loop {
             let index = self.preferred.load(Ordering::Relaxed);
             let server = &self.addresses[index];
-            let error = match self.send(request(&self.http, &server.url()), server).await {
+            let request = request(&self.http, &server.url());
+            let error = match self.send(request, server, decode).await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
@@ -91,10 +92,11 @@ impl Servers {
         }
     }
 
-    async fn send<T: DeserializeOwned>(
+    async fn send<T>(
         &self,
         request: RequestBuilder,
         server: &ServerAddress,
+        decode: BodyDecoder<T>,
     ) -> Result<(HeaderMap, T), RequestError> {
         let response = match request.send().await {
             Ok(response) => response,
@@ -102,7 +104,7 @@ impl Servers {
         };
         self.has_response.store(true, Ordering::Relaxed);
         let retry_after = retry_after(&response);
-        let decoded = decode_response(response, server.authority()).await;
+        let decoded = decode_response_with(response, server.authority(), decode).await;
         decoded.map_err(|cause| match cause {
             CallError::Refused(error) if demands_tls(&error) && !server.uses_tls() => {
                 RequestError::tls_required(server)

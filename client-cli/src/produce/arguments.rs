@@ -313,7 +313,7 @@ mod tests {
             ),
         ] {
             let record = parse(line).unwrap().tombstone().unwrap();
-            assert_eq!(serde_json::to_string(&record).unwrap(), expected);
+            assert_eq!(record.borrowed().to_json(), expected);
         }
         let result = parse("--tombstone --key k").unwrap().tombstone();
         assert_eq!(result.unwrap_err().message(), "the key 'k' is not JSON");

@@ -1,198 +1,272 @@
 //! [`Batches`] groups records into batches as they are read. It never waits to fill a batch.
 
-use tokio::sync::mpsc;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::input::{NumberedRecord, RecordCallback, StopReason};
-use super::{BadLine, ProduceRecord};
+use parking_lot::{Condvar, Mutex};
+use tokio::sync::Notify;
+use trimaran_types::PartitionIndex;
+
+use super::batch::{Batch, BatchBuilder};
+use super::input::{RecordCallback, StopReason};
+use super::{BadLine, RecordRef};
 use crate::failure::{Failure, Result};
 
-/// Maximum number of records per request.
-const BATCH_RECORDS_MAX: usize = 500;
-
-/// Maximum bytes per request. A larger record is sent alone.
-const BATCH_BYTES_MAX: usize = 1024 * 1024;
-
-/// Records read ahead of the sender.
-const READ_AHEAD_RECORDS: usize = 1_000;
-
-/// Consecutive records of one format.
+/// Batches of input records. A dedicated thread reads the input, because reading a pipe blocks. It
+/// fills the next batch while the previous one is sent, and reads no further ahead.
 #[derive(Debug)]
-pub(super) struct Batch {
-    pub(super) records: Vec<ProduceRecord>,
-    /// The line on which each record starts, counted from 1.
-    pub(super) lines: Vec<u64>,
+pub(super) struct Batches(Arc<Shared>);
+
+/// The result of waiting for input.
+#[derive(Debug)]
+pub(super) enum InputEvent {
+    /// These records are ready to be sent.
+    Batch(Batch),
+    /// A record that was copied from another topic needs [`Batches::set_partition_count`].
+    PartitionCountNeeded,
+    /// The input is exhausted, or has an invalid line. All records before that have been returned.
+    End(Result<(), BadLine>),
 }
 
-/// Batches of input records. A dedicated thread reads the input, because reading a pipe blocks.
 #[derive(Debug)]
-pub(super) struct Batches {
-    records: mpsc::Receiver<Result<NumberedRecord, BadLine>>,
-    /// Holds a token while a record above [`BATCH_BYTES_MAX`] is queued, so that only one is read ahead.
-    large_record: std::sync::mpsc::Receiver<()>,
-    pending_record: Option<NumberedRecord>,
-    pending_error: Option<BadLine>,
+struct Shared {
+    state: Mutex<State>,
+    /// Wakes the sender when there is an event.
+    has_event: Notify,
+    /// Wakes the reader when it may be able to continue.
+    can_continue: Condvar,
+}
+
+#[derive(Debug)]
+struct State {
+    builder: BatchBuilder,
+    /// The partition count to which source partitions are reduced. It does not change once it is
+    /// known, so that the records of a source partition stay together.
+    partitions: Option<u32>,
+    needs_partitions: bool,
+    end: Option<Result<(), BadLine>>,
+    is_cancelled: bool,
 }
 
 impl Batches {
     /// Spawns a thread that runs `read`, which passes each parsed record to its callback.
+    /// `partitions` is the topic's partition count, if it is known.
     pub(super) fn start(
+        partitions: Option<u32>,
         read: impl FnOnce(&mut RecordCallback<'_>) -> Result<(), StopReason> + Send + 'static,
     ) -> Result<Self> {
-        let (sender, records) = mpsc::channel(READ_AHEAD_RECORDS);
-        let (large_sender, large_record) = std::sync::mpsc::sync_channel(1);
-        let read_input = move || {
-            let send = |numbered_record| {
-                sender
-                    .blocking_send(numbered_record)
-                    .map_err(|_| StopReason::Cancelled)
-            };
-            let mut take = |numbered_record: NumberedRecord| {
-                if numbered_record.1.size() > BATCH_BYTES_MAX {
-                    large_sender.send(()).map_err(|_| StopReason::Cancelled)?;
-                }
-                send(Ok(numbered_record))
-            };
-            if let Err(StopReason::Bad(bad)) = read(&mut take) {
-                // If the receiver was dropped, the error is no longer needed.
-                let _ = send(Err(bad));
-            }
+        let state = State {
+            builder: BatchBuilder::new(partitions, rand::random()),
+            partitions,
+            needs_partitions: false,
+            end: None,
+            is_cancelled: false,
         };
+        let shared = Arc::new(Shared {
+            state: Mutex::new(state),
+            has_event: Notify::new(),
+            can_continue: Condvar::new(),
+        });
+        let batches = Self(Arc::clone(&shared));
         std::thread::Builder::new()
             .name("input".to_owned())
-            .spawn(read_input)
+            .spawn(move || shared.read_input(read))
             .map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
-        Ok(Self {
-            records,
-            large_record,
-            pending_record: None,
-            pending_error: None,
-        })
+        Ok(batches)
     }
 
-    /// Returns the next batch: at least one record, plus any others already read.
-    ///
-    /// An invalid line ends the input. Its error is returned after the records that precede it.
-    pub(super) async fn next(&mut self) -> Option<Result<Batch, BadLine>> {
-        if let Some(error) = self.pending_error.take() {
-            self.records.close();
-            return Some(Err(error));
-        }
-        let first = match self.pending_record.take() {
-            Some(record) => record,
-            None => match self.records.recv().await? {
-                Ok(record) => record,
-                Err(error) => return Some(Err(error)),
-            },
-        };
-        let (line, first) = first;
-        let (mut bytes, format) = (first.size(), first.format());
-        if bytes > BATCH_BYTES_MAX {
-            // Take the token so that the reader can queue another large record. The token is present,
-            // because the reader stored it before it queued this record.
-            let _ = self.large_record.try_recv();
-        }
-        let mut batch = Batch {
-            records: vec![first],
-            lines: vec![line],
-        };
-        while batch.records.len() < BATCH_RECORDS_MAX {
-            match self.records.try_recv() {
-                Ok(Ok((line, record)))
-                    if bytes + record.size() <= BATCH_BYTES_MAX && record.format() == format =>
-                {
-                    bytes += record.size();
-                    batch.records.push(record);
-                    batch.lines.push(line);
-                }
-                Ok(Ok(numbered_record)) => {
-                    self.pending_record = Some(numbered_record);
-                    break;
-                }
-                Ok(Err(error)) => {
-                    self.pending_error = Some(error);
-                    break;
-                }
-                Err(_) => break,
+    /// Waits for the next event. A batch has at least one record, plus any others already read.
+    pub(super) async fn next(&self) -> InputEvent {
+        loop {
+            if let Some(event) = self.take_event() {
+                return event;
             }
+            self.0.has_event.notified().await;
         }
-        Some(Ok(batch))
+    }
+
+    /// Adapts the size of later batches to the time that `batch` took to send.
+    pub(super) fn record_duration(&self, batch: &Batch, duration: Duration) {
+        let limit = &mut self.0.state.lock().builder.next_limit;
+        *limit = limit.after_batch(batch.records, batch.bytes, duration);
+    }
+
+    /// Makes each later batch a single request if `partition` is beyond the known partition count,
+    /// because the partitions of keys can then no longer be predicted.
+    pub(super) fn observe_partition(&self, partition: PartitionIndex) {
+        let partitions = &mut self.0.state.lock().builder.partitions;
+        partitions.take_if(|count| partition.0 >= *count);
+    }
+
+    /// Supplies the topic's partition count after [`InputEvent::PartitionCountNeeded`].
+    pub(super) fn set_partition_count(&self, partitions: u32) {
+        let mut state = self.0.state.lock();
+        state.partitions = Some(partitions);
+        state.builder.partitions = Some(partitions);
+        state.needs_partitions = false;
+        self.0.can_continue.notify_one();
+    }
+
+    fn take_event(&self) -> Option<InputEvent> {
+        let mut state = self.0.state.lock();
+        if let Some(batch) = state.builder.take() {
+            self.0.can_continue.notify_one();
+            return Some(InputEvent::Batch(batch));
+        }
+        if state.needs_partitions {
+            return Some(InputEvent::PartitionCountNeeded);
+        }
+        state.end.clone().map(InputEvent::End)
+    }
+}
+
+impl Drop for Batches {
+    fn drop(&mut self) {
+        self.0.state.lock().is_cancelled = true;
+        self.0.can_continue.notify_one();
+    }
+}
+
+impl Shared {
+    fn read_input(&self, read: impl FnOnce(&mut RecordCallback<'_>) -> Result<(), StopReason>) {
+        let mut last_line = 0;
+        let on_record: &mut RecordCallback<'_> = &mut |line, record| {
+            last_line = line;
+            self.push(line, record)
+        };
+        // After a panic, the sender must neither wait forever nor report success.
+        let end = match catch_unwind(AssertUnwindSafe(|| read(on_record))) {
+            Ok(Ok(()) | Err(StopReason::Cancelled)) => Ok(()),
+            Ok(Err(StopReason::Bad(bad))) => Err(bad),
+            Err(_) => Err(BadLine::Unreadable {
+                line: last_line + 1,
+                cause: "internal error; please report this bug".to_owned(),
+            }),
+        };
+        self.state.lock().end = Some(end);
+        self.has_event.notify_one();
+    }
+
+    /// Adds `record` to the next batch. Blocks while that is full.
+    fn push(&self, line: u64, record: RecordRef<'_>) -> Result<(), StopReason> {
+        let mut state = self.state.lock();
+        while !state.is_cancelled {
+            let was_empty = state.builder.is_empty();
+            match record.with_partition_modulo(state.partitions) {
+                Some(record) if state.builder.try_push(line, record) => {
+                    if was_empty {
+                        self.has_event.notify_one();
+                    }
+                    return Ok(());
+                }
+                Some(_) => {}
+                None => {
+                    state.needs_partitions = true;
+                    self.has_event.notify_one();
+                }
+            }
+            self.can_continue.wait(&mut state);
+        }
+        Err(StopReason::Cancelled)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::produce::Datum;
+    use std::sync::mpsc;
 
-    /// Returns the line numbers in each batch of `records`, and the error that ended the input, if
-    /// any.
-    async fn collect_batches(
-        records: Vec<Datum>,
-        end: Result<(), StopReason>,
-    ) -> (Vec<Vec<u64>>, Option<BadLine>) {
-        let mut batches = Batches::start(move |take| {
-            for (value, line) in records.into_iter().zip(1..) {
-                take((line, ProduceRecord::new(None, Some(value))))?;
-            }
-            end
-        })
-        .unwrap();
-        let mut lines = Vec::new();
-        while let Some(batch) = batches.next().await {
-            match batch {
-                Ok(batch) => {
-                    assert_eq!(batch.records.len(), batch.lines.len());
-                    lines.push(batch.lines);
-                }
-                Err(error) => return (lines, Some(error)),
-            }
-        }
-        (lines, None)
+    use super::*;
+    use crate::produce::batch_limit::INITIAL_RECORDS;
+    use crate::produce::{Datum, ProduceRecord};
+
+    fn record() -> ProduceRecord {
+        ProduceRecord::new(None, Some(Datum::Text("x".to_owned())))
     }
 
-    fn text(text: &str) -> Datum {
-        Datum::Text(text.to_owned())
+    fn start(records: u64, end: Result<(), StopReason>) -> Batches {
+        let batches = Batches::start(Some(3), move |on_record| {
+            (1..=records).try_for_each(|line| on_record(line, record().borrowed()))?;
+            end
+        });
+        batches.unwrap()
+    }
+
+    /// Returns the line numbers in each batch, and the error that ended the input, if any.
+    async fn collect(batches: &Batches) -> (Vec<Vec<u64>>, Result<(), BadLine>) {
+        let mut lines = Vec::new();
+        loop {
+            match batches.next().await {
+                InputEvent::Batch(batch) => {
+                    lines.push(batch.requests.into_iter().flat_map(|it| it.lines).collect());
+                }
+                InputEvent::PartitionCountNeeded => panic!("no record has a partition"),
+                InputEvent::End(end) => return (lines, end),
+            }
+        }
+    }
+
+    async fn next_body(batches: &Batches) -> bytes::Bytes {
+        match batches.next().await {
+            InputEvent::Batch(mut batch) => batch.requests.remove(0).body,
+            other => panic!("{other:?}"),
+        }
     }
 
     #[tokio::test]
     async fn every_record_is_returned_once_in_bounded_batches() {
-        let (batches, error) = collect_batches(vec![text("x"); 1_234], Ok(())).await;
-        assert_eq!(error, None);
-        assert!(batches.iter().all(|lines| lines.len() <= BATCH_RECORDS_MAX));
+        let (batches, end) = collect(&start(1_234, Ok(()))).await;
+        assert_eq!(end, Ok(()));
+        assert!(batches.iter().all(|lines| lines.len() <= INITIAL_RECORDS));
         assert_eq!(batches.concat(), (1..=1_234).collect::<Vec<u64>>());
-    }
-
-    #[tokio::test]
-    async fn large_records_make_small_batches() {
-        let (batches, error) = collect_batches(vec![text(&"x".repeat(400_000)); 5], Ok(())).await;
-        assert_eq!(error, None);
-        assert_eq!(batches.concat(), [1, 2, 3, 4, 5]);
-        assert!(batches.iter().all(|lines| lines.len() <= 2), "{batches:?}");
-    }
-
-    #[tokio::test]
-    async fn records_above_the_batch_size_are_sent_alone() {
-        let large = || text(&"x".repeat(BATCH_BYTES_MAX + 1));
-        let records = vec![large(), large(), text("a"), large(), large()];
-        assert_eq!(
-            collect_batches(records, Ok(())).await.0,
-            [[1], [2], [3], [4], [5]]
-        );
-    }
-
-    #[tokio::test]
-    async fn batches_have_one_format_and_preserve_order() {
-        let json = || Datum::json("1", 1).unwrap();
-        let (batches, _) =
-            collect_batches(vec![text("a"), json(), text("b"), json()], Ok(())).await;
-        assert_eq!(batches, [[1], [2], [3], [4]]);
     }
 
     #[tokio::test]
     async fn a_bad_line_comes_after_the_records_before_it() {
         let bad = BadLine::TooLong { line: 3 };
-        let (batches, error) =
-            collect_batches(vec![text("a"), text("b")], Err(bad.clone().into())).await;
-        assert_eq!((batches.concat(), error), (vec![1, 2], Some(bad)));
+        let (batches, end) = collect(&start(2, Err(bad.clone().into()))).await;
+        assert_eq!((batches.concat(), end), (vec![1, 2], Err(bad)));
+    }
+
+    #[tokio::test]
+    async fn a_panic_of_the_reader_is_an_error() {
+        let batches = Batches::start(None, |_| panic!("a bug")).unwrap();
+        let (_, end) = collect(&batches).await;
+        assert!(matches!(end, Err(BadLine::Unreadable { line: 1, .. })));
+    }
+
+    #[tokio::test]
+    async fn record_is_returned_while_the_reader_waits_for_more_input() {
+        let (input, lines) = mpsc::channel();
+        let batches = Batches::start(None, move |on_record| {
+            let mut lines = lines.iter();
+            lines.try_for_each(|line| on_record(line, record().borrowed()))
+        });
+        let batches = batches.unwrap();
+        for line in 1..=3 {
+            input.send(line).unwrap();
+            assert_eq!(next_body(&batches).await, r#"{"records":[{"value":"x"}]}"#);
+        }
+    }
+
+    #[tokio::test]
+    async fn copied_record_waits_for_the_partition_count() {
+        let copied = record().with_source_partition(Some(PartitionIndex(7)));
+        let batches = Batches::start(None, move |on_record| on_record(1, copied.borrowed()));
+        let batches = batches.unwrap();
+        let event = batches.next().await;
+        assert!(matches!(event, InputEvent::PartitionCountNeeded));
+        batches.set_partition_count(3);
+        let expected = r#"{"records":[{"partition":1,"value":"x"}]}"#;
+        assert_eq!(next_body(&batches).await, expected);
+    }
+
+    #[test]
+    fn added_partition_ends_concurrent_requests() {
+        let batches = start(0, Ok(()));
+        batches.observe_partition(PartitionIndex(2));
+        assert_eq!(batches.0.state.lock().builder.partitions, Some(3));
+        batches.observe_partition(PartitionIndex(3));
+        assert_eq!(batches.0.state.lock().builder.partitions, None);
     }
 }

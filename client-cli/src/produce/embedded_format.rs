@@ -1,5 +1,7 @@
 //! [`EmbeddedFormat`]: the encoding of keys and values in REST requests.
 
+use trimaran_rest_body::DataKind;
+
 /// The encoding of keys and values in the REST API. All records of a request share one format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EmbeddedFormat {
@@ -12,6 +14,15 @@ pub(crate) enum EmbeddedFormat {
 }
 
 impl EmbeddedFormat {
+    /// Returns the broker's name for this format.
+    pub(super) const fn data_kind(self) -> DataKind {
+        match self {
+            Self::Json => DataKind::Json,
+            Self::Text => DataKind::String,
+            Self::Binary => DataKind::Binary,
+        }
+    }
+
     /// Returns the content type for this format.
     pub(crate) const fn content_type(self) -> &'static str {
         match self {

@@ -1,20 +1,26 @@
 //! `trimaran produce`: sends records from a file or standard input to a topic.
 //!
-//! The command sends one request at a time, so records with the same key stay in order. Each
-//! request has an idempotency key, so it can be retried until it gets a response and is stored only
-//! once. Records that never get a response are counted as unknown.
+//! The command sends one batch at a time, so the records of a partition stay in order and the sent
+//! records are always a prefix of the input. A large batch consists of concurrent requests to
+//! different partitions. Each request has an idempotency key, so it can be retried until it gets a
+//! response and is stored only once. Records that never get a response are counted as unknown.
 
 mod arguments;
 mod bad_line;
+mod batch;
+mod batch_limit;
 mod batches;
 mod embedded_format;
 mod input;
+mod key_field;
 mod outcome;
-mod partition_mapper;
 mod progress;
 mod property;
 mod record;
 mod record_limit;
+mod record_ref;
+mod request;
+mod response;
 mod sender;
 mod summary;
 
@@ -22,6 +28,8 @@ use std::fs::File;
 use std::io::{IsTerminal as _, Read};
 use std::path::Path;
 use std::time::{Duration, Instant};
+
+use trimaran_api::rest::{PartitionV2, TopicV2};
 
 pub(crate) use arguments::ProduceArguments;
 pub(crate) use bad_line::BadLine;
@@ -35,46 +43,51 @@ use crate::connection::Connection;
 use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
-use batches::{Batch, Batches};
-use partition_mapper::PartitionMapper;
+use batch::Batch;
+use batches::{Batches, InputEvent};
 use progress::Progress;
 use record_limit::RecordLimit;
+use record_ref::RecordRef;
 use summary::Summary;
 
 /// How long a batch is retried before the user is notified. A leader failover takes less time.
 const RETRY_NOTICE_DELAY: Duration = Duration::from_secs(3);
 
+/// Timeout of the request for the topic's settings and partitions.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl ProduceArguments {
     pub(crate) async fn run(self, connection: &Connection, mut printer: Printer) -> Result {
         let started = Instant::now();
-        let mut batches = self.batches(connection).await?;
+        let batches = self.batches(connection).await?;
         let timeout = Duration::from_secs(self.timeout_s);
         let progress = Progress::start();
         let notify = |text: &str| progress.print_notice(text);
         let sender = Sender::new(connection, &self.topic, timeout)
             .with_progress(RETRY_NOTICE_DELAY, &notify);
-        let mut partition_mapper = PartitionMapper::new(connection, &self.topic);
         let mut summary = Summary::new(self.topic.clone());
         let mut signals = Signals::install()?;
         let stop_reason = loop {
-            let batch = tokio::select! {
+            let event = tokio::select! {
                 biased;
                 () = signals.next() => break StopReason::Interrupted,
-                batch = batches.next() => batch,
+                event = batches.next() => event,
             };
-            match batch {
-                None => break StopReason::Input,
-                Some(Err(error)) => break StopReason::BadLine(error),
-                Some(Ok(mut batch)) => {
-                    if let Err(failure) = partition_mapper.map_partitions(&mut batch.records).await
-                    {
-                        break StopReason::Failed(failure);
-                    }
-                    let interrupt = signals.next();
-                    if !await_outcomes(sender.send(&batch.records), interrupt, &batch, &mut summary)
-                        .await
-                    {
+            match event {
+                InputEvent::End(Ok(())) => break StopReason::Input,
+                InputEvent::End(Err(error)) => break StopReason::BadLine(error),
+                InputEvent::PartitionCountNeeded => match self.fetch_partitions(connection).await {
+                    Ok(partitions) => batches.set_partition_count(partition_count(&partitions)),
+                    Err(failure) => break StopReason::Failed(failure),
+                },
+                InputEvent::Batch(batch) => {
+                    let batch_started = Instant::now();
+                    if !send_batch(&sender, &batch, signals.next(), &mut summary).await {
                         break StopReason::Interrupted;
+                    }
+                    batches.record_duration(&batch, batch_started.elapsed());
+                    if let Some(partition) = summary.highest_partition() {
+                        batches.observe_partition(partition);
                     }
                 }
             }
@@ -111,7 +124,7 @@ impl ProduceArguments {
     async fn batches(&self, connection: &Connection) -> Result<Batches> {
         if self.tombstone {
             let record = self.tombstone()?;
-            return Batches::start(move |on_record| on_record((1, record)));
+            return Batches::start(None, move |on_record| on_record(1, record.borrowed()));
         }
         let mut options = self.input_options()?;
         let input: Box<dyn Read + Send> = match &self.file {
@@ -123,9 +136,30 @@ impl ProduceArguments {
                 Box::new(std::io::stdin())
             }
         };
-        options.limit = RecordLimit::fetch_for_topic(connection, &self.topic).await;
-        Batches::start(move |on_record| options.read(input, on_record))
+        let topic = self.look_up_topic(connection).await;
+        options.limit = RecordLimit::for_topic(topic.as_ref());
+        let partitions = topic.map(|topic| partition_count(&topic.partitions));
+        Batches::start(partitions, move |on_record| options.read(input, on_record))
     }
+
+    /// Fetches the topic without retrying. If that fails, the first produce request reports the
+    /// cause.
+    async fn look_up_topic(&self, connection: &Connection) -> Option<TopicV2> {
+        let lookup = connection.try_once(|http, base| {
+            http.get(format!("{base}/topics/{}", self.topic))
+                .timeout(LOOKUP_TIMEOUT)
+        });
+        lookup.await.ok()
+    }
+
+    async fn fetch_partitions(&self, connection: &Connection) -> Result<Vec<PartitionV2>> {
+        let path = format!("topics/{}/partitions", self.topic);
+        connection.get(&path, &[]).await
+    }
+}
+
+fn partition_count(partitions: &[PartitionV2]) -> u32 {
+    u32::try_from(partitions.len()).unwrap_or(u32::MAX)
 }
 
 fn open(path: &Path) -> Result<File> {
@@ -152,25 +186,33 @@ enum StopReason {
     Interrupted,
 }
 
-/// Waits for a batch's outcomes and adds them to `summary`. Returns false if `interrupt` completes
-/// first, in which case the in-flight records may or may not have been written.
-async fn await_outcomes(
-    sending: impl Future<Output = Vec<Outcome>>,
-    interrupt: impl Future<Output = ()>,
+/// Sends `batch` and adds its outcomes to `summary`. Returns false if `interrupt` completes first, in
+/// which case the in-flight records may or may not have been written.
+async fn send_batch(
+    sender: &Sender<'_>,
     batch: &Batch,
+    interrupt: impl Future<Output = ()>,
     summary: &mut Summary,
 ) -> bool {
-    let (outcomes, completed) = tokio::select! {
-        outcomes = sending => (outcomes, true),
-        () = interrupt => {
-            let reason = "interrupted before the response arrived".to_owned();
-            (vec![Outcome::Unknown { reason }; batch.records.len()], false)
-        }
+    let mut outcomes = vec![Vec::new(); batch.requests.len()];
+    let completed = tokio::select! {
+        () = sender.send_batch(&batch.requests, &mut outcomes) => true,
+        () = interrupt => false,
     };
-    for (outcome, line) in outcomes.iter().zip(&batch.lines) {
-        summary.count(*line, outcome);
-    }
+    count_outcomes(batch, &outcomes, summary);
     completed
+}
+
+/// Adds the outcomes of each request of `batch` to `summary`. Records without an outcome were
+/// interrupted.
+fn count_outcomes(batch: &Batch, outcomes: &[Vec<Outcome>], summary: &mut Summary) {
+    let reason = "interrupted before the response arrived".to_owned();
+    let interrupted = Outcome::Unknown { reason };
+    for (request, outcomes) in batch.requests.iter().zip(outcomes) {
+        for (index, line) in request.lines.iter().enumerate() {
+            summary.count(*line, outcomes.get(index).unwrap_or(&interrupted));
+        }
+    }
 }
 
 /// Prints a hint for interactive users that the command is waiting for input.
@@ -184,22 +226,24 @@ fn print_terminal_hint() {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::future::{pending, ready};
     use trimaran_types::{Offset, PartitionIndex, TopicName};
 
-    #[tokio::test]
-    async fn in_flight_records_count_as_unknown_on_interrupt() {
-        let batch = Batch {
-            records: vec![ProduceRecord::new(None, None)],
-            lines: vec![1],
-        };
+    #[test]
+    fn in_flight_records_count_as_unknown_on_interrupt() {
+        let mut builder = batch::BatchBuilder::new(None, 0);
+        for line in [1, 2] {
+            assert!(builder.try_push(line, ProduceRecord::new(None, None).borrowed()));
+        }
         let mut summary = Summary::new(TopicName::new("t").unwrap());
         let acknowledged = Outcome::Acknowledged {
             partition: PartitionIndex(0),
             offset: Offset(7),
         };
-        assert!(await_outcomes(ready(vec![acknowledged]), pending(), &batch, &mut summary).await);
-        assert!(!await_outcomes(pending(), ready(()), &batch, &mut summary).await);
+        count_outcomes(
+            &builder.take().unwrap(),
+            &[vec![acknowledged]],
+            &mut summary,
+        );
         assert_eq!((summary.sent(), summary.acknowledged()), (2, 1));
         let text = summary.text();
         assert!(text.contains("1 UNKNOWN"), "{text}");

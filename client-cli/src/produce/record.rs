@@ -1,14 +1,13 @@
 //! [`ProduceRecord`]: a validated record that is ready to send.
 
-use std::collections::HashMap;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use trimaran_types::{PartitionIndex, Timestamp};
 
-use super::{BadLine, EmbeddedFormat};
+use super::key_field::find_field;
+use super::{BadLine, EmbeddedFormat, RecordRef};
 
 /// A key or value, tagged with its input format. A null key or value is represented by `None`.
 #[derive(Debug, Clone)]
@@ -29,20 +28,15 @@ pub(crate) struct Header {
 }
 
 /// A record in the JSON representation of the REST API.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub(crate) struct ProduceRecord {
     /// If absent, the key or the broker determines the partition.
-    #[serde(skip_serializing_if = "Option::is_none")]
     partition: Option<PartitionIndex>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) key: Option<Box<RawValue>>,
     /// The encoded value. JSON null means a tombstone in every format.
     pub(crate) value: Box<RawValue>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     timestamp: Option<Timestamp>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     headers: Vec<Header>,
-    #[serde(skip)]
     format: EmbeddedFormat,
 }
 
@@ -97,6 +91,11 @@ impl Header {
             value: value.map(|value| STANDARD.encode(value)),
         }
     }
+
+    /// Returns the length of the name and the encoded value.
+    pub(super) fn text_bytes(&self) -> usize {
+        self.key.len() + self.value.as_ref().map_or(0, String::len)
+    }
 }
 
 impl ProduceRecord {
@@ -140,7 +139,8 @@ impl ProduceRecord {
         line: u64,
         field: &str,
     ) -> Result<Self, BadLine> {
-        let key = extract_key(&value, field, line)?.map(Datum::Json);
+        let key = find_field(value.get(), field).ok_or_else(|| BadLine::no_key(line, field))?;
+        let key = (key.get() != "null").then(|| Datum::Json(key.to_owned()));
         Ok(Self::new(key, Some(Datum::Json(value))))
     }
 
@@ -163,32 +163,26 @@ impl ProduceRecord {
         self
     }
 
-    /// Returns whether the record has an explicit partition.
-    pub(crate) fn has_partition(&self) -> bool {
-        self.partition.is_some()
-    }
-
-    /// Reduces the record's partition modulo `partitions`, so records from one source partition
-    /// stay together.
-    pub(crate) fn wrap_partition(&mut self, partitions: u32) {
-        if let Some(PartitionIndex(partition)) = &mut self.partition {
-            *partition %= partitions.max(1);
+    pub(super) fn borrowed(&self) -> RecordRef<'_> {
+        RecordRef {
+            partition: self.partition,
+            key: self.key.as_deref(),
+            value: self.value.get(),
+            timestamp: self.timestamp,
+            headers: &self.headers,
+            format: self.format,
         }
     }
 
-    /// Returns the embedded format that the request must declare.
-    pub(crate) fn format(&self) -> EmbeddedFormat {
-        self.format
-    }
-
-    /// Returns the approximate size of the record in a request, in bytes.
-    pub(crate) fn size(&self) -> usize {
-        const JSON_OVERHEAD_BYTES: usize = 24;
-        let key = self.key.as_ref().map_or(0, |key| key.get().len());
-        let headers = self.headers.iter().map(|header| {
-            JSON_OVERHEAD_BYTES + header.key.len() + header.value.as_ref().map_or(0, String::len)
-        });
-        JSON_OVERHEAD_BYTES + key + self.value.get().len() + headers.sum::<usize>()
+    pub(super) fn from_borrowed(record: RecordRef<'_>) -> Self {
+        Self {
+            partition: record.partition,
+            key: record.key.map(RawValue::to_owned),
+            value: RawValue::from_string(record.value.to_owned()).expect("a value is always JSON"),
+            timestamp: record.timestamp,
+            headers: record.headers.to_vec(),
+            format: record.format,
+        }
     }
 }
 
@@ -210,19 +204,6 @@ fn select_format(key: Option<&Datum>, value: Option<&Datum>) -> EmbeddedFormat {
 
 fn quoted(text: &str) -> Box<RawValue> {
     to_raw_value(text).expect("a string is always JSON")
-}
-
-/// Extracts `field` from the object as JSON. Returns `None` if the field is null.
-fn extract_key(
-    object: &RawValue,
-    field: &str,
-    line: u64,
-) -> Result<Option<Box<RawValue>>, BadLine> {
-    let absent = || BadLine::no_key(line, field);
-    let fields: HashMap<String, &RawValue> =
-        serde_json::from_str(object.get()).map_err(|_| absent())?;
-    let value = fields.get(field).copied().ok_or_else(absent)?;
-    Ok((value.get() != "null").then(|| value.to_owned()))
 }
 
 #[cfg(test)]
@@ -255,7 +236,7 @@ mod tests {
         ] {
             let value = serde_json::from_str(text.trim()).unwrap();
             let record = ProduceRecord::with_key_field(value, 7, field).unwrap();
-            assert_eq!(serde_json::to_string(&record).unwrap(), expected, "{text}");
+            assert_eq!(record.borrowed().to_json(), expected, "{text}");
         }
         for text in [r#"{"a":1}"#, "[1]", "7"] {
             let value = serde_json::from_str(text).unwrap();
@@ -292,26 +273,19 @@ mod tests {
             ),
         ] {
             let record = ProduceRecord::new(key, value);
-            assert_eq!(serde_json::to_string(&record).unwrap(), expected);
-            assert_eq!(record.format(), format, "{expected}");
+            assert_eq!(record.borrowed().to_json(), expected);
+            assert_eq!(record.format, format, "{expected}");
         }
     }
 
     #[test]
     fn only_keyless_records_keep_their_source_partition() {
         let partition = Some(PartitionIndex(7));
-        let mut record = ProduceRecord::new(None, json("1")).with_source_partition(partition);
-        record.wrap_partition(3);
-        assert!(record.has_partition());
-        assert_eq!(
-            serde_json::to_string(&record).unwrap(),
-            r#"{"partition":1,"value":1}"#
-        );
-        assert!(
-            !ProduceRecord::new(json("1"), json("1"))
-                .with_source_partition(partition)
-                .has_partition()
-        );
+        let record = ProduceRecord::new(None, json("1")).with_source_partition(partition);
+        let wrapped = record.borrowed().with_partition_modulo(Some(3)).unwrap();
+        assert_eq!(wrapped.to_json(), r#"{"partition":1,"value":1}"#);
+        let keyed = ProduceRecord::new(json("1"), json("1")).with_source_partition(partition);
+        assert_eq!(keyed.partition, None);
     }
 
     #[test]
@@ -324,7 +298,7 @@ mod tests {
             .with_headers(headers)
             .with_timestamp(Some(Timestamp(5)));
         assert_eq!(
-            serde_json::to_string(&record).unwrap(),
+            record.borrowed().to_json(),
             r#"{"value":1,"timestamp":5,"headers":[{"key":"h","value":"aGk="},{"key":"n","value":null}]}"#
         );
     }

@@ -1,15 +1,9 @@
 //! [`RecordLimit`]: the size of the largest record that is read from the input. It follows the topic's setting.
 
-use std::time::Duration;
-
 use trimaran_api::rest::TopicV2;
-use trimaran_types::TopicName;
 use trimaran_types::limits::BATCH_BYTES_MAX;
 
-use crate::connection::Connection;
-
 const MIB: usize = 1024 * 1024;
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A limit in bytes, at least 1 MiB. It bounds the memory for reading; the broker enforces the exact limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,21 +16,14 @@ impl Default for RecordLimit {
 }
 
 impl RecordLimit {
-    /// Reads the topic's `max.message.bytes`. If that fails, the limit is the largest that any topic can have, and
-    /// the first produce request reports the failure.
-    pub(super) async fn fetch_for_topic(connection: &Connection, topic: &TopicName) -> Self {
-        let lookup = connection.try_once::<TopicV2>(|http, base| {
-            http.get(format!("{base}/topics/{topic}"))
-                .timeout(LOOKUP_TIMEOUT)
-        });
-        let setting = |mut topic: TopicV2| topic.configs.remove("max.message.bytes")??.parse().ok();
-        Self::new(
-            lookup
-                .await
-                .ok()
-                .and_then(setting)
-                .unwrap_or(BATCH_BYTES_MAX),
-        )
+    /// Returns the topic's `max.message.bytes`. If that is unknown, the limit is the largest that any topic can
+    /// have.
+    pub(super) fn for_topic(topic: Option<&TopicV2>) -> Self {
+        let setting = |topic: &TopicV2| {
+            let value = topic.configs.get("max.message.bytes")?.as_ref()?;
+            value.parse().ok()
+        };
+        Self::new(topic.and_then(setting).unwrap_or(BATCH_BYTES_MAX))
     }
 
     pub(super) fn new(bytes: usize) -> Self {

@@ -1,18 +1,20 @@
-//! [`Sender`] sends a batch to the cluster and retries until every record has an outcome.
+//! [`Sender`] sends requests to the cluster and retries until every record has an outcome.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use serde::Serialize;
+use futures_util::future::join_all;
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 use trimaran_api::headers::IDEMPOTENCY_KEY;
-use trimaran_api::rest::ProduceResponseV2;
 use trimaran_types::TopicName;
 use uuid::Uuid;
 
+use super::batch_limit::INITIAL_RECORDS;
 use super::outcome::{self, AttemptResult};
-use super::{EmbeddedFormat, Outcome, ProduceRecord};
-use crate::connection::{Connection, RequestError};
+use super::request::{Request, RequestWriter};
+use super::{EmbeddedFormat, Outcome, ProduceRecord, response};
+use crate::connection::Connection;
 use crate::failure::Failure;
 
 /// Timeout of one request. It is longer than the broker's own timeout.
@@ -36,12 +38,12 @@ pub(crate) struct Sender<'a> {
     /// The delay after which retries are reported, and the callback that reports them once per
     /// batch.
     progress: Option<(Duration, ProgressCallback<'a>)>,
-    permanent_failure: Cell<Option<Failure>>,
-}
-
-#[derive(Serialize)]
-struct Request<'a> {
-    records: &'a [ProduceRecord],
+    /// Whether a retry of the current batch has been reported.
+    has_reported: Cell<bool>,
+    /// Held by the request that waits for the quota. Throttled requests take turns, and the timeout
+    /// of each runs only during its turn, because the requests before it use up the quota again.
+    quota_turn: Mutex<()>,
+    permanent_failure: RefCell<Option<Failure>>,
 }
 
 impl<'a> Sender<'a> {
@@ -52,7 +54,9 @@ impl<'a> Sender<'a> {
             topic,
             timeout,
             progress: None,
-            permanent_failure: Cell::new(None),
+            has_reported: Cell::new(false),
+            quota_turn: Mutex::new(()),
+            permanent_failure: RefCell::new(None),
         }
     }
 
@@ -68,34 +72,77 @@ impl<'a> Sender<'a> {
         self.permanent_failure.take()
     }
 
-    /// Sends `records`, which must share one format, and returns their outcomes in order. Retries
-    /// resend the identical request, and its idempotency key prevents duplicates.
+    /// Sends `records`, which must share one format, in one request and returns their outcomes in
+    /// order.
     pub(crate) async fn send(&self, records: &[ProduceRecord]) -> Vec<Outcome> {
-        let started = Instant::now();
-        let request = match serde_json::to_vec(&Request { records }) {
-            Ok(body) => KeyedRequest {
-                key: Uuid::new_v4().to_string(),
-                format: records
-                    .first()
-                    .map_or(EmbeddedFormat::Json, ProduceRecord::format),
-                body,
-                records: records.len(),
-            },
-            Err(error) => {
-                let reason = error.to_string();
-                return vec![Outcome::Rejected { reason }; records.len()];
+        let mut writer = RequestWriter::with_capacity(0);
+        for (line, record) in (1..).zip(records) {
+            writer.push(line, record.borrowed());
+        }
+        let first = records.first().map(ProduceRecord::borrowed);
+        let request = writer.finish(first.map_or(EmbeddedFormat::Json, |it| it.format), None);
+        let mut outcomes = [Vec::new()];
+        self.send_batch(&[request], &mut outcomes).await;
+        let [outcomes] = outcomes;
+        outcomes
+    }
+
+    /// Sends `requests` concurrently, and fills the corresponding element of `outcomes` with the
+    /// outcomes of each, in order. The outcomes that have arrived remain if the future is dropped.
+    pub(super) async fn send_batch(&self, requests: &[Request], outcomes: &mut [Vec<Outcome>]) {
+        self.has_reported.set(false);
+        let requests = requests.iter().zip(outcomes);
+        join_all(requests.map(|(request, outcomes)| self.send_request(request, outcomes))).await;
+    }
+
+    /// A broker rejects a whole request for one invalid record. To limit how many valid records are
+    /// lost with it, a large request is then sent again in parts.
+    async fn send_request(&self, request: &Request, outcomes: &mut Vec<Outcome>) {
+        let (whole, has_timed_out) = self.deliver(request).await;
+        let is_rejected = |outcome: &Outcome| matches!(outcome, Outcome::Rejected { .. });
+        let is_invalid = !has_timed_out
+            && self.permanent_failure.borrow().is_none()
+            && whole.iter().all(is_rejected);
+        if !is_invalid || whole.len() <= INITIAL_RECORDS {
+            *outcomes = whole;
+            return;
+        }
+        for part in request.split(INITIAL_RECORDS) {
+            let (part_outcomes, has_timed_out) = self.deliver(&part).await;
+            outcomes.extend(part_outcomes);
+            if has_timed_out {
+                // Each further part would wait for the whole timeout again.
+                outcomes.extend(whole.into_iter().skip(outcomes.len()));
+                return;
             }
-        };
+        }
+    }
+
+    /// Returns the outcomes of a request, and whether retrying ended because of the timeout. Retries
+    /// resend the identical request, and its idempotency key prevents duplicates.
+    async fn deliver(&self, request: &Request) -> (Vec<Outcome>, bool) {
+        let mut started = Instant::now();
+        let key = Uuid::new_v4().to_string();
         let mut deliveries = vec![
             Delivery::Pending {
                 maybe_written: false
             };
-            records.len()
+            request.lines.len()
         ];
         let mut backoff = INITIAL_BACKOFF;
-        let mut progress = self.progress;
+        let mut quota_turn = None;
         loop {
-            let (verdicts, retry_after) = self.try_once(&request).await;
+            let (verdicts, mut retry_after) = self.try_once(request, &key).await;
+            if retry_after.is_some() && quota_turn.is_none() {
+                quota_turn = self.quota_turn.try_lock().ok();
+                if quota_turn.is_none() {
+                    let queued = Instant::now();
+                    quota_turn = Some(self.quota_turn.lock().await);
+                    started += queued.elapsed();
+                    // The delay is out of date, so the next attempt asks for a new one.
+                    retry_after = None;
+                }
+            }
             let elapsed = started.elapsed();
             let remaining = self.timeout.saturating_sub(elapsed);
             let delay = backoff.max(retry_after.unwrap_or_default().min(remaining));
@@ -114,10 +161,12 @@ impl<'a> Sender<'a> {
                 .iter()
                 .any(|delivery| matches!(delivery, Delivery::Pending { .. }))
             {
-                break;
+                let outcomes = deliveries.into_iter().map(Delivery::outcome).collect();
+                return (outcomes, cause.is_some());
             }
-            if let (Some(cause), Some((_, report))) =
-                (cause, progress.take_if(|it| elapsed + delay >= it.0))
+            if let (Some(cause), Some((report_delay, report))) = (cause, self.progress)
+                && elapsed + delay >= report_delay
+                && !self.has_reported.replace(true)
             {
                 let timeout = self.timeout.as_secs();
                 report(&format!(
@@ -127,52 +176,49 @@ impl<'a> Sender<'a> {
             tokio::time::sleep(delay).await;
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
-        deliveries.into_iter().map(Delivery::outcome).collect()
     }
 
     /// Sends the request once and returns a verdict for each record, and the `Retry-After` of a
     /// throttled request.
-    async fn try_once(&self, request: &KeyedRequest) -> (Vec<AttemptResult>, Option<Duration>) {
-        let response: Result<ProduceResponseV2, RequestError> = self
+    async fn try_once(
+        &self,
+        request: &Request,
+        key: &str,
+    ) -> (Vec<AttemptResult>, Option<Duration>) {
+        let path = match request.partition {
+            Some(partition) => format!("topics/{}/partitions/{partition}", self.topic),
+            None => format!("topics/{}", self.topic),
+        };
+        let post = |http: &reqwest::Client, base: &str| {
+            http.post(format!("{base}/{path}"))
+                .timeout(REQUEST_TIMEOUT)
+                .header(reqwest::header::CONTENT_TYPE, request.format.content_type())
+                .header(IDEMPOTENCY_KEY, key)
+                .body(request.body.clone())
+        };
+        let response = self
             .connection
-            .try_once(|http, base| {
-                http.post(format!("{base}/topics/{}", self.topic))
-                    .timeout(REQUEST_TIMEOUT)
-                    .header(reqwest::header::CONTENT_TYPE, request.format.content_type())
-                    .header(IDEMPOTENCY_KEY, &request.key)
-                    .body(request.body.clone())
-            })
+            .try_once_with_decoder(post, response::decode)
             .await;
         let retry_after = response.as_ref().err().and_then(|error| error.retry_after);
+        let records = request.lines.len();
         let verdicts = match response {
-            Ok(response) if response.offsets.len() == request.records => response
-                .offsets
-                .iter()
-                .map(outcome::classify_entry)
-                .collect(),
-            Ok(response) => {
-                let (result_count, records) = (response.offsets.len(), request.records);
+            Ok(verdicts) if verdicts.len() == records => verdicts,
+            Ok(verdicts) => {
+                let result_count = verdicts.len();
                 let reason =
                     format!("the response has {result_count} results for {records} records");
                 vec![AttemptResult::Final(Outcome::Unknown { reason }); records]
             }
             Err(error) if error.remedy.is_some() => {
                 let reason = error.cause.to_string();
-                self.permanent_failure.set(Some(error.into()));
-                vec![AttemptResult::Final(Outcome::Rejected { reason }); request.records]
+                self.permanent_failure.replace(Some(error.into()));
+                vec![AttemptResult::Final(Outcome::Rejected { reason }); records]
             }
-            Err(error) => vec![outcome::classify_failure(&error.cause); request.records],
+            Err(error) => vec![outcome::classify_failure(&error.cause); records],
         };
         (verdicts, retry_after)
     }
-}
-
-/// A serialised request and its idempotency key, reused for every attempt.
-struct KeyedRequest {
-    key: String,
-    format: EmbeddedFormat,
-    body: Vec<u8>,
-    records: usize,
 }
 
 /// The delivery state of a record between attempts.
@@ -357,6 +403,32 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn each_throttled_request_of_a_batch_gets_the_whole_timeout() {
+        let throttled = r#"{"error_code":42901,"message":"x","retriable":true}"#;
+        let throttled = || (429, throttled.to_owned());
+        let acked = || produce_response(&[ACKED]);
+        let responses = vec![throttled(), throttled(), acked(), throttled(), acked()];
+        let (address, _server) = spawn_mock_server(responses).await;
+        let connection = Connection::open(vec![address]).unwrap();
+        let topic = TopicName::new("t").unwrap();
+        let sender = Sender::new(&connection, &topic, Duration::from_secs(3));
+        let requests = [1, 2].map(|line| {
+            let mut writer = RequestWriter::with_capacity(0);
+            writer.push(line, records(&["1"])[0].borrowed());
+            writer.finish(EmbeddedFormat::Json, None)
+        });
+        let mut outcomes = [Vec::new(), Vec::new()];
+        sender.send_batch(&requests, &mut outcomes).await;
+        let outcomes = outcomes.concat();
+        let is_acknowledged = |it: &&Outcome| matches!(it, Outcome::Acknowledged { .. });
+        assert_eq!(
+            outcomes.iter().filter(is_acknowledged).count(),
+            2,
+            "{outcomes:?}"
+        );
+    }
+
+    #[tokio::test]
     async fn denied_batch_is_rejected_with_a_permanent_failure() {
         let denied =
             r#"{"error_code":40301,"message":"x","kafka_error":"TOPIC_AUTHORIZATION_FAILED"}"#;
@@ -368,6 +440,48 @@ mod tests {
         assert!(matches!(outcomes[..], [Outcome::Rejected { .. }]));
         let failure = sender.take_permanent_failure().unwrap();
         assert!(failure.text().contains("trimaran acl add"), "{failure:?}");
+    }
+
+    #[tokio::test]
+    async fn invalid_record_in_a_large_request_rejects_only_its_part() {
+        let invalid = || (422, r#"{"error_code":422,"message":"x"}"#.to_owned());
+        let responses = vec![
+            invalid(),
+            produce_response(&[ACKED; 500]),
+            invalid(),
+            produce_response(&[ACKED; 7]),
+        ];
+        let (address, server) = spawn_mock_server(responses).await;
+        let connection = Connection::open(vec![address]).unwrap();
+        let topic = TopicName::new("t").unwrap();
+        let sender = Sender::new(&connection, &topic, Duration::from_secs(60));
+        let outcomes = sender.send(&records(&["1"; 1_007])).await;
+        assert_eq!(outcomes.len(), 1_007);
+        for (index, outcome) in outcomes.iter().enumerate() {
+            let is_rejected = matches!(outcome, Outcome::Rejected { .. });
+            assert_eq!(is_rejected, (500..1_000).contains(&index), "{index}");
+        }
+        let requests = server.await.unwrap();
+        let lines = requests.iter().flat_map(|request| request.lines());
+        let keys = lines.filter(|line| line.starts_with(IDEMPOTENCY_KEY));
+        assert_eq!(keys.collect::<std::collections::BTreeSet<_>>().len(), 4);
+    }
+
+    #[tokio::test]
+    async fn large_request_is_not_sent_in_parts_if_it_may_have_been_written() {
+        let invalid = (422, r#"{"error_code":422,"message":"x"}"#.to_owned());
+        let responses = vec![
+            (200, "{\"cut".to_owned()),
+            invalid,
+            produce_response(&[ACKED; 500]),
+        ];
+        let (address, _server) = spawn_mock_server(responses).await;
+        let connection = Connection::open(vec![address]).unwrap();
+        let topic = TopicName::new("t").unwrap();
+        let sender = Sender::new(&connection, &topic, Duration::from_secs(60));
+        let outcomes = sender.send(&records(&["1"; 501])).await;
+        let is_unknown = |outcome: &&Outcome| matches!(outcome, Outcome::Unknown { .. });
+        assert_eq!(outcomes.iter().filter(is_unknown).count(), 501);
     }
 
     #[test]

@@ -82,14 +82,23 @@ impl Summary {
                 ("unknown", "unknown", reason)
             }
         };
-        if self.examples.len() < EXAMPLES_MAX {
-            self.examples.push(Example {
+        // The requests of a batch interleave its lines, so outcomes are not counted in line order.
+        let position = self.examples.partition_point(|it| it.line <= line);
+        if position < EXAMPLES_MAX {
+            let example = Example {
                 line,
                 delivery,
                 fate,
                 reason: reason.clone(),
-            });
+            };
+            self.examples.insert(position, example);
+            self.examples.truncate(EXAMPLES_MAX);
         }
+    }
+
+    /// Returns the highest partition that acknowledged a record.
+    pub(super) fn highest_partition(&self) -> Option<PartitionIndex> {
+        self.partitions.keys().next_back().copied()
     }
 
     pub(super) fn set_elapsed(&mut self, time: Duration) {
@@ -207,6 +216,18 @@ mod tests {
                 .message()
                 .contains("unknown whether they were written")
         );
+    }
+
+    #[test]
+    fn examples_are_the_first_failed_lines_in_any_order_of_outcomes() {
+        let mut summary = Summary::new(TopicName::new("t").unwrap());
+        let reason = "no".to_owned();
+        let rejected = Outcome::Rejected { reason };
+        for line in [2, 4, 6, 8, 10, 12, 1, 3, 11] {
+            summary.count(line, &rejected);
+        }
+        let lines: Vec<u64> = summary.examples.iter().map(|it| it.line).collect();
+        assert_eq!(lines, [1, 2, 3, 4, 6]);
     }
 
     #[test]

@@ -219,7 +219,10 @@ impl<'a> RecordJson<'a> {
 }
 
 /// Returns the bytes to store for a key. A JSON key is canonicalised.
-fn decode_key(
+///
+/// # Errors
+/// Fails if the key is invalid in `format`, or too large to canonicalise.
+pub fn decode_key(
     raw: Option<&RawValue>,
     format: DataKind,
 ) -> Result<Option<Cow<'_, [u8]>>, RecordError> {

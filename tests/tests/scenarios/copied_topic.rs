@@ -1,5 +1,6 @@
 //! Checks that feeding the output of `trimaran consume` to `trimaran produce` copies a topic byte
-//! for byte. Also imports a UTF-16 table, as saved by spreadsheets.
+//! for byte. Also imports a UTF-16 table, as saved by spreadsheets, and input that is large enough
+//! for concurrent requests.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -144,6 +145,44 @@ async fn records_stay_together(rest: &Rest, admin: &Admin, server: &str) -> Resu
         let arguments = ["consume", "narrow", "--partition", partition];
         let actual = String::from_utf8(trimaran(server, &arguments, b"")?)?;
         ensure!(actual == expected, "partition {partition} has {actual:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn large_input_is_stored_once_and_in_order_within_each_partition() {
+    scenario(&ClusterSpec::new(1, 1), load_large_input);
+}
+
+async fn load_large_input(cluster: &mut Cluster) -> Result<()> {
+    const RECORDS: u64 = 150_000;
+    let (_, admin) = cluster.clients()?;
+    let server = cluster.broker_addresses().swap_remove(0);
+    let mut input = Vec::new();
+    for number in 0..RECORDS {
+        writeln!(input, "{{\"k\":{},\"n\":{number}}}", number % 997)?;
+    }
+    for (topic, options) in [("keyless", &[][..]), ("keyed", &["--key-field", "k"][..])] {
+        admin.create_topic(topic, 5, 1, &[]).await?;
+        trimaran(
+            &server,
+            &[&["produce", topic][..], options].concat(),
+            &input,
+        )?;
+        let mut stored = Vec::new();
+        for partition in ["0", "1", "2", "3", "4"] {
+            let values = trimaran(&server, &["consume", topic, "--partition", partition], b"")?;
+            let mut numbers = Vec::new();
+            for line in String::from_utf8(values)?.lines() {
+                let value: Value = serde_json::from_str(line)?;
+                numbers.push(value["n"].as_u64().context("a record has no number")?);
+            }
+            ensure!(numbers.is_sorted(), "{topic}-{partition} is out of order");
+            stored.extend(numbers);
+        }
+        stored.sort_unstable();
+        let is_complete = stored.into_iter().eq(0..RECORDS);
+        ensure!(is_complete, "{topic} has missing or duplicate records");
     }
     Ok(())
 }

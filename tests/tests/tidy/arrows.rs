@@ -224,6 +224,7 @@ const RULES: &[Rule] = &[
             "certificates",
             "records",
             "api",
+            "rest-body",
             "diagnosis",
             "metadata",
             "commit-log",

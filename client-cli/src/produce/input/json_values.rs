@@ -28,10 +28,14 @@ pub(super) fn read<B: BufRead>(
         // Concatenated files can contain a byte-order mark in the middle of the input.
         let text = rest.trim_start_matches('\u{feff}').trim_ascii();
         if text.is_empty() {
+            let number = lines.number() + 1;
             let Some(line) = lines.next()? else {
                 return Ok(());
             };
             rest.clear();
+            if values.emit_object_line(number, line)? {
+                continue;
+            }
             rest.push_str(line);
             if rest.trim_ascii().is_empty() {
                 rest.clear();
@@ -102,18 +106,30 @@ impl RecordEmitter<'_, '_> {
         Ok(should_split)
     }
 
+    /// Emits `text` without copying it if it is one plain object, as most lines are. Returns false
+    /// for any other line, including an invalid one.
+    fn emit_object_line(&mut self, line: u64, text: &str) -> Result<bool, StopReason> {
+        if self.is_export != Some(false) || self.plan.format == Some(InputFormat::JsonArray) {
+            return Ok(false);
+        }
+        let Some(record) = self.plan.borrow_object(text.trim_ascii()) else {
+            return Ok(false);
+        };
+        (self.on_record)(line, record).map(|()| true)
+    }
+
     fn emit(&mut self, line: u64, value: Box<RawValue>) -> Result<(), StopReason> {
         let is_export = *self.is_export.get_or_insert_with(|| {
             self.plan.format.is_none() && record_json::is_exported_record(value.get())
         });
         if is_export {
             let record = self.parse_exported_record(line, value.get())?;
-            return (self.on_record)((line, record));
+            return (self.on_record)(line, record.borrowed());
         }
         if value.get().len() > self.plan.limit.record_bytes() {
             return Err(BadLine::TooLong { line }.into());
         }
-        (self.on_record)((line, self.plan.record(line, value)?))
+        (self.on_record)(line, self.plan.record(line, value)?.borrowed())
     }
 
     fn parse_exported_record(&self, line: u64, text: &str) -> Result<ProduceRecord, BadLine> {
@@ -283,6 +299,40 @@ mod tests {
             let bad = bad.unwrap().to_string();
             assert!(bad.starts_with(message), "{text:?}: {bad}");
             assert_eq!(found.len(), good, "{text:?}");
+        }
+    }
+
+    /// The first line is never borrowed, because it decides whether the input is an export.
+    #[test]
+    fn borrowed_line_yields_the_same_records_and_errors_as_the_first_line() {
+        let too_long = format!("{{\"k\":\"{}\"}}", "x".repeat(1024 * 1024));
+        for keys in [
+            KeySource::None,
+            KeySource::Field("k".to_owned()),
+            KeySource::Constant(Datum::json_string("c")),
+            KeySource::Constant(Datum::Text("c".to_owned())),
+        ] {
+            let mut plan = InputOptions::with_format(None);
+            plan.keys = keys;
+            plan.headers = vec![crate::produce::Header::new("h".to_owned(), None)];
+            for line in [
+                " {\"k\" : \"\u{e9}\", \"v\": 1e400}\t",
+                "\u{feff}{\"k\":1}",
+                r#"{"k":null}"#,
+                r#"{"k":1,"k":{"a": 2}}"#,
+                r#"{"v":1}"#,
+                r#"{"k":1}{"k":2}"#,
+                r#"{"k":1} x"#,
+                r#"{"k":1,"v":01}"#,
+                r#"{"k":1,"\ud800":2}"#,
+                "{\"k\":\n1}",
+                &too_long,
+            ] {
+                let first = plan.records(&format!("\n{line}\n"));
+                let (mut records, bad) = plan.records(&format!("{{\"k\":0}}\n{line}\n"));
+                records.remove(0);
+                assert_eq!((records, bad), first, "{line:.40}");
+            }
         }
     }
 

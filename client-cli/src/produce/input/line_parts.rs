@@ -123,7 +123,10 @@ pub(super) fn read<B: BufRead>(
         if text.len() > options.limit.record_bytes() {
             return Err(BadLine::TooLong { line }.into());
         }
-        on_record((line, parse_record(&text, line, options, is_json)?))?;
+        on_record(
+            line,
+            parse_record(&text, line, options, is_json)?.borrowed(),
+        )?;
     }
     Ok(())
 }

@@ -12,13 +12,15 @@ use std::io::Read;
 use std::path::Path;
 
 use encoding_rs::Encoding;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
 pub(super) use line_parts::{KeyFormat, LineParts};
 pub(super) use table::TableOptions;
 
+use super::key_field::find_field;
 use super::record_limit::RecordLimit;
-use super::{BadLine, Datum, Header, ProduceRecord};
+use super::{BadLine, Datum, EmbeddedFormat, Header, ProduceRecord, RecordRef};
 use decoded::DecodedText;
 use text_lines::TextLines;
 
@@ -70,9 +72,6 @@ pub(super) enum KeySource {
     Constant(Datum),
 }
 
-/// A record and the 1-based number of the line on which it starts.
-pub(super) type NumberedRecord = (u64, ProduceRecord);
-
 /// The reason why reading stopped before the end of the input.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum StopReason {
@@ -82,8 +81,9 @@ pub(super) enum StopReason {
     Cancelled,
 }
 
-/// Callback that receives each record as it is read.
-pub(super) type RecordCallback<'a> = dyn FnMut(NumberedRecord) -> Result<(), StopReason> + 'a;
+/// Callback that receives each record as it is read, and the 1-based number of the line on which it
+/// starts.
+pub(super) type RecordCallback<'a> = dyn FnMut(u64, RecordRef<'_>) -> Result<(), StopReason> + 'a;
 
 /// Reads the JSON values of `input` as records keyed by `field`.
 pub(crate) fn keyed_values(input: impl Read, field: &str) -> Result<Vec<ProduceRecord>, BadLine> {
@@ -92,8 +92,8 @@ pub(crate) fn keyed_values(input: impl Read, field: &str) -> Result<Vec<ProduceR
         ..InputOptions::default()
     };
     let mut records = Vec::new();
-    let read = plan.read(input, &mut |(_, record)| {
-        records.push(record);
+    let read = plan.read(input, &mut |_, record| {
+        records.push(ProduceRecord::from_borrowed(record));
         Ok(())
     });
     match read {
@@ -145,6 +145,32 @@ impl InputOptions {
         }
     }
 
+    /// Returns the record that [`Self::record`] would build from `text`, without allocating. Returns
+    /// `None` unless `text` is exactly one JSON object, is within the size limit, and needs no
+    /// conversion to another embedded format.
+    fn borrow_object<'a>(&'a self, text: &'a str) -> Option<RecordRef<'a>> {
+        if !text.starts_with('{') || text.len() > self.limit.record_bytes() {
+            return None;
+        }
+        let validate = || serde_json::from_str::<IgnoredAny>(text).ok();
+        let key = match &self.keys {
+            KeySource::None => validate().map(|_| None)?,
+            KeySource::Constant(Datum::Json(key)) => validate().map(|_| Some(&**key))?,
+            KeySource::Constant(_) => return None,
+            KeySource::Field(field) => {
+                Some(find_field(text, field)?).filter(|it| it.get() != "null")
+            }
+        };
+        Some(RecordRef {
+            partition: None,
+            key,
+            value: text,
+            timestamp: None,
+            headers: &self.headers,
+            format: EmbeddedFormat::Json,
+        })
+    }
+
     /// Builds a record from a JSON value.
     fn record(&self, line: u64, value: Box<RawValue>) -> Result<ProduceRecord, BadLine> {
         let record = match &self.keys {
@@ -171,8 +197,8 @@ impl InputOptions {
     /// error, if any.
     fn records(&self, text: &str) -> (Vec<(u64, String)>, Option<BadLine>) {
         let mut records = Vec::new();
-        let result = self.read(text.as_bytes(), &mut |(line, record)| {
-            records.push((line, serde_json::to_string(&record).unwrap()));
+        let result = self.read(text.as_bytes(), &mut |line, record| {
+            records.push((line, record.to_json()));
             Ok(())
         });
         match result {

@@ -80,7 +80,7 @@ pub(super) fn read<B: BufRead>(
             if object.get().len() > options.limit.record_bytes() {
                 return Err(BadLine::TooLong { line }.into());
             }
-            on_record((line, options.record(line, object)?))?;
+            on_record(line, options.record(line, object)?.borrowed())?;
         }
     }
     Ok(())

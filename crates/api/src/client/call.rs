@@ -8,6 +8,9 @@ use serde::de::DeserializeOwned;
 use super::CallError;
 use crate::rpc::response::{collect_body, decode_body, decode_error};
 
+/// Converts the headers and the body of a successful response from the given address.
+pub type BodyDecoder<T> = fn(&HeaderMap, &[u8], &str) -> Result<T, CallError>;
+
 /// Sends `request` and decodes the response as JSON or MessagePack, according to its content type.
 pub async fn call<T: DeserializeOwned>(
     request: reqwest::RequestBuilder,
@@ -36,10 +39,24 @@ pub async fn decode_response<T: DeserializeOwned>(
     response: reqwest::Response,
     address: &str,
 ) -> Result<(HeaderMap, T), CallError> {
+    decode_response_with(response, address, decode_body::<T>).await
+}
+
+/// Returns the headers and the body of a response from `address`, as [`decode_response`] does, but
+/// converts the body of a success with `decode`.
+///
+/// # Errors
+/// Returns [`CallError::Refused`] for an error status, and another [`CallError`] if the body cannot
+/// be read or `decode` fails.
+pub async fn decode_response_with<T>(
+    response: reqwest::Response,
+    address: &str,
+    decode: BodyDecoder<T>,
+) -> Result<(HeaderMap, T), CallError> {
     let mut response = require_success(response, address).await?;
     let response_headers = std::mem::take(response.headers_mut());
     let bytes = read_body(response, address).await?;
-    let decoded = decode_body(&response_headers, &bytes, address);
+    let decoded = decode(&response_headers, &bytes, address);
     Ok((response_headers, decoded?))
 }
 

@@ -130,7 +130,7 @@ pub(crate) async fn collect_body(
 }
 
 /// Decodes the body of a successful response from `address`.
-pub(crate) fn decode_body<T: DeserializeOwned>(
+pub fn decode_body<T: DeserializeOwned>(
     response_headers: &HeaderMap,
     bytes: &[u8],
     address: &str,

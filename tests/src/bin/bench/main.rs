@@ -11,6 +11,7 @@ mod connection;
 mod controller_failover;
 mod controller_memory;
 mod failover;
+mod file_load;
 mod groups;
 mod idle;
 mod kafka;
@@ -71,6 +72,9 @@ async fn run(options: &Options) -> Result<()> {
     }
     if options.is_selected(Part::Kafka) {
         kafka::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::FileLoad) {
+        file_load::measure(options, &mut report).await?;
     }
     if options.is_selected(Part::Brokers) {
         brokers::measure(options, &mut report).await?;

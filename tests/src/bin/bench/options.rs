@@ -25,6 +25,8 @@ pub(crate) enum Part {
     Produce,
     /// Kafka protocol batch throughput, compared with plain writes and reads of the same bytes.
     Kafka,
+    /// Throughput of `trimaran produce` for a file of small JSON lines, with and without keys.
+    FileLoad,
     /// Produce throughput and topic creation rate with three, four and six brokers.
     Brokers,
     /// The cost of TLS, of 10,000 ACLs and of HTTP Basic, each relative to a cluster or listener
