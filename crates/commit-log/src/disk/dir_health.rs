@@ -21,10 +21,19 @@ pub struct DirFailed {
 }
 
 /// The state of one log directory, shared by everything that writes in it.
-#[derive(Debug)]
 pub struct DirHealth {
     dir: PathBuf,
     failure: OnceLock<DirFailed>,
+    observer: OnceLock<Box<dyn Fn() + Send + Sync>>,
+}
+
+impl std::fmt::Debug for DirHealth {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("DirHealth")
+            .field("dir", &self.dir)
+            .field("failure", &self.failure)
+            .finish_non_exhaustive()
+    }
 }
 
 impl DirHealth {
@@ -33,7 +42,15 @@ impl DirHealth {
         Self {
             dir: dir.to_owned(),
             failure: OnceLock::new(),
+            observer: OnceLock::new(),
         }
+    }
+
+    /// Sets a callback for later failures, which [`Self::failure`] already reports when it is called.
+    /// It runs on the failing thread, which may hold locks, so it must not block. Only the first
+    /// observer takes effect.
+    pub fn set_observer(&self, observer: impl Fn() + Send + Sync + 'static) {
+        self.observer.get_or_init(|| Box::new(observer));
     }
 
     /// Checks that the directory has not failed.
@@ -62,6 +79,9 @@ impl DirHealth {
                 cause: Arc::from(cause),
             }
         });
+        if let Some(observer) = self.observer.get() {
+            observer();
+        }
         failure.clone()
     }
 
@@ -88,6 +108,17 @@ impl DirHealth {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_observer_is_called_after_the_failure_is_recorded() {
+        let health = Arc::new(DirHealth::new(Path::new("/data")));
+        let (sender, observed) = std::sync::mpsc::channel();
+        let weak = Arc::downgrade(&health);
+        health.set_observer(move || sender.send(weak.upgrade().unwrap().check()).unwrap());
+        assert!(observed.try_recv().is_err());
+        let failure = health.fail("sync", Path::new("/data/a"), &io::Error::other("first"));
+        assert_eq!(observed.try_recv(), Ok(Err(failure)));
+    }
 
     #[test]
     fn the_first_failure_is_kept() {

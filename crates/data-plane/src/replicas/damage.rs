@@ -120,9 +120,6 @@ pub(super) fn is_marked_lost(state: &PartitionState, local_id: BrokerId) -> bool
 /// The interval between checks for failed owners.
 const REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The interval between checks for failed directories.
-const DIR_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
 /// The result of reporting corruption in a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CorruptionOutcome {
@@ -277,7 +274,8 @@ impl Replicas {
                 }
                 reported = failed;
             }
-            tokio::time::sleep(DIR_CHECK_INTERVAL).await;
+            // A failure since the check above has left a permit, so none is missed.
+            self.dirs.dir_failed.notified().await;
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use trimaran_commit_log::{FLUSH_THREADS_DEFAULT, Flusher, LogDir, LogDirError};
 use trimaran_types::{DirectoryId, Offset, TopicPartition};
 
@@ -100,6 +100,8 @@ pub struct DataDirs {
     unusable: Vec<(PathBuf, String)>,
     /// The ids of the failed directories.
     pub(super) failed: watch::Sender<Vec<DirectoryId>>,
+    /// Notified when a directory fails. Only `Replicas::watch_directories` may wait for it.
+    pub(super) dir_failed: Arc<Notify>,
     /// The last count of quarantined logs.
     damaged_logs: AtomicU64,
     /// The last count of stray logs.
@@ -118,8 +120,11 @@ impl DataDirs {
                 .for_each(|dir| dir.share_limits_with(&first));
         }
         let has_siblings = dirs.len() > 1;
+        let dir_failed = Arc::new(Notify::new());
         let with_flusher = |dir: LogDir| {
             let health = Arc::clone(&dir.context().health);
+            let dir_failed = Arc::clone(&dir_failed);
+            health.set_observer(move || dir_failed.notify_one());
             let flusher = Flusher::start(health, FLUSH_THREADS_DEFAULT)?;
             Ok(DataDir {
                 shared: Arc::new(DirShared {
@@ -143,6 +148,7 @@ impl DataDirs {
             all,
             unusable,
             failed: watch::Sender::new(Vec::new()),
+            dir_failed,
             damaged_logs: AtomicU64::new(0),
             strays: AtomicU64::new(0),
         })
