@@ -176,13 +176,15 @@ impl LeaderLoop {
                 }
             };
             stream.report_progress_to(&progress);
-            // New partitions and the first consumer must not wait for the long poll to end.
+            // New partitions, finished syncs and the first consumer must not wait for the long poll
+            // to end.
             let (followed, reads) = (&self.followed, &self.context.follower_reads);
-            let leader = self.leader;
+            let (leader, positions) = (self.leader, &mut self.positions);
             let interrupt = async move {
                 tokio::select! {
                     biased;
                     () = followed.wait_for_addition() => {}
+                    () = positions.wait_for_late_reply() => {}
                     () = reads.wait_for_consumers(leader), if !request.serves_consumers => {}
                 }
             };

@@ -3,7 +3,7 @@
 //! Each loop fetches all partitions that this broker follows on that leader in one long poll, and
 //! passes each result to the partition's owner. It fetches again once the records are written and
 //! synced, so that every request reports the replica's position. A partition whose sync is slow is
-//! left out until the sync finishes.
+//! left out until the sync finishes, which interrupts the long poll.
 //!
 //! An unreachable leader is retried with exponential backoff, or immediately when its registration
 //! changes. Only replicas that a reassignment adds are throttled, and only until they reach the

@@ -4,11 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::{MaybeDone, maybe_done};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -50,11 +53,19 @@ impl PartitionFetchState {
 struct PendingReply {
     id: TopicIdPartition,
     epoch: LeaderEpoch,
-    receiver: oneshot::Receiver<NextFetch>,
+    /// Keeps a reply that arrives during a fetch until it is collected.
+    receiver: MaybeDone<oneshot::Receiver<NextFetch>>,
     bytes: usize,
     high_watermark: Offset,
     /// When the other partitions stop waiting for this reply.
     deadline: Instant,
+}
+
+impl PendingReply {
+    /// Takes the reply after `receiver` has completed. Returns `None` if the owner has stopped.
+    fn take_reply(&mut self) -> Option<NextFetch> {
+        Pin::new(&mut self.receiver).take_output()?.ok()
+    }
 }
 
 /// The partitions of one loop.
@@ -104,7 +115,7 @@ impl Positions {
             self.pending.push(PendingReply {
                 id,
                 epoch,
-                receiver,
+                receiver: maybe_done(receiver),
                 bytes: 0,
                 high_watermark: Offset::ZERO,
                 deadline: Instant::now() + SLOW_SYNC,
@@ -191,8 +202,8 @@ impl Positions {
             let pause = until.saturating_duration_since(now).as_millis();
             u64::try_from(pause).unwrap_or(u64::MAX).max(1)
         });
-        // Keep the long poll short while a sync is pending, so that the leader learns of it
-        // promptly.
+        // The end of a pending sync interrupts the long poll. Keep the poll short regardless,
+        // because a leader that runs an earlier release may miss the interrupt.
         let sync_ms = (!self.pending.is_empty()).then_some(SLOW_SYNC_MS);
         let waits = [Some(wait_ms), pause_ms, sync_ms];
         waits.into_iter().flatten().min().unwrap_or(wait_ms)
@@ -214,7 +225,7 @@ impl Positions {
             let pending = PendingReply {
                 id,
                 epoch: entry.epoch,
-                receiver,
+                receiver: maybe_done(receiver),
                 bytes: result.records.len(),
                 high_watermark: result.high_watermark,
                 deadline: Instant::now() + SLOW_SYNC,
@@ -242,7 +253,10 @@ impl Positions {
         while !self.pending.is_empty() {
             for mut pending in std::mem::take(&mut self.pending) {
                 match timeout_at(pending.deadline, &mut pending.receiver).await {
-                    Ok(next) => self.on_owner_reply(&pending, next.ok(), throttle),
+                    Ok(()) => {
+                        let next = pending.take_reply();
+                        self.on_owner_reply(&pending, next, throttle);
+                    }
                     Err(_) => self.pending.push(pending),
                 }
             }
@@ -255,6 +269,20 @@ impl Positions {
                 pending.deadline = now + SLOW_SYNC;
             }
         }
+    }
+
+    /// Waits for a reply that missed its deadline, and leaves it for [`Self::collect_replies`].
+    /// Never completes if no reply is outstanding. Cancel safe.
+    pub(super) async fn wait_for_late_reply(&mut self) {
+        std::future::poll_fn(|context| {
+            for pending in &mut self.pending {
+                if pending.receiver.poll_unpin(context).is_ready() {
+                    return Poll::Ready(());
+                }
+            }
+            Poll::Pending
+        })
+        .await;
     }
 
     fn on_owner_reply(
@@ -390,7 +418,41 @@ impl Backoff {
 #[cfg(test)]
 mod tests {
 
+    use trimaran_types::{PartitionIndex, TopicId};
+
     use super::*;
+
+    fn expect_reply(positions: &mut Positions, partition: u32) -> oneshot::Sender<NextFetch> {
+        let (sender, receiver) = oneshot::channel();
+        positions.pending.push(PendingReply {
+            id: TopicIdPartition {
+                topic_id: TopicId::from_uuid(uuid::Uuid::from_u128(7)),
+                partition: PartitionIndex(partition),
+            },
+            epoch: LeaderEpoch(0),
+            receiver: maybe_done(receiver),
+            bytes: 0,
+            high_watermark: Offset::ZERO,
+            deadline: Instant::now(),
+        });
+        sender
+    }
+
+    #[tokio::test]
+    async fn late_reply_ends_the_wait_and_remains_to_be_collected() {
+        let mut positions = Positions::default();
+        assert_eq!(positions.wait_for_late_reply().now_or_never(), None);
+        let _hung = expect_reply(&mut positions, 0);
+        let slow = expect_reply(&mut positions, 1);
+        assert_eq!(positions.wait_for_late_reply().now_or_never(), None);
+        let next = NextFetch {
+            position: None,
+            pause: true,
+        };
+        slow.send(next).unwrap();
+        assert_eq!(positions.wait_for_late_reply().now_or_never(), Some(()));
+        assert_eq!(positions.pending[1].take_reply(), Some(next));
+    }
 
     #[test]
     fn pauses_double_up_to_a_second() {
