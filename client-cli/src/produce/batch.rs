@@ -29,7 +29,7 @@ pub(super) struct BatchBuilder {
     /// partition count.
     next_partition: u32,
     /// Whether any record so far had a key or a partition.
-    has_placed_records: bool,
+    has_keys_or_partitions: bool,
     open: Option<OpenBatch>,
 }
 
@@ -69,7 +69,7 @@ impl BatchBuilder {
             next_limit: BatchLimit::INITIAL,
             partitions,
             next_partition: first_partition,
-            has_placed_records: false,
+            has_keys_or_partitions: false,
             open: None,
         }
     }
@@ -80,7 +80,7 @@ impl BatchBuilder {
 
     /// Adds `record` and returns true, unless the record must wait for the next batch.
     pub(super) fn try_push(&mut self, line: u64, record: RecordRef<'_>) -> bool {
-        self.has_placed_records |= record.is_placed();
+        self.has_keys_or_partitions |= record.has_key_or_partition();
         if self.open.is_none() {
             self.open = Some(self.start_batch(record.format));
         }
@@ -116,7 +116,7 @@ impl BatchBuilder {
         let partitions = self.partitions.unwrap_or(1).max(1);
         let requests = limit.requests().min(partitions as usize);
         let first = self.next_partition % partitions;
-        let layout = match (requests, self.has_placed_records) {
+        let layout = match (requests, self.has_keys_or_partitions) {
             (1, _) => Layout::Single,
             (_, false) => Layout::Consecutive {
                 partitions,
@@ -149,7 +149,7 @@ impl OpenBatch {
         }
         let index = match &mut self.layout {
             Layout::Single => 0,
-            Layout::Consecutive { .. } if record.is_placed() => return false,
+            Layout::Consecutive { .. } if record.has_key_or_partition() => return false,
             Layout::Consecutive { current, .. } => {
                 let writer = self.writers.get(*current);
                 *current += usize::from(writer.is_some_and(|it| !it.has_room_for(bytes)));
@@ -159,7 +159,7 @@ impl OpenBatch {
                 partitions,
                 keyless,
             } => {
-                if !record.is_placed() {
+                if !record.has_key_or_partition() {
                     record.partition = Some(*keyless);
                 }
                 // The broker rejects a key that cannot be decoded, whichever request has it.

@@ -24,11 +24,11 @@ pub(super) struct RecordRef<'a> {
 
 impl RecordRef<'_> {
     /// Returns whether a key or an explicit partition determines the record's partition.
-    pub(super) fn is_placed(&self) -> bool {
+    pub(super) fn has_key_or_partition(&self) -> bool {
         self.partition.is_some() || self.key.is_some_and(|key| key.get() != "null")
     }
 
-    /// Returns the partition to which a broker writes a [placed](Self::is_placed) record, or `None`
+    /// Returns the partition to which a broker writes a record with a key or partition, or `None`
     /// if the broker would reject its key.
     pub(super) fn target_partition(&self, partitions: u32) -> Option<PartitionIndex> {
         self.partition.or_else(|| {

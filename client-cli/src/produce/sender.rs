@@ -40,9 +40,9 @@ pub(crate) struct Sender<'a> {
     progress: Option<(Duration, ProgressCallback<'a>)>,
     /// Whether a retry of the current batch has been reported.
     has_reported: Cell<bool>,
-    /// Held by the request that waits for the quota. Throttled requests take turns, and the timeout
+    /// Held by the request that waits for the quota. Throttled requests retry one at a time, and the timeout
     /// of each runs only during its turn, because the requests before it use up the quota again.
-    quota_turn: Mutex<()>,
+    quota_lock: Mutex<()>,
     permanent_failure: RefCell<Option<Failure>>,
 }
 
@@ -55,7 +55,7 @@ impl<'a> Sender<'a> {
             timeout,
             progress: None,
             has_reported: Cell::new(false),
-            quota_turn: Mutex::new(()),
+            quota_lock: Mutex::new(()),
             permanent_failure: RefCell::new(None),
         }
     }
@@ -130,14 +130,14 @@ impl<'a> Sender<'a> {
             request.lines.len()
         ];
         let mut backoff = INITIAL_BACKOFF;
-        let mut quota_turn = None;
+        let mut quota_lock = None;
         loop {
             let (verdicts, mut retry_after) = self.try_once(request, &key).await;
-            if retry_after.is_some() && quota_turn.is_none() {
-                quota_turn = self.quota_turn.try_lock().ok();
-                if quota_turn.is_none() {
+            if retry_after.is_some() && quota_lock.is_none() {
+                quota_lock = self.quota_lock.try_lock().ok();
+                if quota_lock.is_none() {
                     let queued = Instant::now();
-                    quota_turn = Some(self.quota_turn.lock().await);
+                    quota_lock = Some(self.quota_lock.lock().await);
                     started += queued.elapsed();
                     // The delay is out of date, so the next attempt asks for a new one.
                     retry_after = None;
