@@ -7,9 +7,9 @@ pub const JOURNAL_BYTES_MIN: u64 = 1024 * 1024;
 /// The maximum size of both halves together. Recovery reads the whole journal.
 pub const JOURNAL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// The number of logs that must be waiting for a flush before the journal is used. With fewer,
-/// their files are synced in parallel, which is just as fast.
-const LOGS_MIN: usize = crate::dir::flusher::FLUSH_THREADS_DEFAULT;
+/// The number of logs that must be waiting for a flush before the journal is used. With fewer, it
+/// would write every record twice and save almost no syncs.
+const LOGS_MIN: usize = 4;
 
 /// The size of a directory's journal, and which flushes use it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
