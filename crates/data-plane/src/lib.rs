@@ -29,4 +29,5 @@ pub mod network;
 pub mod partition;
 mod rate_limit;
 pub mod replicas;
+mod scheduling;
 pub mod transfer_progress;

@@ -22,6 +22,7 @@ use trimaran_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartitio
 
 use super::throttle::Throttle;
 use crate::partition::{Event, Fetched, NextFetch, PartitionHandle};
+use crate::scheduling::run_queued_tasks;
 
 /// A sync that takes longer than this delays only its own partition.
 const SLOW_SYNC_MS: u64 = 5;
@@ -242,8 +243,7 @@ impl Positions {
                 entry.position = None;
             }
         }
-        // Yield so that owners that need no sync can reply before any timer is set.
-        tokio::task::yield_now().await;
+        run_queued_tasks().await;
         self.collect_replies(throttle).await;
     }
 

@@ -29,6 +29,7 @@ use super::fetch::{
 use crate::partition::{
     Event, FetchReply, FetchWaiter, FollowerRequest, PartitionHandle, RESEND_BOUNDS_AFTER,
 };
+use crate::scheduling::run_queued_tasks;
 
 /// How long a response waits for one partition's owner.
 const OWNER_REPLY_TIMEOUT: Duration = Duration::from_millis(5);
@@ -246,6 +247,9 @@ impl Replicas {
                 Some(Err(rejection)) => results.push(rejection),
                 None => {}
             }
+        }
+        if !queries.is_empty() {
+            run_queued_tasks().await;
         }
         // Give disk reads at most half the response, because producers are waiting for the cached
         // records.

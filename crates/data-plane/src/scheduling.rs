@@ -1,0 +1,21 @@
+//! Yields to the runnable tasks of one thread without a system call.
+
+use std::future::poll_fn;
+use std::task::Poll;
+
+/// Lets the tasks that are already runnable run first.
+///
+/// A caller that has just sent an event to a partition's owner usually has the reply afterwards,
+/// and then needs no timer. Setting a short timer costs Tokio two system calls, and
+/// [`tokio::task::yield_now`] one.
+pub(crate) async fn run_queued_tasks() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
