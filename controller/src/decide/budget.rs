@@ -33,7 +33,7 @@ impl RecordBudget {
         }
     }
 
-    /// Returns the small budget used after a broker failure, because the other brokers serve no
+    /// Returns the small budget used when a broker fails or stops, because the other brokers serve no
     /// client while they apply an entry.
     pub(super) const fn small_batch() -> Self {
         Self {

@@ -28,7 +28,7 @@ use crate::decide::brokers::{self, HeartbeatContext, HeartbeatOutcome, RegisterC
 use crate::decide::settings::alter_broker_configs;
 use crate::decide::{Decision, FollowUp, allocate_producer_ids};
 use crate::proposer::Confirm;
-use crate::sessions::SessionGuard;
+use crate::sessions::{DELAY_AFTER_URGENT, SessionGuard};
 
 /// The maximum lease duration (ADR 0015). It spans several heartbeats. Controllers of earlier
 /// builds also honour it, because their default session timeout is equally long.
@@ -99,6 +99,7 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
         record_heartbeat(&call.node, &request);
         let request = Arc::new(request);
         let logged_request = Arc::clone(&request);
+        let mut moves_written_partitions = request.want_shutdown;
         loop {
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
             let (early_response_tx, early_response_rx) = oneshot::channel();
@@ -140,6 +141,9 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
             if outcome.follow_up == FollowUp::DecideAgain {
                 log_damaged_replicas(&logged_request);
                 log_full_replicas(&logged_request);
+                if std::mem::take(&mut moves_written_partitions) {
+                    tokio::time::sleep(DELAY_AFTER_URGENT).await;
+                }
                 continue;
             }
             let image = call.node.raft.published().image();

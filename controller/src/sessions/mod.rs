@@ -13,6 +13,6 @@ mod monitor;
 mod shared;
 mod table;
 
-pub(crate) use fencing::SessionGuard;
+pub(crate) use fencing::{DELAY_AFTER_URGENT, SessionGuard};
 pub(crate) use monitor::{restore_leaders, watch_sessions};
 pub(crate) use shared::BrokerSessions;

@@ -54,7 +54,11 @@ pub(crate) fn heartbeat(
     request: &HeartbeatRequest,
     context: HeartbeatContext,
 ) -> Result<Decision<HeartbeatOutcome>, DecisionError> {
-    heartbeat_with_budget(view, request, context, RecordBudget::half_entry())
+    let budget = match request.want_shutdown {
+        true => RecordBudget::small_batch(),
+        false => RecordBudget::half_entry(),
+    };
+    heartbeat_with_budget(view, request, context, budget)
 }
 
 pub(super) fn heartbeat_with_budget(

@@ -144,7 +144,12 @@ impl Assignments {
             }) {
                 Some(handle)
                     if !replica_changes.have_settings_changed
-                        && self.is_following_current_epoch(&handle) => {}
+                        && self.is_following_current_epoch(&handle) =>
+                {
+                    if self.replicas.has_resigned() {
+                        self.fetch_only_while_in_sync(handle);
+                    }
+                }
                 Some(handle) => open.push(handle),
                 None => self.lifecycle.open(id),
             }
@@ -179,6 +184,18 @@ impl Assignments {
         let (status, state) = (handle.status(), self.applied.partition(handle.id()));
         let epoch = state.map(|state| state.leader_epoch);
         status.role == PartitionRole::Follower && status.leader_epoch == epoch
+    }
+
+    /// The controllers remove a stopping broker from the ISRs in several steps. If it kept fetching,
+    /// the leaders would add it again in between.
+    fn fetch_only_while_in_sync(&self, handle: PartitionHandle) {
+        let local_id = self.replicas.context().broker_id;
+        let state = self.applied.partition(handle.id());
+        let in_sync = state.filter(|state| state.isr.contains(&local_id));
+        match in_sync.and_then(|state| Some((state.leader?, state.leader_epoch))) {
+            Some((leader, epoch)) => self.fetchers.follow(handle, leader, epoch),
+            None => self.fetchers.unfollow(handle.id()),
+        }
     }
 
     /// Queues the replicas that failed to open for another attempt.

@@ -115,9 +115,15 @@ fn shutdown_transfers_written_partitions_first() {
     assert_eq!(first.response.follow_up, FollowUp::DecideAgain);
     cluster.commit(first);
     assert_eq!(cluster.state("written", 0).leader, Some(BrokerId(3)));
-    let rest = heartbeat(&cluster.image, &shutdown_request, context).unwrap();
-    assert_eq!(rest.response.follow_up, FollowUp::Nothing);
-    cluster.commit(rest);
+    // The other 501 partitions and the broker's own record need two small entries.
+    for (records, follow_up) in [(499, FollowUp::DecideAgain), (3, FollowUp::Nothing)] {
+        let next = heartbeat(&cluster.image, &shutdown_request, context.clone()).unwrap();
+        assert_eq!(
+            (next.records.len(), next.response.follow_up),
+            (records, follow_up)
+        );
+        cluster.commit(next);
+    }
     assert_eq!(cluster.image.partitions_led_by(BrokerId(1)).count(), 0);
 }
 
@@ -137,9 +143,11 @@ fn shutdown_waits_for_propagation_after_transferring_all_leaderships() {
     assert_eq!(first.response.follow_up, FollowUp::DecideAgain);
     cluster.commit(first);
     assert_eq!(cluster.image.partitions_led_by(BrokerId(1)).count(), 0);
-    let second = heartbeat(&cluster.image, &shutdown_request, context).unwrap();
-    assert_eq!(response_flags(&second), (true, false, false));
-    cluster.commit(second);
+    for _ in 0..2 {
+        let next = heartbeat(&cluster.image, &shutdown_request, context.clone()).unwrap();
+        assert_eq!(response_flags(&next), (true, false, false));
+        cluster.commit(next);
+    }
     assert!(cluster.heartbeat(&shutdown_request).should_shut_down);
 
     // Leaderships that an earlier incarnation transferred do not delay this shutdown.
