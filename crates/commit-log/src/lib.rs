@@ -52,7 +52,7 @@ pub use log::inspect::{
     inspect_checkpoints, inspect_clean_shutdown, inspect_flushed_ends, inspect_partition,
     lost_partitions, stored_flushed_end,
 };
-pub use log::reader::{LogReader, ReadError, ScrubCursor, ScrubProgress, SealedSegment};
+pub use log::reader::{FileRange, LogReader, ReadError, ScrubCursor, ScrubProgress, SealedSegment};
 pub use log::retention::DeletedSegments;
 pub use log::{
     AppendError, AppendInfo, AppendedBatch, AssignEpochError, CloseError, DeleteError, Log,

@@ -29,7 +29,7 @@ pub mod topics;
 pub mod transactions;
 
 pub use api_key::{AnyRequest, ApiKey, ApiRequest};
-pub use codec::{Codec, DecodeError, Frame, Reader, Records, SecretBytes, Writer};
+pub use codec::{Codec, DecodeError, Frame, Gap, Reader, Records, SecretBytes, Writer};
 pub use error_code::ErrorCode;
 pub use header::{
     RequestHeader, ResponseHeader, decode_request, decode_response, encode_request, encode_response,

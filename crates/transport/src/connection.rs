@@ -107,6 +107,12 @@ impl Peer {
         self.tls()?.certificate.as_ref()
     }
 
+    /// Returns the socket, unless the connection uses TLS.
+    pub(crate) fn plaintext_socket(&self) -> Option<&TcpStream> {
+        let shared = self.connection.as_ref().filter(|_| !self.is_tls())?;
+        Some(shared.stream())
+    }
+
     fn tls(&self) -> Option<&TlsState> {
         Some(&**self.connection.as_ref()?.tls.get()?)
     }

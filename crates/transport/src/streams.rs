@@ -1,18 +1,21 @@
 //! [`serve_streams`]: serves a custom protocol with the listener's connection limits.
 
-use std::io::{IoSlice, Result};
+use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::net::SocketAddr;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use rustix::event::{PollFd, PollFlags, Timespec};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::accept::{ConnectionHandlers, accept};
 use crate::connection::Connection;
 use crate::tls::inbound;
-use crate::write_timeout::WriteTimeout;
+use crate::write_timeout::{WriteTimeout, timeout_error};
 use crate::{Limits, Listener, Peer};
 
 /// A client connection. Writes fail if the client reads nothing for [`Limits::write_timeout`].
@@ -44,6 +47,50 @@ impl ClientStream {
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
+
+    /// Lets `write` write to the socket itself, on a thread that may block on a disk. Whenever it
+    /// fails with `WouldBlock`, it is called again once the socket has room.
+    ///
+    /// # Errors
+    /// Fails if `write` does, if the client reads nothing for the write timeout, or if the
+    /// connection uses TLS.
+    pub async fn write_directly<W>(&mut self, mut write: W) -> Result<()>
+    where
+        W: FnMut(BorrowedFd<'_>) -> Result<()> + Send + 'static,
+    {
+        let socket = self.peer.plaintext_socket().ok_or(ErrorKind::Unsupported)?;
+        let timeout = self.stream.timeout();
+        loop {
+            // The clone keeps the socket open if this future is dropped.
+            let peer = self.peer.clone();
+            let attempt = tokio::task::spawn_blocking(move || {
+                let socket = peer.plaintext_socket().ok_or(ErrorKind::Unsupported.into());
+                (socket.and_then(|socket| write(socket.as_fd())), write)
+            });
+            match attempt.await.map_err(Error::other)? {
+                (Err(error), unfinished) if error.kind() == ErrorKind::WouldBlock => {
+                    write = unfinished
+                }
+                (result, _) => return result,
+            }
+            let waited = tokio::time::timeout(timeout, wait_until_writable(socket)).await;
+            waited.map_err(|_| timeout_error(timeout))??;
+        }
+    }
+}
+
+/// Waits until the socket accepts data. Tokio has not seen the write that filled the socket, so its
+/// cached readiness is checked against the kernel's.
+async fn wait_until_writable(socket: &TcpStream) -> Result<()> {
+    let check = || {
+        let mut polled = [PollFd::new(socket, PollFlags::OUT)];
+        let no_wait = Timespec::default();
+        match rustix::io::retry_on_intr(|| rustix::event::poll(&mut polled, Some(&no_wait)))? {
+            0 => Err(ErrorKind::WouldBlock.into()),
+            _ => Ok(()),
+        }
+    };
+    socket.async_io(Interest::WRITABLE, check).await
 }
 
 /// Calls `serve` for each connection until `stop` is cancelled. When its token is cancelled,
@@ -116,9 +163,49 @@ impl AsyncWrite for ClientStream {
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::TcpStream;
 
     use super::*;
+
+    /// Serves one connection by writing `bytes` directly. Returns the client and the write's result.
+    async fn write_to_client(
+        bytes: usize,
+        write_timeout: std::time::Duration,
+    ) -> (TcpStream, tokio::task::JoinHandle<Result<()>>) {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await;
+        let (socket, address) = listener.accept().await.unwrap();
+        let limits = Limits {
+            write_timeout,
+            ..Limits::default()
+        };
+        let mut stream = ClientStream::new(Connection::new(socket, address), &limits);
+        let mut remaining = bytes;
+        let write = move |socket: BorrowedFd<'_>| {
+            while remaining > 0 {
+                remaining -= rustix::io::write(socket, &[7; 8192][..remaining.min(8192)])?;
+            }
+            Ok(())
+        };
+        let writing = tokio::spawn(async move { stream.write_directly(write).await });
+        (client.unwrap(), writing)
+    }
+
+    #[tokio::test]
+    async fn direct_write_continues_when_a_full_socket_drains() {
+        let bytes = 64 * 1024 * 1024;
+        let (mut client, writing) = write_to_client(bytes, Limits::default().write_timeout).await;
+        let received = tokio::io::copy(&mut client, &mut tokio::io::sink()).await;
+        assert_eq!(received.unwrap(), bytes as u64);
+        writing.await.unwrap().unwrap();
+    }
+
+    #[tokio::test]
+    async fn direct_write_times_out_if_the_client_does_not_read() {
+        let timeout = std::time::Duration::from_millis(50);
+        let (_client, writing) = write_to_client(usize::MAX, timeout).await;
+        let error = writing.await.unwrap().unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::TimedOut);
+    }
 
     #[tokio::test]
     async fn closes_excess_connections_and_drains_on_stop() {

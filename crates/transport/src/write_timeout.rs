@@ -41,9 +41,18 @@ impl<S> WriteTimeout<S> {
         let timeout = self.timeout;
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(timeout)));
         ready!(stalled.as_mut().poll(cx));
-        let cause = format!("the peer read no data for {} s", timeout.as_secs());
-        Poll::Ready(Err(Error::new(ErrorKind::TimedOut, cause)))
+        Poll::Ready(Err(timeout_error(timeout)))
     }
+
+    pub(crate) const fn timeout(&self) -> Duration {
+        self.timeout
+    }
+}
+
+/// Returns the error of a write that made no progress for `timeout`.
+pub(crate) fn timeout_error(timeout: Duration) -> Error {
+    let cause = format!("the peer read no data for {} s", timeout.as_secs());
+    Error::new(ErrorKind::TimedOut, cause)
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeout<S> {

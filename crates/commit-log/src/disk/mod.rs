@@ -20,6 +20,7 @@ pub(crate) mod zeros;
 use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
+use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -150,4 +151,9 @@ pub trait DiskFile: Debug + Send + Sync {
 
     /// Advises the OS to evict this already synced range from the page cache. Best effort.
     fn evict(&self, _bytes: Range<u64>) {}
+
+    /// Returns the operating system's descriptor, for `sendfile`. A simulated file has none.
+    fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
 }

@@ -109,7 +109,9 @@ impl Remover {
         if !self.is_large(bytes) {
             return Ok(false);
         }
-        file.truncate(bytes - self.steps.step_bytes)?;
+        // Truncating inside a page would zero the rest of it, which a socket may still be sending.
+        let step_bytes = self.steps.step_bytes;
+        file.truncate((bytes - 1) / step_bytes * step_bytes)?;
         std::thread::sleep(self.steps.pause);
         Ok(true)
     }

@@ -18,6 +18,7 @@ mod swap;
 mod sync;
 mod tail;
 mod truncate;
+mod verified;
 mod write;
 
 use std::path::Path;

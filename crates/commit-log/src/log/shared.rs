@@ -16,6 +16,7 @@ use crate::log::cleaner::CleaningGate;
 use crate::log::record_times::RecordTimes;
 use crate::log::swap::purged_end::Purges;
 use crate::log::tail::TailCache;
+use crate::log::verified::VerifiedOffsets;
 use crate::segment::aborted::{TxnIndexChecksums, TxnIndexTail};
 use crate::segment::epochs::EpochCache;
 use crate::segment::index::{IndexTail, OffsetEntry, TimeEntry};
@@ -61,6 +62,7 @@ pub(crate) struct Shared {
     pub cleaning: CleaningGate,
     pub record_times: Mutex<RecordTimes>,
     pub purges: Purges,
+    pub verified: Mutex<VerifiedOffsets>,
     gaps_allowed: AtomicBool,
     is_retired: AtomicBool,
     state: RwLock<ReadState>,
@@ -80,6 +82,7 @@ impl Shared {
             cleaning: CleaningGate::new(),
             record_times: Mutex::new(RecordTimes::new()),
             purges: Purges::none(),
+            verified: Mutex::new(VerifiedOffsets::new()),
             gaps_allowed: AtomicBool::new(gaps_allowed),
             is_retired: AtomicBool::new(false),
             state: RwLock::new(state),
@@ -112,6 +115,12 @@ impl Shared {
         for segment in &state.segments {
             self.context.files.close_segment(segment.id);
         }
+    }
+
+    /// Makes readers verify all batches again, because the page cache may no longer hold the bytes
+    /// that were verified.
+    pub(crate) fn forget_verified(&self) {
+        *self.verified.lock() = VerifiedOffsets::new();
     }
 
     /// Locks the state for reading.

@@ -65,10 +65,19 @@ impl TailCache {
         }
     }
 
+    /// Returns whether the cache reaches back to `offset`.
+    pub(crate) fn starts_at_or_before(&self, offset: Offset) -> bool {
+        self.chunks
+            .front()
+            .is_some_and(|chunk| chunk.base <= offset)
+    }
+
     /// Returns enough chunks for `bytes_max`, starting with the one that contains `from`, or `None`
     /// if `from` is not cached. It only clones references, so the lock is held briefly.
     pub(crate) fn chunks_from(&self, from: Offset, bytes_max: usize) -> Option<Vec<Bytes>> {
-        self.chunks.front().filter(|chunk| chunk.base <= from)?;
+        if !self.starts_at_or_before(from) {
+            return None;
+        }
         let first = self.chunks.partition_point(|chunk| chunk.end <= from);
         let mut selected = Vec::new();
         let mut later_bytes = 0;

@@ -23,6 +23,7 @@ mod epochs;
 mod evict;
 mod faults;
 mod few_descriptors;
+mod file_range;
 mod files;
 mod flusher;
 mod inspect;

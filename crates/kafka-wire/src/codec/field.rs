@@ -114,7 +114,7 @@ impl Codec for Option<Bytes> {
 
 impl Codec for Records {
     fn encode(&self, writer: &mut Writer, _version: i16) {
-        writer.buffers(self.buffers());
+        writer.records(self);
     }
 
     fn decode(reader: &mut Reader, _version: i16) -> Result<Self, DecodeError> {

@@ -16,7 +16,7 @@ mod writer;
 
 pub use field::Codec;
 pub(crate) use field::{Struct, encode_empty};
-pub use frame::Frame;
+pub use frame::{Frame, Gap};
 pub(crate) use message::messages;
 pub use reader::{DecodeError, Reader};
 pub use records::Records;

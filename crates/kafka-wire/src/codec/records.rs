@@ -11,12 +11,27 @@ pub struct Records {
     /// Kept apart from `rest`, so that a single buffer needs no allocation.
     first: Bytes,
     rest: Vec<Bytes>,
+    /// The size of the batches that follow the buffers, and that the sender supplies itself.
+    external_bytes: usize,
 }
 
 impl Records {
+    /// Returns a placeholder for `bytes` of batches, which becomes a gap in the encoded
+    /// [`Frame`](super::Frame).
+    pub fn external(bytes: usize) -> Self {
+        Self {
+            external_bytes: bytes,
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn external_bytes(&self) -> usize {
+        self.external_bytes
+    }
+
     /// Returns the size in bytes.
     pub fn len(&self) -> usize {
-        self.buffers().map(Bytes::len).sum()
+        self.buffers().map(Bytes::len).sum::<usize>() + self.external_bytes
     }
 
     /// Returns whether there are no bytes.
@@ -49,15 +64,19 @@ impl Records {
 
 impl From<Bytes> for Records {
     fn from(first: Bytes) -> Self {
-        let rest = Vec::new();
-        Self { first, rest }
+        Self {
+            first,
+            ..Self::default()
+        }
     }
 }
 
 impl From<Vec<Bytes>> for Records {
     fn from(rest: Vec<Bytes>) -> Self {
-        let first = Bytes::new();
-        Self { first, rest }
+        Self {
+            rest,
+            ..Self::default()
+        }
     }
 }
 
@@ -67,13 +86,15 @@ impl FromIterator<Bytes> for Records {
         Self {
             first: buffers.next().unwrap_or_default(),
             rest: buffers.collect(),
+            external_bytes: 0,
         }
     }
 }
 
 impl PartialEq for Records {
     fn eq(&self, other: &Self) -> bool {
-        self.buffers().flatten().eq(other.buffers().flatten())
+        self.external_bytes == other.external_bytes
+            && self.buffers().flatten().eq(other.buffers().flatten())
     }
 }
 

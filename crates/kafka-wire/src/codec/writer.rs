@@ -3,7 +3,8 @@
 use bytes::{BufMut as _, Bytes, BytesMut};
 use uuid::Uuid;
 
-use super::{Codec, Frame};
+use super::frame::Gap;
+use super::{Codec, Frame, Records};
 
 /// Buffers of at least this size are sent by reference instead of being copied.
 const SHARED_BYTES_MIN: usize = 4 * 1024;
@@ -18,6 +19,7 @@ pub struct Writer {
     /// The other completed buffers that precede `current`.
     completed: Vec<Bytes>,
     current: BytesMut,
+    gaps: Vec<Gap>,
     is_flexible: bool,
 }
 
@@ -28,6 +30,7 @@ impl Writer {
             first: None,
             completed: Vec::new(),
             current: BytesMut::new(),
+            gaps: Vec::new(),
             is_flexible,
         }
     }
@@ -56,9 +59,10 @@ impl Writer {
     }
 
     /// Completes a frame for sending.
-    pub(crate) fn finish(self) -> Frame {
+    pub(crate) fn finish(mut self) -> Frame {
+        let gaps = std::mem::take(&mut self.gaps);
         let (first, rest) = self.into_buffers();
-        Frame::new(first, rest)
+        Frame::new(first, rest, gaps)
     }
 
     /// Returns the first buffer, and those that follow it.
@@ -149,6 +153,24 @@ impl Writer {
     /// Writes several buffers as one byte array. Large buffers are shared instead of copied.
     pub(crate) fn buffers<'a>(&mut self, buffers: impl Iterator<Item = &'a Bytes> + Clone) {
         self.write_length32(Some(buffers.clone().map(Bytes::len).sum()));
+        self.put_buffers(buffers);
+    }
+
+    /// Writes record batches as one byte array, and leaves a gap for the external ones.
+    pub(super) fn records(&mut self, records: &Records) {
+        self.write_length32(Some(records.len()));
+        self.put_buffers(records.buffers());
+        if records.external_bytes() > 0 {
+            let first = self.first.as_ref().map_or(0, BytesMut::len);
+            let completed: usize = self.completed.iter().map(Bytes::len).sum();
+            self.gaps.push(Gap {
+                position: first + completed + self.current.len(),
+                bytes: records.external_bytes(),
+            });
+        }
+    }
+
+    fn put_buffers<'a>(&mut self, buffers: impl Iterator<Item = &'a Bytes>) {
         for buffer in buffers {
             if buffer.len() < SHARED_BYTES_MIN {
                 self.current.put_slice(buffer);

@@ -50,22 +50,25 @@ impl LookupPlan {
             next_base,
             log_end: state.log_end,
             epochs: state.epochs.clone(),
-            hint: IndexHint::new(state, &segment, from),
+            hint: IndexHint::new(state, &segment, ends_by(&segment, from)),
         }
     }
 }
 
 impl IndexHint {
-    /// Selects the segment's last indexed batch that ends at or before `from`.
-    fn new(state: &ReadState, segment: &SegmentView, from: Offset) -> Self {
+    /// Selects the segment's last index entry that satisfies `at_most`.
+    fn new(
+        state: &ReadState,
+        segment: &SegmentView,
+        at_most: impl Fn(OffsetEntry) -> bool,
+    ) -> Self {
         let last = state.segments.last();
         if last.is_some_and(|last| last.base != segment.base) {
             return Self::File(None);
         }
         let pending = &state.offsets.pending;
-        let absolute = |entry: &OffsetEntry| segment.base.plus(i64::from(entry.last));
         match pending
-            .partition_point(|entry| absolute(entry) <= from)
+            .partition_point(|entry| at_most(*entry))
             .checked_sub(1)
         {
             Some(index) => Self::Entry(pending[index]),
@@ -73,13 +76,35 @@ impl IndexHint {
         }
     }
 
-    fn entry(&self, shared: &Shared, segment: &SegmentView, from: Offset) -> Option<OffsetEntry> {
+    fn entry(
+        &self,
+        shared: &Shared,
+        segment: &SegmentView,
+        at_most: impl Fn(OffsetEntry) -> bool,
+    ) -> Option<OffsetEntry> {
         match self {
             Self::Entry(entry) => Some(*entry),
             Self::File(Some(0)) => None,
-            Self::File(count) => entry_in_file(shared, segment, *count, from),
+            Self::File(count) => entry_in_file(shared, segment, *count, at_most),
         }
     }
+}
+
+/// Matches the index entries of the batches that end at or before `from`.
+fn ends_by(segment: &SegmentView, from: Offset) -> impl Fn(OffsetEntry) -> bool + Copy {
+    move |entry| segment.base.plus(i64::from(entry.last)) <= from
+}
+
+/// Returns an offset in the segment's last indexed batch that starts at or before `position`.
+pub(super) fn indexed_offset_at(
+    shared: &Shared,
+    segment: &SegmentView,
+    position: u64,
+) -> Option<Offset> {
+    let at_most = |entry: OffsetEntry| u64::from(entry.position) <= position;
+    let hint = IndexHint::new(&shared.read(), segment, at_most);
+    let entry = hint.entry(shared, segment, at_most)?;
+    Some(segment.base.plus(i64::from(entry.last)))
 }
 
 /// Returns the first batch whose last offset is at least `from`, or `None` at the log end.
@@ -138,8 +163,8 @@ pub(crate) fn end_before(shared: &Shared, located: &LocatedBatch) -> Result<Offs
         compacted: true,
     };
     let from = Offset(base.0 - 1);
-    let hint = IndexHint::new(&shared.read(), segment, from);
-    let entry = hint.entry(shared, segment, from);
+    let hint = IndexHint::new(&shared.read(), segment, ends_by(segment, from));
+    let entry = hint.entry(shared, segment, ends_by(segment, from));
     if let Some(entry) = entry.filter(|entry| u64::from(entry.position) < positioned.position)
         && let Ok(Some(end)) = scanner.end_before(positioned.position, Some(entry))
     {
@@ -166,7 +191,7 @@ fn find_in_segment(
         segment,
         compacted: shared.gaps_allowed(),
     };
-    let entry = plan.hint.entry(shared, segment, from);
+    let entry = plan.hint.entry(shared, segment, ends_by(segment, from));
     // A wrong or corrupt index only costs a scan of the segment.
     if let Some(entry) = entry.filter(|entry| u64::from(entry.position) < segment.bytes)
         && let Ok(located) = scanner.find(from, Some(entry))
@@ -180,7 +205,7 @@ fn entry_in_file(
     shared: &Shared,
     segment: &SegmentView,
     count: Option<usize>,
-    from: Offset,
+    at_most: impl Fn(OffsetEntry) -> bool,
 ) -> Option<OffsetEntry> {
     let file = shared
         .file(segment, SegmentFile::OffsetIndex, OpenMode::Existing)
@@ -189,7 +214,6 @@ fn entry_in_file(
         Some(count) => count,
         None => count_in_file::<OffsetEntry>(file.as_ref()).ok()?,
     };
-    let at_most = |entry: OffsetEntry| segment.base.plus(i64::from(entry.last)) <= from;
     floor_in_file(file.as_ref(), count, at_most).ok()?
 }
 

@@ -5,6 +5,8 @@
 //! corrupt one. A batch whose leader epoch differs from the epoch cache is also rejected, because a
 //! follower would trust that epoch and later truncate by it.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use trimaran_records::{BASE_OFFSET_BYTES, BatchHeader, RecordBatch};
 use trimaran_types::Offset;
@@ -19,15 +21,15 @@ use crate::segment::scan::check_epoch;
 use crate::segment::successor::Successor;
 
 /// Reads complete batches from the one that contains `from` up to `end`, with a single read once
-/// the first is located.
+/// the first is located. Also returns their offsets.
 pub(super) fn read(
     shared: &Shared,
     from: Offset,
     end: Offset,
     bytes_max: usize,
-) -> Result<Bytes, ReadError> {
+) -> Result<(Bytes, Range<Offset>), ReadError> {
     let Some(located) = find_batch(shared, from)? else {
-        return Ok(Bytes::new());
+        return Ok((Bytes::new(), from..from));
     };
     let (segment, first) = (located.segment, located.positioned);
     let remaining_bytes = usize::try_from(segment.bytes - first.position).unwrap_or(usize::MAX);
@@ -51,10 +53,11 @@ pub(super) fn read(
         gaps_allowed: shared.gaps_allowed(),
     };
     let location = (first.position, first.header.base_offset);
-    let valid_bytes = verifier
-        .valid_prefix_len(end)
+    let (valid_bytes, valid_end) = verifier
+        .valid_prefix(end)
         .map_err(|cause| shared.corruption_error(segment.base, location, cause))?;
-    Ok(buffer.into_prefix(valid_bytes))
+    let offsets = first.header.base_offset..valid_end;
+    Ok((buffer.into_prefix(valid_bytes), offsets))
 }
 
 /// Verifies the bytes that one read returned.
@@ -69,16 +72,16 @@ struct ReadVerifier<'a> {
 }
 
 impl ReadVerifier<'_> {
-    /// Returns the length of the valid batches that end at or before `end`. It is 0 if the first
-    /// batch is valid but ends later.
-    fn valid_prefix_len(&self, end: Offset) -> Result<usize, Damage> {
+    /// Returns the length and the end offset of the valid batches that end at or before `end`. The
+    /// length is 0 if the first batch is valid but ends later.
+    fn valid_prefix(&self, end: Offset) -> Result<(usize, Offset), Damage> {
         let requested = &self.bytes[..self.requested_bytes.min(self.bytes.len())];
-        let (mut valid_bytes, mut before_last) = (0, 0);
         let mut expected = self.located.positioned.header.base_offset;
+        let (mut valid_bytes, mut before_last) = (0, (0, expected));
         while valid_bytes < requested.len() {
             match self.verify(&requested[valid_bytes..], expected) {
                 Ok(header) if header.next_offset() <= end => {
-                    before_last = valid_bytes;
+                    before_last = (valid_bytes, expected);
                     valid_bytes += header.total_bytes();
                     expected = header.next_offset();
                 }
@@ -86,7 +89,7 @@ impl ReadVerifier<'_> {
                 // because a corrupt offset can also place a batch beyond `end`.
                 Ok(header) if valid_bytes == 0 => {
                     self.check_successor(header.total_bytes(), header.next_offset())?;
-                    return Ok(0);
+                    return Ok((0, expected));
                 }
                 Err(cause) if valid_bytes == 0 => return Err(cause),
                 // The batch is not yet visible, cut off by the read, or corrupt. The next read
@@ -95,8 +98,8 @@ impl ReadVerifier<'_> {
             }
         }
         match self.check_successor(valid_bytes, expected) {
-            Ok(()) => Ok(valid_bytes),
-            Err(cause) if before_last == 0 => Err(cause),
+            Ok(()) => Ok((valid_bytes, expected)),
+            Err(cause) if before_last.0 == 0 => Err(cause),
             // Return the batches before the last one. The next read starts with it and reports the
             // error.
             Err(_) => Ok(before_last),

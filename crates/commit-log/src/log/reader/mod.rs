@@ -9,6 +9,7 @@
 mod aborted;
 mod batches;
 mod by_timestamp;
+mod file_range;
 mod find;
 mod from_file;
 mod max_timestamp;
@@ -18,6 +19,7 @@ mod timestamp_bound;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use trimaran_types::limits::REPLICA_FETCH_BYTES_MAX;
@@ -31,6 +33,7 @@ use crate::segment::damage::Damage;
 use crate::segment::epochs::EpochCache;
 
 pub(crate) use aborted::aborted_between;
+pub use file_range::FileRange;
 pub(crate) use find::{end_before, find_batch};
 pub use scrub::{ScrubCursor, ScrubProgress, SealedSegment};
 pub(crate) use timestamp_bound::largest_timestamp;
@@ -188,9 +191,19 @@ impl LogReader {
                 return Ok(tail::slice_batches(&chunks, from, end, bytes_max));
             }
             let result = from_file::read(&self.shared, from, end, bytes_max);
-            if self.shared.read().generation == generation {
-                return result;
+            if self.shared.read().generation != generation {
+                continue;
             }
+            match &result {
+                Ok((_, offsets)) if offsets.is_empty() => {}
+                Ok((_, offsets)) => {
+                    let mut verified = self.shared.verified.lock();
+                    verified.insert(offsets.clone(), generation, Instant::now());
+                }
+                // A cache miss counts too, because the kernel now reads ahead from the device.
+                Err(_) => self.shared.forget_verified(),
+            }
+            return result.map(|(bytes, _)| bytes);
         }
         Err(ReadError::Truncating)
     }

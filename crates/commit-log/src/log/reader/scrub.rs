@@ -204,6 +204,7 @@ impl LogReader {
             Some(boundary) => boundary,
             None => {
                 file.drop_page_cache();
+                self.shared.forget_verified();
                 self.first_live_batch(plan)?
             }
         };
@@ -236,6 +237,7 @@ impl LogReader {
                 return Err(corrupt(at, cause));
             }
             file.drop_page_cache();
+            self.shared.forget_verified();
         }
         Ok((at, latest_epoch, at.position - start_position))
     }

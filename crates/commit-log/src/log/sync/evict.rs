@@ -29,6 +29,7 @@ impl Log {
             && let Some(file) = &self.active.file
         {
             file.evict(start..end);
+            self.shared.forget_verified();
         }
     }
 
