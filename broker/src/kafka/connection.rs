@@ -11,7 +11,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesOrdered;
 use parking_lot::Mutex;
-use tokio::io::AsyncWriteExt as _;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_kafka_wire::{ApiKey, DecodeError};
 use trimaran_security::Principal;
@@ -64,6 +64,7 @@ async fn handle_connection(
         ops,
         app,
         fetch_session: Mutex::default(),
+        last_metadata_at: Mutex::new(Instant::now()),
         usage: Usage::default(),
     };
     if !context.ops.admit_connection(context.address.ip()).await {
@@ -196,10 +197,10 @@ async fn send_response(
     result: Result<Response, NoResponse>,
 ) -> bool {
     match result {
-        Ok(mut response) => {
-            let sent = stream.write_all_buf(&mut response.frame).await;
+        Ok(response) => {
+            let sent = response.send(stream).await;
             if let Err(error) = &sent {
-                tracing::debug!(%address, %error, "the client did not read its response in time");
+                tracing::debug!(%address, %error, "cannot send a response to a Kafka client");
             }
             sent.is_ok()
         }

@@ -511,8 +511,8 @@ impl<'a> SaslLogin<'a> {
             .await
     }
 
-    async fn send(&mut self, mut response: Response) -> Result<(), Failure> {
-        let sent = self.stream.write_all_buf(&mut response.frame).await;
+    async fn send(&mut self, response: Response) -> Result<(), Failure> {
+        let sent = response.send(self.stream).await;
         sent.map_err(|_| Failure::Abandoned)
     }
 }

@@ -41,7 +41,7 @@ pub(crate) use connection::serve;
 
 use error::ResponseError;
 use request::{Context, Request};
-use response::{NoResponse, WithMemoryShare};
+use response::{NoResponse, WithRecords};
 
 #[cfg(test)]
 mod api_versions_test;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use trimaran_kafka_wire::{ApiRequest, DecodeError, Reader, RequestHeader};
 use trimaran_security::Principal;
 use trimaran_transport::Peer;
@@ -32,6 +33,8 @@ pub(super) struct Context {
     pub(super) address: SocketAddr,
     /// The connection's fetch session. A running fetch takes it out and puts it back afterwards.
     pub(super) fetch_session: Mutex<Option<FetchSession>>,
+    /// When the client last requested metadata, or else connected.
+    pub(super) last_metadata_at: Mutex<Instant>,
     /// What the connection has used of its client's quotas.
     pub(super) usage: Usage,
 }

@@ -1,17 +1,24 @@
 //! The results of handlers, and their conversion to encoded responses.
 
+use std::io;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use bytes::Buf as _;
+use tokio::io::AsyncWriteExt as _;
 use trimaran_kafka_wire::{ApiRequest, DecodeError, Frame, ResponseHeader, encode_response};
+use trimaran_transport::ClientStream;
 use trimaran_types::KafkaError;
 
 use crate::ops::ByteShare;
+use crate::ops::records::FileRange;
 
 /// An encoded response that is ready to be sent.
 #[derive(Debug)]
 pub(super) struct Response {
-    pub(super) frame: Frame,
+    frame: Frame,
+    /// The records that fill the gaps of `frame`, in order.
+    file_ranges: Vec<FileRange>,
     /// The response's share of the memory budget, released on drop.
     _share: Option<ByteShare>,
 }
@@ -20,8 +27,24 @@ impl Response {
     pub(super) const fn new(frame: Frame, share: Option<ByteShare>) -> Self {
         Self {
             frame,
+            file_ranges: Vec::new(),
             _share: share,
         }
+    }
+
+    /// Writes the response. After an error the connection is unusable.
+    pub(super) async fn send(mut self, stream: &mut ClientStream) -> io::Result<()> {
+        let mut position = 0;
+        for (gap, mut range) in self.frame.take_gaps().into_iter().zip(self.file_ranges) {
+            debug_assert_eq!(gap.bytes, range.bytes());
+            let mut before_gap = (&mut self.frame).take(gap.position - position);
+            stream.write_all_buf(&mut before_gap).await?;
+            stream
+                .write_directly(move |socket| range.send_to(socket))
+                .await?;
+            position = gap.position;
+        }
+        stream.write_all_buf(&mut self.frame).await
     }
 
     /// Encodes the result of a handler for requests of type `R`.
@@ -30,55 +53,64 @@ impl Response {
         output: impl HandlerOutput<R::Response>,
         throttle_time: Duration,
     ) -> Result<Self, NoResponse> {
-        let WithMemoryShare {
+        let WithRecords {
             mut response,
+            file_ranges,
             share,
         } = output.into_response()?;
         R::set_throttle_time(
             &mut response,
             throttle_time.as_millis().try_into().unwrap_or(i32::MAX),
         );
-        Ok(Self::new(encode_response::<R>(header, &response), share))
+        let frame = encode_response::<R>(header, &response);
+        Ok(Self {
+            file_ranges,
+            ..Self::new(frame, share)
+        })
     }
 }
 
-/// A response message, and the share of the memory budget that is held until it has been sent.
+/// A response message, and what its records need until they have been sent.
 #[derive(Debug)]
-pub(super) struct WithMemoryShare<M> {
+pub(super) struct WithRecords<M> {
     pub(super) response: M,
+    /// The external records of `response`, in the order in which they are encoded.
+    pub(super) file_ranges: Vec<FileRange>,
+    /// The records' share of the memory budget.
     pub(super) share: Option<ByteShare>,
 }
 
-impl<M> From<M> for WithMemoryShare<M> {
+impl<M> From<M> for WithRecords<M> {
     fn from(response: M) -> Self {
         Self {
             response,
+            file_ranges: Vec::new(),
             share: None,
         }
     }
 }
 
-/// What a handler whose response message is `M` may return: the message, with or without a memory
-/// share, or a `Result` if the handler does not always respond.
+/// What a handler whose response message is `M` may return: the message, with or without
+/// records, or a `Result` if the handler does not always respond.
 pub(super) trait HandlerOutput<M> {
-    fn into_response(self) -> Result<WithMemoryShare<M>, NoResponse>;
+    fn into_response(self) -> Result<WithRecords<M>, NoResponse>;
 }
 
 impl<M> HandlerOutput<M> for M {
-    fn into_response(self) -> Result<WithMemoryShare<M>, NoResponse> {
+    fn into_response(self) -> Result<WithRecords<M>, NoResponse> {
         Ok(self.into())
     }
 }
 
-impl<M> HandlerOutput<M> for WithMemoryShare<M> {
+impl<M> HandlerOutput<M> for WithRecords<M> {
     fn into_response(self) -> Result<Self, NoResponse> {
         Ok(self)
     }
 }
 
 impl<M> HandlerOutput<M> for Result<M, NoResponse> {
-    fn into_response(self) -> Result<WithMemoryShare<M>, NoResponse> {
-        self.map(WithMemoryShare::from)
+    fn into_response(self) -> Result<WithRecords<M>, NoResponse> {
+        self.map(WithRecords::from)
     }
 }
 

@@ -46,10 +46,13 @@ pub struct RequestsConfig {
     /// to be sent to clients and other brokers; default 256 MiB, or less on a small machine.
     pub response_bytes_max: usize,
     /// The memory limit for all fetch sessions, above which clients fetch without a session. 64 MiB
-    /// are enough for about 500,000 partitions.
+    /// are enough for about 100,000 partitions.
     pub fetch_session_bytes_max: usize,
     /// `replica.selector.class`: the replica to which a leader sends consumers; by default, itself.
     pub replica_selector: ReplicaSelector,
+    /// `fetch.zero.copy.enable`: whether verified records are sent to plaintext Kafka consumers with
+    /// `sendfile`; default false.
+    pub zero_copy: bool,
 }
 
 /// Defaults of new topics.
@@ -273,6 +276,10 @@ impl Ops {
 
     pub(super) fn replica_selector(&self) -> ReplicaSelector {
         self.parts.requests.replica_selector
+    }
+
+    pub(super) fn is_zero_copy_enabled(&self) -> bool {
+        self.parts.requests.zero_copy
     }
 
     pub(super) fn topic_defaults(&self) -> &TopicDefaults {

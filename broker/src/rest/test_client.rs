@@ -221,6 +221,7 @@ impl TestBroker {
             response_bytes_max: 64 * 1024 * 1024,
             fetch_session_bytes_max: 64 * 1024 * 1024,
             replica_selector: crate::ops::records::fetch::ReplicaSelector::Leader,
+            zero_copy: false,
         };
         let app = Arc::new(App::new(readiness, metrics, &requests, security));
         let (images, image_receiver) =

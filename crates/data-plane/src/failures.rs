@@ -143,6 +143,23 @@ impl Failures {
             && self.entries.lock().contains_key(&(kind, subject.into()))
     }
 
+    /// Returns the leaders from which fetches began to fail less than `window` ago.
+    pub fn leaders_lost_within(&self, window: Duration) -> Vec<BrokerId> {
+        let entries = self.entries.lock();
+        let first_key = (FailureKind::FetchFailing, Subject::Leader(BrokerId(0)));
+        let lost = entries
+            .range(first_key..)
+            .filter_map(|(key, entry)| match key {
+                (FailureKind::FetchFailing, Subject::Leader(leader))
+                    if entry.first.elapsed() < window =>
+                {
+                    Some(*leader)
+                }
+                _ => None,
+            });
+        lost.collect()
+    }
+
     /// Removes the failures that have expired, and those for which `applies` returns false.
     pub(crate) fn retain(&self, applies: impl Fn(FailureKind, Subject) -> bool) {
         let now = Instant::now();
@@ -212,5 +229,18 @@ mod tests {
         assert_eq!(kinds, [FailureKind::CompactionAbandoned]);
         failures.retain(|_, _| false);
         assert_eq!(failures.current(), []);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leader_counts_as_lost_from_its_first_failed_fetch() {
+        let (failures, window) = (Failures::default(), Duration::from_secs(1));
+        failures.record(FailureKind::FetchFailing, BrokerId(0), &"refused");
+        assert_eq!(failures.leaders_lost_within(window), [BrokerId(0)]);
+        tokio::time::advance(window).await;
+        for leader in [0, 1, 2] {
+            failures.record(FailureKind::FetchFailing, BrokerId(leader), &"refused");
+        }
+        failures.resolve(FailureKind::FetchFailing, BrokerId(1));
+        assert_eq!(failures.leaders_lost_within(window), [BrokerId(2)]);
     }
 }

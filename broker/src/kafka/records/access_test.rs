@@ -139,7 +139,6 @@ async fn waiting_fetch_fails_when_read_is_revoked() {
     let broker = Arc::clone(&client.broker);
     broker.allow(USER, Operation::Read, TOPIC);
     broker.allow(USER, Operation::Write, TOPIC);
-    // The fake's reads never wait, so the fetch yields only while it gathers too few records.
     assert_eq!(produce_error(&mut client, 9, &produce_one(9, -1)).await, 0);
     let request = fetch(12, 0).with_min_bytes(100_000);
     let request = request.with_max_wait_ms(20_000);
@@ -148,6 +147,8 @@ async fn waiting_fetch_fails_when_read_is_revoked() {
             tokio::task::yield_now().await;
         }
         broker.deny(USER, Operation::Read, TOPIC);
+        // Any change of the partition ends the wait.
+        broker.partitions.set_open(partition(1, 0), true);
     };
     let (error, ()) = tokio::join!(fetch_error(&mut client, 12, &request), revoke);
     assert_eq!(error, DENIED);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use trimaran_api::replica::Isolation;
+use trimaran_kafka_wire::Records;
 use trimaran_kafka_wire::records::fetch::{
     AbortedTransaction, DivergingEpoch, FetchRequest, FetchResponse, RequestPartition,
     ResponsePartition, ResponseTopic,
@@ -14,9 +15,9 @@ use super::fields::{
 };
 use crate::kafka::error::downgrade_storage_error;
 use crate::kafka::fields::wire_broker_id;
-use crate::kafka::{Context, Request, WithMemoryShare};
-use crate::ops::records::TopicRef;
+use crate::kafka::{Context, Request, WithRecords};
 use crate::ops::records::fetch::{Fetch, FetchPosition, Fetcher, PartitionFetch, SessionAction};
+use crate::ops::records::{FileRange, TopicRef};
 
 /// The replica id with which Kafka copies a log between two directories of one broker.
 const FUTURE_REPLICA_ID: i32 = -3;
@@ -37,10 +38,11 @@ const LEADER_HINT_FROM: i16 = 16;
 pub(super) async fn handle(
     context: &Context,
     request: Request<FetchRequest>,
-) -> WithMemoryShare<FetchResponse> {
+) -> WithRecords<FetchResponse> {
     let version = request.version;
     let isolation = decode_isolation(request.body.isolation_level);
-    let fetch = decode(version, request.body, isolation.unwrap_or_default());
+    let mut fetch = decode(version, request.body, isolation.unwrap_or_default());
+    fetch.accepts_file_ranges = !request.context.connection.is_tls();
     if isolation.is_none() {
         return invalid_isolation_response(fetch).into();
     }
@@ -55,9 +57,17 @@ pub(super) async fn handle(
         Err(error) => return error_response(error).into(),
     };
     let mut hints = LeaderHints::new(&request.context);
+    let mut file_ranges = Vec::new();
     let responses = fetched.topics.into_iter().map(|(topic, partitions)| {
-        let encode =
-            |partition| encode_partition(version, fetched.isolation, partition, &mut hints);
+        let encode = |partition| {
+            encode_partition(
+                version,
+                fetched.isolation,
+                partition,
+                &mut hints,
+                &mut file_ranges,
+            )
+        };
         response_topic(topic, partitions.into_iter().map(encode).collect())
     });
     let mut response = FetchResponse {
@@ -70,7 +80,11 @@ pub(super) async fn handle(
         response.node_endpoints = hints.into_endpoints();
     }
     let share = Some(fetched.share);
-    WithMemoryShare { response, share }
+    WithRecords {
+        response,
+        file_ranges,
+        share,
+    }
 }
 
 fn decode(version: i16, body: FetchRequest, isolation: Isolation) -> Fetch {
@@ -111,6 +125,7 @@ fn decode(version: i16, body: FetchRequest, isolation: Isolation) -> Fetch {
             (id, epoch) => SessionAction::Continue { id, epoch },
         },
         uses_topic_ids,
+        accepts_file_ranges: false,
         topics: without_duplicates(topics.collect()),
         forgotten: forgotten.collect(),
     }
@@ -194,6 +209,7 @@ fn encode_partition(
     isolation: Isolation,
     partition: PartitionFetch,
     hints: &mut LeaderHints<'_>,
+    file_ranges: &mut Vec<FileRange>,
 ) -> ResponsePartition {
     let partition_index = partition.position.partition;
     let lists_aborted = isolation == Isolation::ReadCommitted && !partition.is_redirected();
@@ -207,6 +223,11 @@ fn encode_partition(
                     producer_id: range.producer.0,
                     first_offset: range.first.0,
                 });
+            let records = match &fetched.file_range {
+                Some(range) => Records::external(range.bytes()),
+                None => fetched.batches.into(),
+            };
+            file_ranges.extend(fetched.file_range.map(|range| *range));
             ResponsePartition {
                 partition_index,
                 high_watermark: fetched.bounds.high_watermark.0,
@@ -214,7 +235,7 @@ fn encode_partition(
                 log_start_offset: fetched.bounds.log_start.0,
                 aborted_transactions: lists_aborted.then(|| aborted.collect()),
                 preferred_read_replica: partition.preferred_replica.map_or(-1, wire_broker_id),
-                records: fetched.batches.into(),
+                records,
                 ..Default::default()
             }
         }

@@ -1,5 +1,8 @@
 //! Tests of fetch sessions against in-memory partitions.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
 use kafka_protocol::messages::fetch_request::ForgottenTopic;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use trimaran_types::KafkaError;
@@ -76,6 +79,60 @@ async fn incremental_fetch_returns_only_changed_partitions() {
             [(0, true)]
         );
     }
+}
+
+#[tokio::test]
+async fn idle_partitions_are_read_only_after_they_or_the_metadata_change() {
+    let mut client = client_with_two_filled_partitions().await;
+    let broker = Arc::clone(&client.broker);
+    let take_reads = || broker.partitions.reads.swap(0, Ordering::Relaxed);
+    let both = session_fetch(12, (0, 0), &[(0, 1), (1, 1)]);
+    let id = client.call(12, &both).await.session_id;
+    assert_eq!(take_reads(), 2);
+    client.call(12, &session_fetch(12, (id, 1), &[])).await;
+    assert_eq!(take_reads(), 0);
+
+    // The append follows a request that makes the broker read partition 0, so the fetch is waiting.
+    let mut producer = client.connect_again().await;
+    let append = async {
+        while take_reads() == 0 {
+            tokio::task::yield_now().await;
+        }
+        let records = batch(&["b"]).into_bytes();
+        producer.call(9, &produce(9, 1, records, -1)).await;
+    };
+    let waiting = session_fetch(12, (id, 2), &[(0, 1)]);
+    let waiting = waiting.with_min_bytes(1).with_max_wait_ms(60_000);
+    let (response, ()) = tokio::join!(client.call(12, &waiting), append);
+    assert_eq!(returned_partitions(&response), [(1, true)]);
+    assert_eq!(take_reads(), 1);
+
+    client
+        .call(12, &session_fetch(12, (id, 3), &[(1, 2)]))
+        .await;
+    assert_eq!(take_reads(), 1);
+    broker.edit_image(|_| {});
+    client.call(12, &session_fetch(12, (id, 4), &[])).await;
+    assert_eq!(take_reads(), 2);
+}
+
+#[tokio::test]
+async fn change_of_a_forgotten_partition_is_not_reported() {
+    let mut client = client_with_two_filled_partitions().await;
+    let both = session_fetch(12, (0, 0), &[(0, 1), (1, 1)]);
+    let id = client.call(12, &both).await.session_id;
+    let mut forget = session_fetch(12, (id, 1), &[]);
+    let forgotten = ForgottenTopic::default().with_topic(forget.topics[0].topic.clone());
+    forget.forgotten_topics_data = vec![forgotten.with_partitions(vec![1])];
+    client.call(12, &forget).await;
+    let records = batch(&["b"]).into_bytes();
+    client.call(9, &produce(9, 1, records, -1)).await;
+    let response = client.call(12, &session_fetch(12, (id, 2), &[])).await;
+    assert_eq!(returned_partitions(&response), []);
+    let response = client
+        .call(12, &session_fetch(12, (id, 3), &[(1, 1)]))
+        .await;
+    assert_eq!(returned_partitions(&response), [(1, true)]);
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Tests of the content and timing of fetch responses against in-memory partitions.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use trimaran_types::KafkaError;
 
 use crate::kafka::test_client::{Client, batch, fetch, produce};
+use crate::peer::routing::fake::partition;
 
 /// Sets the current leader epoch of the request's first partition.
 fn with_leader_epoch(mut request: FetchRequest, epoch: i32) -> FetchRequest {
@@ -51,16 +53,25 @@ async fn fetch_does_not_wait_for_more_than_its_size_limits_allow() {
 }
 
 #[tokio::test]
-async fn fetch_below_min_bytes_does_not_reread_on_every_append() {
+async fn fetch_below_min_bytes_does_not_reread_on_every_change() {
     let mut client = Client::connected().await;
     let records = batch(&["a"]).into_bytes();
     client.call(9, &produce(9, 0, records.clone(), -1)).await;
-    // The fake's reads never wait, so to the fetch it looks as if records arrive continuously.
+    let partitions = Arc::clone(&client.broker.partitions);
+    let keep_changing = async {
+        loop {
+            partitions.set_open_transaction(partition(1, 0), None);
+            tokio::task::yield_now().await;
+        }
+    };
     let request = fetch(12, 0).with_min_bytes(100_000).with_max_wait_ms(100);
-    let response = client.call(12, &request).await;
+    let response = tokio::select! {
+        response = client.call(12, &request) => response,
+        never = keep_changing => never,
+    };
     let fetched = response.responses[0].partitions[0].records.as_ref();
     assert_eq!(fetched.map(|it| it.len()), Some(records.len()));
-    let reads = client.broker.partitions.reads.load(Ordering::Relaxed);
+    let reads = partitions.reads.load(Ordering::Relaxed);
     assert!(reads < 100, "{reads} reads in a tenth of a second");
 }
 

@@ -1,7 +1,9 @@
 //! `Metadata` (3): lists the brokers, and the leader and replicas of each partition.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use tokio::time::Instant;
 use trimaran_kafka_wire::topics::metadata::{
     Broker, MetadataRequest, MetadataResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
@@ -19,6 +21,9 @@ use crate::wall_clock;
 const LISTENER_NOT_FOUND_FROM: i16 = 6;
 /// The first version that may select topics by id.
 const TOPIC_IDS_FROM: i16 = 12;
+/// A client that requests metadata sooner than this after connecting, or after its previous request,
+/// is starting up or polling, and is not reacting to a failure.
+const QUIET_PERIOD: Duration = Duration::from_millis(100);
 
 pub(super) async fn handle(
     context: &Context,
@@ -34,9 +39,11 @@ pub(super) async fn handle(
         Ok(selected) => selected,
         Err(error) => return rejection(requested.unwrap_or_default(), error),
     };
+    let previous = std::mem::replace(&mut *context.last_metadata_at.lock(), Instant::now());
     let query = MetadataQuery {
         topics: selected.as_deref(),
         create_missing: body.allow_auto_topic_creation,
+        may_follow_disconnect: previous.elapsed() >= QUIET_PERIOD,
     };
     let (ops, caller) = (&context.ops, &request.context);
     let metadata = ops.cluster_metadata(caller, query).await;

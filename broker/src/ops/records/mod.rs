@@ -6,6 +6,7 @@
 
 mod delete;
 pub(crate) mod errors;
+mod failover;
 pub(crate) mod fetch;
 pub(crate) mod json;
 mod leadership;
@@ -15,6 +16,7 @@ mod read;
 mod topic_ref;
 
 pub(crate) use delete::{DeleteBefore, DeleteRecords};
+pub(super) use failover::{wait_for_failover, wait_for_failure_notice};
 pub(crate) use leadership::{PartitionLeader, Route};
 pub(crate) use offsets::{
     AuthorizedTopic, ListedOffset, OffsetQuery, OffsetReader, OffsetSpec, ReplicaAddress,
@@ -22,4 +24,5 @@ pub(crate) use offsets::{
 pub(crate) use read::{PartitionRead, ReadPosition, ReadStart, RecordPage};
 pub(crate) use topic_ref::TopicRef;
 pub(super) use topic_ref::denied_topic_id;
+pub(crate) use trimaran_commit_log::FileRange;
 pub(crate) use trimaran_data_plane::partition::Records;

@@ -12,7 +12,7 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
 use crate::coordinators::runtime::internal_topic_kind;
-use crate::ops::records::TopicRef;
+use crate::ops::records::{TopicRef, wait_for_failover, wait_for_failure_notice};
 use crate::ops::security::Access;
 use crate::ops::{OpResult, Ops, RequestContext};
 
@@ -26,6 +26,8 @@ pub(crate) struct MetadataQuery<'a> {
     pub(crate) topics: Option<&'a [TopicRef]>,
     /// Whether to create the named topics that do not exist, if `auto.create.topics.enable` is set.
     pub(crate) create_missing: bool,
+    /// Whether the client may be asking because it has just lost its connection to a leader.
+    pub(crate) may_follow_disconnect: bool,
 }
 
 /// Brokers and topics from the same metadata image.
@@ -197,10 +199,27 @@ impl Ops {
             }
         });
         let lookups = join_all(lookups.collect::<Vec<_>>()).await;
+        if query.may_follow_disconnect {
+            wait_for_failure_notice().await;
+        }
         // The lookups wait for new topics to reach the metadata, so the image is taken afterwards.
+        let metadata = self.current_metadata(context, query, &lookups);
+        match wait_for_failover(self, &metadata.topics).await {
+            true => self.current_metadata(context, query, &lookups),
+            false => metadata,
+        }
+    }
+
+    /// Describes the queried topics from the latest image. `lookups` has a result for each of them.
+    fn current_metadata(
+        &self,
+        context: &RequestContext,
+        query: MetadataQuery<'_>,
+        lookups: &[OpResult<()>],
+    ) -> ClusterMetadata {
         let (access, image) = (self.access(context), self.image());
-        let find = |(selector, lookup): (&TopicRef, OpResult<()>)| {
-            lookup.map_err(|denial| denial.code)?;
+        let find = |(selector, lookup): (&TopicRef, &OpResult<()>)| {
+            lookup.as_ref().map_err(|denial| denial.code)?;
             match selector {
                 TopicRef::Name(name) => find_by_name(&image, name).cloned(),
                 TopicRef::Id(_) => {

@@ -10,13 +10,14 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::{BoxFuture, FutureExt as _};
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 use trimaran_api::replica::{
     AppendResponse, IncrementalFetchRequest, Isolation, OffsetAndTimestamp, PartitionOffsets,
     ReadQuery, ReplicaEnd, ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
 };
 use trimaran_commit_log::{EpochCache, Sequence, SnapshotProducer};
 use trimaran_data_plane::partition::{
-    AppendOrder, AppendOrigin, EpochEnd, PartitionError, not_serving,
+    AppendOrder, AppendOrigin, EpochEnd, PartitionError, ReadBounds, not_serving,
 };
 use trimaran_data_plane::replicas::{
     FollowerSession, LogDirContent, MarkerWriter, ReplicaInDir, ReplicaState, marker_in,
@@ -38,6 +39,10 @@ pub(crate) struct FakePartitions {
     opening: Mutex<BTreeSet<TopicIdPartition>>,
     /// The first offset of each partition's earliest open transaction.
     unstable: Mutex<BTreeMap<TopicIdPartition, Offset>>,
+    /// Dropping a sender wakes the fetch that waits for its partition to change.
+    watchers: Mutex<Vec<(TopicIdPartition, oneshot::Sender<()>)>>,
+    /// The leaders from which fetches have just begun to fail.
+    pub(crate) lost_leaders: Mutex<Vec<BrokerId>>,
     /// The maximum number of batches per read, or 0 for no limit.
     pub(crate) batches_max: AtomicUsize,
     /// Whether to reject appends whose timeout has expired, as a partition's `Owner` does.
@@ -67,6 +72,11 @@ impl FakePartitions {
         } else {
             opening.insert(partition);
         }
+        self.notify_change(partition);
+    }
+
+    fn notify_change(&self, partition: TopicIdPartition) {
+        self.watchers.lock().retain(|(id, _)| *id != partition);
     }
 
     /// Sets the first offset of the partition's open transaction, or clears it.
@@ -76,6 +86,7 @@ impl FakePartitions {
             Some(offset) => unstable.insert(partition, offset),
             None => unstable.remove(&partition),
         };
+        self.notify_change(partition);
     }
 
     fn last_stable(&self, partition: TopicIdPartition, high_watermark: Offset) -> Offset {
@@ -127,6 +138,7 @@ impl FakePartitions {
             let next = log_end_offset(log);
             log.push(batch.stamped(next, LeaderEpoch(0)));
         }
+        self.notify_change(partition);
         Ok(AppendResponse {
             base_offset: Some(base),
             log_append_time: None,
@@ -358,6 +370,21 @@ impl LocalPartitions for FakePartitions {
         query: ReadQuery,
     ) -> BoxFuture<'_, Result<Records, PartitionError>> {
         self.read(partition, query)
+    }
+
+    fn wait_for_change(
+        &self,
+        partition: TopicIdPartition,
+        _: ReadBounds,
+        _: Offset,
+    ) -> BoxFuture<'static, ()> {
+        let (sender, changed) = oneshot::channel();
+        self.watchers.lock().push((partition, sender));
+        changed.map(drop).boxed()
+    }
+
+    fn leaders_lost_within(&self, _: Duration) -> Vec<BrokerId> {
+        self.lost_leaders.lock().clone()
     }
 
     fn delegate_read(&self, _: TopicIdPartition, _: BrokerId, _: Offset) -> bool {

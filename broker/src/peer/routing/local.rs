@@ -8,9 +8,9 @@ use trimaran_api::replica::{
     AppendResponse, IncrementalFetchRequest, OffsetAndTimestamp, PartitionOffsets, ReadQuery,
     ReplicaEnd, ReplicaFetchResponse, ReplicaSize, RequiredAcks, TimestampQuery,
 };
-use trimaran_commit_log::{EpochCache, SnapshotProducer};
+use trimaran_commit_log::{EpochCache, FileRange, SnapshotProducer};
 use trimaran_data_plane::partition::{
-    AppendOrder, AppendOrigin, EpochEnd, PartitionError, PartitionHandle, PartitionRole,
+    AppendOrder, AppendOrigin, EpochEnd, PartitionError, PartitionHandle, PartitionRole, ReadBounds,
 };
 use trimaran_data_plane::replicas::{FollowerSession, LogDirContent, ReplicaState, Replicas};
 use trimaran_records::RecordBatch;
@@ -109,6 +109,23 @@ pub(crate) trait LocalPartitions: Send + Sync + std::fmt::Debug + 'static {
         partition: TopicIdPartition,
         query: ReadQuery,
     ) -> BoxFuture<'_, Result<Records, PartitionError>>;
+
+    /// Locates records below the replica's high watermark that can be sent from their file. Returns
+    /// `None` if they must be read instead.
+    fn locate_verified(&self, _: TopicIdPartition, _: &ReadQuery) -> Option<(Records, FileRange)> {
+        None
+    }
+
+    /// Completes when a read of the replica at `offset` would no longer report `seen`, or would fail.
+    fn wait_for_change(
+        &self,
+        partition: TopicIdPartition,
+        seen: ReadBounds,
+        offset: Offset,
+    ) -> BoxFuture<'static, ()>;
+
+    /// Returns the leaders from which this broker's fetches began to fail less than `window` ago.
+    fn leaders_lost_within(&self, window: Duration) -> Vec<BrokerId>;
 
     /// Returns whether the local leader may send a consumer at `offset` to the ISR member `follower`.
     fn delegate_read(
@@ -268,6 +285,30 @@ impl LocalPartitions for Replicas {
         query: ReadQuery,
     ) -> BoxFuture<'_, Result<Records, PartitionError>> {
         async move { Self::read_replica(self, partition, &query).await }.boxed()
+    }
+
+    fn locate_verified(
+        &self,
+        partition: TopicIdPartition,
+        query: &ReadQuery,
+    ) -> Option<(Records, FileRange)> {
+        self.get(partition)?.locate_verified(query)
+    }
+
+    fn wait_for_change(
+        &self,
+        partition: TopicIdPartition,
+        seen: ReadBounds,
+        offset: Offset,
+    ) -> BoxFuture<'static, ()> {
+        match self.get(partition) {
+            Some(handle) => handle.wait_for_change(seen, offset).boxed(),
+            None => std::future::ready(()).boxed(),
+        }
+    }
+
+    fn leaders_lost_within(&self, window: Duration) -> Vec<BrokerId> {
+        self.context().failures.leaders_lost_within(window)
     }
 
     fn delegate_read(

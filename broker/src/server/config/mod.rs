@@ -235,6 +235,7 @@ fn requests_config(
         replica_selector: settings
             .optional("replica.selector.class")?
             .unwrap_or_default(),
+        zero_copy: settings.or("fetch.zero.copy.enable", false)?,
     })
 }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use trimaran_commit_log::{LogReader, ReadError, without_blocking};
+use trimaran_commit_log::{AbortedTransaction, FileRange, LogReader, ReadError, without_blocking};
 use trimaran_records::BatchHeader;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::replica::{AbortedRange, Isolation, ReadQuery, ReplicaEnd};
@@ -39,7 +39,78 @@ pub struct Records {
     pub leader_epoch: LeaderEpoch,
 }
 
+/// The part of a replica's state that a consumer's fetch reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadBounds {
+    leader_epoch: LeaderEpoch,
+    log_start: Offset,
+    last_stable: Offset,
+    high_watermark: Offset,
+}
+
+impl Records {
+    /// Returns the state of the replica in which these records were read.
+    #[must_use]
+    pub const fn bounds(&self) -> ReadBounds {
+        ReadBounds {
+            leader_epoch: self.leader_epoch,
+            log_start: self.log_start,
+            last_stable: self.last_stable,
+            high_watermark: self.high_watermark,
+        }
+    }
+
+    /// Returns the offsets of a replica that leads or follows, without any records.
+    fn of_status(status: &PartitionStatus) -> Option<Self> {
+        let serves = matches!(status.role, PartitionRole::Leader | PartitionRole::Follower);
+        Some(Self {
+            bytes: Bytes::new(),
+            high_watermark: status.high_watermark,
+            last_stable: status.end_for(Isolation::ReadCommitted),
+            aborted: Vec::new(),
+            log_start: status.log_start,
+            leader_epoch: status.leader_epoch.filter(|_| serves)?,
+        })
+    }
+}
+
 impl PartitionHandle {
+    /// Completes when a read at `offset` would no longer report `seen`, or would fail. The future
+    /// does not keep the replica open.
+    pub fn wait_for_change(
+        &self,
+        seen: ReadBounds,
+        offset: Offset,
+    ) -> impl Future<Output = ()> + use<> {
+        let mut watch = self.watch();
+        async move {
+            let has_changed = |status: &PartitionStatus| {
+                let bounds = Records::of_status(status).map(|records| records.bounds());
+                bounds != Some(seen) || status.log_end < offset
+            };
+            // An error means that the owner has exited, which is a change too.
+            let _ = watch.wait_for(has_changed).await;
+        }
+    }
+
+    /// Locates committed records that can be sent from their file, as leader or follower, and returns
+    /// them with the replica's offsets. Returns `None` if the caller must read the records instead.
+    #[must_use]
+    pub fn locate_verified(&self, query: &ReadQuery) -> Option<(Records, FileRange)> {
+        let status = self.status();
+        let (from, end) = (query.offset, status.end_for(query.isolation));
+        let mut records = Records::of_status(&status).filter(|_| from < end)?;
+        let bytes_max = query.bytes_max.min(READ_BYTES_MAX);
+        let range = self.reader().locate_verified(from, end, bytes_max)?;
+        if query.isolation == Isolation::ReadCommitted {
+            let aborted =
+                self.read_cached(|log| log.aborted_transactions(from, range.offsets().end));
+            records.aborted = to_ranges(aborted?.ok()?);
+        }
+        self.check_history(&status).ok()?;
+        Some((records, range))
+    }
+
     /// Reads committed records starting at `query.offset`, waiting up to `query.wait_ms` for them.
     ///
     /// # Errors
@@ -162,12 +233,7 @@ impl PartitionHandle {
         let result = self
             .read_in_epoch(status, move |log| log.aborted_transactions(from, end))
             .await?;
-        let aborted = result.into_iter().map(|transaction| AbortedRange {
-            producer: transaction.producer,
-            first: transaction.first,
-            last: transaction.last,
-        });
-        Ok(aborted.collect())
+        Ok(to_ranges(result))
     }
 
     /// Runs `read`, and discards its result if the replica's role or leader epoch no longer matches `status`.
@@ -177,6 +243,12 @@ impl PartitionHandle {
         read: impl Fn(&LogReader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, PartitionError> {
         let result = self.read_log(read).await?;
+        self.check_history(status)?;
+        result.map_err(|error| self.map_read_error(error, status))
+    }
+
+    /// Checks that what was read since `status` was published belongs to the history that it describes.
+    fn check_history(&self, status: &PartitionStatus) -> Result<(), PartitionError> {
         // A leader's log is truncated only after its new role is published. A follower truncates committed records
         // only after an unclean election, and publishes its lower high watermark before it appends again. In both
         // cases an unchanged status proves that the records belong to the history that `status` describes.
@@ -189,7 +261,7 @@ impl PartitionHandle {
         {
             return Err(not_serving(self.name(), KafkaError::NotLeaderOrFollower));
         }
-        result.map_err(|error| self.map_read_error(error, status))
+        Ok(())
     }
 
     fn map_read_error(&self, error: ReadError, status: &PartitionStatus) -> PartitionError {
@@ -208,6 +280,15 @@ impl PartitionHandle {
             }
         }
     }
+}
+
+fn to_ranges(transactions: Vec<AbortedTransaction>) -> Vec<AbortedRange> {
+    let ranges = transactions.into_iter().map(|transaction| AbortedRange {
+        producer: transaction.producer,
+        first: transaction.first,
+        last: transaction.last,
+    });
+    ranges.collect()
 }
 
 /// Returns the end offset of the last batch. A read may stop below the high watermark, for example

@@ -93,6 +93,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "controlled.shutdown.timeout.ms",
     "controller.quorum.bootstrap.servers",
     "delete.topic.enable",
+    "fetch.zero.copy.enable",
     "group.consumer.heartbeat.interval.ms",
     "group.consumer.session.timeout.ms",
     "group.initial.rebalance.delay.ms",

@@ -83,6 +83,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("controlled.shutdown.timeout.ms", "Maximum time to wait for leadership transfers when the broker shuts down."),
     ("controller.quorum.bootstrap.servers", "Controllers that the broker connects to first."),
     ("delete.topic.enable", "Whether topics can be deleted."),
+    ("fetch.zero.copy.enable", "Whether recently verified records are sent to plaintext Kafka consumers with sendfile."),
     ("group.consumer.heartbeat.interval.ms", "Heartbeat interval for group members that use the consumer protocol."),
     ("group.consumer.session.timeout.ms", "Time without a heartbeat after which a member that uses the consumer protocol is \
          removed from its group."),

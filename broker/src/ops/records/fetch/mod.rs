@@ -9,10 +9,10 @@ mod partition_data;
 mod permissions;
 mod replica_selection;
 mod session;
+mod watches;
 
 use std::time::Duration;
 
-use futures_util::future::select_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery};
@@ -27,11 +27,12 @@ use super::topic_ref::partition_id;
 use super::{PartitionLeader, TopicRef};
 use crate::ops::{App, Ops, RequestContext};
 use admission::{DivergingEpoch, admit_all, out_of_range_error};
-use partition_data::FetchedPartition;
+use partition_data::{Delivery, FetchedPartition};
 use permissions::{FetchPermission, fail_revoked};
 pub(crate) use replica_selection::ReplicaSelector;
 use replica_selection::redirect_all;
 pub(crate) use session::FetchSession;
+use watches::{PartitionSet, Watches};
 
 /// The maximum size of the records in one response, even if the client requests more. It allows
 /// eight full reads.
@@ -66,6 +67,8 @@ pub(crate) struct Fetch {
     pub(crate) session: SessionAction,
     /// Whether the client identifies topics by id.
     pub(crate) uses_topic_ids: bool,
+    /// Whether the front end can send records directly from their file.
+    pub(crate) accepts_file_ranges: bool,
     /// The partitions to fetch, each at most once. An incremental fetch lists only those that are
     /// new or have changed.
     pub(crate) topics: Vec<(TopicRef, Vec<FetchPosition>)>,
@@ -159,8 +162,8 @@ pub(crate) struct PartitionFetch {
     pub(crate) preferred_replica: Option<BrokerId>,
     /// The leader to retry with, after a leadership error.
     pub(crate) leader: Option<Box<PartitionLeader>>,
-    /// The offset after the records that were last read.
-    next_offset: Offset,
+    /// The last read found no records, and the replica has not changed since.
+    is_unchanged: bool,
     /// The last read was abandoned because the partition's log directory is stalled.
     is_stalled: bool,
 }
@@ -175,15 +178,21 @@ impl PartitionFetch {
         self.result.as_ref().is_ok_and(|result| result.bytes() > 0)
     }
 
+    /// Returns whether the client has all visible records, so that only a change of the replica can
+    /// give it more.
+    fn is_caught_up(&self, isolation: Isolation) -> bool {
+        let is_at_end =
+            |result: &FetchedPartition| result.visible_end(isolation) == self.position.offset;
+        !self.is_redirected() && !self.is_stalled && self.result.as_ref().is_ok_and(is_at_end)
+    }
+
     /// Discards the records that were read, and returns whether there were any.
     fn discard_records(&mut self) -> bool {
-        let Ok(result) = &mut self.result else {
-            return false;
-        };
-        let end = result.end();
-        self.next_offset = end.unwrap_or(self.position.offset);
-        result.discard_records();
-        end.is_some()
+        let had_records = self.has_records();
+        if let Ok(result) = &mut self.result {
+            result.discard_records();
+        }
+        had_records
     }
 }
 
@@ -191,8 +200,8 @@ impl Ops {
     /// Reads the requested partitions, or those of the session in `session_slot`, and waits for
     /// records as the request allows. Each partition succeeds or fails by itself.
     ///
-    /// A consumer needs Read on each topic, and a follower ClusterAction on the cluster. Every fetch
-    /// checks this for all partitions of its session, and again after each wait.
+    /// A consumer needs Read on each topic, and a follower ClusterAction on the cluster. Every read
+    /// checks this, and so does the first fetch of a session after any change of the metadata.
     ///
     /// # Errors
     /// Fails if the request cannot continue the session that it names.
@@ -209,7 +218,8 @@ impl Ops {
         }
         fetch.apply_limits();
         let budget = &app.fetch_session_budget;
-        let mut session = FetchSession::resolve(&mut session_slot.lock(), &mut fetch, budget)?;
+        let mut session =
+            FetchSession::resolve(&mut session_slot.lock(), &mut fetch, budget, &self.image())?;
         let mut requested = std::mem::take(&mut fetch.topics);
         // As in Kafka, a client that is over its quota gets an empty response.
         if allowance
@@ -220,13 +230,16 @@ impl Ops {
             fetch.wait = Duration::ZERO;
         }
         let mut topics = resolve_partitions(self, context, fetch.fetcher, requested);
-        let share = long_poll(context, (self, app), &mut topics, &fetch).await;
+        let share = long_poll(context, (self, app), &mut topics, &fetch, session.as_mut()).await;
         let mut bytes = 0;
         for (topic, partition_fetches) in &mut topics {
             for partition_fetch in partition_fetches {
                 match &partition_fetch.result {
                     Ok(result) => {
                         app.metrics.fetched(result.record_count(), result.bytes());
+                        if let Some(range) = &result.file_range {
+                            app.metrics.fetched_zero_copy(range.bytes());
+                        }
                         bytes += result.bytes();
                     }
                     Err(KafkaError::NotLeaderOrFollower | KafkaError::FencedLeaderEpoch) => {
@@ -243,6 +256,7 @@ impl Ops {
             allowance.spend_bytes(bytes);
         }
         if let Some(session) = &mut session {
+            session.watch_idle(self, &topics, fetch.isolation);
             session.retain_changed(&mut topics);
         }
         let session_id = session.as_ref().map(FetchSession::id);
@@ -259,42 +273,69 @@ impl Ops {
 }
 
 /// Reads until there are enough records or the wait ends, and returns their share of the budget.
+/// Idle partitions of `session` are added to `topics` when they change.
 async fn long_poll(
     context: &RequestContext,
     (ops, app): (&Ops, &App),
-    topics: &mut [(TopicRef, Vec<PartitionFetch>)],
+    topics: &mut Vec<(TopicRef, Vec<PartitionFetch>)>,
     fetch: &Fetch,
+    mut session: Option<&mut FetchSession>,
 ) -> ByteShare {
     let mut deadline = Instant::now() + fetch.wait;
+    let mut own_watches = None;
+    // As in Kafka, a fetch without partitions does not wait.
+    let is_empty =
+        topics.is_empty() && (session.is_none() || matches!(fetch.session, SessionAction::Create));
     loop {
         let mut share = app.response_budget.share();
-        let mut partition_fetches: Vec<&mut PartitionFetch> =
-            topics.iter_mut().flat_map(|topic| &mut topic.1).collect();
-        admit_all(ops, &mut partition_fetches, fetch).await;
-        redirect_all(ops, context, &mut partition_fetches, fetch);
-        let is_complete = read_all((ops, app), &mut partition_fetches, fetch, &mut share).await;
-        if is_complete || Instant::now() >= deadline {
+        let all = topics.iter_mut().flat_map(|topic| &mut topic.1);
+        let mut due: Vec<_> = all
+            .filter(|it| !it.is_unchanged || it.id.is_err())
+            .collect();
+        admit_all(ops, &mut due, fetch).await;
+        redirect_all(ops, context, &mut due, fetch);
+        let is_complete = read_all((ops, app), &mut due, fetch, &mut share).await;
+        if is_complete || is_empty || Instant::now() >= deadline {
             return share;
         }
-        // A waiting fetch holds no memory. It discards its records and reads them again together
-        // with newer ones.
-        let mut had_records = false;
-        for partition_fetch in &mut partition_fetches {
-            had_records |= partition_fetch.discard_records();
-        }
-        drop(share);
-        let wait_for_more = async {
-            wait_for_records(ops, &partition_fetches, fetch.isolation, deadline).await;
-            if had_records {
-                tokio::time::sleep_until(deadline.min(Instant::now() + GATHER_PAUSE)).await;
-            }
+        let watches = match &mut session {
+            Some(session) => &mut session.watches,
+            None => own_watches.get_or_insert_with(Watches::default),
         };
-        if context.connection.while_open(wait_for_more).await.is_none() {
+        let mut changed = PartitionSet::default();
+        let wait = wait_for_changes(ops, (topics, share), (watches, &mut changed), deadline);
+        if context.connection.while_open(wait).await.is_none() {
             // The client has half-closed the connection, so respond with the records that are
             // available now.
             deadline = Instant::now();
         }
+        watches.take_changed(&mut changed);
+        for (topic, partitions) in topics.iter_mut() {
+            for partition in partitions {
+                partition.is_unchanged &= !changed.remove(topic, partition.position.partition);
+            }
+        }
         fail_revoked(ops, context, fetch.fetcher, topics);
+        if let Some(session) = &session {
+            let positions = session.positions(&changed, |_, _| true);
+            merge(
+                topics,
+                resolve_partitions(ops, context, fetch.fetcher, positions),
+            );
+        }
+    }
+}
+
+/// Adds partitions to the entries of their topics, or to new entries.
+fn merge(
+    topics: &mut Vec<(TopicRef, Vec<PartitionFetch>)>,
+    added: Vec<(TopicRef, Vec<PartitionFetch>)>,
+) {
+    for (topic, partitions) in added {
+        match topics.iter_mut().rfind(|entry| entry.0 == topic) {
+            Some(entry) => entry.1.extend(partitions),
+            None => topics.push((topic, partitions)),
+        }
     }
 }
 
@@ -328,7 +369,7 @@ fn new_partition_fetch(
         diverging: None,
         preferred_replica: None,
         leader: None,
-        next_offset: position.offset,
+        is_unchanged: false,
         position,
         is_stalled: false,
     }
@@ -345,7 +386,11 @@ async fn read_all(
     let free_bytes = app.response_budget.free_bytes();
     let response_bytes_max = fetch.bytes_max.min(free_bytes / FREE_MEMORY_DIVISOR);
     let mut bytes = 0;
-    let mut is_complete = partition_fetches.is_empty();
+    let mut is_complete = false;
+    let delivery = match fetch.accepts_file_ranges && ops.is_zero_copy_enabled() {
+        true => Delivery::ZeroCopy,
+        false => Delivery::Copy,
+    };
     for partition_fetch in partition_fetches {
         let (Ok(id), false) = (partition_fetch.id, partition_fetch.is_redirected()) else {
             is_complete = true;
@@ -359,9 +404,9 @@ async fn read_all(
         let query = immediate_query(&partition_fetch.position, bytes_max.max(1), fetch.isolation);
         let read_bytes = unless_stalled(ops, id, async {
             if is_first {
-                FetchedPartition::read_within_budget(ops, id, query, share).await
+                FetchedPartition::read_within_budget(ops, id, query, delivery, share).await
             } else if has_capacity {
-                FetchedPartition::read(ops, id, query).await
+                FetchedPartition::read(ops, id, query, delivery).await
             } else {
                 FetchedPartition::offsets_only(ops, id)
             }
@@ -429,42 +474,32 @@ fn immediate_query(position: &FetchPosition, bytes_max: usize, isolation: Isolat
     }
 }
 
-/// Waits until a partition has records beyond those already read, a replica's role changes, or the
-/// deadline passes.
-async fn wait_for_records(
+/// Waits until a partition changes, and adds it to `changed`, or until the deadline passes.
+///
+/// A waiting fetch holds no memory. It discards its records, and reads them again together with
+/// newer ones.
+async fn wait_for_changes(
     ops: &Ops,
-    partition_fetches: &[&mut PartitionFetch],
-    isolation: Isolation,
+    (topics, share): (&mut Vec<(TopicRef, Vec<PartitionFetch>)>, ByteShare),
+    (watches, changed): (&mut Watches, &mut PartitionSet),
     deadline: Instant,
 ) {
-    let wait = deadline.saturating_duration_since(Instant::now());
-    let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(LONG_POLL_MS_MAX) + 1;
-    let local = ops.router().local();
-    let waits = partition_fetches.iter().filter_map(|partition_fetch| {
-        let id = partition_fetch
-            .id
-            .ok()
-            .filter(|_| partition_fetch.result.is_ok() && !partition_fetch.is_stalled)?;
-        let query = ReadQuery {
-            offset: partition_fetch.next_offset,
-            wait_ms,
-            ..immediate_query(&partition_fetch.position, 1, isolation)
-        };
-        Some(local.read_replica(id, query))
-    });
-    let waits: Vec<_> = waits.collect();
-    let until = if partition_fetches
-        .iter()
-        .any(|partition_fetch| partition_fetch.is_stalled)
-    {
-        deadline.min(Instant::now() + STALLED_PAUSE)
-    } else {
-        deadline
-    };
-    if waits.is_empty() {
-        tokio::time::sleep_until(until).await;
-    } else {
-        // A read can outlast its own wait if the disk hangs.
-        drop(tokio::time::timeout_at(until, select_all(waits)).await);
+    let (mut had_records, mut until) = (false, deadline);
+    for (topic, partitions) in topics {
+        for partition in partitions.iter_mut().filter(|it| !it.is_unchanged) {
+            if partition.is_stalled {
+                until = deadline.min(Instant::now() + STALLED_PAUSE);
+                continue;
+            }
+            partition.is_unchanged = !partition.discard_records();
+            had_records |= !partition.is_unchanged;
+            watches.watch(ops, topic, partition);
+        }
+    }
+    drop(share);
+    // After a timeout, the caller reads once more and responds.
+    let _ = tokio::time::timeout_at(until, watches.wait(changed)).await;
+    if had_records {
+        tokio::time::sleep_until(deadline.min(Instant::now() + GATHER_PAUSE)).await;
     }
 }

@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use trimaran_api::replica::{Isolation, ReadQuery};
+use trimaran_commit_log::FileRange;
 use trimaran_data_plane::byte_budget::ByteShare;
 use trimaran_data_plane::partition::{PartitionError, last_batch};
 use trimaran_records::BatchHeader;
@@ -13,6 +14,15 @@ use trimaran_types::{LeaderEpoch, Offset, TopicIdPartition};
 
 use crate::ops::Ops;
 use crate::ops::records::Records;
+
+/// How the records of a fetch may reach the client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Delivery {
+    /// All records are read into memory.
+    Copy,
+    /// Verified records may be sent from their file.
+    ZeroCopy,
+}
 
 /// One partition's data for a fetch.
 #[derive(Debug)]
@@ -22,6 +32,8 @@ pub(crate) struct FetchedPartition {
     pub(crate) bounds: Records,
     /// Consecutive buffers, each containing whole batches.
     pub(crate) batches: Vec<Bytes>,
+    /// Set instead of `batches` if the records are to be sent from their file.
+    pub(crate) file_range: Option<Box<FileRange>>,
 }
 
 impl FetchedPartition {
@@ -35,8 +47,11 @@ impl FetchedPartition {
     });
 
     const fn without_records(bounds: Records) -> Self {
-        let batches = Vec::new();
-        Self { bounds, batches }
+        Self {
+            bounds,
+            batches: Vec::new(),
+            file_range: None,
+        }
     }
 
     /// Reads the records that are available now, up to the limit in `query`.
@@ -44,8 +59,18 @@ impl FetchedPartition {
         ops: &Ops,
         id: TopicIdPartition,
         query: ReadQuery,
+        delivery: Delivery,
     ) -> Result<Self, PartitionError> {
         let local = ops.router().local();
+        if delivery == Delivery::ZeroCopy
+            && let Some((bounds, range)) = local.locate_verified(id, &query)
+        {
+            let file_range = Some(Box::new(range));
+            return Ok(Self {
+                file_range,
+                ..Self::without_records(bounds)
+            });
+        }
         let mut fetched = Self::without_records(local.read_replica(id, query.clone()).await?);
         fetched.take_bytes();
         while let Some(next) = fetched.next_query(&query) {
@@ -66,16 +91,17 @@ impl FetchedPartition {
         ops: &Ops,
         id: TopicIdPartition,
         query: ReadQuery,
+        delivery: Delivery,
         share: &mut ByteShare,
     ) -> Result<Self, PartitionError> {
-        let fetched = Self::read(ops, id, query.clone()).await?;
+        let fetched = Self::read(ops, id, query.clone(), delivery).await?;
         let bytes_max = fetched.bytes();
         if share.grow(bytes_max) {
             return Ok(fetched);
         }
         drop(fetched);
         share.grow_when_free(bytes_max).await;
-        Self::read(ops, id, ReadQuery { bytes_max, ..query }).await
+        Self::read(ops, id, ReadQuery { bytes_max, ..query }, delivery).await
     }
 
     /// Returns this broker's local view of the partition's offsets, as a read would, but no
@@ -93,7 +119,10 @@ impl FetchedPartition {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.batches.iter().map(Bytes::len).sum()
+        match &self.file_range {
+            Some(range) => range.bytes(),
+            None => self.batches.iter().map(Bytes::len).sum(),
+        }
     }
 
     /// Returns the log start offset, the last stable offset and the high watermark.
@@ -104,6 +133,9 @@ impl FetchedPartition {
 
     /// Returns the number of records in the batches.
     pub(super) fn record_count(&self) -> usize {
+        if let Some(offsets) = self.file_range.as_ref().map(|range| range.offsets()) {
+            return usize::try_from(offsets.end.distance_from(offsets.start)).unwrap_or(0);
+        }
         let mut count = 0;
         for buffer in &self.batches {
             let mut rest: &[u8] = buffer;
@@ -117,6 +149,9 @@ impl FetchedPartition {
 
     /// Returns the offset after the last record, or `None` if there are no records.
     pub(super) fn end(&self) -> Option<Offset> {
+        if let Some(range) = &self.file_range {
+            return Some(range.offsets().end);
+        }
         let last = last_batch(self.batches.last()?)?;
         Some(last.next_offset())
     }
@@ -135,10 +170,11 @@ impl FetchedPartition {
     /// Drops the records when they do not fit, and keeps the offsets.
     pub(super) fn discard_records(&mut self) {
         self.batches = Vec::new();
+        self.file_range = None;
         self.bounds.aborted = Vec::new();
     }
 
-    const fn visible_end(&self, isolation: Isolation) -> Offset {
+    pub(super) const fn visible_end(&self, isolation: Isolation) -> Offset {
         match isolation {
             Isolation::ReadUncommitted => self.bounds.high_watermark,
             Isolation::ReadCommitted => self.bounds.last_stable,

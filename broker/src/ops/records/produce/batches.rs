@@ -23,6 +23,7 @@ use super::Transaction;
 use super::compression::compress;
 use super::topic_rules::TopicRules;
 use crate::ops::records::errors::local_error;
+use crate::ops::records::failover::next_leader;
 use crate::ops::records::leadership::{wait_for_image, wait_for_leadership};
 use crate::ops::records::topic_ref::partition_id;
 use crate::ops::records::{PartitionLeader, TopicRef};
@@ -305,12 +306,15 @@ impl Appends<'_> {
         let error = outcome.as_ref().err().map(|failure| failure.cause.code);
         let replica = (id.filter(|_| has_log_start_offset(error)))
             .and_then(|id| self.ops.router().local().replica_state(id).ok());
-        let misdirected = id.filter(|_| error == Some(KafkaError::NotLeaderOrFollower));
+        let leader = match id.filter(|_| error == Some(KafkaError::NotLeaderOrFollower)) {
+            Some(id) => Box::pin(next_leader(self.ops, id)).await,
+            None => None,
+        };
         BatchResult {
             partition,
             outcome,
             log_start: replica.map(|replica| replica.offsets.log_start),
-            leader: misdirected.and_then(|id| PartitionLeader::of(&self.ops.image(), id)),
+            leader,
         }
     }
 

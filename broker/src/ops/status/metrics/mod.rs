@@ -91,6 +91,7 @@ pub(crate) struct Metrics {
     produced_bytes: Counter,
     fetched_records: Counter,
     fetched_bytes: Counter,
+    fetched_zero_copy_bytes: Counter,
     sync_times: SyncTimes,
     observer: OnceLock<Observer>,
     dir_observer: OnceLock<DirObserver>,
@@ -123,6 +124,11 @@ impl Metrics {
     pub(crate) fn fetched(&self, records: usize, bytes: usize) {
         self.fetched_records.inc_by(records as u64);
         self.fetched_bytes.inc_by(bytes as u64);
+    }
+
+    /// Counts fetched `bytes` that are sent from their file without being copied.
+    pub(crate) fn fetched_zero_copy(&self, bytes: usize) {
+        self.fetched_zero_copy_bytes.inc_by(bytes as u64);
     }
 
     /// Returns the histograms of sync durations.
@@ -207,6 +213,11 @@ impl Metrics {
                 "fetched_bytes",
                 "Bytes of record batches read for clients",
                 &self.fetched_bytes,
+            ),
+            (
+                "fetched_zero_copy_bytes",
+                "Fetched bytes that were sent with sendfile",
+                &self.fetched_zero_copy_bytes,
             ),
         ] {
             registry.register(name, help, counter.clone());

@@ -30,7 +30,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     // Listeners and requests.
     (Broker,
         "advertised.listeners.client advertised.listeners.inter_node advertised.listeners.kafka
-        consumer.instance.timeout.ms http.allowed.origins listeners.client listeners.inter_node
+        consumer.instance.timeout.ms fetch.zero.copy.enable http.allowed.origins
+        listeners.client listeners.inter_node
         listeners.kafka max.connections max.connections.per.ip max.connections.per.ip.overrides
         num.network.threads queued.append.max.bytes queued.max.request.bytes
         queued.max.response.bytes request.timeout.ms rest.compat"),
