@@ -28,20 +28,21 @@ use super::resources::cpu_seconds;
 use super::statistics::{median, ms};
 
 const PART: &str = "kafka";
-const TOPIC: &str = "batches";
-const PARTITIONS: u32 = 12;
+pub(super) const TOPIC: &str = "batches";
+pub(super) const PARTITIONS: u32 = 12;
 const REPLICAS: u32 = 3;
 /// Concurrent requests per partition.
 const IN_FLIGHT: u32 = 2;
 /// Number of 1 KiB records per batch, to match the 128 KiB batches used for Kafka's perf tests.
 pub(super) const RECORDS: usize = 127;
-const FETCH_BYTES: i32 = 1024 * 1024;
+pub(super) const FETCH_BYTES: i32 = 1024 * 1024;
 /// API versions that identify topics by name, as older clients do.
 const PRODUCE_VERSION: i16 = 9;
-const FETCH_VERSION: i16 = 12;
+pub(super) const FETCH_VERSION: i16 = 12;
 
 /// Each durability mode and the `flush.messages` value that selects it.
-const DURABILITIES: [(&str, &str); 2] = [("synced", "1"), ("in memory", "9223372036854775807")];
+pub(super) const DURABILITIES: [(&str, &str); 2] =
+    [("synced", "1"), ("in memory", "9223372036854775807")];
 
 /// The measurements, with one entry per round.
 #[derive(Default)]
@@ -268,7 +269,7 @@ async fn load(servers: &str, batch: &Bytes, length: Duration) -> Result<Histogra
 }
 
 /// Fetches all partitions concurrently from start to end, and returns the bytes fetched.
-async fn read_all(servers: &str) -> Result<u64> {
+pub(super) async fn read_all(servers: &str) -> Result<u64> {
     let mut readers = JoinSet::new();
     for number in 0..PARTITIONS {
         let number = i32::try_from(number)?;

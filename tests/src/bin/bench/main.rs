@@ -11,7 +11,9 @@ mod connection;
 mod controller_failover;
 mod controller_memory;
 mod failover;
+mod fan_out;
 mod file_load;
+mod fixed_rate;
 mod groups;
 mod idle;
 mod kafka;
@@ -72,6 +74,12 @@ async fn run(options: &Options) -> Result<()> {
     }
     if options.is_selected(Part::Kafka) {
         kafka::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::FixedRate) {
+        fixed_rate::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::FanOut) {
+        fan_out::measure(options, &mut report).await?;
     }
     if options.is_selected(Part::FileLoad) {
         file_load::measure(options, &mut report).await?;
