@@ -271,7 +271,7 @@ impl Log {
         state.sealed.retain(|sealed| sealed.number > token.seals);
         let flushed_end = state.flushed_end;
         if let Some(unsynced) = &mut self.unsynced {
-            unsynced.flushed(flushed_end);
+            unsynced.flushed(flushed_end, token.is_in_segment_files);
         }
         let slot = state.slot.as_ref().map(|slot| slot.record(flushed_end));
         let advances_checkpoint = token.is_checkpoint && token.up_to_end > state.checkpointed_end;

@@ -15,6 +15,11 @@ use crate::disk::change_error::{ChangeError, sync_data};
 use crate::disk::{DirFailed, DiskFile};
 use crate::log::Log;
 
+/// Once the journal has made this many of a log's bytes durable, the next flush syncs the segment.
+/// Otherwise megabytes would be synced at once when a half of the journal is full, and every flush
+/// would wait for the device meanwhile.
+const JOURNALLED_BYTES_MAX: usize = 128 * 1024;
+
 /// The buffered bytes of one append.
 #[derive(Debug)]
 struct BufferedAppend {
@@ -38,6 +43,8 @@ pub(crate) struct UnsyncedAppends {
     bytes: usize,
     /// Appends below this offset are not all buffered.
     buffered_from: Offset,
+    /// The bytes flushed through the journal since a flush last synced the segment.
+    journalled_bytes: usize,
 }
 
 impl UnsyncedAppends {
@@ -50,6 +57,7 @@ impl UnsyncedAppends {
             appends: VecDeque::new(),
             bytes: 0,
             buffered_from: end,
+            journalled_bytes: 0,
         }
     }
 
@@ -92,10 +100,14 @@ impl UnsyncedAppends {
     }
 
     /// Releases the appends that are durable up to `end`.
-    pub(crate) fn flushed(&mut self, end: Offset) {
+    pub(crate) fn flushed(&mut self, end: Offset, is_in_segment_files: bool) {
         while let Some(append) = self.appends.pop_front_if(|append| append.end <= end) {
             self.bytes -= append.bytes.len();
+            self.journalled_bytes += append.bytes.len();
             self.journal.release_buffer(append.bytes.len());
+        }
+        if is_in_segment_files {
+            self.journalled_bytes = 0;
         }
     }
 }
@@ -113,7 +125,7 @@ impl Log {
         let unsynced = self.unsynced.as_ref()?;
         let flush = &self.flush;
         let first = unsynced.appends.front()?;
-        if !unsynced.journal.is_contended() {
+        if !unsynced.journal.is_contended() || unsynced.journalled_bytes >= JOURNALLED_BYTES_MAX {
             return None;
         }
         if flush.needs_file_sync() || flush.flushed_end < unsynced.buffered_from {
