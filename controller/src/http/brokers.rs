@@ -99,7 +99,6 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
         record_heartbeat(&call.node, &request);
         let request = Arc::new(request);
         let logged_request = Arc::clone(&request);
-        let mut moves_written_partitions = request.want_shutdown;
         loop {
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
             let (early_response_tx, early_response_rx) = oneshot::channel();
@@ -141,10 +140,12 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
             if outcome.follow_up == FollowUp::DecideAgain {
                 log_damaged_replicas(&logged_request);
                 log_full_replicas(&logged_request);
-                if std::mem::take(&mut moves_written_partitions) {
-                    tokio::time::sleep(DELAY_AFTER_URGENT).await;
+                if !logged_request.want_shutdown {
+                    continue;
                 }
-                continue;
+                // Each heartbeat takes one step of a planned stop, so that the other brokers keep up.
+                tokio::time::sleep(DELAY_AFTER_URGENT).await;
+                return call.respond(&outcome.response);
             }
             let image = call.node.raft.published().image();
             return call.respond(&with_lease(&call.node, outcome.response, &image));

@@ -28,7 +28,7 @@ const PROCESS_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of attempts to fence a broker after transient failures.
 const FENCE_ATTEMPTS_MAX: usize = 5;
 /// The delay after moving actively written partitions, so that brokers apply those changes before
-/// the bulk of the rest.
+/// the bulk of the rest. It also separates the steps of a planned stop.
 pub(crate) const DELAY_AFTER_URGENT: Duration = Duration::from_millis(50);
 
 /// A guard for one open session connection. Dropping it reports that the connection has closed.

@@ -38,10 +38,10 @@ pub(crate) struct HeartbeatContext {
 /// The heartbeat response and the required follow-up.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct HeartbeatOutcome {
-    /// The response to the broker; final unless `follow_up` is `DecideAgain`.
+    /// The response to the broker. It reports no change of state if `follow_up` is `DecideAgain`.
     pub response: HeartbeatResponse,
     /// The caller's next action. On `DecideAgain` it repeats the heartbeat and uses the later
-    /// response.
+    /// response, or lets a stopping broker repeat it.
     pub follow_up: FollowUp,
 }
 
@@ -109,7 +109,7 @@ pub(super) fn heartbeat_with_budget(
     }
     let next = current.next_state(transition_inputs(view, registration, request, &context));
     if (current, next) == (ControlState::Unfenced, ControlState::ControlledShutdown) {
-        let records = transfer_written_partitions(view, registration, context.written_partitions)?;
+        let records = transfer_leaderships(view, registration, context.written_partitions)?;
         if !records.is_empty() {
             return Ok(decision(current, (records, FollowUp::DecideAgain)));
         }
@@ -142,9 +142,9 @@ fn handovers(
     }
 }
 
-/// Moves the leadership of actively written partitions first, so that producers do not wait for
-/// thousands of idle partitions.
-fn transfer_written_partitions(
+/// Moves the leaderships of actively written partitions, or else the next of the other leaderships,
+/// so that clients do not wait for thousands of ISR changes.
+fn transfer_leaderships(
     view: &MetadataImage,
     registration: &BrokerRegistration,
     mut written_partitions: Vec<TopicIdPartition>,
@@ -158,7 +158,8 @@ fn transfer_written_partitions(
     let mut change = empty_registration_change(registration, FenceReason::ControlledShutdown);
     change.in_controlled_shutdown = Some(true);
     let reason = ChangeReason::ControlledShutdown;
-    leave_urgent_partitions(view, change, reason, Some(&written_partitions))
+    let only = (!written_partitions.is_empty()).then_some(written_partitions.as_slice());
+    leave_urgent_partitions(view, change, reason, only)
 }
 
 fn transition(

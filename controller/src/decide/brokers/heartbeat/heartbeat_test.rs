@@ -115,8 +115,8 @@ fn shutdown_transfers_written_partitions_first() {
     assert_eq!(first.response.follow_up, FollowUp::DecideAgain);
     cluster.commit(first);
     assert_eq!(cluster.state("written", 0).leader, Some(BrokerId(3)));
-    // The other 501 partitions and the broker's own record need two small entries.
-    for (records, follow_up) in [(499, FollowUp::DecideAgain), (3, FollowUp::Nothing)] {
+    // The other leaderships move next, and then the last ISR changes with the broker's own record.
+    for (records, follow_up) in [(500, FollowUp::DecideAgain), (2, FollowUp::Nothing)] {
         let next = heartbeat(&cluster.image, &shutdown_request, context.clone()).unwrap();
         assert_eq!(
             (next.records.len(), next.response.follow_up),
