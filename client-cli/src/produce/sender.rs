@@ -139,7 +139,7 @@ impl<'a> Sender<'a> {
                     let queued = Instant::now();
                     quota_lock = Some(self.quota_lock.lock().await);
                     started += queued.elapsed();
-                    // The delay is out of date, so the next attempt asks for a new one.
+                    // The delay is out of date, so the next attempt gets a new one.
                     retry_after = None;
                 }
             }

@@ -1,4 +1,4 @@
-//! A stopping leader tells its producers which broker has taken over (KIP-951).
+//! A stopping leader names its successor in produce errors (KIP-951).
 
 use std::time::Duration;
 

@@ -26,7 +26,7 @@ pub(crate) struct MetadataQuery<'a> {
     pub(crate) topics: Option<&'a [TopicRef]>,
     /// Whether to create the named topics that do not exist, if `auto.create.topics.enable` is set.
     pub(crate) create_missing: bool,
-    /// Whether the client may be asking because it has just lost its connection to a leader.
+    /// Whether the client may have just lost its connection to a leader.
     pub(crate) may_follow_disconnect: bool,
 }
 

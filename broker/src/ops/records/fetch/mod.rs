@@ -200,8 +200,8 @@ impl Ops {
     /// Reads the requested partitions, or those of the session in `session_slot`, and waits for
     /// records as the request allows. Each partition succeeds or fails by itself.
     ///
-    /// A consumer needs Read on each topic, and a follower ClusterAction on the cluster. Every read
-    /// checks this, and so does the first fetch of a session after any change of the metadata.
+    /// A consumer needs Read on each topic, and a follower ClusterAction on the cluster. A fetch
+    /// checks this for the partitions that it reads, which are all of its session after a metadata change.
     ///
     /// # Errors
     /// Fails if the request cannot continue the session that it names.

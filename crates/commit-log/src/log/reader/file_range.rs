@@ -106,7 +106,7 @@ impl LogReader {
 }
 
 fn locate(shared: &Arc<Shared>, from: Offset, before: Offset, bytes_max: u64) -> Option<FileRange> {
-    // In a compacted log, offsets do not tell the number of records.
+    // In a compacted log, offsets do not determine the number of records.
     if bytes_max < BYTES_MIN || shared.gaps_allowed() {
         return None;
     }
