@@ -62,6 +62,18 @@ enum Layout {
     },
 }
 
+impl Layout {
+    /// Returns the partition of the request at `index`, if the layout fixes one.
+    fn partition(self, index: u32) -> Option<PartitionIndex> {
+        match self {
+            Self::Consecutive {
+                partitions, first, ..
+            } => Some(PartitionIndex((first + index) % partitions)),
+            Self::Single | Self::ByPartition { .. } => None,
+        }
+    }
+}
+
 impl BatchBuilder {
     /// Creates a builder whose keyless records start at `first_partition`, modulo the partition count.
     pub(super) fn new(partitions: Option<u32>, first_partition: u32) -> Self {
@@ -88,15 +100,20 @@ impl BatchBuilder {
         open.is_some_and(|batch| batch.try_push(line, record))
     }
 
+    /// Returns whether there is an open batch that is certain to write to none of `partitions`.
+    pub(super) fn is_disjoint_from(&self, partitions: &[PartitionIndex]) -> bool {
+        self.open.as_ref().is_some_and(|open| {
+            (0..).zip(&open.writers).all(|(index, writer)| {
+                let partition = open.layout.partition(index);
+                writer.is_empty() || partition.is_some_and(|it| !partitions.contains(&it))
+            })
+        })
+    }
+
     /// Returns the records that were added since the last call, if there are any.
     pub(super) fn take(&mut self) -> Option<Batch> {
         let open = self.open.take()?;
-        let partition = |index: u32| match open.layout {
-            Layout::Consecutive {
-                partitions, first, ..
-            } => Some(PartitionIndex((first + index) % partitions)),
-            Layout::Single | Layout::ByPartition { .. } => None,
-        };
+        let partition = |index| open.layout.partition(index);
         let requests: Vec<Request> = (0..)
             .zip(open.writers)
             .filter(|(_, writer)| !writer.is_empty())
@@ -287,6 +304,25 @@ mod tests {
         let batches = full_batches(None, [large(), large(), text(1), large()]);
         let alone = |line| vec![(None, vec![line])];
         assert_eq!(shapes(&batches), [1, 2, 3, 4].map(alone));
+    }
+
+    #[test]
+    fn batch_is_disjoint_only_if_its_requests_name_other_partitions() {
+        let is_disjoint = |partitions, record: ProduceRecord, busy| {
+            let mut builder = BatchBuilder::new(partitions, 5);
+            builder.next_limit = BatchLimit::MAX;
+            for line in 1..=3 {
+                assert!(builder.try_push(line, record.borrowed()));
+            }
+            builder.is_disjoint_from(&[PartitionIndex(busy)])
+        };
+        for busy in 0..6 {
+            let expected = busy != 5 && busy != 0;
+            assert_eq!(is_disjoint(Some(6), text(400_000), busy), expected);
+            assert!(!is_disjoint(None, text(1), busy));
+            let keyed = ProduceRecord::new(json("1"), None);
+            assert!(!is_disjoint(Some(6), keyed, busy));
+        }
     }
 
     #[test]

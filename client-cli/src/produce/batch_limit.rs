@@ -13,7 +13,7 @@ use super::request::REQUEST_BYTES_MAX;
 /// The number of records in a batch at the initial limit, which is also the lowest.
 pub(super) const INITIAL_RECORDS: usize = 500;
 
-/// Maximum number of concurrent requests.
+/// Maximum number of requests in a batch.
 const REQUESTS_MAX: usize = 4;
 
 /// The limit aims at batches that complete within this time.

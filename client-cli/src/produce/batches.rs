@@ -41,6 +41,8 @@ struct Shared {
 #[derive(Debug)]
 struct State {
     builder: BatchBuilder,
+    /// Whether the reader has a record that does not fit into the open batch.
+    is_batch_full: bool,
     /// The partition count to which source partitions are reduced. It does not change once it is
     /// known, so that the records of a source partition stay together.
     partitions: Option<u32>,
@@ -58,6 +60,7 @@ impl Batches {
     ) -> Result<Self> {
         let state = State {
             builder: BatchBuilder::new(partitions, rand::random()),
+            is_batch_full: false,
             partitions,
             needs_partitions: false,
             end: None,
@@ -86,6 +89,17 @@ impl Batches {
         }
     }
 
+    /// Waits for a batch that cannot grow any more and writes to none of the `busy` partitions. A
+    /// batch that can still grow is not returned, because small requests cost more per record.
+    pub(super) async fn next_disjoint(&self, busy: &[PartitionIndex]) -> Batch {
+        loop {
+            if let Some(batch) = self.take_disjoint(busy) {
+                return batch;
+            }
+            self.0.has_event.notified().await;
+        }
+    }
+
     /// Adapts the size of later batches to the time that `batch` took to send.
     pub(super) fn record_duration(&self, batch: &Batch, duration: Duration) {
         let limit = &mut self.0.state.lock().builder.next_limit;
@@ -108,10 +122,25 @@ impl Batches {
         self.0.can_continue.notify_one();
     }
 
+    fn take_batch(&self, state: &mut State) -> Option<Batch> {
+        let batch = state.builder.take()?;
+        state.is_batch_full = false;
+        self.0.can_continue.notify_one();
+        Some(batch)
+    }
+
+    fn take_disjoint(&self, busy: &[PartitionIndex]) -> Option<Batch> {
+        let mut state = self.0.state.lock();
+        let can_grow = !state.is_batch_full && state.end.is_none();
+        if can_grow || !state.builder.is_disjoint_from(busy) {
+            return None;
+        }
+        self.take_batch(&mut state)
+    }
+
     fn take_event(&self) -> Option<InputEvent> {
         let mut state = self.0.state.lock();
-        if let Some(batch) = state.builder.take() {
-            self.0.can_continue.notify_one();
+        if let Some(batch) = self.take_batch(&mut state) {
             return Some(InputEvent::Batch(batch));
         }
         if state.needs_partitions {
@@ -160,12 +189,10 @@ impl Shared {
                     }
                     return Ok(());
                 }
-                Some(_) => {}
-                None => {
-                    state.needs_partitions = true;
-                    self.has_event.notify_one();
-                }
+                Some(_) => state.is_batch_full = true,
+                None => state.needs_partitions = true,
             }
+            self.has_event.notify_one();
             self.can_continue.wait(&mut state);
         }
         Err(StopReason::Cancelled)
@@ -177,7 +204,7 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
-    use crate::produce::batch_limit::INITIAL_RECORDS;
+    use crate::produce::batch_limit::{BatchLimit, INITIAL_RECORDS};
     use crate::produce::{Datum, ProduceRecord};
 
     fn record() -> ProduceRecord {
@@ -259,6 +286,24 @@ mod tests {
         batches.set_partition_count(3);
         let expected = r#"{"records":[{"partition":1,"value":"x"}]}"#;
         assert_eq!(next_body(&batches).await, expected);
+    }
+
+    #[tokio::test]
+    async fn batch_overlaps_another_only_when_it_cannot_grow() {
+        let (input, lines) = mpsc::channel();
+        let batches = Batches::start(Some(12), move |on_record| {
+            let mut lines = lines.iter();
+            lines.try_for_each(|line| on_record(line, record().borrowed()))
+        });
+        let batches = batches.unwrap();
+        batches.0.state.lock().builder.next_limit = BatchLimit::MAX;
+        input.send(1).unwrap();
+        batches.0.has_event.notified().await;
+        assert!(batches.take_disjoint(&[]).is_none());
+        (2..=40_001).for_each(|line| input.send(line).unwrap());
+        assert_eq!(batches.next_disjoint(&[]).await.records, 40_000);
+        drop(input);
+        assert_eq!(batches.next_disjoint(&[]).await.records, 1);
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! `trimaran produce`: sends records from a file or standard input to a topic.
 //!
-//! The command sends one batch at a time, so the records of a partition stay in order and the sent
-//! records are always a prefix of the input. A large batch consists of concurrent requests to
-//! different partitions. Each request has an idempotency key, so it can be retried until it gets a
-//! response and is stored only once. Records that never get a response are counted as unknown.
+//! The command starts its batches in order, so the sent records are always a prefix of the input.
+//! Concurrent requests write to different partitions, so the records of a partition stay in order.
+//! Each request has an idempotency key, so it can be retried until it gets a response and is stored
+//! only once. Records that never get a response are counted as unknown.
 
 mod arguments;
 mod bad_line;
@@ -14,6 +14,7 @@ mod embedded_format;
 mod input;
 mod key_field;
 mod outcome;
+mod pipeline;
 mod progress;
 mod property;
 mod record;
@@ -43,8 +44,8 @@ use crate::connection::Connection;
 use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
-use batch::Batch;
-use batches::{Batches, InputEvent};
+use batches::Batches;
+use pipeline::{Pipeline, PipelineEvent};
 use progress::Progress;
 use record_limit::RecordLimit;
 use record_ref::RecordRef;
@@ -67,29 +68,23 @@ impl ProduceArguments {
             .with_progress(RETRY_NOTICE_DELAY, &notify);
         let mut summary = Summary::new(self.topic.clone());
         let mut signals = Signals::install()?;
+        let mut pipeline = Pipeline::new(&sender, &batches);
         let stop_reason = loop {
             let event = tokio::select! {
                 biased;
                 () = signals.next() => break StopReason::Interrupted,
-                event = batches.next() => event,
+                event = pipeline.next(&mut summary) => event,
             };
             match event {
-                InputEvent::End(Ok(())) => break StopReason::Input,
-                InputEvent::End(Err(error)) => break StopReason::BadLine(error),
-                InputEvent::PartitionCountNeeded => match self.fetch_partitions(connection).await {
-                    Ok(partitions) => batches.set_partition_count(partition_count(&partitions)),
-                    Err(failure) => break StopReason::Failed(failure),
-                },
-                InputEvent::Batch(batch) => {
-                    let batch_started = Instant::now();
-                    if !send_batch(&sender, &batch, signals.next(), &mut summary).await {
-                        break StopReason::Interrupted;
-                    }
-                    batches.record_duration(&batch, batch_started.elapsed());
-                    if let Some(partition) = summary.highest_partition() {
-                        batches.observe_partition(partition);
+                PipelineEvent::End(Ok(())) => break StopReason::Input,
+                PipelineEvent::End(Err(error)) => break StopReason::BadLine(error),
+                PipelineEvent::PartitionCountNeeded => {
+                    match self.fetch_partitions(connection).await {
+                        Ok(partitions) => batches.set_partition_count(partition_count(&partitions)),
+                        Err(failure) => break StopReason::Failed(failure),
                     }
                 }
+                PipelineEvent::BatchCounted => {}
             }
             progress.show(&summary);
             if let Some(failure) = sender.take_permanent_failure() {
@@ -99,6 +94,7 @@ impl ProduceArguments {
                 break StopReason::Input;
             }
         };
+        let stop_reason = finish(pipeline, stop_reason, &mut signals, &mut summary).await;
         progress.clear();
         summary.set_elapsed(started.elapsed());
         printer.result(&summary, Summary::text)?;
@@ -186,33 +182,23 @@ enum StopReason {
     Interrupted,
 }
 
-/// Sends `batch` and adds its outcomes to `summary`. Returns false if `interrupt` completes first, in
-/// which case the in-flight records may or may not have been written.
-async fn send_batch(
-    sender: &Sender<'_>,
-    batch: &Batch,
-    interrupt: impl Future<Output = ()>,
+/// Counts the batches that are still in flight, and waits for their responses until a signal arrives.
+/// Returns the final reason for stopping.
+async fn finish(
+    mut pipeline: Pipeline<'_>,
+    stop_reason: StopReason,
+    signals: &mut Signals,
     summary: &mut Summary,
-) -> bool {
-    let mut outcomes = vec![Vec::new(); batch.requests.len()];
-    let completed = tokio::select! {
-        () = sender.send_batch(&batch.requests, &mut outcomes) => true,
-        () = interrupt => false,
-    };
-    count_outcomes(batch, &outcomes, summary);
-    completed
-}
-
-/// Adds the outcomes of each request of `batch` to `summary`. Records without an outcome were
-/// interrupted.
-fn count_outcomes(batch: &Batch, outcomes: &[Vec<Outcome>], summary: &mut Summary) {
-    let reason = "interrupted before the response arrived".to_owned();
-    let interrupted = Outcome::Unknown { reason };
-    for (request, outcomes) in batch.requests.iter().zip(outcomes) {
-        for (index, line) in request.lines.iter().enumerate() {
-            summary.count(*line, outcomes.get(index).unwrap_or(&interrupted));
+) -> StopReason {
+    if !matches!(stop_reason, StopReason::Interrupted) {
+        tokio::select! {
+            biased;
+            () = pipeline.drain(summary) => return stop_reason,
+            () = signals.next() => {}
         }
     }
+    pipeline.interrupt(summary).await;
+    StopReason::Interrupted
 }
 
 /// Prints a hint for interactive users that the command is waiting for input.
@@ -226,28 +212,6 @@ fn print_terminal_hint() {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use trimaran_types::{Offset, PartitionIndex, TopicName};
-
-    #[test]
-    fn in_flight_records_count_as_unknown_on_interrupt() {
-        let mut builder = batch::BatchBuilder::new(None, 0);
-        for line in [1, 2] {
-            assert!(builder.try_push(line, ProduceRecord::new(None, None).borrowed()));
-        }
-        let mut summary = Summary::new(TopicName::new("t").unwrap());
-        let acknowledged = Outcome::Acknowledged {
-            partition: PartitionIndex(0),
-            offset: Offset(7),
-        };
-        count_outcomes(
-            &builder.take().unwrap(),
-            &[vec![acknowledged]],
-            &mut summary,
-        );
-        assert_eq!((summary.sent(), summary.acknowledged()), (2, 1));
-        let text = summary.text();
-        assert!(text.contains("1 UNKNOWN"), "{text}");
-    }
 
     #[test]
     fn open_rejects_directories_and_missing_files() {

@@ -38,7 +38,7 @@ pub(crate) struct Sender<'a> {
     /// The delay after which retries are reported, and the callback that reports them once per
     /// batch.
     progress: Option<(Duration, ProgressCallback<'a>)>,
-    /// Whether a retry of the current batch has been reported.
+    /// Whether a retry has been reported since the last batch started.
     has_reported: Cell<bool>,
     /// Held by the request that waits for the quota. Throttled requests retry one at a time, and the timeout
     /// of each runs only during its turn, because the requests before it use up the quota again.
