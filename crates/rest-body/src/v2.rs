@@ -18,7 +18,7 @@ use crate::json_error;
 use crate::json_scalar::{
     canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
 };
-use crate::{DataKind, Draft, DraftHeader, RecordError};
+use crate::{DataKind, Draft, DraftHeader, RecordError, split_json_value};
 
 /// Parses the records of a request body.
 ///
@@ -27,6 +27,47 @@ use crate::{DataKind, Draft, DraftHeader, RecordError};
 /// its format. Returns 413 for an oversized record. Returns 422 for an empty body, no records, too
 /// many records, or an unknown field.
 pub fn parse_records(body: &[u8], format: DataKind) -> Result<Vec<Draft<'_>>, ApiError> {
+    if format == DataKind::Json
+        && let Some(drafts) = parse_compact_json(body)
+    {
+        return Ok(drafts);
+    }
+    parse_general(body, format)
+}
+
+/// Parses the form that bulk loaders send: no whitespace outside keys and values, and records with
+/// an optional `key` followed by `value`. Returns `None` for any other body, valid or not, so that
+/// [`parse_general`] reports every error.
+fn parse_compact_json(body: &[u8]) -> Option<Vec<Draft<'_>>> {
+    const TYPICAL_RECORD_BYTES: usize = 100;
+    let mut rest = std::str::from_utf8(body.strip_prefix(b"{\"records\":[")?).ok()?;
+    let mut drafts = Vec::with_capacity(REQUEST_RECORDS_MAX.min(rest.len() / TYPICAL_RECORD_BYTES));
+    while drafts.len() < REQUEST_RECORDS_MAX {
+        let (key, value) = match rest.strip_prefix("{\"key\":") {
+            Some(key) => {
+                let (key, after_key) = split_json_value(key)?;
+                let value = after_key.strip_prefix(",\"value\":")?;
+                let key: Option<&RawValue> = serde_json::from_str(key).ok()?;
+                (decode_key(key, DataKind::Json).ok()?, value)
+            }
+            None => (None, rest.strip_prefix("{\"value\":")?),
+        };
+        let (value, after_value) = split_json_value(value)?;
+        drafts.push(Draft {
+            key,
+            value: (value != "null").then_some(Cow::Borrowed(value.as_bytes())),
+            ..Draft::default()
+        });
+        match after_value.strip_prefix("},") {
+            Some(next) => rest = next,
+            None => return (after_value == "}]}").then_some(drafts),
+        }
+    }
+    None
+}
+
+/// Parses a body in any form, with the errors of [`parse_records`].
+fn parse_general(body: &[u8], format: DataKind) -> Result<Vec<Draft<'_>>, ApiError> {
     json_error::require_non_empty(body)?;
     let body: Body<'_> = serde_json::from_slice(body).map_err(|error| {
         RecordError::from_unknown_field(&error).map_or_else(

@@ -224,6 +224,51 @@ fn each_invalid_body_has_its_error_code_and_message() {
 }
 
 #[test]
+fn compact_parser_accepts_only_what_the_general_parser_reads_identically() {
+    let valid = concat!(
+        r#"{"records":[{"value":{"a": [1.0,"\n"]}},{"key":{"id": 1.50},"value":null},"#,
+        r#"{"key":null,"value":"null"},{"key":"k","value":-1}]}"#
+    );
+    let valid = valid.as_bytes();
+    assert_eq!(
+        parse_compact_json(valid),
+        Some(parse_general(valid, JSON).unwrap())
+    );
+    let check = |parts: &[&[u8]]| {
+        let body = parts.concat();
+        if let Some(drafts) = parse_compact_json(&body) {
+            let text = String::from_utf8_lossy(&body);
+            assert_eq!(Some(drafts), parse_general(&body, JSON).ok(), "{text}");
+        }
+    };
+    for index in 0..=valid.len() {
+        let (before, after) = valid.split_at(index);
+        let after_next = after.get(1..).unwrap_or_default();
+        check(&[before]);
+        check(&[before, after_next]);
+        for byte in 0..=u8::MAX {
+            check(&[before, &[byte], after]);
+            check(&[before, &[byte], after_next]);
+        }
+    }
+}
+
+#[test]
+fn compact_body_has_the_same_record_limit() {
+    let body = |count| {
+        format!(
+            r#"{{"records":[{}]}}"#,
+            vec![r#"{"value":1}"#; count].join(",")
+        )
+    };
+    let (largest, too_large) = (body(REQUEST_RECORDS_MAX), body(REQUEST_RECORDS_MAX + 1));
+    let drafts = parse_compact_json(largest.as_bytes()).unwrap();
+    assert_eq!(drafts.len(), REQUEST_RECORDS_MAX);
+    let error = parse_records(too_large.as_bytes(), JSON).unwrap_err();
+    assert_eq!(error.status.as_u16(), 422);
+}
+
+#[test]
 fn deeply_nested_value_is_accepted_without_recursion() {
     let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
     let body = format!(r#"{{"records":[{{"value":{deep}}}]}}"#);
