@@ -306,6 +306,7 @@ mod tests {
     #[test]
     fn borrowed_line_yields_the_same_records_and_errors_as_the_first_line() {
         let too_long = format!("{{\"k\":\"{}\"}}", "x".repeat(1024 * 1024));
+        let deep = format!("{{\"k\":1,\"v\":{}{}}}", "[".repeat(40), "]".repeat(40));
         for keys in [
             KeySource::None,
             KeySource::Field("k".to_owned()),
@@ -327,6 +328,7 @@ mod tests {
                 r#"{"k":1,"\ud800":2}"#,
                 "{\"k\":\n1}",
                 &too_long,
+                &deep,
             ] {
                 let first = plan.records(&format!("\n{line}\n"));
                 let (mut records, bad) = plan.records(&format!("{{\"k\":0}}\n{line}\n"));

@@ -12,8 +12,8 @@ use std::io::Read;
 use std::path::Path;
 
 use encoding_rs::Encoding;
-use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
+use trimaran_rest_body::split_json_value;
 
 pub(super) use line_parts::{KeyFormat, LineParts};
 pub(super) use table::TableOptions;
@@ -147,12 +147,12 @@ impl InputOptions {
 
     /// Returns the record that [`Self::record`] would build from `text`, without allocating. Returns
     /// `None` unless `text` is exactly one JSON object, is within the size limit, and needs no
-    /// conversion to another embedded format.
+    /// conversion to another embedded format. It may also return `None` for a deeply nested object.
     fn borrow_object<'a>(&'a self, text: &'a str) -> Option<RecordRef<'a>> {
         if !text.starts_with('{') || text.len() > self.limit.record_bytes() {
             return None;
         }
-        let validate = || serde_json::from_str::<IgnoredAny>(text).ok();
+        let validate = || split_json_value(text).filter(|(_, rest)| rest.is_empty());
         let key = match &self.keys {
             KeySource::None => validate().map(|_| None)?,
             KeySource::Constant(Datum::Json(key)) => validate().map(|_| Some(&**key))?,
