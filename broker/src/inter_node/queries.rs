@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
+use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use trimaran_api::controller::{ClusterStatus, PartitionSize};
@@ -12,7 +12,7 @@ use trimaran_api::replica::{ReplicaSize, TransactionPartition};
 use trimaran_api::rest::clients::ClientList;
 use trimaran_api::{ApiError, paths};
 use trimaran_transport::Peer;
-use trimaran_types::KafkaError;
+use trimaran_types::{KafkaError, TopicId};
 
 use super::{NodeResult, StartedOps, msgpack_response};
 use crate::ops::{App, ForwardedContext};
@@ -24,6 +24,10 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route(paths::CLIENTS, get(clients))
         .route(paths::FILE_SETTINGS, get(file_settings))
         .route(paths::COORDINATED_GROUPS, get(coordinated_groups))
+        .route(paths::LEADER_LOGS, get(leader_logs))
+        .route(paths::TOPIC_LEADER_LOGS, get(topic_leader_logs))
+        .route(paths::GROUP_REPORT, get(group_report))
+        .route(paths::USAGE_REPORT, get(usage_report))
         .route(paths::TRANSACTION_PARTITION, post(verify_partition))
         .route(paths::DIAGNOSIS_QUORUM, post(reaches_quorum))
         .route(paths::DIAGNOSIS_VIEWS, post(controller_views))
@@ -62,6 +66,29 @@ async fn clients(StartedOps(ops): StartedOps) -> Json<ClientList> {
 /// Lists the consumer groups that this broker coordinates.
 async fn coordinated_groups(StartedOps(ops): StartedOps) -> NodeResult {
     msgpack_response(&ops.coordinated_groups().await?)
+}
+
+/// Reports the logs that this broker leads.
+async fn leader_logs(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.report_leader_logs(None).await?)
+}
+
+/// Reports the logs of one topic that this broker leads.
+async fn topic_leader_logs(
+    StartedOps(ops): StartedOps,
+    Path(topic_id): Path<TopicId>,
+) -> NodeResult {
+    msgpack_response(&ops.report_leader_logs(Some(topic_id)).await?)
+}
+
+/// Reports the groups that this broker coordinates, and the logs that it leads.
+async fn group_report(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.report_groups().await?)
+}
+
+/// Reports this broker's log directories and throughput.
+async fn usage_report(State(app): State<Arc<App>>, StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.report_usage(&app).await?)
 }
 
 /// Returns whether this broker reaches a quorum of the controllers.

@@ -5,8 +5,8 @@
 //! versions. Every rule that must hold for all clients is applied here, once.
 //!
 //! The operations are in one folder for each subject: `records`, `topics`, `settings`, `cluster`,
-//! `groups`, `consumers` (the consumer instances of the REST API), `transactions`, `diagnosis` and
-//! `security`.
+//! `groups`, `consumers` (the consumer instances of the REST API), `transactions`, `diagnosis`,
+//! `summary` and `security`.
 //! The other modules support them:
 //!
 //! - `components` defines [`Ops`], which holds the metadata, the router, the coordinators and the
@@ -29,6 +29,7 @@ pub(crate) mod records;
 pub(crate) mod security;
 pub(crate) mod settings;
 pub(crate) mod status;
+mod summary;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 

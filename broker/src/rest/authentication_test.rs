@@ -152,8 +152,17 @@ async fn open_routes_accept_missing_and_wrong_credentials() {
         "/readyz",
         "/docs",
         "/openapi.json",
+        "/console/",
+        "/console/topics/t/records",
+        "/console/assets/main.js",
     ] {
         assert_eq!(broker.get(path).await.status, StatusCode::OK, "{path}");
+    }
+    for (path, status) in [
+        ("/console", StatusCode::PERMANENT_REDIRECT),
+        ("/consoles", StatusCode::UNAUTHORIZED),
+    ] {
+        assert_eq!(broker.get(path).await.status, status, "{path}");
     }
     let response = broker
         .request(get("/healthz", &[&basic("alice:wrong")]))

@@ -82,6 +82,8 @@ async fn serve(
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
     let peer_server = listeners::peer_server(&app);
     guards.maintain(&app, &tasks, &stop_listening);
+    let sampling = Arc::clone(&app.metrics).sample_throughput();
+    tasks.run_forever("throughput history", &stop_listening, sampling);
     let routes = listeners::inter_node_router(&app, &peer_server);
     let network = Network {
         addresses: listeners::open(&config, &app, &guards, routes, &tasks, &stop_listening).await?,

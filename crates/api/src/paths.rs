@@ -85,6 +85,14 @@ pub const TRANSACTION_PARTITION: &str = "/v1/transactions/partition";
 pub const COORDINATOR: &str = "/v1/coordinator";
 /// `GET` lists the groups that a broker coordinates.
 pub const COORDINATED_GROUPS: &str = "/v1/coordinated-groups";
+/// `GET` returns the offsets and sizes of the logs that a broker leads.
+pub const LEADER_LOGS: &str = "/v1/reports/leader-logs";
+/// `GET` returns the offsets and sizes of the logs of one topic that a broker leads.
+pub const TOPIC_LEADER_LOGS: &str = "/v1/reports/leader-logs/{topic_id}";
+/// `GET` returns a broker's groups with their committed offsets, and the logs that it leads.
+pub const GROUP_REPORT: &str = "/v1/reports/groups";
+/// `GET` returns a broker's log directories and its recent throughput.
+pub const USAGE_REPORT: &str = "/v1/reports/usage";
 /// `GET` returns the settings in a broker's configuration file to another broker.
 pub const FILE_SETTINGS: &str = "/v1/file-settings";
 /// `POST` returns whether a broker can reach an active controller.
@@ -105,6 +113,17 @@ pub const EXPLAIN_REASSIGNMENT: &str =
     "/v1/explain/topics/{topic}/partitions/{partition}/reassignment";
 /// `GET` returns the lag of a consumer group.
 pub const GROUP_LAG: &str = "/v1/groups/{group}/lag";
+
+/// `GET` lists the topics with their sizes and offsets.
+pub const SUMMARY_TOPICS: &str = "/v1/summary/topics";
+/// `GET` lists the partitions of a topic with their replicas, sizes and offsets.
+pub const SUMMARY_TOPIC: &str = "/v1/summary/topics/{topic}";
+/// `GET` lists the consumer groups with their lag.
+pub const SUMMARY_GROUPS: &str = "/v1/summary/groups";
+/// `GET` returns the log directories of all brokers and the cluster's recent throughput.
+pub const SUMMARY_BROKERS: &str = "/v1/summary/brokers";
+/// `POST` scans a topic for the records that match filters.
+pub const SEARCH: &str = "/v1/topics/{topic}/search";
 
 /// `GET` returns the caller's principal.
 pub const WHOAMI: &str = "/v1/whoami";

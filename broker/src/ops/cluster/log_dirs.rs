@@ -97,7 +97,7 @@ impl Ops {
     }
 
     /// Returns the log directories under their absolute paths, by which clients identify them.
-    fn local_log_dirs(&self) -> Vec<LogDirContent> {
+    pub(in crate::ops) fn local_log_dirs(&self) -> Vec<LogDirContent> {
         let mut dirs = self.router().local().log_dirs();
         for dir in &mut dirs {
             if let Ok(path) = std::path::absolute(&dir.path) {

@@ -225,7 +225,7 @@ impl GroupOperation for DeleteGroup {
 
 impl DescribedGroup {
     /// Resolves the topics of a group that this broker coordinates.
-    pub(super) fn new(ops: &Ops, group: GroupDescription) -> Self {
+    pub(in crate::ops) fn new(ops: &Ops, group: GroupDescription) -> Self {
         let image = ops.image();
         let has_consumers = group.protocol_type == CONSUMER_PROTOCOL_TYPE;
         let members = group.members.into_iter();

@@ -190,7 +190,7 @@ pub(super) fn age_seconds(timestamp: Timestamp) -> f64 {
 }
 
 /// Returns the number of records from offset `next` up to `high_watermark`.
-pub(super) fn lag_in_records(high_watermark: Offset, next: Offset) -> i64 {
+pub(in crate::ops) fn lag_in_records(high_watermark: Offset, next: Offset) -> i64 {
     high_watermark.0.saturating_sub(next.0).max(0)
 }
 

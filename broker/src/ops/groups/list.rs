@@ -140,7 +140,8 @@ impl Ops {
     }
 }
 
-fn is_listed(access: &Access<'_>, group: &str) -> bool {
+/// Returns whether a list of groups may show `group` to the caller.
+pub(in crate::ops) fn is_listed(access: &Access<'_>, group: &str) -> bool {
     access.is_visible(Operation::Describe, Resource::CLUSTER)
         || access.is_visible(Operation::Describe, Resource::group(group))
 }

@@ -410,6 +410,12 @@ impl LocalPartitions for FakePartitions {
         !opening.contains(&partition)
     }
 
+    fn log_bytes(&self, partition: TopicIdPartition) -> Option<u64> {
+        let logs = self.logs.lock();
+        let batches = logs.get(&partition).into_iter().flatten();
+        Some(batches.map(|batch| batch.bytes().len() as u64).sum())
+    }
+
     fn log_dirs(&self) -> Vec<LogDirContent> {
         let logs = self.logs.lock();
         let in_dir = |(partition, log): (&TopicIdPartition, &Vec<RecordBatch>)| ReplicaInDir {

@@ -159,6 +159,9 @@ pub(crate) trait LocalPartitions: Send + Sync + std::fmt::Debug + 'static {
         None
     }
 
+    /// Returns the size of the local replica's log.
+    fn log_bytes(&self, partition: TopicIdPartition) -> Option<u64>;
+
     /// Completes when reads from the partition's log directory are stalled and the broker has other directories.
     fn directory_stalled(&self, _partition: TopicIdPartition) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
@@ -343,6 +346,10 @@ impl LocalPartitions for Replicas {
 
     fn log_end(&self, partition: TopicIdPartition) -> Option<Offset> {
         Some(self.get(partition)?.status().log_end)
+    }
+
+    fn log_bytes(&self, partition: TopicIdPartition) -> Option<u64> {
+        Some(self.get(partition)?.size().bytes)
     }
 
     fn directory_stalled(&self, partition: TopicIdPartition) -> BoxFuture<'_, ()> {

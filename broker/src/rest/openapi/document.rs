@@ -246,6 +246,10 @@ fn operation_id(operation: &Operation) -> String {
         id.push('-');
         id.push_str(segment);
     }
+    // A path with a trailing slash, such as `/console/`, needs another id than the one without it.
+    if path != "/" && path.ends_with('/') {
+        id.push_str("-index");
+    }
     id
 }
 

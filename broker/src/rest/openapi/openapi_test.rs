@@ -306,7 +306,17 @@ fn only_the_open_routes_lack_the_login_errors() {
         }
     }
     open.sort_unstable();
-    assert_eq!(open, ["/", "/docs", "/healthz", "/openapi.json", "/readyz"]);
+    let expected = [
+        "/",
+        "/console",
+        "/console/",
+        "/console/{path}",
+        "/docs",
+        "/healthz",
+        "/openapi.json",
+        "/readyz",
+    ];
+    assert_eq!(open, expected);
     for scheme in ["basic", "bearer"] {
         assert_eq!(
             document["components"]["securitySchemes"][scheme]["scheme"],

@@ -72,7 +72,7 @@ const PARAMS: &[PathParamSpec] = &[
     },
     PathParamSpec {
         name: "path",
-        description: "A slash-separated path in the metadata tree.",
+        description: "A slash-separated path in the metadata tree, or in the web console.",
         error_statuses: &[404],
         schema: || json!({ "type": "string", "examples": ["topics"] }),
     },

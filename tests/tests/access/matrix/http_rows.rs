@@ -53,6 +53,9 @@ fn status() -> Vec<Row> {
     vec![
         http("GET /").open(),
         http("GET /docs").open(),
+        http("GET /console").open().fails_with(308),
+        http("GET /console/").open(),
+        http("GET /console/{path}").open(),
         http("GET /openapi.json").open(),
         http("GET /healthz").open(),
         http("GET /readyz").open(),
@@ -61,6 +64,7 @@ fn status() -> Vec<Row> {
         http("GET /v1/brokers/problems").needs("Describe C"),
         http("GET /v1/health").needs("Describe C"),
         http("GET /v1/clients").needs("Describe C"),
+        http("GET /v1/summary/brokers").needs("Describe C"),
         http("GET /v1/explain/quorum").needs("Describe C"),
         http("GET /v1/explain/brokers/{broker}").needs("Describe C"),
         http("GET /v1/explain/topics/{topic}/partitions/{partition}").needs("Describe C").given(&[Topic]),
@@ -131,10 +135,12 @@ fn topics() -> Vec<Row> {
     vec![
         http("GET /topics").shows("{topic}", "Describe T"),
         http("GET /v1/topics").shows("{topic}", "Describe T"),
+        http("GET /v1/summary/topics").shows("{topic}", "Describe T"),
         v3("GET /topics").shows("{topic}", "Describe T"),
         v3("GET /brokers/{broker}/partition-replicas").shows("{topic}", "Describe T"),
         http("GET /topics/{topic}").needs("Describe T").shows("retention.ms", "DescribeConfigs T"),
         http("GET /v1/topics/{topic}").needs("Describe T").shows("retention.ms", "DescribeConfigs T"),
+        http("GET /v1/summary/topics/{topic}").needs("Describe T"),
         http("GET /topics/{topic}/partitions").needs("Describe T"),
         http("GET /topics/{topic}/partitions/{partition}").needs("Describe T"),
         http("GET /topics/{topic}/partitions/{partition}/offsets").needs("Describe T"),
@@ -172,6 +178,7 @@ fn records() -> Vec<Row> {
         http("GET /topics/{topic}/partitions/{partition}/records?offset=earliest").needs("Read T"),
         http("GET /topics/{topic}/partitions/{partition}/records?timestamp=0").needs("Read T"),
         http("GET /topics/{topic}/partitions/{partition}/messages?offset=0").needs("Read T"),
+        http("POST /v1/topics/{topic}/search").body("{}").needs("Read T").repeatable(true),
     ]
 }
 
@@ -214,6 +221,7 @@ fn groups() -> Vec<Row> {
     let member = |line| view(line).given(&[Consumer, Subscription]);
     vec![
         v3("GET /consumer-groups").shows("{group}", "Describe C | Describe G").given(&[Offsets]),
+        http("GET /v1/summary/groups").shows("{group}", "Describe C | Describe G").shows("{topic}", "Describe T").given(&[Offsets]),
         http("GET /v1/groups/{group}/lag").needs("Describe G").shows("{topic}", "Describe T").given(&[Offsets]),
         view("GET"),
         view("GET /offsets").shows("{topic}", "Describe T"),

@@ -6,6 +6,7 @@
 
 mod space;
 mod sync_times;
+mod throughput;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -13,16 +14,21 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use http::StatusCode;
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::{Metric, Registry};
+use trimaran_api::rest::summary::ThroughputSample;
 
 use super::security::SecurityStatus;
+use crate::wall_clock;
 pub(super) use space::register_space;
 pub(crate) use sync_times::SyncTimes;
+pub(in crate::ops) use throughput::merge_throughput;
+use throughput::{ThroughputHistory, TrafficTotals, until_next_sample};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabels {
@@ -92,6 +98,7 @@ pub(crate) struct Metrics {
     fetched_records: Counter,
     fetched_bytes: Counter,
     fetched_zero_copy_bytes: Counter,
+    throughput: Mutex<ThroughputHistory>,
     sync_times: SyncTimes,
     observer: OnceLock<Observer>,
     dir_observer: OnceLock<DirObserver>,
@@ -129,6 +136,26 @@ impl Metrics {
     /// Counts fetched `bytes` that are sent from their file without being copied.
     pub(crate) fn fetched_zero_copy(&self, bytes: usize) {
         self.fetched_zero_copy_bytes.inc_by(bytes as u64);
+    }
+
+    /// Samples the produced and fetched counters into the throughput history. It never returns.
+    pub(crate) async fn sample_throughput(self: Arc<Self>) {
+        loop {
+            let totals = TrafficTotals {
+                produced_records: self.produced_records.get(),
+                produced_bytes: self.produced_bytes.get(),
+                fetched_records: self.fetched_records.get(),
+                fetched_bytes: self.fetched_bytes.get(),
+            };
+            let now = wall_clock::now();
+            self.throughput.lock().record(now, totals);
+            tokio::time::sleep(until_next_sample(now)).await;
+        }
+    }
+
+    /// Returns the recent throughput, oldest first.
+    pub(crate) fn throughput(&self) -> Vec<ThroughputSample> {
+        self.throughput.lock().samples()
     }
 
     /// Returns the histograms of sync durations.

@@ -1,0 +1,42 @@
+//! Describes the summary routes.
+
+use axum::http::Method;
+use trimaran_api::paths;
+use trimaran_api::rest::summary::{
+    BrokerSummaryList, GroupSummaryList, PartitionSummaryList, TopicSummaryList,
+};
+
+use super::{ApiGroup, JSON, Operation};
+
+static SUMMARY: ApiGroup = ApiGroup {
+    name: "summary",
+    description: "The state of many resources in one response, for dashboards that poll. If a \
+         broker does not respond within a second, the response omits that broker's figures.",
+    media: &[JSON],
+    error_media: &[JSON],
+    error_statuses: &[500, 503],
+};
+
+/// Returns the operations, in document order.
+pub(super) fn operations() -> Vec<Operation> {
+    let get = |path, summary| Operation::new(&SUMMARY, Method::GET, path, summary);
+    vec![
+        get(
+            paths::SUMMARY_TOPICS,
+            "The topics, with their sizes and record counts",
+        )
+        .response::<TopicSummaryList>(200),
+        get(
+            paths::SUMMARY_TOPIC,
+            "The partitions of a topic, with their replicas, offsets and sizes",
+        )
+        .response::<PartitionSummaryList>(200),
+        get(paths::SUMMARY_GROUPS, "The consumer groups, with their lag")
+            .response::<GroupSummaryList>(200),
+        get(
+            paths::SUMMARY_BROKERS,
+            "The log directories of all brokers, and the throughput of the last 10 minutes",
+        )
+        .response::<BrokerSummaryList>(200),
+    ]
+}

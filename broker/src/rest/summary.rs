@@ -1,0 +1,46 @@
+//! The summary routes: all topics, partitions, groups or brokers in one response.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::routing::get;
+use trimaran_api::paths;
+use trimaran_api::rest::summary::{
+    BrokerSummaryList, GroupSummaryList, PartitionSummaryList, TopicSummaryList,
+};
+
+use super::openapi::Routes;
+use super::params::{PathParams, topic_name};
+use super::{Caller, HttpError};
+use crate::ops::App;
+
+type JsonResult<T> = Result<Json<T>, HttpError>;
+
+/// Returns the summary routes of the client listener.
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .route(paths::SUMMARY_TOPICS, get(topics))
+        .route(paths::SUMMARY_TOPIC, get(partitions))
+        .route(paths::SUMMARY_GROUPS, get(groups))
+        .route(paths::SUMMARY_BROKERS, get(brokers))
+}
+
+async fn topics(caller: Caller) -> JsonResult<TopicSummaryList> {
+    Ok(Json(caller.ops.summarize_topics(&caller.context).await?))
+}
+
+async fn partitions(caller: Caller, path: PathParams) -> JsonResult<PartitionSummaryList> {
+    let topic = topic_name(path.at(0))?;
+    let summary = caller.ops.summarize_partitions(&caller.context, &topic);
+    Ok(Json(summary.await?))
+}
+
+async fn groups(caller: Caller) -> JsonResult<GroupSummaryList> {
+    Ok(Json(caller.ops.summarize_groups(&caller.context).await?))
+}
+
+async fn brokers(State(app): State<Arc<App>>, caller: Caller) -> JsonResult<BrokerSummaryList> {
+    let summary = caller.ops.summarize_brokers(&caller.context, &app);
+    Ok(Json(summary.await?))
+}
