@@ -174,6 +174,7 @@ fn byte_quota(method: &Method, path: &str) -> Option<QuotaKind> {
             "records" | "records:batch",
         ] => is_post.then_some(QuotaKind::ProducerByteRate),
         ["topics", _, "partitions", _, "records" | "messages"]
+        | ["v1", "topics", _, "search"]
         | ["consumers", _, "instances", _, "records"]
         | ["consumers", _, "instances", _, "topics", _] => Some(QuotaKind::ConsumerByteRate),
         _ => None,
@@ -387,6 +388,7 @@ mod tests {
         for (method, path, expected) in [
             (Method::POST, "/topics/t//", Some(produce)),
             (Method::GET, "/topics/records", None),
+            (Method::POST, "/v1/topics/t/search", Some(fetch)),
             (
                 Method::POST,
                 "/kafka/v3/clusters/c/topics/t/records:batch",

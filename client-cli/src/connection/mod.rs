@@ -214,6 +214,18 @@ impl Connection {
         self.send_with_retries(request).await
     }
 
+    /// Sends a `POST` that changes nothing, and returns errors unconverted.
+    pub(crate) async fn read_with_body<B: Serialize, T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &B,
+    ) -> Result<T, RequestError> {
+        let request =
+            |http: &Client, base: &str| http.post(url(base, path)).timeout(CALL_TIMEOUT).json(body);
+        let (_, response) = self.send_with_retries(request).await?;
+        Ok(response)
+    }
+
     /// Sends an idempotent mutating request, retrying it like a read.
     pub(crate) async fn send_idempotent<B, T>(
         &self,

@@ -1,7 +1,9 @@
 //! `trimaran consume`: writes the records of a topic to standard output.
 
+mod filter;
 mod follow;
 mod group;
+mod search;
 mod start;
 
 use std::time::Duration;
@@ -11,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use futures_util::future::join_all;
 use trimaran_api::replica::Isolation;
+use trimaran_api::rest::search::SearchFilter;
 use trimaran_api::rest::{OffsetsV2, TopicV2};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
@@ -68,6 +71,17 @@ pub(crate) struct ConsumeArguments {
     /// with other members, and commit the records that were printed.
     #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["partition", "from_time"])]
     pub(crate) group: Option<String>,
+    /// Print only the records that match: key=KEY, header.NAME, header.NAME=VALUE, value.PATH,
+    /// value.PATH=VALUE (a JSON field, such as value.user.tags.0=new), or text=TEXT (anywhere in
+    /// the key, value or headers). If repeated, all filters must match. The broker scans the
+    /// partitions together, and the scanned offsets are reported on standard error.
+    #[arg(
+        long = "filter",
+        value_name = "EXPR",
+        value_parser = filter::parse,
+        conflicts_with = "group"
+    )]
+    pub(crate) filters: Vec<SearchFilter>,
     /// The isolation level for transactional records.
     #[arg(long, value_enum, default_value_t = IsolationLevel::ReadUncommitted)]
     pub(crate) isolation: IsolationLevel,
@@ -140,6 +154,9 @@ impl ConsumeArguments {
         };
         if let Some(group) = &self.group {
             return group::run(connection, &self, group, &mut sink).await;
+        }
+        if !self.filters.is_empty() {
+            return search::run(connection, &self, &mut sink).await;
         }
         let partitions = self.partitions(connection).await?;
         if self.follow {

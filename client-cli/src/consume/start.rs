@@ -47,7 +47,7 @@ impl StartPosition {
     }
 
     /// Resolves the position from the offset bounds alone. A timestamp resolves to the end offset.
-    fn resolve_from_bounds(self, bounds: &OffsetsV2) -> Offset {
+    pub(super) fn resolve_from_bounds(self, bounds: &OffsetsV2) -> Offset {
         match self {
             Self::Earliest => bounds.beginning_offset,
             Self::Latest | Self::Since(_) => bounds.end_offset,

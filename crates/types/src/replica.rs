@@ -54,6 +54,7 @@ pub struct AppendResponse {
 }
 
 /// Which transactional records a consumer reads (Kafka's `isolation.level`).
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Isolation {

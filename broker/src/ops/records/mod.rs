@@ -1,4 +1,4 @@
-//! Operations on records: produce, fetch, offset queries and deletion.
+//! Operations on records: produce, fetch, search, offset queries and deletion.
 //!
 //! Clients are of two kinds. One kind finds each partition's leader itself and exchanges finished
 //! batches, so this broker serves it from its own replicas or redirects it. The other kind sends
@@ -13,6 +13,7 @@ mod leadership;
 mod offsets;
 pub(crate) mod produce;
 mod read;
+mod search;
 mod topic_ref;
 
 pub(crate) use delete::{DeleteBefore, DeleteRecords};

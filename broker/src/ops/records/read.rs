@@ -250,7 +250,7 @@ const fn is_leader_change(error: &OpError) -> bool {
 }
 
 /// Returns the cost of decompressing the batches, and the offset after the last batch.
-fn scan_batch_headers(batches: &[u8]) -> (usize, Option<Offset>) {
+pub(super) fn scan_batch_headers(batches: &[u8]) -> (usize, Option<Offset>) {
     let (mut rest, mut effort, mut end) = (batches, 0_usize, None);
     while let Ok(header) = BatchHeader::parse(rest) {
         effort = effort.saturating_add(decompression_effort(&header, rest));

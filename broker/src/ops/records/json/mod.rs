@@ -16,7 +16,7 @@ use trimaran_records::{
 use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
-use self::aborted_batches::AbortedBatches;
+pub(super) use self::aborted_batches::AbortedBatches;
 use super::{PartitionRead, Records};
 use crate::ops::{OpError, OpResult, Reason};
 

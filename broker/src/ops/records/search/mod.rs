@@ -1,0 +1,222 @@
+//! Searches a topic for the records that match filters, in steps that keep no state in the broker.
+//!
+//! `query`, `filter`, `json_path`, `scan`, `cursor` and `merge` are pure. This module executes the
+//! reads that `merge` requests, through `leaders`, and scans them on the codec threads.
+
+mod cursor;
+mod filter;
+mod json_path;
+mod leaders;
+mod merge;
+mod query;
+mod scan;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
+use tokio::time::Instant;
+use trimaran_api::rest::search::{
+    ResolvedRange, SearchPartitionError, SearchRange, SearchRequest, SearchResponse, SearchStop,
+};
+use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_metadata::TopicImage;
+use trimaran_security::acl::{Operation, Resource};
+use trimaran_types::{KafkaError, Timestamp, TopicName};
+
+use self::leaders::Leaders;
+use self::merge::{Merge, ReadOutcome};
+use self::query::Query;
+use self::scan::{Window, scan};
+use super::read::scan_batch_headers;
+use crate::ops::{App, ByteShare, OpError, OpResult, Ops, RequestContext};
+use crate::response_body::reserve_response;
+
+/// The number of partitions whose offsets a request queries concurrently.
+const CONCURRENT_OFFSET_QUERIES: usize = 32;
+/// The number of partitions that a request reads concurrently.
+const CONCURRENT_READS: usize = 8;
+
+impl Ops {
+    /// Performs one step of a search, and returns the [`SearchResponse`] as JSON. Partitions that
+    /// cannot be read are reported in the response.
+    ///
+    /// # Errors
+    /// Fails without Read on the topic, if the request is invalid, if the topic or a partition is
+    /// unknown, or if the response budget allows no progress.
+    pub(crate) async fn search_records(
+        &self,
+        context: &RequestContext,
+        app: &App,
+        name: &TopicName,
+        request: SearchRequest,
+    ) -> OpResult<Vec<u8>> {
+        self.require_on_topic(context, Operation::Read, name.as_str())?;
+        let query = Arc::new(Query::new(&request).map_err(invalid_request)?);
+        let topic = self.resolve_topic(name).await?;
+        let requested = request.ranges.unwrap_or_else(|| all_ranges(topic.topic()));
+        let mut partitions = BTreeSet::new();
+        for range in &requested {
+            topic.partition(range.partition)?;
+            if !partitions.insert(range.partition) {
+                return Err(invalid_request(format!(
+                    "`ranges` lists partition {} more than once; give one range per partition",
+                    range.partition
+                )));
+            }
+        }
+        let search = Search {
+            ops: self,
+            app,
+            leaders: Leaders::new(self, topic.topic().topic_id, query.isolation),
+            query,
+        };
+        let (ranges, unresolved) = search.resolve(requested, request.from_time).await;
+        let merge = search.scan_ranges(&ranges).await?;
+        // The permission may have been revoked during the scan.
+        self.reject_if_denied(context, Operation::Read, Resource::topic(name.as_str()))?;
+        let effort = CodecWork::json_effort(merge.match_bytes());
+        let mut response = merge.finish();
+        add_unresolved(&mut response, unresolved);
+        app.metrics.fetched(response.records.len(), 0);
+        let encode = move || serde_json::to_vec(&response);
+        let json = self.codecs().run(effort, encode).await?;
+        json.map_err(|error| OpError::new(KafkaError::UnknownServerError, error.to_string()))
+    }
+}
+
+/// The context of one request.
+struct Search<'a> {
+    ops: &'a Ops,
+    app: &'a App,
+    leaders: Leaders<'a>,
+    query: Arc<Query>,
+}
+
+impl Search<'_> {
+    /// Returns the resolved ranges, and the ranges whose leaders did not report their offsets.
+    async fn resolve(
+        &self,
+        requested: Vec<SearchRange>,
+        from_time: Option<Timestamp>,
+    ) -> (Vec<ResolvedRange>, Vec<(SearchRange, OpError)>) {
+        let resolve = |range: SearchRange| async move {
+            (range, self.leaders.resolve(range, from_time).await)
+        };
+        let queries = stream::iter(requested).map(resolve);
+        let mut results = queries.buffered(CONCURRENT_OFFSET_QUERIES).boxed();
+        let (mut resolved, mut unresolved) = (Vec::new(), Vec::new());
+        while let Some((requested, result)) = results.next().await {
+            match result {
+                Ok(range) => resolved.push(range),
+                Err(error) => unresolved.push((requested, error)),
+            }
+        }
+        (resolved, unresolved)
+    }
+
+    /// Reads and scans until the merge needs no more reads, or the response budget is exhausted.
+    async fn scan_ranges(&self, ranges: &[ResolvedRange]) -> OpResult<Merge> {
+        let started = Instant::now();
+        let mut merge = Merge::new(Arc::clone(&self.query), ranges);
+        let mut retained = self.app.response_budget.share();
+        let mut concurrency = CONCURRENT_READS;
+        loop {
+            let windows = merge.next_windows(concurrency, started.elapsed());
+            if windows.is_empty() {
+                return Ok(merge);
+            }
+            let reads: Vec<_> = windows.iter().map(|it| self.scan_window(it)).collect();
+            let results = join_all(reads).await;
+            let mut memory_error = None;
+            for (window, result) in windows.iter().zip(results) {
+                match result {
+                    Ok((outcome, _share)) => merge.apply(window, outcome),
+                    Err(error) => {
+                        merge.apply(window, ReadOutcome::Postponed);
+                        memory_error = Some(error);
+                    }
+                }
+            }
+            match memory_error {
+                // The concurrent reads of this request may have exhausted the budget themselves.
+                Some(_) if windows.len() > 1 => concurrency = 1,
+                Some(_) if merge.has_advanced() => return Ok(merge),
+                Some(error) => return Err(error),
+                None => {}
+            }
+            let retained_bytes = merge.match_bytes().min(self.query.response_bytes_max);
+            if !retained.resize(retained_bytes) && merge.has_advanced() {
+                return Ok(merge);
+            }
+        }
+    }
+
+    /// Reads and scans one window. The share covers the matches.
+    ///
+    /// # Errors
+    /// Fails only if the response budget is exhausted.
+    async fn scan_window(&self, window: &Window) -> OpResult<(ReadOutcome, Option<ByteShare>)> {
+        let records = match self.leaders.read(window).await {
+            Ok(records) => records,
+            Err(error) => {
+                let outcome = match self.leaders.moved_log_start(window, &error).await {
+                    Some(log_start) => ReadOutcome::Deleted(log_start),
+                    None => ReadOutcome::Failed(error.message),
+                };
+                return Ok((outcome, None));
+            }
+        };
+        let read_bytes = records.bytes.len();
+        let read_share = self.reserve(read_bytes)?;
+        let (codec_effort, _) = scan_batch_headers(&records.bytes);
+        let effort = codec_effort.saturating_add(read_bytes);
+        let (query, window) = (Arc::clone(&self.query), window.clone());
+        let work = move || {
+            let _share = read_share;
+            scan(&query, &window, &records)
+        };
+        let chunk = match self.ops.codecs().run(effort, work).await {
+            Ok(chunk) => chunk,
+            Err(error) => return Ok((ReadOutcome::Failed(error.to_string()), None)),
+        };
+        self.app.metrics.fetched(0, chunk.stored_bytes);
+        let share = self.reserve(chunk.match_bytes)?;
+        Ok((ReadOutcome::Scanned(chunk), Some(share)))
+    }
+
+    fn reserve(&self, bytes: usize) -> OpResult<ByteShare> {
+        reserve_response(&self.app.response_budget, bytes).map_err(OpError::relayed)
+    }
+}
+
+fn all_ranges(topic: &TopicImage) -> Vec<SearchRange> {
+    let ranges = topic.partitions().map(|(partition, _)| SearchRange {
+        partition,
+        start: None,
+        end: None,
+    });
+    ranges.collect()
+}
+
+/// Adds the partitions whose offsets are unknown to the remaining ranges and the errors.
+fn add_unresolved(response: &mut SearchResponse, unresolved: Vec<(SearchRange, OpError)>) {
+    for (range, error) in unresolved {
+        response.remaining.push(range);
+        response.errors.push(SearchPartitionError {
+            partition: range.partition,
+            message: error.message,
+        });
+        if response.stopped_by == SearchStop::End {
+            response.stopped_by = SearchStop::Error;
+        }
+    }
+}
+
+fn invalid_request(message: String) -> OpError {
+    OpError::new(KafkaError::InvalidRequest, message)
+}
+
+#[cfg(test)]
+mod search_test;
