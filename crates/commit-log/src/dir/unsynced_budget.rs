@@ -90,7 +90,7 @@ impl UnsyncedBudget {
         let number = self.logs.fetch_add(1, Ordering::Relaxed);
         // A bit-reversed counter keeps halving the gaps, which spreads any number of logs evenly.
         let part = number.reverse_bits() >> (u64::BITS - STEP_PARTS.ilog2());
-        self.limits.step_bytes * (STEP_PARTS - part) / STEP_PARTS
+        self.limits.step_bytes.saturating_mul(STEP_PARTS - part) / STEP_PARTS
     }
 
     fn is_exhausted(&self) -> bool {
