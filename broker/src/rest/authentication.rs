@@ -24,6 +24,7 @@ use trimaran_api::{ApiError, paths};
 use trimaran_security::{Principal, Secret, secrets_equal};
 use trimaran_transport::Peer;
 
+use super::console;
 use crate::ops::App;
 use crate::ops::security::ListenerSecurity;
 use crate::ops::security::authentication::{
@@ -36,8 +37,15 @@ const UNAUTHORIZED: u32 = 40101;
 const UNAVAILABLE: u32 = 50302;
 /// The most logins that a connection remembers. A proxy sends several users' requests over one.
 const CONNECTION_LOGINS_MAX: usize = 8;
-/// The paths that can be read without a login, without trailing slashes.
-const OPEN_PATHS: [&str; 5] = ["", paths::HEALTHZ, paths::READYZ, "/docs", "/openapi.json"];
+/// The paths that can be read without a login, without trailing slashes. So can the console's files.
+const OPEN_PATHS: [&str; 6] = [
+    "",
+    paths::HEALTHZ,
+    paths::READYZ,
+    "/docs",
+    "/openapi.json",
+    "/console",
+];
 
 /// The client of a request that may proceed.
 #[derive(Debug, Clone)]
@@ -351,8 +359,9 @@ fn authorization(headers: &HeaderMap) -> Result<Option<&[u8]>, LoginError> {
 
 /// Returns whether the request needs no login.
 pub(super) fn is_open(request: &Parts) -> bool {
+    let path = request.uri.path();
     matches!(request.method, Method::GET | Method::HEAD)
-        && OPEN_PATHS.contains(&request.uri.path().trim_end_matches('/'))
+        && (OPEN_PATHS.contains(&path.trim_end_matches('/')) || path.starts_with(console::BASE))
 }
 
 /// Decodes the base64 of `user:password`. Text that is not UTF-8 is read as Latin-1, which Python's

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
+use axum::Router;
 use axum::extract::Request;
 use axum::http::Uri;
 use axum::http::uri::PathAndQuery;
 use axum::middleware::{from_fn, from_fn_with_state};
-use axum::response::{IntoResponse as _, Response};
 use axum::routing::{delete, get, post};
-use axum::{Json, Router};
-use serde_json::json;
 use tower::ServiceExt as _;
 use trimaran_api::paths;
 
@@ -19,7 +17,9 @@ use super::content_type::{require_supported_accept, with_v2_middleware};
 use super::fast_path::{ClientRoutes, TOPIC};
 use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
-use super::{App, RestCompat, cluster_changes, diagnosis, security, v2, v3, views};
+use super::{
+    App, RestCompat, cluster_changes, console, diagnosis, search, security, summary, v2, v3, views,
+};
 use crate::ops::security::ListenerSecurity;
 
 /// Builds the router of the client listener. Every route is documented in `openapi/describe`.
@@ -68,8 +68,10 @@ fn routes(forward_to_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Ro
         .nest("/kafka/v3", v3())
         .merge(view_routes())
         .merge(diagnosis::routes())
+        .merge(summary::routes())
+        .merge(search::routes())
         .merge(security::routes())
-        .route("/", get(root))
+        .merge(console::routes())
         .route("/openapi.json", get(openapi::description))
         .route("/docs", get(openapi::page))
         .map_router(|router| router.fallback(common_routes::unknown_path))
@@ -324,11 +326,6 @@ fn view_routes() -> Routes {
         .route(paths::METADATA_SNAPSHOT, get(views::view))
         .route(paths::METADATA_TREE, get(views::view))
         .route(paths::METADATA_GET, get(views::subtree))
-}
-
-/// Handles `GET /` with an empty object, as Confluent's REST Proxy does.
-async fn root() -> Response {
-    Json(json!({})).into_response()
 }
 
 /// Makes every route of `router` reachable with a trailing slash, because some clients end every

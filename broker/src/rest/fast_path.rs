@@ -25,7 +25,7 @@ use trimaran_api::headers;
 
 use super::authentication::{Authenticator, Identity, abort_stream_at, is_open};
 use super::content_type::{EmbeddedFormat, set_v2_error_content_type};
-use super::{RestCompat, request_body, usage, v2};
+use super::{RestCompat, console, request_body, usage, v2};
 use crate::ops::App;
 use crate::ops::security::ListenerSecurity;
 
@@ -103,7 +103,10 @@ impl ClientRoutes {
             admitted.map_err(|response| (THROTTLED, response))?;
         }
         let identity = self.authenticator().log_in(request).await;
-        identity.map_err(|response| (UNAUTHENTICATED, response))
+        identity.map_err(|mut response| {
+            console::suppress_login_dialog(&request.headers, response.headers_mut());
+            (UNAUTHENTICATED, response)
+        })
     }
 
     /// Serves the request of a client that has been identified.

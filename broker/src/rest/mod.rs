@@ -6,7 +6,9 @@
 //! The handlers:
 //!
 //! - `v2` and `v3` implement those versions of the Kafka REST API.
-//! - `views`, `cluster_changes`, `diagnosis` and `security` serve Trimaran's own routes for operators.
+//! - `views`, `cluster_changes`, `diagnosis`, `summary`, `search` and `security` serve Trimaran's own
+//!   routes for operators.
+//! - `console` serves the files of the web console, which calls the other routes.
 //! - `common_routes` has the health checks and the metrics page, which the inter-node listener
 //!   serves too.
 //! - `group_forwarding` relays group requests to and from brokers of earlier releases.
@@ -25,6 +27,7 @@ mod client_router;
 mod cluster_changes;
 pub(crate) mod common_routes;
 mod compat;
+mod console;
 mod content_type;
 mod diagnosis;
 mod error;
@@ -34,7 +37,9 @@ mod openapi;
 mod params;
 mod record_stream;
 mod request_body;
+mod search;
 pub(crate) mod security;
+mod summary;
 mod usage;
 mod v2;
 mod v3;

@@ -12,10 +12,16 @@ use crate::connection::ServerAddress;
 pub(super) fn instructions(layout: &Layout, data: &Path) -> String {
     let is_default = data == Path::new(super::DEFAULT_DIRECTORY);
     let security = layout.security();
-    let mut lines = vec![format!(
-        "Kafka clients: bootstrap.servers={}",
-        layout.bootstrap_servers()
-    )];
+    let mut lines = vec![
+        format!(
+            "Console: {}/console/",
+            layout.server(NodeName::broker(1)).url()
+        ),
+        format!(
+            "Kafka clients: bootstrap.servers={}",
+            layout.bootstrap_servers()
+        ),
+    ];
     if let Some(files) = &security {
         lines.push(format!(
             "TLS, logins and ACLs are on. The super user is '{}', with the password in {}",

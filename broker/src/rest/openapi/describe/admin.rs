@@ -239,7 +239,9 @@ fn broker_operations() -> Vec<Operation> {
     let get = |path, summary| Operation::new(&BROKER, Method::GET, path, summary);
     let open = |path, summary| get(path, summary).without_login();
     vec![
-        open("/", "An empty object").response::<Value>(200),
+        open("/", "An empty object")
+            .text("A browser is redirected to the console instead.")
+            .response::<Value>(200),
         open(paths::HEALTHZ, "Liveness check").response::<Value>(200),
         open(
             paths::READYZ,
@@ -268,6 +270,10 @@ fn broker_operations() -> Vec<Operation> {
             .response_as::<String>(200, &["text/plain", "application/openmetrics-text"]),
         open("/openapi.json", "This OpenAPI document").response::<Value>(200),
         open("/docs", "A page for browsing this OpenAPI document")
+            .response_as::<String>(200, &["text/html"]),
+        open("/console", "A redirect to the web console").empty_response(308),
+        open("/console/", "The web console").response_as::<String>(200, &["text/html"]),
+        open("/console/{*path}", "A page or a file of the web console")
             .response_as::<String>(200, &["text/html"]),
     ]
 }

@@ -1,8 +1,10 @@
 //! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `v2`, `v3`,
-//! `security` or `admin`.
+//! `security`, `admin`, `summary` or `search`.
 
 mod admin;
+mod search;
 mod security;
+mod summary;
 mod v2;
 mod v3;
 
@@ -18,6 +20,8 @@ pub(super) fn operations() -> Vec<Operation> {
         v3::operations(),
         security::operations(),
         admin::operations(),
+        summary::operations(),
+        search::operations(),
     ]
     .into_iter()
     .flatten()

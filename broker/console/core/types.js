@@ -1,0 +1,81 @@
+/**
+ * The fields of the HTTP API's messages that the console reads. `/docs` describes the routes.
+ *
+ * @typedef {number | bigint} Int A 64-bit integer.
+ *
+ * @typedef {{principal: string, super_user: boolean, mode: "off" | "report" | "enforce"}} Identity
+ * @typedef {{cluster_id: string, node: string, version: string}} NodeInfo
+ *
+ * @typedef {{state: string, causes: string[], effects: string[], try: string[]}} Explanation
+ * @typedef {{state: "healthy" | "degraded" | "critical", summary: string, problems: Explanation[],
+ *   notes: Explanation[], is_partial: boolean,
+ *   partitions: {all: number, leaderless: number, under_min_isr: number, under_replicated: number}}} Health
+ *
+ * @typedef {{broker_id: number, state: "active" | "fenced" | "controlled-shutdown", reason: string,
+ *   client_address: string, kafka_address: string | null, rack: string | null, cordoned: boolean, drained: boolean,
+ *   leaders: number, replicas: number, in_sync: number, last_contact_ms: number | null}} Broker
+ * @typedef {{path: string, is_offline: boolean, total_bytes: Int | null, free_bytes: Int | null, used_bytes: Int,
+ *   replicas: number}} LogDir
+ * @typedef {{at: number, produced_records: number, produced_bytes: number, fetched_records: number,
+ *   fetched_bytes: number}} Throughput
+ * @typedef {{brokers: {broker_id: number, log_dirs: LogDir[]}[], throughput: Throughput[],
+ *   unreachable_brokers: number[]}} BrokersSummary
+ * @typedef {{controller_id: number, address: string, role: string, log_end: Int | null, lag: Int | null,
+ *   last_contact_ms: number | null}} Voter
+ * @typedef {{leader_id: number | null, leader_epoch: Int, high_watermark: number, log_start: number,
+ *   snapshot_index: Int | null, voters: Voter[]}} Quorum
+ * @typedef {{type: string, data: Record<string, any>}} MetadataRecord
+ * @typedef {{entries: {index: number, timestamp?: number, records: MetadataRecord[]}[], next: number,
+ *   snapshot?: {index: number}}} MetadataLogPage
+ *
+ * @typedef {{name: string, topic_id: string, is_internal: boolean, partitions: number, replication_factor: number,
+ *   cleanup_policy: string, leaderless: number, under_replicated: number, records: Int | null,
+ *   end_offsets: Int | null, bytes: Int | null}} TopicSummary
+ * @typedef {{measured_at: number, topics: TopicSummary[], unreachable_brokers: number[]}} TopicsSummary
+ * @typedef {{partition: number, leader: number | null, replicas: number[], isr: number[], adding_replicas: number[],
+ *   removing_replicas: number[], start_offset: Int | null, end_offset: Int | null, bytes: Int | null}} Partition
+ * @typedef {{measured_at: number, name: string, topic_id: string, is_internal: boolean, min_insync_replicas: number,
+ *   partitions: Partition[]}} Topic
+ * @typedef {{name: string, value: string | null, source: string, is_read_only: boolean, is_sensitive: boolean,
+ *   synonyms: {name: string, value: string | null, source: string}[]}} Setting
+ *
+ * @typedef {{size: number, base64: string}} Field A key, a value or a header's value, which may be truncated.
+ * @typedef {{partition: number, offset: Int, timestamp: Int, key: Field | null, value: Field | null,
+ *   headers: {name: string, value: Field | null}[], omitted_headers?: number}} TopicRecord
+ * @typedef {{partition: number, start: Int, end: Int}} OffsetRange
+ * @typedef {{partition: number, start?: Int, end?: Int}} RequestedRange
+ * @typedef {{type: string, text?: string, name?: string, path?: string, equals?: string}} Filter
+ * @typedef {{records: TopicRecord[], ranges: OffsetRange[], scanned: OffsetRange[], remaining: RequestedRange[],
+ *   scanned_records: number, scanned_bytes: number, stopped_by: "end" | "limit" | "budget" | "error",
+ *   errors: {partition: number, message: string}[]}} SearchResponse
+ *
+ * @typedef {{id: string, state: string, type: string, members: number, topics: string[],
+ *   total_lag: Int | null}} GroupSummary
+ * @typedef {{measured_at: number, groups: GroupSummary[], unreachable_brokers: number[]}} GroupsSummary
+ * @typedef {{state: string, type: string, partition_assignor: string, members_count: number}} Group
+ * @typedef {{consumer_id: string, instance_id: string | null, client_id: string, host: string, protocol: string,
+ *   partitions: Record<string, number[]>}} Member
+ * @typedef {{topic_name: string, partition_id: number, current_offset: Int | null, log_end_offset: Int | null,
+ *   lag: Int | null, lag_seconds: number | null, client_id: string}} PartitionLag
+ * @typedef {{measured_at: number, total_lag: Int, max_lag_seconds: number, lags: PartitionLag[]}} GroupLag
+ *
+ * @typedef {{topic_name: string, partition_id: number, adding_replicas: number[], removing_replicas: number[],
+ *   bytes_left?: Int | null, bytes_total?: Int | null, seconds_left?: number | null}} Reassignment
+ * @typedef {{topic_name: string, partition_id: number, from?: number[], replicas: number[]}} PlannedMove
+ * @typedef {{broker_id: number, replicas: number, replicas_after: number, preferred: number, preferred_after: number,
+ *   bytes: Int, bytes_after: Int}} BrokerLoad
+ * @typedef {{plan: {data: PlannedMove[]}, has_more: boolean, brokers: BrokerLoad[], stuck: string[]}} Rebalance
+ *
+ * @typedef {{name: string, credentials: {mechanism: string, iterations: number}[]}} User
+ * @typedef {{principal: string, permission: string, operation: string, resource_type: string, resource_name: string,
+ *   pattern_type: string, host: string}} Acl
+ * @typedef {{entity_type: string, entity_name: string | null}} QuotaEntityPart
+ * @typedef {{entity: QuotaEntityPart[], values: Record<string, Int>}} Quota
+ */
+
+/**
+ * @template T
+ * @typedef {import("./poll.js").Resource<T>} Resource
+ */
+
+export {};

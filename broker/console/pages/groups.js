@@ -1,0 +1,83 @@
+/** The list of consumer groups. */
+
+import { integer, rate, words } from "../core/format.js";
+import { History, ratePerSecond } from "../core/history.js";
+import { html } from "../core/html.js";
+import { usePoll } from "../core/poll.js";
+import { href } from "../core/router.js";
+import { Sparkline } from "../ui/charts.js";
+import { SearchBox, searched } from "../ui/controls.js";
+import { Badge, Card, Empty, loaded, Page, UnreachableBrokers } from "../ui/layout.js";
+import { figures, table } from "../ui/table.js";
+
+/** @typedef {import("../core/history.js").Sample} Sample */
+/** @typedef {import("../core/types.js").GroupSummary & {samples: Sample[]}} Row */
+
+/** The trend is the change over this many of the latest samples. */
+const TREND_SAMPLES = 15;
+const LISTED_TOPICS_MAX = 3;
+
+const history = new History(30);
+
+/** @param {{state: string}} props */
+export function GroupBadge({ state }) {
+  const tone = state === "STABLE" ? "ok" : state === "EMPTY" || state === "DEAD" ? "neutral" : "warning";
+  return html`<${Badge} tone=${tone}>${words(state)}<//>`;
+}
+
+/**
+ * Describes how a lag changes.
+ * @param {Sample[]} samples
+ */
+export function trend(samples) {
+  const change = ratePerSecond(samples.slice(-TREND_SAMPLES));
+  if (change === null) return html`<span class="muted">–</span>`;
+  if (Math.abs(change) < 0.05) return html`<span class="muted">Steady</span>`;
+  return html`<span class="toned ${change > 0 ? "warning" : "ok"}">${change > 0 ? "Rising" : "Falling"} ${rate(Math.abs(change))}</span>`;
+}
+
+/** @param {Row} group */
+function topicNames({ topics }) {
+  const more = topics.length - LISTED_TOPICS_MAX;
+  return `${topics.slice(0, LISTED_TOPICS_MAX).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}
+
+/** @type {import("../ui/table.js").Column<Row>[]} */
+const COLUMNS = [
+  {
+    label: "Group",
+    kind: "wrap",
+    sort: (group) => group.id,
+    cell: (group) => html`<a href=${href("groups", group.id)}>${group.id || "(no name)"}</a>`,
+  },
+  { label: "State", sort: (group) => group.state, cell: (group) => html`<${GroupBadge} state=${group.state} />` },
+  { label: "Topics", kind: "wrap muted", cell: topicNames },
+  figures("Members", (group) => group.members, integer),
+  figures("Lag", (group) => group.total_lag, integer),
+  {
+    label: "Trend",
+    kind: "trend",
+    sort: (group) => ratePerSecond(group.samples.slice(-TREND_SAMPLES)),
+    cell: ({ samples }) => html`<div class="row"><${Sparkline} samples=${samples} />${trend(samples)}</div>`,
+  },
+];
+
+export function GroupsPage() {
+  /** @type {import("../core/types.js").Resource<import("../core/types.js").GroupsSummary>} */
+  const summary = usePoll("/v1/summary/groups");
+  const empty = html`<${Empty} icon="groups" title="No consumer groups yet" text="A group appears when a consumer joins it or commits an offset." />`;
+  return html`<${Page} title="Consumer groups">
+    <${UnreachableBrokers} brokers=${summary.data?.unreachable_brokers ?? []} />
+    <${Card}>
+      <div class="toolbar"><${SearchBox} label="Search groups and their topics" /></div>
+      ${loaded(summary, ({ groups, measured_at }) => {
+        const all = groups.map((group) => ({
+          ...group,
+          samples: history.record(group.id, measured_at, group.total_lag),
+        }));
+        const rows = searched(all, (group) => [group.id, ...group.topics].join(" "));
+        return table({ label: "Consumer groups", rows, columns: COLUMNS, rowKey: (group) => group.id, empty });
+      })}
+    <//>
+  <//>`;
+}

@@ -1,0 +1,75 @@
+/** Presents a key, a value or a header's value as JSON, text or hex. */
+
+import { useMemo, useState } from "preact/hooks";
+import { detectFormat, fromBase64, hexDump, indentJson, toHex, toVisibleText } from "../core/bytes.js";
+import { bytes } from "../core/format.js";
+import { html } from "../core/html.js";
+import { CopyButton, IconButton, Segmented } from "../ui/controls.js";
+
+/** @typedef {import("../core/types.js").Field} Field */
+
+const PREVIEW_CHARACTERS = 240;
+/** Longer JSON is indented without colours, because every token would be an element. */
+const COLOURED_TOKENS_MAX = 5000;
+
+/** @type {import("../ui/controls.js").Options} */
+const FORMATS = [
+  ["json", "JSON"],
+  ["text", "Text"],
+  ["hex", "Hex"],
+];
+
+/** @param {Field} field */
+export function isTruncated({ size, base64 }) {
+  const padding = base64.endsWith("==") ? 2 : Number(base64.endsWith("="));
+  return (base64.length / 4) * 3 - padding < size;
+}
+
+/**
+ * Returns the start of a field, for one line.
+ * @param {Field | null} field
+ */
+export function preview(field) {
+  if (field === null || field.size === 0) return html`<i class="muted">${field ? "empty" : "null"}</i>`;
+  const data = fromBase64(field.base64);
+  if (detectFormat(data, isTruncated(field)) === "hex") {
+    return html`<code class="token-literal">${toHex(data.subarray(0, PREVIEW_CHARACTERS / 3))}</code>`;
+  }
+  return html`<code>${toVisibleText(data).slice(0, PREVIEW_CHARACTERS)}</code>`;
+}
+
+/**
+ * @param {import("../core/bytes.js").Bytes} data
+ * @param {string} format
+ * @returns {{text: string, content: import("../core/html.js").Content}}
+ */
+function present(data, format) {
+  const text = format === "hex" ? hexDump(data) : toVisibleText(data);
+  if (format !== "json") return { text, content: text };
+  const tokens = indentJson(text);
+  const indented = tokens.map((token) => token.text).join("");
+  if (tokens.length > COLOURED_TOKENS_MAX) return { text: indented, content: indented };
+  return { text: indented, content: tokens.map(({ kind, text }) => html`<span class="token-${kind}">${text}</span>`) };
+}
+
+/** @param {{label: string, field: Field | null, onDownload: () => void}} props */
+export function FieldView({ label, field, onDownload }) {
+  const data = useMemo(() => fromBase64(field?.base64 ?? ""), [field]);
+  const isPartial = field !== null && isTruncated(field);
+  const detected = useMemo(() => detectFormat(data, isPartial), [data]);
+  const [format, setFormat] = useState(/** @type {string} */ (detected));
+  const { text, content } = useMemo(() => present(data, format), [data, format]);
+  if (field === null || field.size === 0) return html`<div class="row"><h3>${label}</h3>${preview(field)}</div>`;
+  return html`<section class="stack" aria-label=${label}>
+    <div class="row spread">
+      <div class="row"><h3>${label}</h3><span class="muted">${bytes(field.size)}</span></div>
+      <div class="row">
+        <${Segmented} label="Format" options=${FORMATS.slice(detected === "json" ? 0 : 1)} value=${format} onValue=${setFormat} />
+        ${!isPartial && html`<${CopyButton} label="Copy" text=${text} />`}
+        <${IconButton} label="Download the bytes" icon="download" onClick=${onDownload} />
+      </div>
+    </div>
+    <pre class="payload ${format}" tabindex="0">${content}</pre>
+    ${isPartial && html`<small>These are the first ${bytes(data.length)}. The download has all bytes.</small>`}
+  </section>`;
+}

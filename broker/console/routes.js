@@ -1,0 +1,57 @@
+/** Maps the paths under `/console` to pages. */
+
+import { html } from "./core/html.js";
+import { pathSegments } from "./core/router.js";
+import { AclsPage } from "./pages/acls.js";
+import { BrokerPage, BrokersPage } from "./pages/brokers.js";
+import { GroupPage } from "./pages/group.js";
+import { GroupsPage } from "./pages/groups.js";
+import { MetadataLogPage } from "./pages/metadata-log.js";
+import { OverviewPage } from "./pages/overview.js";
+import { QuorumPage } from "./pages/quorum.js";
+import { QuotasPage } from "./pages/quotas.js";
+import { ReassignmentsPage } from "./pages/reassignments.js";
+import { RebalancePage } from "./pages/rebalance.js";
+import { TopicPage } from "./pages/topic.js";
+import { TopicsPage } from "./pages/topics.js";
+import { UsersPage } from "./pages/users.js";
+import { Empty, Page } from "./ui/layout.js";
+
+/**
+ * A `*` matches one segment, which the page receives as `name`.
+ * @type {[pattern: string, page: Function, tab?: string][]}
+ */
+const ROUTES = [
+  ["", OverviewPage],
+  ["topics", TopicsPage],
+  ["topics/*", TopicPage, "partitions"],
+  ["topics/*/records", TopicPage, "records"],
+  ["topics/*/settings", TopicPage, "settings"],
+  ["groups", GroupsPage],
+  ["groups/*", GroupPage],
+  ["brokers", BrokersPage],
+  ["brokers/*", BrokerPage],
+  ["reassignments", ReassignmentsPage],
+  ["rebalance", RebalancePage],
+  ["quorum", QuorumPage],
+  ["metadata-log", MetadataLogPage],
+  ["users", UsersPage],
+  ["acls", AclsPage],
+  ["quotas", QuotasPage],
+];
+
+/** @param {string} pathname */
+export function pageFor(pathname) {
+  const segments = pathSegments(pathname);
+  for (const [pattern, page, tab] of ROUTES) {
+    const parts = pattern.split("/").filter(Boolean);
+    if (parts.length === segments.length && parts.every((part, i) => part === "*" || part === segments[i])) {
+      return html`<${page} key=${segments[1] ?? ""} name=${segments[1]} tab=${tab} />`;
+    }
+  }
+  return html`<${Page} title="Page not found">
+    <${Empty} icon="search" title="The console has no page at this address">
+      <a class="button" href="/console/">Go to the overview</a>
+    <//>
+  <//>`;
+}
