@@ -3,6 +3,7 @@
 import { Store } from "./store.js";
 
 const TIMEOUT_MS = 35_000;
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|[-\d][-+.\deE]*/g;
 const CREDENTIALS_KEY = "trimaran.authorization";
 
 /** Whether the latest request reached the broker. */
@@ -53,12 +54,10 @@ export function path(literals, ...values) {
 export function parseJson(text) {
   // A reviver is slow, and almost no response needs it.
   if (!/[:,[]-?\d{16,}[,\]}]/.test(text)) return JSON.parse(text);
-  /** @type {(key: string, value: unknown, context?: {source?: string}) => unknown} */
-  const revive = (_key, value, context) => {
-    const source = context?.source ?? "";
-    return typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value;
-  };
-  return JSON.parse(text, revive);
+  const wrapped = text.replace(STRING_OR_NUMBER, (token) =>
+    /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `{"$bigint":"${token}"}` : token,
+  );
+  return JSON.parse(wrapped, (_name, value) => (value?.$bigint ? BigInt(value.$bigint) : value));
 }
 
 /**

@@ -14,7 +14,9 @@ const CACHED_RESPONSES_MAX = 50;
 
 /** The latest responses by URL, so that a page that was open before appears at once. */
 const cache = /** @type {Map<string, any>} */ (new Map());
-const refreshStore = new Store(0);
+
+/** Counts the calls of {@link refresh}. */
+export const refreshStore = new Store(0);
 
 export function clearCache() {
   cache.clear();
@@ -100,6 +102,8 @@ export function usePoll(url, intervalMs = 2000, trigger = undefined) {
     return () => {
       unsubscribe();
       controller.abort();
+      // A response that is requested once is for review, so an earlier one must not appear in its place.
+      if (intervalMs === Infinity) cache.delete(url);
     };
   }, [url, intervalMs, trigger]);
   if (url === null) return {};

@@ -22,7 +22,7 @@
  *   unreachable_brokers: number[]}} BrokersSummary
  * @typedef {{controller_id: number, address: string, role: string, log_end: Int | null, lag: Int | null,
  *   last_contact_ms: number | null}} Voter
- * @typedef {{leader_id: number | null, leader_epoch: Int, high_watermark: number, log_start: number,
+ * @typedef {{observed_by: number, leader_id: number | null, leader_epoch: Int, high_watermark: number, log_start: number,
  *   snapshot_index: Int | null, voters: Voter[]}} Quorum
  * @typedef {{type: string, data: Record<string, any>}} MetadataRecord
  * @typedef {{entries: {index: number, timestamp?: number, records: MetadataRecord[]}[], next: number,

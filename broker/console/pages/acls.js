@@ -82,8 +82,9 @@ function CreateAclDialog() {
 }
 
 /** @param {Acl} acl */
-function describe({ permission, principal, operation, resource_type, resource_name }) {
-  return `${words(permission)} ${words(operation)} on ${words(resource_type).toLowerCase()} ${resource_name} for ${principal}`;
+function describe({ permission, principal, operation, resource_type, resource_name, pattern_type, host }) {
+  const resource = `${words(resource_type).toLowerCase()}${pattern_type === "PREFIXED" ? " prefix" : ""} ${resource_name}`;
+  return `${words(permission)} ${words(operation)} on ${resource} for ${principal} from ${host === "*" ? "any host" : host}`;
 }
 
 /** @param {Acl} acl */

@@ -100,7 +100,7 @@ export function BrokerPage({ name }) {
     return html`<${Stats} items=${stats} />
       <${Card} padded><${LiveExplanation} url=${path`/v1/explain/brokers/${name}`} /><//>
       <${Card} title="Log directories">${loaded(summary, () => logDirTable(dirsOf(broker) ?? []))}<//>
-      ${broker.state === "active" && html`<${Settings} url=${v3`/brokers/${name}/configs`} />`}`;
+      ${broker.state === "active" && html`<${Settings} url=${v3`/brokers/${name}/configs`} owner="broker-${name}" ownSource="DYNAMIC_BROKER_CONFIG" />`}`;
   };
   const addresses = broker && [
     `HTTP ${broker.client_address}`,

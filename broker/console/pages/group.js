@@ -92,7 +92,9 @@ function memberTable({ data }) {
 function GroupDetails({ name, group, lag }) {
   /** @type {import("../core/types.js").Resource<{data: Member[]}>} */
   const members = usePoll(v3`/consumer-groups/${name}/consumers`);
-  const { measured_at = 0, total_lag = null, max_lag_seconds = null } = lag.data ?? {};
+  // The totals omit the partitions whose leaders do not respond, so they would fall during an outage.
+  const isKnown = lag.data?.lags.every((row) => row.current_offset === null || row.lag !== null);
+  const { measured_at = 0, total_lag = null, max_lag_seconds = null } = (isKnown && lag.data) || {};
   const records = recordsHistory.record(name, measured_at, total_lag);
   const seconds = secondsHistory.record(name, measured_at, max_lag_seconds);
   const stats = [

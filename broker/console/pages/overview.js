@@ -10,7 +10,7 @@ import { ExplanationView, processManagerQuery } from "../ui/explanation.js";
 import { Icon } from "../ui/icons.js";
 import { Card, Empty, loaded, Notice, Page } from "../ui/layout.js";
 import { BrokerBadge } from "./brokers.js";
-import { VoterBadge, voterIsReachable } from "./quorum.js";
+import { VoterBadge, voterStates } from "./quorum.js";
 
 /** @typedef {import("../core/types.js").Broker} Broker */
 /** @typedef {import("../core/types.js").Throughput} Throughput */
@@ -46,10 +46,10 @@ function throughputChart(throughput, unit) {
 }
 
 /** @param {import("../core/types.js").Quorum} quorum */
-function controllers({ voters }) {
+function controllers(quorum) {
   return html`<div class="nodes">
-    ${voters.map(
-      (voter) => html`<a class="node ${voterIsReachable(voter) ? "" : "down"}" href=${href("quorum")}>
+    ${voterStates(quorum).map(
+      (voter) => html`<a class="node ${voter.role === "unreachable" ? "down" : ""}" href=${href("quorum")}>
         <span class="row spread"><strong>Controller ${voter.controller_id}</strong><${VoterBadge} voter=${voter} /></span>
       </a>`,
     )}

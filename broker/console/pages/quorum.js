@@ -12,15 +12,24 @@ import { figures, table } from "../ui/table.js";
 /** A voter is unreachable after this long without contact, as in `trimaran quorum`. */
 const CONTACT_TIMEOUT_MS = 2000;
 
-/** @param {Voter} voter */
-export function voterIsReachable({ role, last_contact_ms }) {
-  return role === "leader" || (last_contact_ms !== null && last_contact_ms < CONTACT_TIMEOUT_MS);
+/**
+ * Returns the voters, with `unreachable` as a further role. Only the leader knows the state of the others.
+ * @param {import("../core/types.js").Quorum} quorum
+ * @returns {Voter[]}
+ */
+export function voterStates({ voters, observed_by, leader_id }) {
+  return voters.map((voter) => {
+    if (voter.controller_id === observed_by) return voter;
+    if (observed_by !== leader_id) return { ...voter, role: "unknown" };
+    const isReachable = voter.last_contact_ms !== null && voter.last_contact_ms < CONTACT_TIMEOUT_MS;
+    return isReachable ? voter : { ...voter, role: "unreachable" };
+  });
 }
 
 /** @param {{voter: Voter}} props */
-export function VoterBadge({ voter }) {
-  if (!voterIsReachable(voter)) return html`<${Badge} tone="danger">Unreachable<//>`;
-  return html`<${Badge} tone=${voter.role === "leader" ? "info" : "neutral"}>${words(voter.role)}<//>`;
+export function VoterBadge({ voter: { role } }) {
+  const tone = { leader: "info", unreachable: "danger", unknown: "warning" }[role] ?? "neutral";
+  return html`<${Badge} tone=${tone}>${words(role)}<//>`;
 }
 
 /** @type {import("../ui/table.js").Column<Voter>[]} */
@@ -38,15 +47,16 @@ const COLUMNS = [
 ];
 
 /** @param {import("../core/types.js").Quorum} quorum */
-function details({ leader_id, leader_epoch, high_watermark, snapshot_index, voters }) {
+function details(quorum) {
+  const { leader_id, observed_by, leader_epoch, high_watermark, snapshot_index } = quorum;
   const stats = [
-    ["Leader", leader_id === null ? "None" : `Controller ${leader_id}`],
+    ["Leader", leader_id === observed_by ? `Controller ${leader_id}` : "None"],
     ["Epoch", integer(leader_epoch)],
     ["Committed entries", integer(high_watermark)],
     ["Latest snapshot", integer(snapshot_index)],
   ];
   return html`<${Stats} items=${stats} />
-    <${Card} title="Voters">${table({ label: "Voters", rows: voters, columns: COLUMNS, rowKey: (voter) => voter.controller_id })}<//>`;
+    <${Card} title="Voters">${table({ label: "Voters", rows: voterStates(quorum), columns: COLUMNS, rowKey: (voter) => voter.controller_id })}<//>`;
 }
 
 export function QuorumPage() {

@@ -53,6 +53,11 @@ function QuotaDialog({ quota }) {
     const set = Object.fromEntries(limits.filter((name) => values[name]).map((name) => [name, Number(values[name])]));
     const remove = limits.filter((name) => !values[name] && quota?.values[name] !== undefined);
     if (Object.keys(set).length + remove.length === 0) throw new Error("Enter at least one limit.");
+    /** @type {Quota[]} */
+    const existing = quota ? [] : (await request("GET", "/v1/quotas")).quotas;
+    if (existing.some((other) => entityText(other) === entityText({ entity, values: set }))) {
+      throw new Error("This entity already has a quota. Edit that one instead.");
+    }
     await request("POST", "/v1/quotas", { entity, set, remove });
     return "Saved the quota.";
   };

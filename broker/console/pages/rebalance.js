@@ -79,12 +79,12 @@ function review({ plan, brokers, stuck, has_more }) {
 export function RebalancePage() {
   const without = query().get("without") ?? "";
   /** @type {import("../core/types.js").Resource<{brokers: import("../core/types.js").Broker[]}>} */
-  const brokers = usePoll("/v1/brokers", Infinity);
+  const brokers = usePoll("/v1/brokers", 60_000);
   // The plan is not polled, so that it cannot change while it is being reviewed.
   /** @type {import("../core/types.js").Resource<Rebalance>} */
   const rebalance = usePoll(without ? path`/v1/rebalance?without=${without}` : "/v1/rebalance", Infinity);
   const drains = (brokers.data?.brokers ?? []).map(({ broker_id }) => [String(broker_id), `Empty broker ${broker_id}`]);
-  const plan = rebalance.data?.plan;
+  const plan = rebalance.error ? undefined : rebalance.data?.plan;
   const actions = html`<${Field} label="Goal" hideLabel options=${[["", "Use all brokers"], ...drains]} value=${without}
       onValue=${(/** @type {string} */ without) => setQuery({ without, page: null })} />
     <button type="button" onClick=${refresh}>Plan again</button>

@@ -4,8 +4,9 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { asError, path, request } from "../core/api.js";
 import { counted, inputTime, integer } from "../core/format.js";
 import { html } from "../core/html.js";
-import { usePoll } from "../core/poll.js";
+import { refreshStore, usePoll } from "../core/poll.js";
 import { v3 } from "../core/session.js";
+import { useStore } from "../core/store.js";
 import { search } from "../records/search.js";
 import { Field, INTEGER, useFields } from "../ui/controls.js";
 import { FormDialog } from "../ui/dialog.js";
@@ -14,7 +15,7 @@ import { table } from "../ui/table.js";
 
 /** @typedef {import("../core/types.js").PartitionLag} PartitionLag */
 /** @typedef {{topic: string, to: string, time: string, offset: string, shift: string}} Target */
-/** @typedef {PartitionLag & {next: bigint}} Change */
+/** @typedef {Pick<PartitionLag, "topic_name" | "partition_id" | "current_offset"> & {next: bigint}} Change */
 
 const PREVIEW_DELAY_MS = 150;
 
@@ -35,13 +36,13 @@ function isComplete({ to, time, offset, shift }) {
 /**
  * Returns a partition's new offset, within its range. For a time, the range starts at that time.
  * @param {Target} target
- * @param {PartitionLag} partition
+ * @param {import("../core/types.js").Int | null} current
  * @param {import("../core/types.js").OffsetRange} range
  */
-function newOffset({ to, offset, shift }, { current_offset }, { start, end }) {
+function newOffset({ to, offset, shift }, current, { start, end }) {
   let requested = BigInt(to === "latest" ? end : start);
   if (to === "offset") requested = BigInt(offset);
-  if (to === "shift") requested = BigInt(current_offset ?? start) + BigInt(shift);
+  if (to === "shift") requested = BigInt(current ?? start) + BigInt(shift);
   return requested < start ? BigInt(start) : requested > end ? BigInt(end) : requested;
 }
 
@@ -55,14 +56,18 @@ async function plan(target, partitions, signal) {
   /** @type {Change[]} */
   const changes = [];
   for (const topic of target.topic ? [target.topic] : new Set(partitions.map((row) => row.topic_name))) {
-    const own = partitions.filter((row) => row.topic_name === topic);
-    const ranges = own.map((row) => ({ partition: row.partition_id }));
-    const response = await search(topic, { ranges, from_time, limit: 0 }, signal);
-    for (const row of own) {
-      const range = response.ranges.find(({ partition }) => partition === row.partition_id);
-      if (!range)
-        throw new Error(`The offsets of ${topic}-${row.partition_id} are unknown: ${response.errors[0]?.message}`);
-      changes.push({ ...row, next: newOffset(target, row, range) });
+    const { ranges, errors } = await search(topic, { from_time, limit: 0 }, signal);
+    if (errors.length > 0)
+      throw new Error(`The offsets of ${topic}-${errors[0].partition} are unknown: ${errors[0].message}`);
+    const committed = new Map(
+      partitions.filter((row) => row.topic_name === topic).map((row) => [row.partition_id, row.current_offset]),
+    );
+    for (const range of ranges) {
+      const current_offset = committed.get(range.partition) ?? null;
+      // A partition without a commit has no offset to shift.
+      if (current_offset === null && target.to === "shift") continue;
+      const next = newOffset(target, current_offset, range);
+      changes.push({ topic_name: topic, partition_id: range.partition, current_offset, next });
     }
   }
   return changes;
@@ -109,6 +114,7 @@ export function ResetOffsetsDialog({ name }) {
     shift: "-10",
   });
   const [preview, setPreview] = useState(/** @type {import("../core/types.js").Resource<Change[]>} */ ({}));
+  const refreshes = useStore(refreshStore);
   useLayoutEffect(() => {
     setPreview({});
     if (!isComplete(values)) return;
@@ -124,7 +130,7 @@ export function ResetOffsetsDialog({ name }) {
       clearTimeout(timer);
       controller.abort();
     };
-  }, [values, partitions.map((row) => row.current_offset).join()]);
+  }, [values, partitions.map((row) => row.current_offset).join(), refreshes]);
   const changes = preview.data ?? [];
   const reset = async () => {
     const data = changes.map(({ topic_name, partition_id, next }) => ({ topic_name, partition_id, next_offset: next }));

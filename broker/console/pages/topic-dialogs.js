@@ -80,10 +80,17 @@ export function DeleteRecordsDialog({ topic, onDeleted }) {
   });
   const total = sum(cuts.map((cut) => cut.count));
   const remove = async () => {
-    for (const { partition, before } of cuts.filter((cut) => cut.count)) {
-      await request("POST", v3`/topics/${topic.name}/partitions/${partition}:truncate`, { before_offset: before });
-    }
+    const requests = cuts
+      .filter((cut) => cut.count)
+      .map(({ partition, before }) =>
+        request("POST", v3`/topics/${topic.name}/partitions/${partition}:truncate`, { before_offset: before }),
+      );
+    const failures = (await Promise.allSettled(requests)).filter((result) => result.status === "rejected");
     onDeleted();
+    if (failures.length > 0) {
+      const extent = `${failures.length} of ${counted(requests.length, "partition")}`;
+      throw new Error(`The deletion failed for ${extent}: ${failures[0].reason.message}`);
+    }
     return `Deleted ${counted(total ?? 0, "record")} from ${topic.name}.`;
   };
   const options = [
@@ -93,7 +100,8 @@ export function DeleteRecordsDialog({ topic, onDeleted }) {
   return html`<${FormDialog} title="Delete records" action="Delete records" danger confirmName=${topic.name} disabled=${!total} onSubmit=${remove}>
     <div class="field-row">
       <${Field} label="Partition" options=${options} ...${bind("partition")} />
-      <${Field} label="Before offset" placeholder="The current end" disabled=${values.partition === ""} ...${INTEGER} ...${bind("before")} />
+      <${Field} label="Before offset" placeholder="The current end" disabled=${values.partition === ""} ...${INTEGER} ...${bind("before")}
+        value=${values.partition === "" ? "" : values.before} />
     </div>
     <${Notice} tone="warning">
       ${total === null ? "A partition has no reachable leader. Choose another one." : `This permanently deletes ${counted(total, "record")}.`}
@@ -115,16 +123,19 @@ export function DeleteTopicDialog({ topic }) {
 
 /** @param {{topic: string, partition: Partition}} props */
 export function MoveDialog({ topic, partition }) {
-  const { values, bind } = useFields({ replicas: partition.replicas.join(", ") });
+  const current = partition.replicas.filter((broker) => !partition.removing_replicas.includes(broker));
+  const { values, bind } = useFields({ replicas: current.join(", ") });
+  const replicas = (values.replicas.match(/\d+/g) ?? []).map(BigInt);
   const name = `${topic}-${partition.partition}`;
   const move = async () => {
-    const replicas = (values.replicas.match(/\d+/g) ?? []).map(BigInt);
     await request("POST", v3`/topics/${topic}/partitions/${partition.partition}/reassignment`, { replicas });
     return `Started the reassignment of ${name}.`;
   };
+  const warning = `This changes the number of replicas from ${current.length} to ${replicas.length}.`;
   return html`<${FormDialog} title="Move ${name}" action="Move" onSubmit=${move}>
     <${Field} label="Brokers" required pattern="[\\d, ]+" title="Broker ids, separated by commas" ...${bind("replicas")}
       hint="The first is the preferred leader. Old replicas are removed once the new ones are in sync." />
+    ${replicas.length > 0 && replicas.length !== current.length && html`<${Notice} tone="warning">${warning}<//>`}
   <//>`;
 }
 

@@ -131,7 +131,7 @@ export function TopicPage({ name, tab }) {
         <${Tabs} label="Topic" current=${tab} tabs=${tabs} />
         ${tab === "records" && html`<${RecordBrowser} topic=${name} partitionCount=${topic.partitions.length} revision=${revision} onChange=${onChange} />`}
         ${tab === "partitions" && html`<${Card}>${partitionTable(topic)}<//>`}
-        ${tab === "settings" && html`<${Settings} url=${v3`/topics/${name}/configs`} topic=${name} />`}`,
+        ${tab === "settings" && html`<${Settings} url=${v3`/topics/${name}/configs`} owner=${name} ownSource="DYNAMIC_TOPIC_CONFIG" />`}`,
     )}
   <//>`;
 }

@@ -151,7 +151,12 @@ function Downloads({ topic, reader }) {
   const button = (/** @type {string} */ label, /** @type {"ndjson" | "csv"} */ format) => {
     const download = async () => {
       setBusy(true);
-      await downloadRecords(topic, records, format).catch((error) => toast(sentence(asError(error).message), true));
+      try {
+        const missing = await downloadRecords(topic, records, format);
+        if (missing > 0) toast(`The download lacks ${counted(missing, "record")} that the topic no longer has.`, true);
+      } catch (error) {
+        toast(sentence(asError(error).message), true);
+      }
       setBusy(false);
     };
     return html`<button type="button" aria-label="Download as ${label}" disabled=${isBusy || records.length === 0} onClick=${download}>
@@ -171,7 +176,7 @@ export function RecordBrowser({ topic, partitionCount, revision, onChange }) {
     } catch (error) {
       return asError(error);
     }
-  }, [definition, isLive ? 0 : revision]);
+  }, [definition, isLive ? 0 : revision, isLive ? 0 : partitionCount]);
   useLayoutEffect(() => {
     if (reader instanceof Error) return;
     reader.run(budgetBytes());

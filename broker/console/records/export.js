@@ -1,6 +1,6 @@
 /** Downloads of records as JSON lines or CSV. Text is exported as it is, and other bytes as base64. */
 
-import { toJson } from "../core/api.js";
+import { ApiError, toJson } from "../core/api.js";
 import { fromBase64, toText } from "../core/bytes.js";
 import { isTruncated } from "./fields.js";
 import { readRecord } from "./search.js";
@@ -52,32 +52,42 @@ function encodeRecord({ partition, offset, timestamp, ...record }) {
 }
 
 /**
- * Quotes a CSV cell. An apostrophe precedes text that a spreadsheet would evaluate as a formula.
+ * Quotes a CSV cell. An apostrophe precedes text that a spreadsheet would evaluate as a formula. That includes text
+ * after a semicolon, a tab or a line break, where a spreadsheet with another separator starts a new cell.
  * @param {unknown} value
  */
 function csvCell(value) {
   if (value === null) return "";
   if (typeof value === "number" || typeof value === "bigint") return String(value);
   const text = typeof value === "string" ? value : toJson(value);
-  const isFormula = /^(?:[\t\r\n]|\s*[=+\-@＝＋－＠])/.test(text) && !/^-\d+(\.\d+)?$/.test(text);
-  return `"${isFormula ? "'" : ""}${text.replaceAll('"', '""')}"`;
+  const safe = /^-\d+(\.\d+)?$/.test(text) ? text : text.replace(/(^|[;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, "$1'");
+  return `"${safe.replaceAll('"', '""')}"`;
 }
 
 /**
+ * Downloads the records, and returns how many of them have been deleted from the topic and are missing.
  * @param {string} topic
  * @param {TopicRecord[]} records At least one record.
  * @param {"ndjson" | "csv"} format
  */
 export async function downloadRecords(topic, records, format) {
-  const rows = [];
+  const lineOf = async (/** @type {TopicRecord} */ record) => {
+    try {
+      const row = encodeRecord(await wholeRecord(topic, record));
+      // The browser can move a blob to disk, whereas a string stays in the tab's memory.
+      return new Blob([format === "csv" ? `${Object.values(row).map(csvCell)}\r\n` : `${toJson(row)}\n`]);
+    } catch (error) {
+      if (error instanceof ApiError && error.status === 404) return null;
+      throw error;
+    }
+  };
+  const lines = [];
   for (let i = 0; i < records.length; i += CONCURRENT_READS) {
-    const reads = records.slice(i, i + CONCURRENT_READS).map((record) => wholeRecord(topic, record));
-    rows.push(...(await Promise.all(reads)).map(encodeRecord));
+    const read = await Promise.all(records.slice(i, i + CONCURRENT_READS).map(lineOf));
+    lines.push(...read.filter((line) => line !== null));
   }
   // Without the byte order mark, Excel does not read the file as UTF-8.
-  const lines =
-    format === "csv"
-      ? [`\ufeff${Object.keys(rows[0])}\r\n`, ...rows.map((row) => `${Object.values(row).map(csvCell)}\r\n`)]
-      : rows.map((row) => `${toJson(row)}\n`);
-  saveFile(`${topic}.${format}`, lines);
+  const head = format === "csv" ? `\ufeff${Object.keys(encodeRecord(records[0]))}\r\n` : "";
+  saveFile(`${topic}.${format}`, [head, ...lines]);
+  return records.length - lines.length;
 }

@@ -1,7 +1,7 @@
 /** Presents a key, a value or a header's value as JSON, text or hex. */
 
 import { useMemo, useState } from "preact/hooks";
-import { detectFormat, fromBase64, hexDump, indentJson, toHex, toVisibleText } from "../core/bytes.js";
+import { detectFormat, fromBase64, hexDump, indentJson, toHex, toText, toVisibleText } from "../core/bytes.js";
 import { bytes } from "../core/format.js";
 import { html } from "../core/html.js";
 import { CopyButton, IconButton, Segmented } from "../ui/controls.js";
@@ -41,15 +41,13 @@ export function preview(field) {
 /**
  * @param {import("../core/bytes.js").Bytes} data
  * @param {string} format
- * @returns {{text: string, content: import("../core/html.js").Content}}
  */
 function present(data, format) {
   const text = format === "hex" ? hexDump(data) : toVisibleText(data);
-  if (format !== "json") return { text, content: text };
+  if (format !== "json") return text;
   const tokens = indentJson(text);
-  const indented = tokens.map((token) => token.text).join("");
-  if (tokens.length > COLOURED_TOKENS_MAX) return { text: indented, content: indented };
-  return { text: indented, content: tokens.map(({ kind, text }) => html`<span class="token-${kind}">${text}</span>`) };
+  if (tokens.length > COLOURED_TOKENS_MAX) return tokens.map((token) => token.text).join("");
+  return tokens.map(({ kind, text }) => html`<span class="token-${kind}">${text}</span>`);
 }
 
 /** @param {{label: string, field: Field | null, onDownload: () => void}} props */
@@ -58,7 +56,8 @@ export function FieldView({ label, field, onDownload }) {
   const isPartial = field !== null && isTruncated(field);
   const detected = useMemo(() => detectFormat(data, isPartial), [data]);
   const [format, setFormat] = useState(/** @type {string} */ (detected));
-  const { text, content } = useMemo(() => present(data, format), [data, format]);
+  const content = useMemo(() => present(data, format), [data, format]);
+  const text = useMemo(() => (format === "hex" ? null : toText(data)) ?? toHex(data), [data, format]);
   if (field === null || field.size === 0) return html`<div class="row"><h3>${label}</h3>${preview(field)}</div>`;
   return html`<section class="stack" aria-label=${label}>
     <div class="row spread">

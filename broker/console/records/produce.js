@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { ApiError, request } from "../core/api.js";
-import { detectFormat, fromBase64, fromHex, isJson, toBase64, toHex, toText } from "../core/bytes.js";
+import { detectFormat, fromBase64, fromHex, isJson, toBase64, toHex, toText, toVisibleText } from "../core/bytes.js";
 import { bytes } from "../core/format.js";
 import { html } from "../core/html.js";
 import { v3 } from "../core/session.js";
@@ -19,6 +19,7 @@ import { Icon } from "../ui/icons.js";
  */
 
 const EDITABLE_BYTES_MAX = 256 * 1024;
+const EDITABLE_HEADERS_MAX = 100;
 
 /** @type {import("../ui/controls.js").Options} */
 const FORMATS = [
@@ -45,8 +46,8 @@ function draftOf(field) {
  * @param {string} subject
  */
 function encode({ format, text, original }, subject) {
-  if (original) return original.base64;
   if (format === "null") return null;
+  if (original) return original.base64;
   if (format === "json" && !isJson(text))
     throw new Error(`The ${subject} is not valid JSON. Correct it, or choose Text.`);
   const data = format === "hex" ? fromHex(text) : new TextEncoder().encode(text);
@@ -63,24 +64,42 @@ function edited({ format }, text) {
   return { format: format === "null" ? "text" : format, text };
 }
 
+/**
+ * Returns a draft in another format. Bytes that have not been edited are converted, and typed text is kept.
+ * @param {Draft} draft
+ * @param {string} format
+ * @returns {Draft}
+ */
+function reformatted(draft, format) {
+  const { original } = draft;
+  if (!original || original.size > EDITABLE_BYTES_MAX) return { ...draft, format };
+  const data = fromBase64(original.base64);
+  return { original, format, text: format === "hex" ? toHex(data) : toVisibleText(data) };
+}
+
+/**
+ * Returns the value and the placeholder of a draft's input.
+ * @param {Draft} draft
+ */
+function shown({ format, text, original }) {
+  if (format === "null") return { value: "", placeholder: "null" };
+  const size = original?.size ?? 0;
+  return {
+    value: text,
+    placeholder: size > EDITABLE_BYTES_MAX ? `The original ${bytes(size)}, unless you type here` : "",
+  };
+}
+
 /** @param {{label: string, rows: number, draft: Draft, onDraft: (draft: Draft) => void}} props */
 function DraftEditor({ label, rows, draft, onDraft }) {
-  const size = draft.original?.size ?? 0;
-  const isTooLarge = size > EDITABLE_BYTES_MAX;
-  const placeholder = isTooLarge
-    ? `The original ${bytes(size)} are sent unless you type here.`
-    : draft.format === "null"
-      ? "null"
-      : "";
-  const onFormat = (/** @type {string} */ format) =>
-    onDraft(isTooLarge && format !== "null" ? { ...draft, format } : { format, text: draft.text });
+  const onFormat = (/** @type {string} */ format) => onDraft(reformatted(draft, format));
   return html`<div class="stack">
     <div class="row spread">
       <h3>${label}</h3>
       <${Segmented} label="${label} format" options=${FORMATS} value=${draft.format} onValue=${onFormat} />
     </div>
-    <${Field} label=${label} hideLabel multiline rows=${rows} class="mono" placeholder=${placeholder}
-      value=${draft.format === "null" ? "" : draft.text} onValue=${(/** @type {string} */ text) => onDraft(edited(draft, text))} />
+    <${Field} label=${label} hideLabel multiline rows=${rows} class="mono" ...${shown(draft)}
+      onValue=${(/** @type {string} */ text) => onDraft(edited(draft, text))} />
   </div>`;
 }
 
@@ -95,10 +114,10 @@ function HeadersEditor({ headers, onHeaders }) {
     return html`<div class="header-row">
       <${Field} label="${label} name" hideLabel placeholder="Name" value=${name}
         onValue=${(/** @type {string} */ name) => change({ name })} />
-      <${Field} label="${label} value" hideLabel placeholder="Value" value=${draft.text}
+      <${Field} label="${label} value" hideLabel ...${shown(draft)}
         onValue=${(/** @type {string} */ text) => change({ draft: edited(draft, text) })} />
       <${Field} label="${label} format" hideLabel options=${FORMATS} value=${draft.format}
-        onValue=${(/** @type {string} */ format) => change({ draft: { format, text: draft.text } })} />
+        onValue=${(/** @type {string} */ format) => change({ draft: reformatted(draft, format) })} />
       <${IconButton} label="Remove header ${i + 1}" icon="close" onClick=${() => onHeaders(headers.toSpliced(i, 1))} />
     </div>`;
   };
@@ -106,9 +125,10 @@ function HeadersEditor({ headers, onHeaders }) {
   return html`<div class="stack">
     <div class="row spread">
       <h3>Headers</h3>
-      <button type="button" class="quiet" onClick=${add}><${Icon} name="plus" />Add header</button>
+      <button type="button" class="quiet" disabled=${headers.length >= EDITABLE_HEADERS_MAX} onClick=${add}><${Icon} name="plus" />Add header</button>
     </div>
-    ${headers.map(row)}
+    ${headers.slice(0, EDITABLE_HEADERS_MAX).map(row)}
+    ${headers.length > EDITABLE_HEADERS_MAX && html`<small>The other headers are sent unchanged.</small>`}
   </div>`;
 }
 

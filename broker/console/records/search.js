@@ -181,6 +181,8 @@ export class PagedSearch extends Reader {
 export class LiveTail extends Reader {
   /** The next offset of each partition. */
   #positions = /** @type {Map<number, import("../core/types.js").Int>} */ (new Map());
+  /** These are followed from their ends, and partitions that are added later from their starts. */
+  #initialPartitions = /** @type {Set<number> | undefined} */ (undefined);
 
   async run() {
     const signal = this.begin();
@@ -202,8 +204,11 @@ export class LiveTail extends Reader {
     // Resolving the ranges each time also discovers added partitions.
     const bounds = await this.step(0, signal);
     const ranges = [];
-    for (const { partition, end } of bounds.ranges) {
-      const start = this.#positions.get(partition) ?? end;
+    this.#initialPartitions ??= new Set([...bounds.ranges, ...bounds.errors].map(({ partition }) => partition));
+    for (const { partition, start: logStart, end } of bounds.ranges) {
+      const position = this.#positions.get(partition) ?? (this.#initialPartitions.has(partition) ? end : logStart);
+      // The end moves back when the topic is created again.
+      const start = position > end ? logStart : position;
       this.#positions.set(partition, start);
       if (start < end) ranges.push({ partition, start, end });
     }

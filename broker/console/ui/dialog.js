@@ -98,7 +98,7 @@ export function FormDialog({ title, action, onSubmit, kind, danger, disabled, co
         ${status.error && html`<${Notice} tone="danger">${sentence(status.error.message)}<//>`}
       </div>
       <footer>
-        <button type="button" onClick=${closeDialog}>Cancel</button>
+        <button type="button" disabled=${status.isBusy} onClick=${closeDialog}>Cancel</button>
         <button type="submit" class=${danger ? "destructive" : "primary"} disabled=${!canSubmit}>${action}</button>
       </footer>
     </form>

@@ -54,7 +54,7 @@ export function ExplanationView({ explanation }) {
 /** @param {{url: string}} props One of the `/v1/explain` routes. */
 export function LiveExplanation({ url }) {
   /** @type {import("../core/types.js").Resource<{brokers: import("../core/types.js").Broker[]}>} */
-  const { data, error } = usePoll("/v1/brokers", Infinity);
+  const { data, error } = usePoll("/v1/brokers", 60_000);
   /** @type {import("../core/types.js").Resource<Explanation>} */
   const resource = usePoll(data || error ? url + processManagerQuery(data?.brokers) : null);
   return loaded(resource, (explanation) => html`<${ExplanationView} explanation=${explanation} />`);

@@ -11,7 +11,7 @@ import { Badge, Card, Empty, loaded } from "./layout.js";
 import { table } from "./table.js";
 
 /** @typedef {import("../core/types.js").Setting} Setting */
-/** @typedef {{url: string, setting: Setting, topic?: string}} DialogProps */
+/** @typedef {{url: string, setting: Setting, owner: string}} DialogProps */
 
 /** @type {Record<string, string>} */
 const SOURCES = {
@@ -22,8 +22,8 @@ const SOURCES = {
   DEFAULT_CONFIG: "Default",
 };
 
-/** Changing one of these can delete records, so the user must type the topic's name. */
-const DESTRUCTIVE = ["retention.ms", "retention.bytes", "cleanup.policy"];
+/** Changing one of these can delete records, so the user must type the name of the topic or broker. */
+const DESTRUCTIVE = /^(log\.)?(retention\.(ms|minutes|hours|bytes)|cleanup\.policy)$/;
 
 /**
  * Returns a duration or a size in larger units, or null.
@@ -37,8 +37,8 @@ function readable(name, value) {
 }
 
 /** @param {DialogProps} props */
-function confirmName({ setting, topic }) {
-  return DESTRUCTIVE.includes(setting.name) ? topic : undefined;
+function confirmName({ setting, owner }) {
+  return DESTRUCTIVE.test(setting.name) ? owner : undefined;
 }
 
 /** @param {DialogProps} props */
@@ -68,16 +68,15 @@ function ResetDialog(props) {
   <//>`;
 }
 
-/** @param {{url: string, topic?: string}} props `url` is a v3 `configs` route. */
-export function Settings({ url, topic }) {
+/** @param {{url: string, owner: string, ownSource: string}} props `url` is the v3 `configs` route of `owner`. */
+export function Settings({ url, owner, ownSource }) {
   /** @type {import("../core/types.js").Resource<{data: Setting[]}>} */
   const resource = usePoll(url, 10_000);
-  const ownSource = topic ? "DYNAMIC_TOPIC_CONFIG" : "DYNAMIC_BROKER_CONFIG";
   const isDefault = (/** @type {Setting} */ setting) => setting.source === "DEFAULT_CONFIG";
   const actions = (/** @type {Setting} */ setting) => {
     const button = (/** @type {string} */ label, /** @type {Function} */ dialog) =>
       html`<${DialogButton} label=${label} ariaLabel="${label} ${setting.name}" kind="quiet"
-        dialog=${html`<${dialog} url=${url} setting=${setting} topic=${topic} />`} />`;
+        dialog=${html`<${dialog} url=${url} setting=${setting} owner=${owner} />`} />`;
     if (setting.is_read_only) return html`<span class="muted">Read-only</span>`;
     return html`${setting.source === ownSource && button("Reset", ResetDialog)}${button("Edit", EditDialog)}`;
   };
