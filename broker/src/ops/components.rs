@@ -32,6 +32,8 @@ const METADATA_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of concurrent controller lookups for topics that are not in this broker's
 /// metadata.
 const LOOKUPS_MAX: usize = 16;
+/// Maximum number of concurrent summaries of topics or groups. Further requests wait.
+const SUMMARIES_MAX: usize = 8;
 
 /// The settings of client requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,6 +121,10 @@ pub(crate) struct Ops {
     pub(super) streams: Arc<Semaphore>,
     /// One permit for each controller lookup of an unknown topic.
     pub(super) lookups: Arc<Semaphore>,
+    /// One permit for each summary of topics or groups that is being built.
+    pub(super) summaries: Arc<Semaphore>,
+    /// The single permit for reporting disk usage, so that a hung disk blocks only one thread.
+    pub(super) disk_usage_query: Arc<Semaphore>,
     /// Runs record compression and decompression.
     pub(super) codecs: CodecWork,
     /// Tracks the current partition for records without a key.
@@ -140,6 +146,8 @@ impl Ops {
             parts: Arc::new(parts),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
+            summaries: Arc::new(Semaphore::new(SUMMARIES_MAX)),
+            disk_usage_query: Arc::new(Semaphore::new(1)),
             codecs: CodecWork::default(),
             sticky: Arc::default(),
             next_record_timestamps: Arc::default(),

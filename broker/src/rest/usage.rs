@@ -382,6 +382,18 @@ mod tests {
         assert_eq!(produce().await.status, StatusCode::OK);
     }
 
+    #[tokio::test]
+    async fn search_without_matches_counts_the_scanned_bytes() {
+        let broker = TestBroker::serving();
+        set_quota(&broker, QuotaKind::ConsumerByteRate, 100.0);
+        let body = format!(r#"{{"records":[{{"value":"{}"}}]}}"#, "x".repeat(10_000));
+        broker.post("/topics/t/partitions/0", JSON_V2, &body).await;
+        let request = r#"{"ranges":[{"partition":0}],"filters":[{"type":"key","equals":"k"}]}"#;
+        let search = || broker.post("/v1/topics/t/search", "application/json", request);
+        assert_eq!(search().await.status, StatusCode::OK);
+        assert_eq!(search().await.status, StatusCode::TOO_MANY_REQUESTS);
+    }
+
     #[test]
     fn byte_quotas_apply_to_the_routes_that_transfer_records() {
         let (produce, fetch) = (QuotaKind::ProducerByteRate, QuotaKind::ConsumerByteRate);

@@ -1,6 +1,7 @@
 //! `trimaran consume --filter`: has a broker search the topic, and prints the matches.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -43,7 +44,11 @@ pub(super) async fn run(
         arguments,
     };
     let ranges = search.resolve_ranges().await?;
-    let mut progress = Progress::new(&ranges);
+    let from = match arguments.start() {
+        StartPosition::At(offset) => offset,
+        _ => Offset(0),
+    };
+    let mut progress = Progress::new(&ranges, from);
     let bar = progress_bar();
     let result = tokio::select! {
         result = search.print_matches(&ranges, &mut progress, &bar, sink) => result,
@@ -111,7 +116,8 @@ impl Search<'_> {
         bar: &ProgressBar,
         sink: &mut Sink,
     ) -> Result {
-        let mut remaining: Vec<SearchRange> = ranges.iter().map(|it| (*it).into()).collect();
+        let ranges = ranges.iter().filter(|it| it.start < it.end);
+        let mut remaining: Vec<SearchRange> = ranges.map(|it| (*it).into()).collect();
         while sink.remaining > 0 {
             if remaining.is_empty() {
                 if !self.arguments.follow {
@@ -214,35 +220,97 @@ fn progress_bar() -> ProgressBar {
     bar
 }
 
-/// The offsets of one partition: those from `start` to `position` are scanned, and those from
-/// `position` to `end` are not.
-#[derive(Debug, Clone, Copy)]
+/// The offsets of one partition: those from `start` to `position` are scanned or deleted, and those
+/// from `position` to `end` are not scanned yet.
+#[derive(Debug)]
 struct PartitionProgress {
     start: Offset,
     position: Offset,
     end: Offset,
+    /// The offsets that were deleted before they could be scanned, in ascending order.
+    deleted: Vec<Range<Offset>>,
+}
+
+impl PartitionProgress {
+    /// Adopts the range to which the broker has resolved a request.
+    fn set_range(&mut self, range: &ResolvedRange, from: Offset) {
+        // Only `--follow` extends the end. The broker also raises it to a later log start offset.
+        self.end = match self.position < self.end {
+            true => self.end.min(range.end),
+            false => range.end,
+        };
+        if self.position < from {
+            self.start = range.start.min(from);
+            self.position = self.start;
+        } else if range.start < self.position {
+            // The log has been truncated.
+            self.start = self.start.min(range.start);
+            self.position = range.start;
+            self.deleted.retain(|gap| gap.end <= range.start);
+        }
+    }
+
+    /// Records that the offsets from the position up to `offset` no longer exist.
+    fn skip_deleted(&mut self, offset: Offset) {
+        if offset <= self.position {
+            return;
+        }
+        match self.deleted.last_mut() {
+            Some(gap) if gap.end == self.position => gap.end = offset,
+            _ => self.deleted.push(self.position..offset),
+        }
+        self.position = offset;
+    }
+
+    /// Describes each non-empty part of the range.
+    fn describe(&self) -> Vec<String> {
+        let mut parts = Vec::new();
+        let mut add = |prefix: &str, start: Offset, end: Offset, suffix: &str| {
+            if start < end {
+                parts.push(format!("{prefix}offsets {start} to {}{suffix}", end.0 - 1));
+            }
+        };
+        let mut start = self.start;
+        for gap in &self.deleted {
+            add("scanned ", start, gap.start, "");
+            add(
+                "",
+                gap.start,
+                gap.end,
+                " were deleted before they could be scanned",
+            );
+            start = gap.end;
+        }
+        add("scanned ", start, self.position, "");
+        add("did not scan ", self.position, self.end, "");
+        parts
+    }
 }
 
 /// What all requests so far have scanned.
 #[derive(Debug)]
 struct Progress {
     partitions: BTreeMap<PartitionIndex, PartitionProgress>,
+    /// The offset that `--from` names, or 0. A partition may not have reached it yet.
+    from: Offset,
     records: usize,
     matches: usize,
 }
 
 impl Progress {
-    fn new(ranges: &[ResolvedRange]) -> Self {
+    fn new(ranges: &[ResolvedRange], from: Offset) -> Self {
         let partitions = ranges.iter().map(|range| {
             let progress = PartitionProgress {
                 start: range.start,
                 position: range.start,
                 end: range.end,
+                deleted: Vec::new(),
             };
             (range.partition, progress)
         });
         Self {
             partitions: partitions.collect(),
+            from,
             records: 0,
             matches: 0,
         }
@@ -253,14 +321,22 @@ impl Progress {
         self.matches += response.records.len();
         for range in &response.ranges {
             if let Some(partition) = self.partitions.get_mut(&range.partition) {
-                // The start differs from the position if the log has been truncated or deleted.
-                partition.start = partition.start.min(range.start);
-                (partition.position, partition.end) = (range.start, range.end);
+                partition.set_range(range, self.from);
             }
         }
         for range in &response.scanned {
             if let Some(partition) = self.partitions.get_mut(&range.partition) {
+                partition.skip_deleted(range.start);
                 partition.position = range.end;
+            }
+        }
+        // Offsets that are neither scanned nor remaining have been deleted.
+        let remaining = response.remaining.iter();
+        let next: BTreeMap<_, _> = remaining.map(|it| (it.partition, it.start)).collect();
+        for range in &response.ranges {
+            if let Some(partition) = self.partitions.get_mut(&range.partition) {
+                let next = next.get(&range.partition).copied().flatten();
+                partition.skip_deleted(next.unwrap_or(partition.end));
             }
         }
     }
@@ -270,7 +346,7 @@ impl Progress {
         let partitions = self.partitions.iter();
         let ranges = partitions.map(|(partition, progress)| SearchRange {
             partition: *partition,
-            start: Some(progress.end),
+            start: Some(progress.end.max(self.from)),
             end: None,
         });
         ranges.collect()
@@ -294,19 +370,67 @@ impl Progress {
     fn report(&self) -> String {
         let mut lines = vec![self.totals()];
         for (partition, progress) in &self.partitions {
-            let parts = [
-                ("scanned", progress.start, progress.position),
-                ("did not scan", progress.position, progress.end),
-            ];
-            let parts: Vec<String> = parts
-                .into_iter()
-                .filter(|(_, start, end)| start < end)
-                .map(|(verb, start, end)| format!("{verb} offsets {start} to {}", end.0 - 1))
-                .collect();
+            let parts = progress.describe();
             if !parts.is_empty() {
                 lines.push(format!("partition {partition}: {}", parts.join(", ")));
             }
         }
         lines.join("\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn range(start: i64, end: i64) -> ResolvedRange {
+        ResolvedRange {
+            partition: PartitionIndex(0),
+            start: Offset(start),
+            end: Offset(end),
+        }
+    }
+
+    /// Returns a response that has scanned the offsets of `range` below `position`.
+    fn response(range: ResolvedRange, position: i64) -> SearchResponse {
+        let (mut scanned, mut remaining) = (range, range);
+        (scanned.end, remaining.start) = (Offset(position), Offset(position));
+        let non_empty = |part: ResolvedRange| (part.start < part.end).then_some(part);
+        SearchResponse {
+            records: Vec::new(),
+            ranges: vec![range],
+            scanned: Vec::from_iter(non_empty(scanned)),
+            remaining: Vec::from_iter(non_empty(remaining).map(SearchRange::from)),
+            scanned_records: 0,
+            scanned_bytes: 0,
+            stopped_by: SearchStop::Budget,
+            errors: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn deleted_offsets_are_reported_up_to_the_original_end() {
+        let mut progress = Progress::new(&[range(0, 100)], Offset(0));
+        progress.add(&response(range(0, 100), 10));
+        progress.add(&response(range(40, 100), 50));
+        progress.add(&response(range(150, 150), 150));
+        let expected = [
+            "scanned offsets 0 to 9",
+            "offsets 10 to 39 were deleted before they could be scanned",
+            "scanned offsets 40 to 49",
+            "offsets 50 to 99 were deleted before they could be scanned",
+        ];
+        assert_eq!(progress.partitions[&PartitionIndex(0)].describe(), expected);
+    }
+
+    #[test]
+    fn follow_waits_for_a_start_offset_beyond_the_end() {
+        let mut progress = Progress::new(&[range(5, 5)], Offset(20));
+        progress.add(&response(range(8, 8), 8));
+        assert_eq!(progress.ranges_after_end()[0].start, Some(Offset(20)));
+        progress.add(&response(range(20, 25), 25));
+        assert_eq!(progress.ranges_after_end()[0].start, Some(Offset(25)));
+        let parts = progress.partitions[&PartitionIndex(0)].describe();
+        assert_eq!(parts, ["scanned offsets 20 to 24"]);
     }
 }

@@ -145,10 +145,12 @@ impl Allowance {
             result
         })
         .await;
-        (
-            output,
-            self.spend(busy.as_secs_f64() * 100.0, SHORT_WAIT_MAX),
-        )
+        (output, self.spend_busy_time(busy))
+    }
+
+    /// Counts time for which a thread was occupied, and returns how long the client must wait now.
+    pub(crate) fn spend_busy_time(&self, busy: Duration) -> Duration {
+        self.spend(busy.as_secs_f64() * 100.0, SHORT_WAIT_MAX)
     }
 
     fn spend(&self, amount: f64, wait_max: Duration) -> Duration {

@@ -5,10 +5,11 @@ use trimaran_api::paths;
 use trimaran_api::rest::summary::{
     BrokerSummary, BrokerSummaryList, LogDirSummary, ThroughputSample,
 };
+use trimaran_data_plane::blocking::run_with_permit;
 use trimaran_data_plane::replicas::LogDirContent;
 use trimaran_security::acl::Operation;
 
-use super::run_blocking;
+use super::acquire;
 use crate::ops::status::metrics::merge_throughput;
 use crate::ops::{App, OpResult, Ops, RequestContext};
 
@@ -55,10 +56,11 @@ impl Ops {
     /// # Errors
     /// Fails if the broker is stopping.
     pub(crate) async fn report_usage(&self, app: &App) -> OpResult<UsageReport> {
+        let permit = acquire(&self.disk_usage_query).await?;
         let ops = self.clone();
         let log_dirs = move || ops.local_log_dirs().iter().map(log_dir_summary).collect();
         Ok(UsageReport {
-            log_dirs: run_blocking(log_dirs).await?,
+            log_dirs: run_with_permit(permit, log_dirs).await?,
             throughput: app.metrics.throughput(),
         })
     }

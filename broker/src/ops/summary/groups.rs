@@ -10,12 +10,14 @@ use tokio::time::timeout;
 use trimaran_api::paths;
 use trimaran_api::rest::GroupOverview;
 use trimaran_api::rest::summary::{GroupSummary, GroupSummaryList};
+use trimaran_data_plane::blocking::run_with_permit;
 use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{Offset, PartitionIndex, TopicName};
 
 use super::leader_logs::{LeaderLog, LeaderLogs};
 use super::reports::Reports;
-use super::run_blocking;
+use super::{acquire, run_blocking};
 use crate::coordinators::groups::{
     CoordinationError, GroupSnapshot, SnapshotGroups, offsets_topic,
 };
@@ -46,7 +48,7 @@ struct GroupOffsets {
 
 impl Ops {
     /// Summarises the groups that [`Ops::list_groups`] shows the caller. Their topics and lag cover
-    /// only the topics that the caller may describe.
+    /// only the topics that the caller may describe, and require Describe on the group.
     ///
     /// # Errors
     /// Fails if the broker is stopping.
@@ -54,11 +56,13 @@ impl Ops {
         &self,
         context: &RequestContext,
     ) -> OpResult<GroupSummaryList> {
+        let permit = acquire(&self.summaries).await?;
         let (image, local) = (self.image(), self.report_groups());
         let reports = self.collect_reports(&image, |_| true, paths::GROUP_REPORT, local);
         let reports = reports.await;
         let (ops, context) = (self.clone(), context.clone());
-        run_blocking(move || merge_reports(&image, &ops.access(&context), reports)).await
+        let merge = move || merge_reports(&image, &ops.access(&context), reports);
+        Ok(run_with_permit(permit, merge).await?)
     }
 
     /// Reports the groups that this broker coordinates, and the logs that it leads.
@@ -125,8 +129,14 @@ impl GroupOffsets {
         access: &Access<'_>,
         logs: &LeaderLogs,
     ) -> GroupSummary {
-        let (mut topics, mut total_lag) = (Vec::new(), Some(0_i64));
-        for (name, offsets) in self.topics {
+        // Describe on the cluster lists a group, but does not reveal its offsets.
+        let group = Resource::group(self.overview.group_id.as_str());
+        let (visible, mut total_lag) = match access.is_visible(Operation::Describe, group) {
+            true => (self.topics, Some(0_i64)),
+            false => (BTreeMap::new(), None),
+        };
+        let mut topics = Vec::new();
+        for (name, offsets) in visible {
             let topic = image.topics.by_name(&name);
             let Some(topic) = topic.filter(|_| is_topic_visible(access, &name)) else {
                 continue;
@@ -194,7 +204,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use trimaran_api::rest::{GroupStateV3, GroupTypeV3};
-    use trimaran_security::acl::{Operation, Resource};
     use trimaran_types::{BrokerId, Timestamp};
 
     use super::*;
@@ -279,6 +288,16 @@ mod tests {
         assert_eq!(lags(&merge(&broker)), [("behind", 0, Some(0))]);
         broker.allow("alice", Operation::Describe, Resource::topic("t"));
         assert_eq!(lags(&merge(&broker)), [("behind", 1, Some(8))]);
+    }
+
+    #[tokio::test]
+    async fn describe_on_the_cluster_lists_groups_without_topics_and_lag() {
+        let broker = TestBroker::enforcing();
+        broker.allow("alice", Operation::Describe, Resource::CLUSTER);
+        broker.allow("alice", Operation::Describe, Resource::topic("t"));
+        broker.allow("alice", Operation::Describe, Resource::group("behind"));
+        let expected = [("ahead", 0, None), ("behind", 1, Some(8))];
+        assert_eq!(lags(&merge(&broker))[..2], expected);
     }
 
     #[tokio::test]

@@ -10,6 +10,9 @@ mod leader_logs;
 mod reports;
 mod topics;
 
+use std::sync::Arc;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use trimaran_data_plane::blocking::task_error;
 
 use crate::ops::OpResult;
@@ -19,4 +22,10 @@ use crate::ops::OpResult;
 async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> OpResult<T> {
     let task = tokio::task::spawn_blocking(work);
     Ok(task.await.map_err(task_error)?)
+}
+
+/// Waits for a permit of `semaphore`.
+async fn acquire(semaphore: &Arc<Semaphore>) -> OpResult<OwnedSemaphorePermit> {
+    let permit = Arc::clone(semaphore).acquire_owned().await;
+    Ok(permit.map_err(task_error)?)
 }

@@ -6,12 +6,13 @@ use trimaran_api::paths;
 use trimaran_api::rest::summary::{
     PartitionSummary, PartitionSummaryList, TopicSummary, TopicSummaryList,
 };
+use trimaran_data_plane::blocking::run_with_permit;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_security::acl::Operation;
 use trimaran_types::{BrokerId, TopicName};
 
+use super::acquire;
 use super::leader_logs::LeaderLogs;
-use super::run_blocking;
 use crate::ops::groups::is_topic_visible;
 use crate::ops::topics::is_internal_topic;
 use crate::ops::{OpResult, Ops, RequestContext};
@@ -28,11 +29,12 @@ impl Ops {
         &self,
         context: &RequestContext,
     ) -> OpResult<TopicSummaryList> {
+        let permit = acquire(&self.summaries).await?;
         let (image, local) = (self.image(), self.report_leader_logs(None));
         let reports = self.collect_reports(&image, |_| true, paths::LEADER_LOGS, local);
         let reports = reports.await;
         let (ops, context) = (self.clone(), context.clone());
-        run_blocking(move || {
+        let summarize = move || {
             let logs = LeaderLogs::merge(&image, reports.by_broker);
             let access = ops.access(&context);
             let topics = image.topics.iter();
@@ -43,8 +45,8 @@ impl Ops {
                 topics,
                 unreachable_brokers: reports.unreachable.into_iter().collect(),
             }
-        })
-        .await
+        };
+        Ok(run_with_permit(permit, summarize).await?)
     }
 
     /// Summarises the partitions of a topic.
@@ -58,6 +60,7 @@ impl Ops {
     ) -> OpResult<PartitionSummaryList> {
         self.require_on_topic(context, Operation::Describe, name.as_str())?;
         let resolved = self.resolve_topic(name).await?;
+        let permit = acquire(&self.summaries).await?;
         let topic_id = resolved.topic().topic_id;
         let leaders = leaders_of(resolved.topic());
         let is_leader = |broker: BrokerId| leaders.contains(&broker);
@@ -65,7 +68,7 @@ impl Ops {
         let local = self.report_leader_logs(Some(topic_id));
         let reports = self.collect_reports(resolved.image(), is_leader, &path, local);
         let reports = reports.await;
-        run_blocking(move || {
+        let summarize = move || {
             let (image, topic) = (resolved.image(), resolved.topic());
             let logs = LeaderLogs::merge(image, reports.by_broker);
             let states = topic.partitions();
@@ -79,8 +82,8 @@ impl Ops {
                 min_insync_replicas,
                 partitions: partition_summaries(topic, &logs),
             }
-        })
-        .await
+        };
+        Ok(run_with_permit(permit, summarize).await?)
     }
 }
 

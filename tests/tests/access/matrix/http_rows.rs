@@ -221,7 +221,8 @@ fn groups() -> Vec<Row> {
     let member = |line| view(line).given(&[Consumer, Subscription]);
     vec![
         v3("GET /consumer-groups").shows("{group}", "Describe C | Describe G").given(&[Offsets]),
-        http("GET /v1/summary/groups").shows("{group}", "Describe C | Describe G").shows("{topic}", "Describe T").given(&[Offsets]),
+        http("GET /v1/summary/groups").shows("{group}", "Describe C | Describe G").given(&[Offsets]),
+        http("GET /v1/summary/groups").shows("{topic}", "Describe G, Describe T").given(&[Offsets]),
         http("GET /v1/groups/{group}/lag").needs("Describe G").shows("{topic}", "Describe T").given(&[Offsets]),
         view("GET"),
         view("GET /offsets").shows("{topic}", "Describe T"),

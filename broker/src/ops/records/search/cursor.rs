@@ -25,6 +25,8 @@ pub(super) struct Cursor {
     pub(super) range: ResolvedRange,
     is_backward: bool,
     unscanned: Range<i64>,
+    /// The offsets that were deleted before they could be scanned, in ascending order.
+    deleted: Vec<Range<Offset>>,
     /// The number of visible records that were scanned.
     pub(super) records: u64,
     /// The ordinal and the offset of the first match that does not fit into the response.
@@ -52,6 +54,7 @@ impl Cursor {
             range,
             is_backward: query.is_backward(),
             unscanned: range.start.0..range.end.0,
+            deleted: Vec::new(),
             records: 0,
             first_omitted: None,
             error: None,
@@ -124,11 +127,12 @@ impl Cursor {
         self.span = span.max(1);
     }
 
-    /// Skips the offsets below a new log start offset. They count as scanned, because they no longer
-    /// hold any records.
+    /// Skips the offsets below a new log start offset.
     pub(super) fn skip_deleted(&mut self, log_start: Offset) {
         let Range { start, end } = self.unscanned;
         self.unscanned.start = log_start.0.clamp(start, end);
+        self.deleted
+            .push(Offset(start)..Offset(self.unscanned.start));
     }
 
     /// Leaves a match and everything after it to the next request.
@@ -144,8 +148,9 @@ impl Cursor {
             .map_or(self.records, |(ordinal, _)| ordinal)
     }
 
-    /// Splits the range into the scanned and the remaining part, either of which may be empty.
-    pub(super) fn split(&self) -> (ResolvedRange, ResolvedRange) {
+    /// Splits the range into the non-empty scanned parts and the remaining part, which may be empty.
+    /// Deleted offsets belong to neither.
+    pub(super) fn split(&self) -> (Vec<ResolvedRange>, ResolvedRange) {
         let range = self.range;
         let omitted = self.first_omitted.map(|(_, offset)| offset);
         let at = match (self.is_backward, omitted) {
@@ -157,10 +162,20 @@ impl Cursor {
         };
         let lower = ResolvedRange { end: at, ..range };
         let upper = ResolvedRange { start: at, ..range };
-        match self.is_backward {
+        let (mut rest, mut remaining) = match self.is_backward {
             true => (upper, lower),
             false => (lower, upper),
+        };
+        let mut scanned = Vec::new();
+        for gap in &self.deleted {
+            let end = rest.end.min(gap.start);
+            scanned.push(ResolvedRange { end, ..rest });
+            rest.start = rest.start.max(gap.end);
+            remaining.start = gap.end.clamp(remaining.start, remaining.end);
         }
+        scanned.push(rest);
+        scanned.retain(|part| part.start < part.end);
+        (scanned, remaining)
     }
 }
 

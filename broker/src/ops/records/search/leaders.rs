@@ -21,14 +21,14 @@ const OFFSETS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a leader may take to find the offset at a time, for which it reads from its disk.
 const TIME_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The leaders of a topic's partitions. A broker that fails to respond is not called again, so it
-/// delays the request only once, however many partitions it leads.
+/// The leaders of a topic's partitions. A broker that has not responded to any call is not called
+/// again after a failure, so it delays the request only once, however many partitions it leads.
 #[derive(Debug)]
 pub(super) struct Leaders<'a> {
     ops: &'a Ops,
     topic_id: TopicId,
     isolation: Isolation,
-    unreachable: Mutex<BTreeMap<BrokerId, OpError>>,
+    reachability: Reachability,
 }
 
 impl<'a> Leaders<'a> {
@@ -37,7 +37,7 @@ impl<'a> Leaders<'a> {
             ops,
             topic_id,
             isolation,
-            unreachable: Mutex::default(),
+            reachability: Reachability::default(),
         }
     }
 
@@ -122,15 +122,32 @@ impl<'a> Leaders<'a> {
             let message = "the partition has no leader; `trimaran health` shows the cause";
             return Err(OpError::new(KafkaError::LeaderNotAvailable, message));
         };
-        let earlier_error = self.unreachable.lock().get(&leader).cloned();
-        if let Some(error) = earlier_error {
-            return Err(error);
-        }
-        request.await.inspect_err(|error| {
-            if error.code == KafkaError::BrokerNotAvailable {
-                self.unreachable.lock().insert(leader, error.clone());
+        self.reachability.call(leader, request).await
+    }
+}
+
+/// For each broker that has been called, `Ok` if it has ever responded, or else its first failure.
+#[derive(Debug, Default)]
+struct Reachability(Mutex<BTreeMap<BrokerId, OpResult<()>>>);
+
+impl Reachability {
+    /// Runs `request`, unless `broker` is unreachable.
+    async fn call<T>(&self, broker: BrokerId, request: BoxFuture<'_, OpResult<T>>) -> OpResult<T> {
+        let known = self.0.lock().get(&broker).cloned();
+        known.transpose()?;
+        let result = request.await;
+        let mut brokers = self.0.lock();
+        match &result {
+            Ok(_) => {
+                brokers.insert(broker, Ok(()));
             }
-        })
+            // If the broker has responded before, the failure may concern only one partition.
+            Err(error) if error.code == KafkaError::BrokerNotAvailable => {
+                brokers.entry(broker).or_insert_with(|| Err(error.clone()));
+            }
+            Err(_) => {}
+        }
+        result
     }
 }
 
@@ -140,4 +157,23 @@ fn timeout_error(timeout: Duration) -> OpError {
         timeout.as_secs()
     );
     OpError::new(KafkaError::BrokerNotAvailable, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_broker_that_has_never_responded_is_unreachable() {
+        let reachability = Reachability::default();
+        let call = |broker, result: OpResult<()>| {
+            reachability.call(BrokerId(broker), std::future::ready(result).boxed())
+        };
+        assert!(call(1, Ok(())).await.is_ok());
+        for (broker, is_reachable) in [(1, true), (2, false)] {
+            let timeout = Err(timeout_error(OFFSETS_TIMEOUT));
+            assert!(call(broker, timeout).await.is_err());
+            assert_eq!(call(broker, Ok(())).await.is_ok(), is_reachable);
+        }
+    }
 }

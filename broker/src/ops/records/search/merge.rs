@@ -13,7 +13,7 @@ use trimaran_api::rest::search::{ResolvedRange, SearchPartitionError, SearchResp
 use trimaran_types::{Offset, Timestamp};
 
 use super::cursor::Cursor;
-use super::query::{Query, SCAN_TIME_MAX};
+use super::query::Query;
 use super::scan::{Chunk, Match, Window};
 
 /// The position of a partition in the merged order.
@@ -53,6 +53,7 @@ pub(super) struct Merge {
     cutoff: Option<MatchKey>,
     scanned_bytes: u64,
     has_advanced: bool,
+    is_budget_exhausted: bool,
 }
 
 /// The outcome of reading a window.
@@ -87,6 +88,7 @@ impl Merge {
             cutoff: None,
             scanned_bytes: 0,
             has_advanced: false,
+            is_budget_exhausted: false,
         };
         for index in 0..ranges.len() {
             merge.enqueue(index);
@@ -102,6 +104,21 @@ impl Merge {
     /// Returns whether stopping now would leave less to scan than the request began with.
     pub(super) const fn has_advanced(&self) -> bool {
         self.has_advanced
+    }
+
+    /// Makes the request stop as if it had used its budget.
+    pub(super) const fn exhaust_budget(&mut self) {
+        self.is_budget_exhausted = true;
+    }
+
+    /// Fails the unread partitions if the request has made no progress, because a client would repeat
+    /// it forever after a stop at the budget.
+    pub(super) fn time_out(&mut self, message: &str) {
+        if !self.has_advanced {
+            for Reverse((_, rank)) in self.queue.drain() {
+                self.sources[rank.cursor].cursor.error = Some(message.to_owned());
+            }
+        }
     }
 
     /// Returns up to `count` reads, or none if the request should stop. The caller passes the outcome
@@ -127,12 +144,12 @@ impl Merge {
     }
 
     fn is_over_budget(&self, elapsed: Duration) -> bool {
-        let is_spent =
-            self.scanned_bytes >= self.query.scan_bytes_max || elapsed >= self.query.scan_time_max;
+        let is_spent = self.is_budget_exhausted
+            || self.scanned_bytes >= self.query.scan_bytes_max
+            || elapsed >= self.query.scan_time_max;
         // Without filters the order is exact, which requires a batch from every partition.
-        let needs_first_read = self.query.filters.is_empty()
-            && matches!(self.next_needed(), Some((false, _)))
-            && elapsed < SCAN_TIME_MAX;
+        let needs_first_read =
+            self.query.filters.is_empty() && matches!(self.next_needed(), Some((false, _)));
         is_spent && self.has_advanced && !needs_first_read
     }
 
@@ -240,9 +257,7 @@ impl Merge {
             let (scanned, remaining) = cursor.split();
             response.ranges.push(cursor.range);
             response.scanned_records += cursor.scanned_records();
-            if scanned.start < scanned.end {
-                response.scanned.push(scanned);
-            }
+            response.scanned.extend(scanned);
             if remaining.start < remaining.end {
                 response.remaining.push(remaining.into());
                 can_continue |= !cursor.is_blocked();

@@ -16,20 +16,22 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use trimaran_api::rest::search::{
     ResolvedRange, SearchPartitionError, SearchRange, SearchRequest, SearchResponse, SearchStop,
 };
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::TopicImage;
 use trimaran_security::acl::{Operation, Resource};
+use trimaran_security::quota::QuotaKind;
 use trimaran_types::{KafkaError, Timestamp, TopicName};
 
 use self::leaders::Leaders;
 use self::merge::{Merge, ReadOutcome};
-use self::query::Query;
+use self::query::{Query, SCAN_TIME_MAX};
 use self::scan::{Window, scan};
 use super::read::scan_batch_headers;
+use crate::ops::security::Allowance;
 use crate::ops::{App, ByteShare, OpError, OpResult, Ops, RequestContext};
 use crate::response_body::reserve_response;
 
@@ -71,16 +73,23 @@ impl Ops {
             app,
             leaders: Leaders::new(self, topic.topic().topic_id, query.isolation),
             query,
+            deadline: Instant::now() + SCAN_TIME_MAX,
+            byte_quota: self.allowance(context, QuotaKind::ConsumerByteRate),
+            time_quota: self.allowance(context, QuotaKind::RequestPercentage),
         };
         let (ranges, unresolved) = search.resolve(requested, request.from_time).await;
         let merge = search.scan_ranges(&ranges).await?;
         // The permission may have been revoked during the scan.
         self.reject_if_denied(context, Operation::Read, Resource::topic(name.as_str()))?;
+        let share = search.reserve(merge.match_bytes())?;
         let effort = CodecWork::json_effort(merge.match_bytes());
         let mut response = merge.finish();
         add_unresolved(&mut response, unresolved);
         app.metrics.fetched(response.records.len(), 0);
-        let encode = move || serde_json::to_vec(&response);
+        let encode = move || {
+            let _share = share;
+            serde_json::to_vec(&response)
+        };
         let json = self.codecs().run(effort, encode).await?;
         json.map_err(|error| OpError::new(KafkaError::UnknownServerError, error.to_string()))
     }
@@ -92,6 +101,9 @@ struct Search<'a> {
     app: &'a App,
     leaders: Leaders<'a>,
     query: Arc<Query>,
+    deadline: Instant,
+    byte_quota: Option<Allowance>,
+    time_quota: Option<Allowance>,
 }
 
 impl Search<'_> {
@@ -102,7 +114,8 @@ impl Search<'_> {
         from_time: Option<Timestamp>,
     ) -> (Vec<ResolvedRange>, Vec<(SearchRange, OpError)>) {
         let resolve = |range: SearchRange| async move {
-            (range, self.leaders.resolve(range, from_time).await)
+            let result = timeout_at(self.deadline, self.leaders.resolve(range, from_time)).await;
+            (range, result.unwrap_or_else(|_| Err(deadline_error())))
         };
         let queries = stream::iter(requested).map(resolve);
         let mut results = queries.buffered(CONCURRENT_OFFSET_QUERIES).boxed();
@@ -116,7 +129,8 @@ impl Search<'_> {
         (resolved, unresolved)
     }
 
-    /// Reads and scans until the merge needs no more reads, or the response budget is exhausted.
+    /// Reads and scans until the merge needs no more reads, the response budget is exhausted, or
+    /// the deadline has passed. The first round starts even after the deadline.
     async fn scan_ranges(&self, ranges: &[ResolvedRange]) -> OpResult<Merge> {
         let started = Instant::now();
         let mut merge = Merge::new(Arc::clone(&self.query), ranges);
@@ -150,7 +164,20 @@ impl Search<'_> {
             if !retained.resize(retained_bytes) && merge.has_advanced() {
                 return Ok(merge);
             }
+            if Instant::now() >= self.deadline {
+                merge.time_out(&deadline_error().message);
+                return Ok(merge);
+            }
+            if self.is_throttled() {
+                merge.exhaust_budget();
+            }
         }
+    }
+
+    /// Returns whether the caller has exceeded a quota.
+    fn is_throttled(&self) -> bool {
+        let mut quotas = self.byte_quota.iter().chain(&self.time_quota);
+        quotas.any(|quota| !quota.wait().is_zero())
     }
 
     /// Reads and scans one window. The share covers the matches.
@@ -173,15 +200,25 @@ impl Search<'_> {
         let (codec_effort, _) = scan_batch_headers(&records.bytes);
         let effort = codec_effort.saturating_add(read_bytes);
         let (query, window) = (Arc::clone(&self.query), window.clone());
+        let time_quota = self.time_quota.clone();
         let work = move || {
-            let _share = read_share;
-            scan(&query, &window, &records)
+            let (_share, started) = (read_share, std::time::Instant::now());
+            let chunk = scan(&query, &window, &records);
+            // The front end does not measure the codec threads. A small scan runs inline, so its
+            // short time counts twice.
+            if let Some(quota) = time_quota {
+                quota.spend_busy_time(started.elapsed());
+            }
+            chunk
         };
         let chunk = match self.ops.codecs().run(effort, work).await {
             Ok(chunk) => chunk,
             Err(error) => return Ok((ReadOutcome::Failed(error.to_string()), None)),
         };
         self.app.metrics.fetched(0, chunk.stored_bytes);
+        if let Some(quota) = &self.byte_quota {
+            quota.spend_bytes(chunk.stored_bytes);
+        }
         let share = self.reserve(chunk.match_bytes)?;
         Ok((ReadOutcome::Scanned(chunk), Some(share)))
     }
@@ -212,6 +249,15 @@ fn add_unresolved(response: &mut SearchResponse, unresolved: Vec<(SearchRange, O
             response.stopped_by = SearchStop::Error;
         }
     }
+}
+
+fn deadline_error() -> OpError {
+    let message = format!(
+        "the request reached its limit of {} s before it could read the partition; try again, or \
+         search fewer partitions",
+        SCAN_TIME_MAX.as_secs()
+    );
+    OpError::new(KafkaError::RequestTimedOut, message)
 }
 
 fn invalid_request(message: String) -> OpError {

@@ -13,7 +13,7 @@ const FILTERS_MAX: usize = 16;
 const SCAN_BYTES_DEFAULT: u64 = 256 * 1024 * 1024;
 const SCAN_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 const SCAN_TIME_DEFAULT: Duration = Duration::from_secs(1);
-/// The longest time for which a request starts new reads, once it has made progress.
+/// The time after which a request resolves no more ranges and starts no further round of reads.
 pub(super) const SCAN_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// What a request searches for, and its limits.

@@ -85,6 +85,10 @@ pub(super) fn scan(query: &Query, window: &Window, records: &Records) -> Chunk {
     };
     let mut batches = split_batches(query, window, records, &mut chunk);
     if is_backward && chunk.read_end < end {
+        // A smaller window may begin after the damage, where the batches are intact.
+        if end - window.from > 1 {
+            chunk.error = None;
+        }
         return chunk;
     }
     // The first batch may begin before the offset that was read, and is scanned whole.
@@ -173,7 +177,7 @@ fn split_batches(
         if records.bytes.is_empty() && visible_end.0 >= end {
             // Compaction has removed all remaining batches.
             chunk.read_end = end;
-        } else {
+        } else if chunk.error.is_none() {
             chunk.error = Some(format!(
                 "the leader returned no records at offset {from}, and its log now ends at \
                  {visible_end}; try again in a moment"

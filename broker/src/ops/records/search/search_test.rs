@@ -36,6 +36,8 @@ struct Log {
     start: i64,
     end: i64,
     is_offline: bool,
+    /// The base offset of a batch whose header is invalid.
+    damaged: Option<i64>,
 }
 
 impl Log {
@@ -123,7 +125,11 @@ impl Log {
             if !bytes.is_empty() && bytes.len() + batch.bytes().len() > window.bytes_max {
                 break;
             }
+            let magic_position = bytes.len() + 16;
             bytes.extend_from_slice(batch.bytes());
+            if self.damaged == Some(batch.header().base_offset.0) {
+                bytes[magic_position] = 0xff;
+            }
         }
         let records = Records {
             bytes: bytes.into(),
@@ -293,9 +299,65 @@ fn records_deleted_during_the_search_are_skipped() {
         let query = Arc::new(new_query(direction, 10));
         let response = search(&logs, &query, &[range(0, 0, 9)]);
         assert_eq!(offsets(&response), expected);
-        assert_eq!(response.scanned, [range(0, 0, 9)]);
+        assert_eq!(response.scanned, [range(0, 7, 9)]);
         assert_eq!(response.stopped_by, SearchStop::End);
     }
+}
+
+/// Starts a forward search of nine records, and scans the first one.
+fn merge_after_one_record(log: &Log, query: &Arc<Query>) -> Merge {
+    let mut merge = Merge::new(Arc::clone(query), &[range(0, 0, 9)]);
+    let mut window = merge.next_windows(1, Duration::ZERO).remove(0);
+    window.bytes_max = 1;
+    merge.apply(&window, log.read(query, &window));
+    merge
+}
+
+#[test]
+fn deleted_offsets_are_neither_scanned_nor_remaining() {
+    let mut log = Log::of_single_records(9);
+    let query = Arc::new(new_query(SearchDirection::Forward, 2));
+    let mut merge = merge_after_one_record(&log, &query);
+    log.start = 5;
+    while let Some(window) = merge.next_windows(1, Duration::ZERO).pop() {
+        merge.apply(&window, log.read(&query, &window));
+    }
+    let response = merge.finish();
+    assert_eq!(response.scanned, [range(0, 0, 1), range(0, 5, 6)]);
+    assert_eq!(remaining(&response), [range(0, 6, 9)]);
+}
+
+#[test]
+fn exhausted_budget_stops_the_request() {
+    let query = Arc::new(new_query(SearchDirection::Forward, 10));
+    let mut merge = merge_after_one_record(&Log::of_single_records(9), &query);
+    merge.exhaust_budget();
+    assert!(merge.next_windows(1, Duration::ZERO).is_empty());
+    assert_eq!(merge.finish().stopped_by, SearchStop::Budget);
+}
+
+#[test]
+fn timeout_is_an_error_only_without_progress() {
+    let query = Arc::new(new_query(SearchDirection::Forward, 10));
+    let advanced = merge_after_one_record(&Log::of_single_records(9), &query);
+    let unread = Merge::new(query, &[range(0, 0, 9)]);
+    for (mut merge, expected) in [(advanced, SearchStop::Budget), (unread, SearchStop::Error)] {
+        merge.time_out("late");
+        assert_eq!(merge.finish().stopped_by, expected);
+    }
+}
+
+#[test]
+fn backward_search_returns_the_records_after_a_damaged_batch() {
+    let logs = [Log {
+        damaged: Some(4),
+        ..Log::of_single_records(9)
+    }];
+    let query = Arc::new(new_query(SearchDirection::Backward, 10));
+    let response = search(&logs, &query, &[range(0, 0, 9)]);
+    assert_eq!(offsets(&response), [8, 7, 6, 5]);
+    assert_eq!(remaining(&response), [range(0, 0, 5)]);
+    assert_eq!(response.stopped_by, SearchStop::Error);
 }
 
 #[test]
