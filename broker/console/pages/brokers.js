@@ -62,8 +62,17 @@ export function BrokersPage() {
     figures("Data", (row) => sum(dirsOf(row)?.map((dir) => dir.used_bytes) ?? [null]), bytes),
     { label: "Disks", cell: (row) => html`<div class="stack">${dirsOf(row)?.map(diskUsage) ?? "–"}</div>` },
   ];
+  const all = brokers.data?.brokers ?? [];
+  const dirs = summary.data?.brokers.flatMap((broker) => broker.log_dirs);
+  const totals = [
+    ["In service", `${all.filter((broker) => broker.state === "active").length} of ${all.length}`],
+    ["Replicas", integer(sum(all.map((broker) => broker.replicas)))],
+    ["Replicas out of sync", integer(sum(all.map((broker) => broker.replicas - broker.in_sync)))],
+    ["Data with replicas", bytes(dirs && sum(dirs.map((dir) => dir.used_bytes)))],
+  ];
   return html`<${Page} title="Brokers">
     <${UnreachableBrokers} brokers=${summary.data?.unreachable_brokers ?? []} />
+    ${brokers.data && html`<${Stats} items=${totals} />`}
     <${Card}>${loaded(brokers, ({ brokers }) => table({ label: "Brokers", rows: brokers, columns, rowKey: (row) => row.broker_id }))}<//>
   <//>`;
 }

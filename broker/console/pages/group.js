@@ -107,7 +107,7 @@ function GroupDetails({ name, group, lag }) {
   return html`<${Stats} items=${stats} />
     <div class="columns">
       <${Card} title="Lag in records"><${Chart} series=${[{ label: "All partitions", samples: records }]} format=${integer} /><//>
-      <${Card} title="Lag in time"><${Chart} series=${[{ label: "Oldest unread record", samples: seconds }]} format=${duration} /><//>
+      <${Card} title="Lag in time"><${Chart} series=${[{ label: "Oldest unread record", samples: seconds }]} base=${60} format=${duration} /><//>
     </div>
     <${Card} title="Offsets">${loaded(lag, offsetTable)}<//>
     <${Card} title="Members">${loaded(members, memberTable)}<//>`;

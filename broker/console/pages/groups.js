@@ -1,13 +1,13 @@
 /** The list of consumer groups. */
 
-import { integer, rate, words } from "../core/format.js";
+import { integer, rate, sum, words } from "../core/format.js";
 import { History, ratePerSecond } from "../core/history.js";
 import { html } from "../core/html.js";
 import { usePoll } from "../core/poll.js";
 import { href } from "../core/router.js";
 import { Sparkline } from "../ui/charts.js";
 import { SearchBox, searched } from "../ui/controls.js";
-import { Badge, Card, Empty, loaded, Page, UnreachableBrokers } from "../ui/layout.js";
+import { Badge, Card, Empty, loaded, Page, Stats, UnreachableBrokers } from "../ui/layout.js";
 import { figures, table } from "../ui/table.js";
 
 /** @typedef {import("../core/history.js").Sample} Sample */
@@ -62,12 +62,24 @@ const COLUMNS = [
   },
 ];
 
+/** @param {import("../core/types.js").GroupSummary[]} groups */
+function totals(groups) {
+  return [
+    ["Groups", integer(groups.length)],
+    ["With members", integer(groups.filter((group) => group.members > 0).length)],
+    ["Members", integer(sum(groups.map((group) => group.members)))],
+    ["Total lag", integer(sum(groups.map((group) => group.total_lag)))],
+  ];
+}
+
 export function GroupsPage() {
   /** @type {import("../core/types.js").Resource<import("../core/types.js").GroupsSummary>} */
   const summary = usePoll("/v1/summary/groups");
+  const groups = summary.data?.groups ?? [];
   const empty = html`<${Empty} icon="groups" title="No consumer groups yet" text="A group appears when a consumer joins it or commits an offset." />`;
   return html`<${Page} title="Consumer groups">
     <${UnreachableBrokers} brokers=${summary.data?.unreachable_brokers ?? []} />
+    ${groups.length > 0 && html`<${Stats} items=${totals(groups)} />`}
     <${Card}>
       <div class="toolbar"><${SearchBox} label="Search groups and their topics" /></div>
       ${loaded(summary, ({ groups, measured_at }) => {
@@ -76,7 +88,14 @@ export function GroupsPage() {
           samples: history.record(group.id, measured_at, group.total_lag),
         }));
         const rows = searched(all, (group) => [group.id, ...group.topics].join(" "));
-        return table({ label: "Consumer groups", rows, columns: COLUMNS, rowKey: (group) => group.id, empty });
+        return table({
+          label: "Consumer groups",
+          defaultOrder: "Group",
+          rows,
+          columns: COLUMNS,
+          rowKey: (group) => group.id,
+          empty,
+        });
       })}
     <//>
   <//>`;

@@ -17,7 +17,15 @@ const ROWS_MAX = 1000;
 const WAIT_MS = 5000;
 
 /** The fields that the subject shows, and identifiers that mean nothing to a reader. */
-const OMITTED_FIELDS = ["topic_id", "partition", "broker_id", "resource_name", "directories", "incarnation_id"];
+const OMITTED_FIELDS = [
+  "topic_id",
+  "partition",
+  "broker_id",
+  "resource_type",
+  "resource_name",
+  "directories",
+  "incarnation_id",
+];
 
 /**
  * Reads the entries after `tail`, or the latest ones.
@@ -81,7 +89,7 @@ function useLogTail(isPaused) {
  */
 function subjectOf({ data }, topicNames) {
   if (data.broker_id !== undefined) return `broker ${data.broker_id}`;
-  if (data.topic_id === undefined) return String(data.resource_name ?? "");
+  if (data.topic_id === undefined) return [data.resource_type, data.resource_name].join(" ").trim();
   const topic = topicNames.get(data.topic_id) ?? data.topic_id;
   return data.partition === undefined ? topic : `${topic}-${data.partition}`;
 }

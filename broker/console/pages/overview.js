@@ -6,7 +6,7 @@ import { usePoll } from "../core/poll.js";
 import { href } from "../core/router.js";
 import { session } from "../core/session.js";
 import { Chart } from "../ui/charts.js";
-import { ExplanationView, processManagerQuery } from "../ui/explanation.js";
+import { ExplanationView, useDiagnosis } from "../ui/explanation.js";
 import { Icon } from "../ui/icons.js";
 import { Card, Empty, loaded, Notice, Page } from "../ui/layout.js";
 import { BrokerBadge } from "./brokers.js";
@@ -104,9 +104,9 @@ function Charts() {
 
 /** @param {{brokers: import("../core/types.js").Resource<{brokers: Broker[]}>}} props */
 function Health({ brokers }) {
-  const states = brokers.data?.brokers.map((broker) => broker.state).join();
+  const outOfService = brokers.data?.brokers.filter((broker) => broker.state !== "active").length ?? 0;
   /** @type {import("../core/types.js").Resource<import("../core/types.js").Health>} */
-  const health = usePoll(`/v1/health${processManagerQuery(brokers.data?.brokers)}`, 2000, states);
+  const health = useDiagnosis("/v1/health", outOfService);
   return html`<${Card}>${loaded(health, verdict)}<//>`;
 }
 

@@ -25,6 +25,18 @@ function change(before, after, format) {
     : html`<span class="muted">${format(before)} →</span> <strong>${format(after)}</strong>`;
 }
 
+/**
+ * Lists brokers, and highlights those that are not in the other list.
+ * @param {number[]} brokers
+ * @param {number[]} others
+ * @param {import("../ui/layout.js").Tone} tone
+ */
+function brokerChips(brokers, others, tone) {
+  const chip = (/** @type {number} */ id) =>
+    html`<span class="replica ${others.includes(id) ? "neutral" : tone}">${id}</span>`;
+  return html`<span class="replicas">${brokers.map(chip)}</span>`;
+}
+
 /** @param {{plan: Rebalance["plan"]}} props */
 function ExecuteDialog({ plan }) {
   const execute = async () => {
@@ -66,8 +78,8 @@ function review({ plan, brokers, stuck, has_more }) {
         kind: "wrap",
         cell: (row) => html`<a href=${href("topics", row.topic_name)}>${row.topic_name}-${row.partition_id}</a>`,
       },
-      { label: "Current brokers", cell: (row) => row.from?.join(", ") },
-      { label: "New brokers", cell: (row) => row.replicas.join(", ") },
+      { label: "Current brokers", cell: (row) => brokerChips(row.from ?? [], row.replicas, "warning") },
+      { label: "New brokers", cell: (row) => brokerChips(row.replicas, row.from ?? [], "ok") },
     ],
   });
   return html`${stuck.length > 0 && html`<${Notice} tone="warning">${counted(stuck.length, "partition")} cannot be moved, such as ${stuck[0]}.<//>`}

@@ -82,6 +82,7 @@ export function TopicsPage() {
       ${loaded(summary, () =>
         table({
           label: "Topics",
+          defaultOrder: "Topic",
           rows: searched(topics, (topic) => topic.name),
           columns: COLUMNS,
           rowKey: (topic) => topic.name,

@@ -8,7 +8,7 @@ import { navigate, query, withQuery } from "../core/router.js";
 import { useStore } from "../core/store.js";
 import { IconButton } from "../ui/controls.js";
 import { Icon } from "../ui/icons.js";
-import { Badge, Card, Empty, ErrorState, Meter, Notice, Skeleton } from "../ui/layout.js";
+import { Badge, Card, Empty, ErrorState, isReportedByShell, Meter, Notice, Skeleton } from "../ui/layout.js";
 import { toast } from "../ui/toasts.js";
 import { RecordDrawer } from "./detail.js";
 import { downloadRecords } from "./export.js";
@@ -72,7 +72,7 @@ function SearchStatus({ reader, state }) {
   const found = isFiltered ? `${integer(matches)} ${matches === 1 ? "match" : "matches"}` : counted(matches, "record");
   const listed = matches > records.length ? `, of which the last ${integer(records.length)} are listed` : "";
   const extent =
-    status === "complete"
+    status === "complete" && count > 1n
       ? `all ${counted(count, "offset")}`
       : `${integer(count)} of ${counted(totalOffsets, "offset")}`;
   const range = (/** @type {import("../core/types.js").OffsetRange} */ { partition, start, end }) =>
@@ -93,10 +93,11 @@ function SearchStatus({ reader, state }) {
 /** @param {StatusProps} props */
 function TailStatus({ reader, state }) {
   const isRunning = state.status === "running";
+  const [tone, label] = !isRunning ? ["neutral", "Paused"] : state.error ? ["warning", "Retrying"] : ["ok", "Live"];
   return html`<div class="scan" role="group" aria-label="Progress">
     <div class="row spread">
       <div class="row">
-        <${Badge} tone=${isRunning ? "ok" : "neutral"}>${isRunning ? "Live" : "Paused"}<//>
+        <${Badge} tone=${tone}>${label}<//>
         <strong>${counted(state.matches, "record")} received.</strong>
         ${state.skipped > 0n && html`<span class="muted">Skipped ${counted(state.skipped, "offset")} to keep up.</span>`}
       </div>
@@ -130,7 +131,7 @@ function Results({ reader }) {
   const canLoadMore =
     reader instanceof PagedSearch && records.length > 0 && ["page-full", "running"].includes(state.status);
   return html`<${reader instanceof LiveTail ? TailStatus : SearchStatus} reader=${reader} state=${state} />
-    ${error && html`<${Notice} tone="warning">${sentence(error.message)}<//>`}
+    ${error && !isReportedByShell(error) && html`<${Notice} tone="warning">${sentence(error.message)}<//>`}
     ${
       firstError &&
       html`<${Notice} tone="warning">${counted(partitionErrors.length, "partition")} could not be read. Partition ${firstError.partition}: ${firstError.message}<//>`

@@ -34,6 +34,7 @@ const LISTED_RECORDS_MAX = 1000;
 const TAIL_RECORDS_MAX = 200;
 const TAIL_INTERVAL_MS = 500;
 const PREVIEW_BYTES = 1024;
+const THROTTLED_RETRY_MS = 1000;
 const STEP_MS = 250;
 const STEP_BYTES_MAX = 1024 ** 3;
 
@@ -123,9 +124,18 @@ class Reader {
    * @param {AbortSignal} signal
    * @param {object} [changes] Overrides options for this request.
    */
-  step(limit, signal, changes = {}) {
+  async step(limit, signal, changes = {}) {
     const limits = { limit, max_scan_ms: STEP_MS, max_field_bytes: PREVIEW_BYTES };
-    return search(this.topic, { ...this.options, ...limits, ...changes }, signal);
+    for (;;) {
+      try {
+        return await search(this.topic, { ...this.options, ...limits, ...changes }, signal);
+      } catch (error) {
+        // The user is over a quota, or the broker is short of memory.
+        if (!(error instanceof ApiError && error.status === 429)) throw error;
+        this.update({ error });
+        await pause(THROTTLED_RETRY_MS, signal);
+      }
+    }
   }
 }
 
@@ -173,6 +183,7 @@ export class PagedSearch extends Reader {
       scannedBytes: state.scannedBytes + response.scanned_bytes,
       matches: state.matches + response.records.length,
       partitionErrors: response.errors,
+      error: undefined,
     });
   }
 }

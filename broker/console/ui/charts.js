@@ -23,7 +23,7 @@ function linePath(samples, { from, to, low, high }) {
 /**
  * Returns a round top for the value axis, whose half is round too.
  * @param {number} maximum
- * @param {number} base 1000 for counts and 1024 for bytes.
+ * @param {number} base 1000 for counts, 1024 for bytes and 60 for seconds.
  */
 function axisTop(maximum, base) {
   const unit = base ** Math.floor(Math.log(Math.max(maximum, 1)) / Math.log(base));

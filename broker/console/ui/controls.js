@@ -24,7 +24,7 @@ export function useFields(initial) {
 
 /**
  * An input, a text area or, with `options`, a list. Other properties go to the control.
- * @param {{label: string, hint?: string, hideLabel?: boolean, options?: Options, multiline?: boolean,
+ * @param {{label: import("../core/html.js").Content, hint?: string, hideLabel?: boolean, options?: Options, multiline?: boolean,
  *   onValue: (value: string) => void}} props
  */
 export function Field({ label, hint, hideLabel, options, multiline, onValue, ...attributes }) {

@@ -94,7 +94,7 @@ export function FormDialog({ title, action, onSubmit, kind, danger, disabled, co
     <form onSubmit=${submit}>
       <div class="dialog-body">
         ${children}
-        ${confirmName !== undefined && html`<${Field} label="Type ${confirmName} to confirm" value=${typedName} onValue=${setTypedName} />`}
+        ${confirmName !== undefined && html`<${Field} label=${html`Type <code class="literal">${confirmName}</code> to confirm`} value=${typedName} onValue=${setTypedName} />`}
         ${status.error && html`<${Notice} tone="danger">${sentence(status.error.message)}<//>`}
       </div>
       <footer>

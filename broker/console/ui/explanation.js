@@ -3,19 +3,29 @@
 import { sentence } from "../core/format.js";
 import { html } from "../core/html.js";
 import { usePoll } from "../core/poll.js";
+import { v3 } from "../core/session.js";
 import { CopyButton } from "./controls.js";
 import { loaded } from "./layout.js";
 
 /** @typedef {import("../core/types.js").Explanation} Explanation */
 
+/** This stays true when brokers fail and leave the list. */
+let isDevCluster = false;
+
 /**
- * Returns the query that selects the program for the suggested commands. Several brokers that all listen on
- * loopback are almost certainly run by `trimaran dev`.
- * @param {import("../core/types.js").Broker[]} [brokers]
+ * Polls one of the diagnosis routes, with commands for the program that runs the nodes. Several brokers that all
+ * listen on loopback are almost certainly run by `trimaran dev`.
+ * @template T
+ * @param {string} url
+ * @param {unknown} [trigger] See {@link usePoll}.
+ * @returns {import("../core/types.js").Resource<T>}
  */
-export function processManagerQuery(brokers = []) {
-  const isDev = brokers.length > 1 && brokers.every((broker) => broker.client_address.startsWith("127.0.0.1:"));
-  return isDev ? "?process_manager=dev" : "";
+export function useDiagnosis(url, trigger) {
+  // Unlike the controllers' list, this one is available without a quorum.
+  /** @type {import("../core/types.js").Resource<{data: {host: string}[]}>} */
+  const { data, error } = usePoll(v3`/brokers`, 60_000);
+  isDevCluster ||= data !== undefined && data.data.length > 1 && data.data.every(({ host }) => host === "127.0.0.1");
+  return usePoll(data || error ? url + (isDevCluster ? "?process_manager=dev" : "") : null, 2000, trigger);
 }
 
 /**
@@ -53,9 +63,7 @@ export function ExplanationView({ explanation }) {
 
 /** @param {{url: string}} props One of the `/v1/explain` routes. */
 export function LiveExplanation({ url }) {
-  /** @type {import("../core/types.js").Resource<{brokers: import("../core/types.js").Broker[]}>} */
-  const { data, error } = usePoll("/v1/brokers", 60_000);
   /** @type {import("../core/types.js").Resource<Explanation>} */
-  const resource = usePoll(data || error ? url + processManagerQuery(data?.brokers) : null);
+  const resource = useDiagnosis(url);
   return loaded(resource, (explanation) => html`<${ExplanationView} explanation=${explanation} />`);
 }

@@ -38,14 +38,10 @@ export function Card({ title, actions, padded, children }) {
   </section>`;
 }
 
-/** @param {{items: [label: string, value: Content, detail?: Content][]}} props */
+/** @param {{items: [label: string, value: Content][]}} props */
 export function Stats({ items }) {
   return html`<dl class="stats">
-    ${items.map(
-      ([label, value, detail]) => html`<div>
-        <dt>${label}</dt><dd>${value}</dd>${detail && html`<dd class="stat-detail">${detail}</dd>`}
-      </div>`,
-    )}
+    ${items.map(([label, value]) => html`<div><dt>${label}</dt><dd>${value}</dd></div>`)}
   </dl>`;
 }
 
@@ -96,6 +92,14 @@ export function ErrorState({ error, onRetry = refresh }) {
 }
 
 /**
+ * Returns whether the broker was unreachable, which the shell reports once for the whole page.
+ * @param {Error} error
+ */
+export function isReportedByShell(error) {
+  return error instanceof ApiError && error.status === 0;
+}
+
+/**
  * Renders a resource once it has data. After a later error, the data stays and is marked as outdated.
  * @template T
  * @param {import("../core/types.js").Resource<T>} resource
@@ -103,9 +107,8 @@ export function ErrorState({ error, onRetry = refresh }) {
  */
 export function loaded({ data, error }, renderData) {
   if (data === undefined) return error ? html`<${ErrorState} error=${error} />` : html`<${Skeleton} />`;
-  // The shell reports an unreachable broker once for the whole page.
-  const isReported = error instanceof ApiError && error.status === 0;
-  const warning = error && !isReported && html`<${Notice} tone="warning">This may be out of date: ${error.message}<//>`;
+  const warning =
+    error && !isReportedByShell(error) && html`<${Notice} tone="warning">This may be out of date: ${error.message}<//>`;
   return html`${warning}${renderData(data)}`;
 }
 

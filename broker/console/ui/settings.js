@@ -13,7 +13,7 @@ import { table } from "./table.js";
 /** @typedef {import("../core/types.js").Setting} Setting */
 /** @typedef {{url: string, setting: Setting, owner: string}} DialogProps */
 
-/** @type {Record<string, string>} */
+/** @type {Record<string, string>} In the order of precedence. */
 const SOURCES = {
   DYNAMIC_TOPIC_CONFIG: "Topic",
   DYNAMIC_BROKER_CONFIG: "Broker",
@@ -81,7 +81,7 @@ export function Settings({ url, owner, ownSource }) {
     return html`${setting.source === ownSource && button("Reset", ResetDialog)}${button("Edit", EditDialog)}`;
   };
   const valueCell = (/** @type {Setting} */ { name, value, is_sensitive }) =>
-    html`<code>${is_sensitive ? "••••••" : value}</code> <span class="muted">${readable(name, value)}</span>`;
+    html`<code>${is_sensitive ? "••••••" : value}</code> <span class="muted unit">${readable(name, value)}</span>`;
   const sourceCell = (/** @type {Setting} */ setting) =>
     isDefault(setting)
       ? html`<span class="muted">Default</span>`
@@ -94,12 +94,13 @@ export function Settings({ url, owner, ownSource }) {
         rows: searched(data, (setting) => setting.name).filter(
           (setting) => !(query().has("changed") && isDefault(setting)),
         ),
+        defaultOrder: "Source",
         rowKey: (setting) => setting.name,
         empty: html`<${Empty} icon="ok" title="Every setting has its default value" />`,
         columns: [
           { label: "Setting", sort: (setting) => setting.name, cell: (setting) => setting.name },
           { label: "Value", kind: "wrap", cell: valueCell },
-          { label: "Source", sort: (setting) => SOURCES[setting.source], cell: sourceCell },
+          { label: "Source", sort: (setting) => Object.keys(SOURCES).indexOf(setting.source), cell: sourceCell },
           { label: "", cell: actions },
         ],
       }),

@@ -69,9 +69,12 @@ function ConnectionWarning({ session }) {
     (broker) => broker.state === "active" && `broker-${broker.broker_id}` !== session.node.node,
   );
   const link = (/** @type {Broker} */ broker) =>
-    html` <a href="${location.protocol}//${broker.client_address}${location.pathname}${location.search}">Open this page on broker ${broker.broker_id}.</a>`;
+    html`<a class="button" href="${location.protocol}//${broker.client_address}${location.pathname}${location.search}">Open on broker ${broker.broker_id}</a>`;
   return html`<${Notice} tone="danger">
-    <strong>The broker at ${location.host} does not respond.</strong> This page shows the last known state and keeps trying.${others.slice(0, 3).map(link)}
+    <div class="row spread">
+      <div><strong>The broker at ${location.host} does not respond.</strong><br />This page shows the last known state and keeps trying.</div>
+      <div class="row">${others.slice(0, 3).map(link)}</div>
+    </div>
   <//>`;
 }
 

@@ -57,15 +57,16 @@ function heading({ label, kind, sort }, order, onOrder) {
  * @param {Column<T>[]} table.columns
  * @param {(row: T) => string | number} table.rowKey
  * @param {import("../core/html.js").Content} [table.empty] Shown without rows, unless a search has removed them.
+ * @param {string} [table.defaultOrder] The label of the column that is sorted at first.
  * @param {string} [table.prefix] Distinguishes the query parameters of several tables on one page.
  */
-export function table({ label, rows, columns, rowKey, empty, prefix = "" }) {
+export function table({ label, rows, columns, rowKey, empty, defaultOrder = "", prefix = "" }) {
   if (rows.length === 0) {
     const search = query().get("q");
     return search ? html`<${Empty} icon="search" title="Nothing matches “${search}”" />` : empty;
   }
   const [orderParameter, pageParameter] = [`${prefix}sort`, `${prefix}page`];
-  const order = query().get(orderParameter) ?? "";
+  const order = query().get(orderParameter) ?? defaultOrder;
   const sortKey = columns.find((column) => column.label === order.replace(/^-/, ""))?.sort;
   const ordered = sortKey ? sorted(rows, sortKey, order.startsWith("-") ? -1 : 1) : rows;
   const pages = Math.ceil(rows.length / PAGE_ROWS);

@@ -1,4 +1,4 @@
-/** Short confirmations that disappear by themselves. */
+/** A short confirmation or error that disappears by itself. */
 
 import { html } from "../core/html.js";
 import { Store, useStore } from "../core/store.js";
@@ -6,7 +6,7 @@ import { Icon } from "./icons.js";
 
 const VISIBLE_MS = 6000;
 
-const toastStore = new Store(/** @type {{message: string, isError: boolean}[]} */ ([]));
+const toastStore = new Store(/** @type {{message: string, isError: boolean} | null} */ (null));
 
 /**
  * @param {string} message
@@ -14,16 +14,14 @@ const toastStore = new Store(/** @type {{message: string, isError: boolean}[]} *
  */
 export function toast(message, isError = false) {
   const entry = { message, isError };
-  toastStore.set([...toastStore.value.slice(-2), entry]);
-  setTimeout(() => toastStore.set(toastStore.value.filter((other) => other !== entry)), VISIBLE_MS);
+  toastStore.set(entry);
+  setTimeout(() => toastStore.value === entry && toastStore.set(null), VISIBLE_MS);
 }
 
 export function Toasts() {
+  const entry = useStore(toastStore);
+  const [tone, icon] = entry?.isError ? ["danger", "warning"] : ["ok", "ok"];
   return html`<div class="toasts" role="status">
-    ${useStore(toastStore).map(
-      ({ message, isError }) => html`<div class="toast ${isError ? "danger" : "ok"}">
-        <${Icon} name=${isError ? "warning" : "ok"} /><span>${message}</span>
-      </div>`,
-    )}
+    ${entry && html`<div class="toast ${tone}"><${Icon} name=${icon} /><span>${entry.message}</span></div>`}
   </div>`;
 }

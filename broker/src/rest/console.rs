@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::get;
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -26,6 +26,9 @@ use super::openapi::Routes;
 /// The path of the console's first page, and the prefix of all its other paths.
 pub(super) const BASE: &str = "/console/";
 const ASSETS_BASE: &str = "/console/assets/";
+
+const CACHE_AND_REVALIDATE: &str = "no-cache";
+const CACHE_FOREVER: &str = "max-age=31536000, immutable";
 
 /// Pairs each file name under `broker/console` with the file's content.
 macro_rules! embed {
@@ -96,16 +99,27 @@ const PAGE_TEMPLATE: &str = include_str!("../../console/index.html");
 const MODULES_PLACEHOLDER: &str =
     "<!-- The broker replaces this comment with the import map and the module preloads. -->";
 
+/// A directory name under [`ASSETS_BASE`] that changes with any file. Browsers can cache the files
+/// under it indefinitely, which saves a request for each of them.
+static VERSION: LazyLock<String> = LazyLock::new(|| {
+    let hash = (SOURCES.iter()).fold(Sha256::new(), |hash, (_, text)| hash.chain_update(text));
+    format!("@{}", URL_SAFE_NO_PAD.encode(&hash.finalize()[..9]))
+});
+
 /// Resolves the package names in the scripts' imports, so that the libraries are served unchanged.
-const IMPORT_MAP: &str = r#"{"imports": {
-"preact": "/console/assets/vendor/preact.js",
-"preact/hooks": "/console/assets/vendor/preact-hooks.js",
-"htm": "/console/assets/vendor/htm.js"}}"#;
+static IMPORT_MAP: LazyLock<String> = LazyLock::new(|| {
+    let imports = json!({
+        "preact": versioned_path("vendor/preact.js"),
+        "preact/hooks": versioned_path("vendor/preact-hooks.js"),
+        "htm": versioned_path("vendor/htm.js"),
+    });
+    json!({ "imports": imports }).to_string()
+});
 
 /// Allows only the console's own files and the import map. Trusted Types without any policy make
 /// the browser reject every attempt to convert a string into markup or code.
 static CONTENT_SECURITY_POLICY: LazyLock<String> = LazyLock::new(|| {
-    let import_map_hash = STANDARD.encode(Sha256::digest(IMPORT_MAP));
+    let import_map_hash = STANDARD.encode(Sha256::digest(IMPORT_MAP.as_bytes()));
     format!(
         "default-src 'none'; script-src 'self' 'sha256-{import_map_hash}'; style-src 'self'; \
          img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
@@ -118,13 +132,17 @@ static PAGE: LazyLock<Asset> = LazyLock::new(|| {
     // Without the preloads, each level of imports would cost a round trip.
     let preloads: Vec<String> = (SOURCES.iter())
         .filter(|(name, _)| extension(name) == "js")
-        .map(|(name, _)| format!(r#"<link rel="modulepreload" href="{ASSETS_BASE}{name}">"#))
+        .map(|(name, _)| versioned_path(name))
+        .map(|path| format!(r#"<link rel="modulepreload" href="{path}">"#))
         .collect();
     let modules = format!(
-        "<script type=\"importmap\">{IMPORT_MAP}</script>\n{}",
+        "<script type=\"importmap\">{}</script>\n{}",
+        *IMPORT_MAP,
         preloads.join("\n")
     );
-    let page = PAGE_TEMPLATE.replace(MODULES_PLACEHOLDER, &modules);
+    let page = PAGE_TEMPLATE
+        .replace(ASSETS_BASE, &versioned_path(""))
+        .replace(MODULES_PLACEHOLDER, &modules);
     Asset::new("index.html", page.into())
 });
 
@@ -156,7 +174,7 @@ impl Asset {
         }
     }
 
-    fn respond(&self, request: &HeaderMap) -> Response {
+    fn respond(&self, request: &HeaderMap, cache_control: &str) -> Response {
         let content_type = match extension(self.name) {
             "html" => "text/html; charset=utf-8",
             "js" => "text/javascript; charset=utf-8",
@@ -168,8 +186,7 @@ impl Asset {
             (header::CONTENT_TYPE, content_type),
             (header::CONTENT_SECURITY_POLICY, &CONTENT_SECURITY_POLICY),
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-            // Browsers revalidate, so that an upgraded broker's console appears at once.
-            (header::CACHE_CONTROL, "no-cache"),
+            (header::CACHE_CONTROL, cache_control),
             (header::ETAG, &self.etag),
             (header::VARY, "accept-encoding"),
         ];
@@ -184,6 +201,10 @@ impl Asset {
             _ => (headers, self.content.clone()).into_response(),
         }
     }
+}
+
+fn versioned_path(name: &str) -> String {
+    format!("{ASSETS_BASE}{}/{name}", *VERSION)
 }
 
 fn extension(name: &str) -> &str {
@@ -236,14 +257,25 @@ async fn add_slash(uri: Uri) -> Redirect {
 }
 
 async fn page_or_asset(request: Request) -> Response {
-    let asset = match request.uri().path().strip_prefix(ASSETS_BASE) {
-        Some(name) => ASSETS.iter().find(|asset| asset.name == name),
-        None => Some(&*PAGE),
-    };
-    match asset {
-        Some(asset) => asset.respond(request.headers()),
+    match find(request.uri().path()) {
+        Some((asset, cache_control)) => asset.respond(request.headers(), cache_control),
         None => unknown_path(request).await.into_response(),
     }
+}
+
+/// Returns the file for a path, and its `Cache-Control` header.
+fn find(path: &str) -> Option<(&'static Asset, &'static str)> {
+    let Some(path) = path.strip_prefix(ASSETS_BASE) else {
+        return Some((&PAGE, CACHE_AND_REVALIDATE));
+    };
+    let (name, cache_control) = match path.split_once('/') {
+        Some((version, name)) if version == *VERSION => (name, CACHE_FOREVER),
+        // During an upgrade, a load balancer may have taken the page from another release.
+        Some((version, name)) if version.starts_with('@') => (name, CACHE_AND_REVALIDATE),
+        _ => (path, CACHE_AND_REVALIDATE),
+    };
+    let asset = ASSETS.iter().find(|asset| asset.name == name)?;
+    Some((asset, cache_control))
 }
 
 /// Renames the `Basic` challenge of a 401 response to the console. For `Basic`, the browser would
@@ -278,6 +310,10 @@ mod tests {
         pairs.iter().map(header).collect()
     }
 
+    fn get_page(request: &[(&'static str, &str)]) -> Response {
+        PAGE.respond(&headers(request), CACHE_AND_REVALIDATE)
+    }
+
     fn file_names(directory: &Path, prefix: &str) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         for entry in directory.read_dir().unwrap().map(Result::unwrap) {
@@ -301,21 +337,37 @@ mod tests {
 
     #[tokio::test]
     async fn page_is_compressed_on_request_and_revalidated_by_its_tag() {
-        let plain = PAGE.respond(&headers(&[("accept-encoding", "br, gzip;q=0")]));
+        let plain = get_page(&[("accept-encoding", "br, gzip;q=0")]);
         assert!(!plain.headers().contains_key(header::CONTENT_ENCODING));
 
-        let compressed = PAGE.respond(&headers(&[("accept-encoding", "br, gzip")]));
+        let compressed = get_page(&[("accept-encoding", "br, gzip")]);
         assert_eq!(compressed.headers()[header::CONTENT_ENCODING], "gzip");
         let body = axum::body::to_bytes(compressed.into_body(), usize::MAX).await;
         let mut page = String::new();
         let mut decoder = flate2::read::GzDecoder::new(&body.as_ref().unwrap()[..]);
         decoder.read_to_string(&mut page).unwrap();
-        assert!(page.contains(IMPORT_MAP), "{page}");
+        assert!(page.contains(&*IMPORT_MAP), "{page}");
 
         let etag = plain.headers()[header::ETAG].to_str().unwrap();
-        let status = |etag| PAGE.respond(&headers(&[("if-none-match", etag)])).status();
+        let status = |etag| get_page(&[("if-none-match", etag)]).status();
         assert_eq!(status(etag), StatusCode::NOT_MODIFIED);
         assert_eq!(status("W/\"other\""), StatusCode::OK);
+    }
+
+    #[test]
+    fn only_files_of_the_current_version_are_cached_forever() {
+        let found = |path: &str| find(path).map(|(asset, caching)| (asset.name, caching));
+        let name = "core/api.js";
+        assert_eq!(found(&versioned_path(name)), Some((name, CACHE_FOREVER)));
+        for (path, expected) in [
+            ("/console/assets/@other/core/api.js", Some(name)),
+            ("/console/assets/core/api.js", Some(name)),
+            ("/console/topics/main.js", Some("index.html")),
+            ("/console/assets/../Cargo.toml", None),
+        ] {
+            let expected = expected.map(|name| (name, CACHE_AND_REVALIDATE));
+            assert_eq!(found(path), expected, "{path}");
+        }
     }
 
     #[test]
