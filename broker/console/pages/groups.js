@@ -30,9 +30,14 @@ export function GroupBadge({ state }) {
  * @param {Sample[]} samples
  */
 export function trend(samples) {
-  const change = ratePerSecond(samples.slice(-TREND_SAMPLES));
+  const recent = samples.slice(-TREND_SAMPLES);
+  const change = ratePerSecond(recent);
   if (change === null) return html`<span class="muted">–</span>`;
-  if (Math.abs(change) < 0.05) return html`<span class="muted">Steady</span>`;
+  // The lag of a group that keeps up fluctuates, so a trend needs a start and an end whose ranges do not overlap.
+  const third = Math.max(1, Math.floor(recent.length / 3));
+  const [start, end] = [recent.slice(0, third), recent.slice(-third)].map((part) => part.map(({ value }) => value));
+  const overlaps = Math.min(...end) <= Math.max(...start) && Math.min(...start) <= Math.max(...end);
+  if (overlaps) return html`<span class="muted">Steady</span>`;
   return html`<span class="toned ${change > 0 ? "warning" : "ok"}">${change > 0 ? "Rising" : "Falling"} ${rate(Math.abs(change))}</span>`;
 }
 

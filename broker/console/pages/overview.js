@@ -30,6 +30,18 @@ function verdict({ state, summary, problems, notes, is_partial }) {
     ${[...problems, ...notes].map((problem) => html`<${ExplanationView} explanation=${problem} />`)}`;
 }
 
+/** The samples that the charts have shown, by their time. */
+let shownSamples = /** @type {Map<number, Throughput>} */ (new Map());
+
+/**
+ * Keeps the samples that were shown before. The same samples arrive without a broker's share once it has failed.
+ * @param {Throughput[]} throughput
+ */
+function withShownSamples(throughput) {
+  shownSamples = new Map(throughput.map((sample) => [sample.at, shownSamples.get(sample.at) ?? sample]));
+  return [...shownSamples.values()];
+}
+
 /**
  * @param {Throughput[]} throughput
  * @param {"records" | "bytes"} unit
@@ -96,9 +108,10 @@ function Topology({ brokers }) {
 function Charts() {
   /** @type {import("../core/types.js").Resource<import("../core/types.js").BrokersSummary>} */
   const summary = usePoll("/v1/summary/brokers");
+  const throughput = withShownSamples(summary.data?.throughput ?? []);
   return html`<div class="columns">
-    <${Card} title="Records">${loaded(summary, ({ throughput }) => throughputChart(throughput, "records"))}<//>
-    <${Card} title="Bytes">${loaded(summary, ({ throughput }) => throughputChart(throughput, "bytes"))}<//>
+    <${Card} title="Records">${loaded(summary, () => throughputChart(throughput, "records"))}<//>
+    <${Card} title="Bytes">${loaded(summary, () => throughputChart(throughput, "bytes"))}<//>
   </div>`;
 }
 

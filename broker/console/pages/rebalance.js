@@ -20,7 +20,7 @@ import { table } from "../ui/table.js";
  * @param {(value: Int) => string} format
  */
 function change(before, after, format) {
-  return before === after
+  return format(before) === format(after)
     ? format(before)
     : html`<span class="muted">${format(before)} →</span> <strong>${format(after)}</strong>`;
 }
