@@ -4,6 +4,7 @@
 # verify         check formatting, lints, documentation and conventions, without changing any file
 # fix            format the code and apply clippy's fixes
 # test-clients   run Kafka clients against a real cluster: docs/clients.md
+# test-console   lint and type-check the web console, and drive it in a browser; ARGS go to Playwright
 # test-deploy    test the image, Compose files, Helm chart, monitoring and workflows, as root; ARGS go to pytest
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
@@ -29,7 +30,7 @@ endif
 # A fixed seed makes property tests reproducible. Override it to try other cases.
 export PROPTEST_RNG_SEED ?= 3141592653
 
-.PHONY: run test test-clients test-deploy conformance verify fix bench package image fuzz clean tools build
+.PHONY: run test test-clients test-console test-deploy conformance verify fix bench package image fuzz clean tools build
 
 tools:
 	@.ci/build-tools
@@ -53,6 +54,9 @@ test: tools
 test-clients: build
 	TRIMARAN_BIN_DIR=$(BIN) tests/clients/check $(ARGS)
 
+test-console: build
+	TRIMARAN_BIN_DIR=$(BIN) tests/console/check $(ARGS)
+
 test-deploy: build
 	TRIMARAN_BIN_DIR=$(BIN) tests/deploy/check $(ARGS)
 
@@ -74,6 +78,7 @@ bench: build
 	cargo bench --locked --package trimaran-records --bench codecs --bench validation
 	cargo bench --locked --package trimaran-commit-log --bench read --bench recovery --bench synced -- $(filter --quick,$(ARGS))
 	TRIMARAN_BIN_DIR=$(BIN) cargo run $(CARGO_FLAGS) --package trimaran-tests --features bench --bin bench -- $(ARGS)
+	$(if $(filter --only,$(ARGS)),,TRIMARAN_BIN_DIR=$(BIN) tests/console/check --bench $(filter --quick,$(ARGS)))
 
 package: build
 	@.ci/package "$(BIN)"

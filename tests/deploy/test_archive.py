@@ -49,4 +49,5 @@ def test_archive_has_the_files_that_its_readme_names(unpacked: Path) -> None:
 def test_archive_lists_the_licences_of_libraries(unpacked: Path) -> None:
     licences = (unpacked / "LICENSES-OF-LIBRARIES").read_text()
     assert re.search(r"^tokio v[\d.]+: MIT\n    text \w+$", licences, re.MULTILINE)
+    assert "preact, in the web console\n    text LICENSE-preact" in licences
     assert str(REPOSITORY) not in licences
