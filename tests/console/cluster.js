@@ -7,6 +7,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { request } from "@playwright/test";
 
+// A developer's variables must not direct the tests' commands to another cluster.
+for (const name of Object.keys(process.env)) {
+  if (/^(TRIMARAN|KAFKA)_/.test(name) && name !== "TRIMARAN_BIN_DIR") delete process.env[name];
+}
+
 export const program = (name) => join(process.env.TRIMARAN_BIN_DIR, name);
 
 /** Runs a program to its end, and returns its output. */
