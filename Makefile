@@ -77,8 +77,8 @@ bench: build
 	cargo bench --locked --package trimaran-commit-log --bench clean
 	cargo bench --locked --package trimaran-records --bench codecs --bench validation
 	cargo bench --locked --package trimaran-commit-log --bench read --bench recovery --bench synced -- $(filter --quick,$(ARGS))
-	TRIMARAN_BIN_DIR=$(BIN) cargo run $(CARGO_FLAGS) --package trimaran-tests --features bench --bin bench -- $(ARGS)
 	$(if $(filter --only,$(ARGS)),,TRIMARAN_BIN_DIR=$(BIN) tests/console/check --bench $(filter --quick,$(ARGS)))
+	TRIMARAN_BIN_DIR=$(BIN) cargo run $(CARGO_FLAGS) --package trimaran-tests --features bench --bin bench -- $(ARGS)
 
 package: build
 	@.ci/package "$(BIN)"
