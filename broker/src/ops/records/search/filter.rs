@@ -76,7 +76,10 @@ impl Filter {
                     || record.key.is_some_and(contains)
                     || headers.any(|it| contains(it.key) || it.value.is_some_and(contains))
             }
-            Self::Key(key) => record.key == Some(key.as_slice()),
+            // The JSON formats store the key `k` as `"k"`, and users search for either.
+            Self::Key(expected) => record.key.is_some_and(|key| {
+                key == expected.as_slice() || (is_quoted(key) && scalar_equals(key, expected))
+            }),
             Self::Header { name, value } => headers.any(|header| {
                 header.key == name.as_slice()
                     && (value.is_none() || header.value == value.as_deref())
@@ -99,6 +102,10 @@ impl JsonFilter {
         expected.is_none_or(|expected| scalar_equals(field, expected))
             && serde_json::from_slice::<IgnoredAny>(value).is_ok()
     }
+}
+
+fn is_quoted(text: &[u8]) -> bool {
+    matches!(text, [b'"', .., b'"'])
 }
 
 fn to_bytes(field: &str, text: &str) -> Result<Vec<u8>, String> {
@@ -137,6 +144,22 @@ mod tests {
     fn is_json_match(value: &str, path: &str, equals: Option<&str>) -> bool {
         let filter = json!({ "type": "json", "path": path, "equals": equals });
         is_match(&filter, None, Some(value.as_bytes()))
+    }
+
+    #[test]
+    fn key_that_is_a_json_string_matches_with_or_without_its_quotes() {
+        for (key, equals, expected) in [
+            (r#""k""#, "k", true),
+            (r#""k""#, r#""k""#, true),
+            (r#""a\"b""#, r#"a"b"#, true),
+            ("k", r#""k""#, false),
+            (r#""kk""#, "k", false),
+            (r#""k\""#, "k", false),
+            ("\"", "", false),
+        ] {
+            let filter = json!({ "type": "key", "equals": equals });
+            assert_eq!(is_match(&filter, Some(key), None), expected, "{key}");
+        }
     }
 
     #[test]

@@ -208,7 +208,7 @@ impl Scanner<'_> {
         let plain = plain.map_err(|error| error.to_string())?;
         self.chunk.scanned_bytes += plain.bytes().len();
         let is_backward = self.query.is_backward();
-        let wanted = self.query.limit - self.chunk.matches.len();
+        let capacity = self.query.limit - self.chunk.matches.len();
         let mut found = VecDeque::new();
         let (mut count, mut last_timestamp) = (0_u64, None);
         for record in plain.views() {
@@ -224,11 +224,11 @@ impl Scanner<'_> {
                 continue;
             }
             if is_backward {
-                found.truncate(wanted - 1);
+                found.truncate(capacity - 1);
                 found.push_front((count, record));
             } else {
                 found.push_back((count, record));
-                if found.len() == wanted {
+                if found.len() == capacity {
                     break;
                 }
             }
