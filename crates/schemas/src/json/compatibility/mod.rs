@@ -288,7 +288,7 @@ impl<'a> Checker<'a> {
     }
 
     fn compare_writer_branch(&mut self, reader: Part, parts: &[Part], types: u8) {
-        // A branch of the reader may match a nested union, or several parts together, only as a whole.
+        // A nested union, or several parts together, may match a reader's branch only as a whole.
         if let Part::Union(id, keyword) = reader
             && !matches!(parts, [Part::Keywords(_)])
             && self.has_accepting_branch(id, keyword, parts, types)
