@@ -1,0 +1,331 @@
+//! Compiles the JSON of an Avro schema and its dependencies into a table of nodes.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use super::nodes::{Annotations, Enum, Field, Kind, Name, Node, NodeId, Record, Table, primitive};
+use super::{describe, excerpt};
+use crate::json_text::{Member, OrderedJson};
+use crate::{Dependency, SchemaError};
+
+/// Limits full names and field names, because every use of a name copies or compares it.
+const NAME_BYTES_MAX: usize = 512;
+
+/// The attributes that Avro's Java library does not retain as properties of a type.
+const TYPE_ATTRIBUTES: &[&str] = &[
+    "aliases",
+    "doc",
+    "fields",
+    "items",
+    "name",
+    "namespace",
+    "size",
+    "symbols",
+    "type",
+    "values",
+];
+const FIELD_ATTRIBUTES: &[&str] = &["aliases", "default", "doc", "name", "order", "type"];
+
+pub(super) fn compile(text: &str, dependencies: &[Dependency<'_>]) -> Result<Table, SchemaError> {
+    let mut table = Table::default();
+    let mut compiled = BTreeSet::new();
+    // Several references may name the same schema.
+    for dependency in dependencies {
+        if compiled.insert(dependency.text) {
+            table
+                .add_document(dependency.text)
+                .map_err(|error| within("the reference", dependency.name, error))?;
+        }
+    }
+    table.first_own = table.nodes.len();
+    table.root = table.add_document(text)?;
+    Ok(table)
+}
+
+impl Table {
+    fn add_document(&mut self, text: &str) -> Result<NodeId, SchemaError> {
+        self.add_type(&OrderedJson::parse_schema(text)?, "")
+    }
+
+    fn add_type(&mut self, json: &OrderedJson<'_>, namespace: &str) -> Result<NodeId, SchemaError> {
+        let type_name = match json {
+            OrderedJson::Array(branches) => return self.add_union(branches, namespace),
+            OrderedJson::String(name) => return self.add_by_name(name, json, namespace),
+            OrderedJson::Object(_) => required_string(json, "type")?,
+            _ => return Err(mistyped("a type", "a name, an object or an array", json)),
+        };
+        match type_name {
+            "record" => self.add_record("record", json, namespace),
+            "error" => self.add_record("error", json, namespace),
+            "enum" => self.add_named("enum", Kind::Enum(parse_enum(json)?), json, namespace),
+            "fixed" => self.add_named("fixed", Kind::Fixed(parse_size(json)?), json, namespace),
+            "array" => {
+                let items = self.add_type(required(json, "items")?, namespace)?;
+                Ok(self.add_unnamed("array", Kind::Array(items), json))
+            }
+            "map" => {
+                let values = self.add_type(required(json, "values")?, namespace)?;
+                Ok(self.add_unnamed("map", Kind::Map(values), json))
+            }
+            name => self.add_by_name(name, json, namespace),
+        }
+    }
+
+    /// Adds a primitive type, or finds a named type that has already been defined.
+    fn add_by_name(
+        &mut self,
+        name: &str,
+        json: &OrderedJson<'_>,
+        namespace: &str,
+    ) -> Result<NodeId, SchemaError> {
+        if let Some((keyword, kind)) = primitive(name) {
+            return Ok(self.add_unnamed(keyword, kind, json));
+        }
+        let full = Name::new(name, namespace).full;
+        let node = self.names.get(&full).or_else(|| self.names.get(name));
+        node.copied().ok_or_else(|| {
+            SchemaError::Invalid(format!(
+                "unknown type `{}`; define it before its first use, or add a reference to the \
+                 schema that defines it",
+                excerpt(name)
+            ))
+        })
+    }
+
+    fn add_union(
+        &mut self,
+        branches: &[OrderedJson<'_>],
+        namespace: &str,
+    ) -> Result<NodeId, SchemaError> {
+        let mut nodes = Vec::with_capacity(branches.len());
+        let mut labels = BTreeSet::new();
+        for branch in branches {
+            if matches!(branch, OrderedJson::Array(_)) {
+                return Err(invalid("a union cannot directly contain another union"));
+            }
+            let node = self.add_type(branch, namespace)?;
+            let label = self.nodes[node].label();
+            if !labels.insert(label.to_owned()) {
+                return Err(invalid(format!("a union contains `{label}` twice")));
+            }
+            nodes.push(node);
+        }
+        Ok(self.add_unnamed("union", Kind::Union(nodes), &OrderedJson::Null))
+    }
+
+    fn add_unnamed(&mut self, keyword: &'static str, kind: Kind, json: &OrderedJson<'_>) -> NodeId {
+        self.nodes.push(Node {
+            kind,
+            keyword,
+            name: None,
+            annotations: Annotations {
+                properties: properties(json, TYPE_ATTRIBUTES),
+                ..Annotations::default()
+            },
+        });
+        self.nodes.len() - 1
+    }
+
+    fn add_named(
+        &mut self,
+        keyword: &'static str,
+        kind: Kind,
+        json: &OrderedJson<'_>,
+        enclosing_namespace: &str,
+    ) -> Result<NodeId, SchemaError> {
+        let namespace = optional_string(json, "namespace")?.unwrap_or(enclosing_namespace);
+        let name = Name::new(required_string(json, "name")?, namespace);
+        check_name_length(&name.full)?;
+        if name.full.starts_with('.') || primitive(&name.full).is_some() {
+            return Err(invalid(format!("a type cannot be named `{}`", name.full)));
+        }
+        let id = self.nodes.len();
+        if self.names.insert(name.full.clone(), id).is_some() {
+            return Err(invalid(format!(
+                "the type `{}` is defined twice; refer to it by name after its first definition",
+                name.full
+            )));
+        }
+        let mut annotations = parse_annotations(json, TYPE_ATTRIBUTES, name.namespace())?;
+        if matches!(kind, Kind::Enum(_)) {
+            annotations.properties.retain(|(key, _)| key != "default");
+        }
+        self.nodes.push(Node {
+            kind,
+            keyword,
+            name: Some(name),
+            annotations,
+        });
+        Ok(id)
+    }
+
+    fn add_record(
+        &mut self,
+        keyword: &'static str,
+        json: &OrderedJson<'_>,
+        enclosing_namespace: &str,
+    ) -> Result<NodeId, SchemaError> {
+        // The name is defined first, because the fields may refer to it.
+        let empty = Kind::Record(Record::default());
+        let id = self.add_named(keyword, empty, json, enclosing_namespace)?;
+        let name = self.nodes[id].name.clone();
+        let namespace = name.as_ref().map_or("", Name::namespace);
+        let mut record = Record::default();
+        for (position, field) in array(required(json, "fields")?, "fields")?
+            .iter()
+            .enumerate()
+        {
+            let field_name = required_string(field, "name")?;
+            check_name_length(field_name)?;
+            let field = self
+                .parse_field(field_name, field, namespace)
+                .map_err(|error| within("field", field_name, error))?;
+            record.positions.insert(field.name.clone(), position);
+            record.fields.push(field);
+        }
+        self.nodes[id].kind = Kind::Record(record);
+        Ok(id)
+    }
+
+    fn parse_field(
+        &mut self,
+        name: &str,
+        json: &OrderedJson<'_>,
+        namespace: &str,
+    ) -> Result<Field, SchemaError> {
+        let order = optional_string(json, "order")?.map(str::to_ascii_lowercase);
+        let order = order.filter(|order| order != "ascending");
+        if !matches!(order.as_deref(), None | Some("descending" | "ignore")) {
+            return Err(invalid("`order` must be ascending, descending or ignore"));
+        }
+        Ok(Field {
+            name: name.to_owned(),
+            node: self.add_type(required(json, "type")?, namespace)?,
+            default: json.get("default").map(OrderedJson::to_static),
+            order,
+            annotations: parse_annotations(json, FIELD_ATTRIBUTES, "")?,
+        })
+    }
+}
+
+fn parse_enum(json: &OrderedJson<'_>) -> Result<Enum, SchemaError> {
+    let symbols = strings(required(json, "symbols")?, "symbols")?;
+    Ok(Enum {
+        positions: symbols.iter().cloned().zip(0..).collect(),
+        symbols,
+        default: optional_string(json, "default")?.map(str::to_owned),
+    })
+}
+
+fn parse_size(json: &OrderedJson<'_>) -> Result<usize, SchemaError> {
+    let value = required(json, "size")?;
+    let size = match value {
+        OrderedJson::Number(text) => text.parse::<i32>().ok(),
+        _ => None,
+    };
+    size.and_then(|size| usize::try_from(size).ok())
+        .ok_or_else(|| mistyped("`size`", "a non-negative 32-bit integer", value))
+}
+
+fn parse_annotations(
+    json: &OrderedJson<'_>,
+    reserved: &[&str],
+    namespace: &str,
+) -> Result<Annotations, SchemaError> {
+    let mut aliases = Vec::new();
+    if let Some(value) = json.get("aliases") {
+        let mut seen = BTreeSet::new();
+        for alias in strings(value, "aliases")? {
+            let alias = Name::new(&alias, namespace).relative_to(namespace);
+            if seen.insert(alias.clone()) {
+                aliases.push(alias);
+            }
+        }
+    }
+    Ok(Annotations {
+        doc: optional_string(json, "doc")?.map(str::to_owned),
+        aliases,
+        properties: properties(json, reserved),
+    })
+}
+
+fn properties(json: &OrderedJson<'_>, reserved: &[&str]) -> Vec<Member<'static>> {
+    let OrderedJson::Object(members) = json else {
+        return Vec::new();
+    };
+    members
+        .iter()
+        .filter(|(key, _)| !reserved.iter().any(|name| key == name))
+        .map(|(key, value)| (Cow::Owned(key.to_string()), value.to_static()))
+        .collect()
+}
+
+fn check_name_length(name: &str) -> Result<(), SchemaError> {
+    if name.len() > NAME_BYTES_MAX {
+        return Err(SchemaError::TooLarge(format!(
+            "the name `{}` is longer than {NAME_BYTES_MAX} bytes",
+            excerpt(name)
+        )));
+    }
+    Ok(())
+}
+
+fn required<'j, 'a>(
+    json: &'j OrderedJson<'a>,
+    key: &str,
+) -> Result<&'j OrderedJson<'a>, SchemaError> {
+    json.get(key)
+        .ok_or_else(|| invalid(format!("an Avro type or field lacks the attribute `{key}`")))
+}
+
+fn required_string<'j>(json: &'j OrderedJson<'_>, key: &str) -> Result<&'j str, SchemaError> {
+    let value = required(json, key)?;
+    value
+        .as_str()
+        .ok_or_else(|| mistyped(&format!("`{key}`"), "a string", value))
+}
+
+/// Returns a string attribute. A null counts as absent.
+fn optional_string<'j>(
+    json: &'j OrderedJson<'_>,
+    key: &str,
+) -> Result<Option<&'j str>, SchemaError> {
+    match json.get(key) {
+        None | Some(OrderedJson::Null) => Ok(None),
+        Some(_) => required_string(json, key).map(Some),
+    }
+}
+
+fn array<'j, 'a>(
+    value: &'j OrderedJson<'a>,
+    key: &str,
+) -> Result<&'j [OrderedJson<'a>], SchemaError> {
+    match value {
+        OrderedJson::Array(items) => Ok(items),
+        _ => Err(mistyped(&format!("`{key}`"), "an array", value)),
+    }
+}
+
+fn strings(value: &OrderedJson<'_>, key: &str) -> Result<Vec<String>, SchemaError> {
+    let items = array(value, key)?.iter().map(|item| {
+        let text = item.as_str().map(str::to_owned);
+        text.ok_or_else(|| mistyped(&format!("each item of `{key}`"), "a string", item))
+    });
+    items.collect()
+}
+
+fn invalid(message: impl Into<String>) -> SchemaError {
+    SchemaError::Invalid(message.into())
+}
+
+fn mistyped(subject: &str, expected: &str, actual: &OrderedJson<'_>) -> SchemaError {
+    let actual = describe(actual);
+    invalid(format!("{subject} must be {expected}, not {actual}"))
+}
+
+/// Prefixes an error with its location.
+fn within(kind: &str, name: &str, mut error: SchemaError) -> SchemaError {
+    let (SchemaError::Invalid(message) | SchemaError::TooLarge(message)) = &mut error;
+    message.insert_str(0, &format!("in {kind} `{}`: ", excerpt(name)));
+    error
+}

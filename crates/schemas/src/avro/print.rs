@@ -1,0 +1,192 @@
+//! Prints a compiled Avro schema in the layout of Avro's Java library, which Confluent stores.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use super::nodes::{Annotations, Field, Kind, Name, Node, NodeId, Table, primitive};
+use crate::json_text::{Member, OrderedJson};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// Retains all attributes. Types of dependencies appear by name.
+    Canonical,
+    /// The canonical style with sorted properties and aliases.
+    Normalized,
+    /// A self-contained schema for validation: it has no annotations or field defaults, and
+    /// placeholders stand for the types of dependencies.
+    Structure,
+}
+
+pub(super) fn print(table: &Table, style: Style) -> String {
+    let mut printer = Printer {
+        table,
+        style,
+        defined: BTreeSet::new(),
+    };
+    printer.node(table.root, "").to_string()
+}
+
+struct Printer<'a> {
+    table: &'a Table,
+    style: Style,
+    /// The named types whose definitions have been printed.
+    defined: BTreeSet<NodeId>,
+}
+
+impl<'a> Printer<'a> {
+    fn node(&mut self, id: NodeId, namespace: &str) -> OrderedJson<'a> {
+        let table = self.table;
+        let node = &table.nodes[id];
+        if let Some(name) = &node.name {
+            return self.named(id, name, namespace);
+        }
+        let mut members = vec![member("type", string(node.keyword))];
+        match &node.kind {
+            Kind::Union(branches) => return self.union(branches, namespace),
+            Kind::Array(items) => members.push(member("items", self.node(*items, namespace))),
+            Kind::Map(values) => members.push(member("values", self.node(*values, namespace))),
+            _ => {}
+        }
+        members.extend(self.properties(&node.annotations));
+        if members.len() == 1 {
+            return string(node.keyword);
+        }
+        OrderedJson::Object(members)
+    }
+
+    fn union(&mut self, branches: &[NodeId], namespace: &str) -> OrderedJson<'a> {
+        match (self.style, branches) {
+            // Unions with fewer than two branches are valid, but apache-avro logs them as errors.
+            (Style::Structure, []) => string("null"),
+            (Style::Structure, [only]) => self.node(*only, namespace),
+            _ => OrderedJson::Array(
+                branches
+                    .iter()
+                    .map(|id| self.node(*id, namespace))
+                    .collect(),
+            ),
+        }
+    }
+
+    fn named(&mut self, id: NodeId, name: &'a Name, namespace: &str) -> OrderedJson<'a> {
+        let table = self.table;
+        let is_own = id >= table.first_own;
+        let needs_definition = is_own || self.style == Style::Structure;
+        if !needs_definition || !self.defined.insert(id) {
+            return OrderedJson::String(self.reference(name, namespace).into());
+        }
+        let node = &table.nodes[id];
+        let keyword = match (self.style, &node.kind) {
+            _ if !is_own => "fixed",
+            (Style::Structure, Kind::Record(_)) => "record",
+            _ => node.keyword,
+        };
+        let mut members = vec![
+            member("type", string(keyword)),
+            member("name", string(name.simple())),
+        ];
+        if name.namespace() != namespace {
+            members.push(member("namespace", string(name.namespace())));
+        }
+        if is_own {
+            self.definition(node, name.namespace(), &mut members);
+        } else {
+            members.push(member("size", OrderedJson::Number("1".into())));
+        }
+        OrderedJson::Object(members)
+    }
+
+    fn reference(&self, name: &Name, namespace: &str) -> String {
+        // Java omits the leading dot of the null namespace, which is safe unless the enclosing
+        // namespace has a type of the same name.
+        let omits_dot = name.namespace().is_empty()
+            && self.style != Style::Structure
+            && !(self.table.names).contains_key(&Name::new(&name.full, namespace).full);
+        if omits_dot || primitive(name.simple()).is_some() {
+            name.full.clone()
+        } else {
+            name.relative_to(namespace)
+        }
+    }
+
+    fn definition(&mut self, node: &'a Node, namespace: &str, members: &mut Vec<Member<'a>>) {
+        members.extend(self.doc(&node.annotations));
+        match &node.kind {
+            Kind::Record(record) => {
+                let fields = record.fields.iter();
+                let fields = fields.map(|field| self.field(field, namespace)).collect();
+                members.push(member("fields", OrderedJson::Array(fields)));
+            }
+            Kind::Enum(enumeration) => {
+                let symbols = enumeration.symbols.iter().map(|symbol| string(symbol));
+                members.push(member("symbols", OrderedJson::Array(symbols.collect())));
+                let default = enumeration.default.as_deref();
+                members.extend(default.map(|symbol| member("default", string(symbol))));
+            }
+            Kind::Fixed(size) => {
+                members.push(member("size", OrderedJson::Number(size.to_string().into())));
+            }
+            _ => {}
+        }
+        members.extend(self.properties(&node.annotations));
+        members.extend(self.aliases(&node.annotations));
+    }
+
+    fn field(&mut self, field: &'a Field, namespace: &str) -> OrderedJson<'a> {
+        let mut members = vec![
+            member("name", string(&field.name)),
+            member("type", self.node(field.node, namespace)),
+        ];
+        if self.style != Style::Structure {
+            members.extend(self.doc(&field.annotations));
+            if let Some(default) = &field.default {
+                members.push(member("default", default.clone()));
+            }
+            if let Some(order) = &field.order {
+                members.push(member("order", string(order)));
+            }
+            members.extend(self.aliases(&field.annotations));
+            members.extend(self.properties(&field.annotations));
+        }
+        OrderedJson::Object(members)
+    }
+
+    fn doc(&self, annotations: &'a Annotations) -> Option<Member<'a>> {
+        let doc = annotations.doc.as_deref()?;
+        (self.style != Style::Structure).then(|| member("doc", string(doc)))
+    }
+
+    fn aliases(&self, annotations: &'a Annotations) -> Option<Member<'a>> {
+        if self.style == Style::Structure || annotations.aliases.is_empty() {
+            return None;
+        }
+        let mut aliases: Vec<&'a str> = annotations.aliases.iter().map(String::as_str).collect();
+        if self.style == Style::Normalized {
+            aliases.sort_unstable();
+        }
+        let aliases = aliases.into_iter().map(string).collect();
+        Some(member("aliases", OrderedJson::Array(aliases)))
+    }
+
+    fn properties(&self, annotations: &'a Annotations) -> Vec<Member<'a>> {
+        if self.style == Style::Structure {
+            return Vec::new();
+        }
+        let mut properties = annotations.properties.clone();
+        if self.style == Style::Normalized {
+            properties.sort_by(|a, b| a.0.cmp(&b.0));
+            for (_, value) in &mut properties {
+                value.sort_keys();
+            }
+        }
+        properties
+    }
+}
+
+fn member<'a>(key: &'a str, value: OrderedJson<'a>) -> Member<'a> {
+    (Cow::Borrowed(key), value)
+}
+
+fn string(text: &str) -> OrderedJson<'_> {
+    OrderedJson::String(Cow::Borrowed(text))
+}
