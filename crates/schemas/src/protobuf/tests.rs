@@ -1,0 +1,485 @@
+//! Tests of Protobuf schemas: text, descriptors, compatibility, JSON and hostile input.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost_reflect::prost::Message as _;
+use prost_reflect::prost::encoding::encode_varint;
+use prost_reflect::prost_types::field_descriptor_proto::Type;
+use prost_reflect::prost_types::{FileDescriptorProto, MessageOptions, UninterpretedOption};
+use serde_json::{Value as Json, json};
+
+use super::{ProtobufSchema, builtin};
+use crate::Dependency;
+
+const ORDER: &str = r#"
+    syntax = "proto3";
+    package shop; // A comment with a { bracket.
+    import "confluent/meta.proto";
+    message Order {
+      int64 order_id = 1 [(confluent.field_meta).doc = "é \"id\""];
+      map<string, int32> counts = 2;
+      /* Its index is 1. */ message Line { string sku = 1; bool gift = 2; }
+      repeated Line lines = 3;
+      optional string note = 6;
+      oneof payment { string card = 4; bool cash = 5; }
+    }"#;
+
+/// [`ORDER`] as serialised by Python's protobuf library, without JSON names.
+const ORDER_DESCRIPTOR: &str = "\
+    CgtvcmRlci5wcm90bxIEc2hvcBoUY29uZmx1ZW50L21ldGEucHJvdG8iigIKBU9yZGVyEh4KCG9yZGVyX2lkGAEgASgD\
+    QgyCRAkKB8OpICJpZCISJwoGY291bnRzGAIgAygLMhcuc2hvcC5PcmRlci5Db3VudHNFbnRyeRIfCgVsaW5lcxgDIAMo\
+    CzIQLnNob3AuT3JkZXIuTGluZRIRCgRub3RlGAYgASgJSAGIAQESDgoEY2FyZBgEIAEoCUgAEg4KBGNhc2gYBSABKAhI\
+    ABotCgtDb3VudHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAU6AjgBGiEKBExpbmUSCwoDc2t1GAEgASgJ\
+    EgwKBGdpZnQYAiABKAhCCQoHcGF5bWVudEIHCgVfbm90ZWIGcHJvdG8z";
+
+const ORDER_CANONICAL: &str = r#"syntax = "proto3";
+package shop;
+
+import "confluent/meta.proto";
+
+message Order {
+  int64 order_id = 1 [(confluent.field_meta) = { doc: "é \"id\"" }];
+  map<string, int32> counts = 2;
+  repeated .shop.Order.Line lines = 3;
+  optional string note = 6;
+
+  oneof payment {
+    string card = 4;
+    bool cash = 5;
+  }
+
+  message Line {
+    string sku = 1;
+    bool gift = 2;
+  }
+}
+"#;
+
+fn parse(text: &str) -> ProtobufSchema {
+    ProtobufSchema::parse(text, &[]).unwrap()
+}
+
+fn proto(version: u8, body: &str) -> String {
+    format!("syntax = \"proto{version}\";\n{body}")
+}
+
+fn assert_rejected(text: &str, cause: &str) {
+    let message = ProtobufSchema::parse(text, &[]).unwrap_err().to_string();
+    assert!(message.contains(cause), "expected {cause:?} in {message:?}");
+}
+
+fn assert_round_trips(schema: &ProtobufSchema) {
+    let canonical = schema.canonical_text();
+    assert_eq!(parse(canonical).canonical_text(), canonical);
+    assert_eq!(parse(&schema.serialized_text()).canonical_text(), canonical);
+    let normalized = schema.normalized_text();
+    assert_eq!(parse(&normalized).canonical_text(), normalized);
+    assert_eq!(parse(&normalized).normalized_text(), normalized);
+}
+
+fn descriptor(schema: &ProtobufSchema) -> FileDescriptorProto {
+    let bytes = STANDARD.decode(schema.serialized_text()).unwrap();
+    FileDescriptorProto::decode(bytes.as_slice()).unwrap()
+}
+
+fn encode(schema: &ProtobufSchema, json: &str) -> Vec<u8> {
+    let mut out = Vec::new();
+    schema.encode(&[], json, &mut out).unwrap();
+    out
+}
+
+fn decode(schema: &ProtobufSchema, payload: &[u8]) -> Json {
+    let mut out = Vec::new();
+    schema.decode(&[], payload, &mut out).unwrap();
+    serde_json::from_slice(&out).unwrap()
+}
+
+fn length_delimited(number: u8, value: &[u8]) -> Vec<u8> {
+    let mut field = vec![(number << 3) | 2];
+    encode_varint(value.len() as u64, &mut field);
+    field.extend_from_slice(value);
+    field
+}
+
+/// The paths and rules that a change of the body of the message `M` violates.
+fn violations(version: u8, writer: &str, reader: &str) -> Vec<String> {
+    let schema = |body: &str| {
+        let others = "message A {} message B {} enum E { ZERO = 0; }";
+        parse(&proto(version, &format!("message M {{ {body} }} {others}")))
+    };
+    let found = schema(reader).incompatibilities(&schema(writer));
+    found
+        .iter()
+        .map(|violation| format!("{} {}", violation.path, violation.rule))
+        .collect()
+}
+
+#[test]
+fn source_and_descriptor_have_the_same_canonical_text() {
+    for text in [ORDER, &ORDER.replace('\n', "\r\n"), ORDER_DESCRIPTOR] {
+        assert_eq!(parse(text).canonical_text(), ORDER_CANONICAL);
+    }
+    assert_round_trips(&parse(ORDER));
+}
+
+#[test]
+fn proto2_features_survive_printing() {
+    let schema = parse(&proto(
+        2,
+        r#"package p;
+        import public "google/protobuf/descriptor.proto";
+        option java_package = "p.java";
+        extend google.protobuf.MethodOptions { repeated int32 retries = 50000; }
+        enum E { option allow_alias = true; B = 2; A = -1; C = 2 [deprecated = true]; reserved 7; }
+        message M {
+          reserved 10 to 12; reserved "old"; extensions 100 to max;
+          required double ratio = 1 [default = -inf];
+          optional bytes raw = 2 [default = "\377a"];
+          optional E choice = 3 [default = C, json_name = "pick"];
+          repeated group Item = 4 { optional float size = 1 [default = 0.1]; }
+        }
+        extend M { optional string label = 100; }
+        service S {
+          rpc Run (stream M) returns (M) { option (retries) = 1; option (retries) = 2; }
+        }"#,
+    ));
+    for expected in [
+        "import public \"google/protobuf/descriptor.proto\";",
+        "option java_package = \"p.java\";",
+        "C = 2 [deprecated = true];",
+        "reserved 10 to 12;\n  reserved \"old\";\n  extensions 100 to max;",
+        "required double ratio = 1 [default = -inf];",
+        r#"optional bytes raw = 2 [default = "\xffa"];"#,
+        "optional .p.E choice = 3 [default = C, json_name = \"pick\"];",
+        "repeated group Item = 4 {\n    optional float size = 1 [default = 0.1];\n  }",
+        "extend .p.M {\n  optional string label = 100;\n}",
+        "rpc Run (stream .p.M) returns (.p.M) {",
+        "option (p.retries) = 1;\n    option (p.retries) = 2;",
+    ] {
+        let text = schema.canonical_text();
+        assert!(text.contains(expected), "expected {expected:?} in\n{text}");
+    }
+    assert_round_trips(&schema);
+}
+
+#[test]
+fn printing_keeps_message_indexes_around_map_entries() {
+    let schema = parse(&proto(
+        3,
+        "message M { message A {} map<int32, A> x = 2; message B {} map<int32, B> y = 1; }",
+    ));
+    for schema in [&schema, &parse(&schema.normalized_text())] {
+        assert_eq!(schema.record_name(&[]).as_deref(), Some("M"));
+        assert_eq!(schema.record_name(&[0, 0]).as_deref(), Some("M.A"));
+        assert_eq!(schema.record_name(&[0, 2]).as_deref(), Some("M.B"));
+        // A client that does not count map entries.
+        assert_eq!(schema.record_name(&[0, 1]).as_deref(), Some("M.B"));
+        assert_eq!(schema.record_name(&[1]), None);
+    }
+    assert_round_trips(&schema);
+}
+
+#[test]
+fn normalization_sorts_imports_fields_and_map_options() {
+    let schema = |imports: [&str; 2], fields: &str, keys: [&str; 2]| {
+        let imports = imports
+            .map(|name| format!("import '{name}.proto';"))
+            .concat();
+        let params = keys
+            .map(|key| format!("params {{ key: '{key}' value: 'v' }} "))
+            .concat();
+        let option = format!("option (confluent.file_meta) = {{ {params} }};");
+        parse(&proto(
+            3,
+            &format!("{imports} {option} message M {{ {fields} }}"),
+        ))
+    };
+    let (meta, date) = ("confluent/meta", "google/type/date");
+    let left = schema([meta, date], "int32 a = 1; int32 b = 2;", ["x", "y"]);
+    let right = schema([date, meta], "int32 b = 2; int32 a = 1;", ["y", "x"]);
+    assert_ne!(left.canonical_text(), right.canonical_text());
+    assert_eq!(right.normalized_text(), left.canonical_text());
+}
+
+#[test]
+fn every_built_in_file_can_be_imported() {
+    let imports: Vec<_> = builtin::FILES
+        .iter()
+        .map(|(name, _)| format!("import '{name}';"))
+        .collect();
+    let body = "message M { google.type.Money price = 1; confluent.type.Decimal rate = 2; }";
+    let schema = parse(&proto(3, &format!("{} {body}", imports.concat())));
+    assert_eq!(
+        encode(&schema, r#"{"price":{"units":"3"}}"#),
+        [0x0a, 2, 0x10, 3]
+    );
+}
+
+#[test]
+fn imports_resolve_only_to_references() {
+    let text = proto(3, "import 'Cargo.toml'; message M { Part part = 1; }");
+    assert_rejected(&text, "add a reference");
+    let with_part = |field: &str| {
+        let part = proto(3, &format!("message Part {{ {field} }}"));
+        ProtobufSchema::parse(
+            &text,
+            &[Dependency {
+                name: "Cargo.toml",
+                text: &part,
+            }],
+        )
+        .unwrap()
+    };
+    let schema = with_part("int32 id = 1;");
+    let file = descriptor(&schema);
+    assert_eq!(file.dependency, ["Cargo.toml"]);
+    assert_eq!(file.message_type[0].field[0].type_name(), ".Part");
+    assert_eq!(file.message_type[0].field[0].r#type(), Type::Message);
+    assert_eq!(
+        with_part("string id = 1;").incompatibilities(&schema)[0].path,
+        "Part.id"
+    );
+}
+
+#[test]
+fn invalid_and_hostile_source_is_rejected() {
+    assert_rejected(" ", "empty");
+    assert_rejected(&proto(3, "message M {\n int32 = 1; }"), "line 3:");
+    assert_rejected(&proto(3, "message M { Missing m = 1; }"), "Missing");
+    assert_rejected(&proto(3, &"message M {".repeat(50_000)), "nested deeper");
+    assert_rejected(
+        &proto(3, &"message M { /* } */ ".repeat(5_000)),
+        "nested deeper",
+    );
+    assert_rejected(
+        &proto(3, &format!("option (a){} = 1;", ".b".repeat(50_000))),
+        "parts",
+    );
+    assert_rejected(
+        &proto(3, &format!("package {};", "a".repeat(600))),
+        "longer than",
+    );
+    assert_rejected(
+        &proto(3, "message M { option map_entry = true; }"),
+        "map entry",
+    );
+    assert_rejected(
+        &proto(3, "message M { map<int32, XEntry> x = 1; }"),
+        "map entry",
+    );
+    assert_rejected(
+        &proto(3, "message M { reserved 1 to 5, 5; }"),
+        "overlapping",
+    );
+    assert_rejected(
+        &proto(3, "package google.protobuf; message FileOptions {}"),
+        "built in",
+    );
+}
+
+#[test]
+fn hostile_descriptors_are_rejected() {
+    let valid = descriptor(&parse(&proto(2, "message M { optional bytes b = 1; }")));
+    let assert_change_rejected = |change: fn(&mut FileDescriptorProto), cause: &str| {
+        let mut file = valid.clone();
+        change(&mut file);
+        assert_rejected(&STANDARD.encode(file.encode_to_vec()), cause);
+    };
+    assert_change_rejected(
+        |file| file.syntax = Some("editions".into()),
+        "proto2 and proto3",
+    );
+    assert_change_rejected(
+        |file| file.package = Some("a; b".into()),
+        "not an identifier",
+    );
+    assert_change_rejected(
+        |file| file.message_type[0].field[0].default_value = Some("\\777".into()),
+        "escaped string",
+    );
+    assert_change_rejected(
+        |file| {
+            let uninterpreted_option = vec![UninterpretedOption::default()];
+            let options = MessageOptions {
+                uninterpreted_option,
+                ..MessageOptions::default()
+            };
+            file.message_type[0].options = Some(options);
+        },
+        "uninterpreted",
+    );
+    assert_change_rejected(
+        |file| {
+            file.message_type[0].field[0].set_type(Type::Group);
+            file.message_type[0].field[0].type_name = Some(".M".into());
+        },
+        "does not compile",
+    );
+    assert_rejected("////", "neither source nor");
+}
+
+#[test]
+fn compatible_changes_are_accepted() {
+    for (writer, reader) in [
+        ("int32 a = 1;", "string b = 2; message New {}"),
+        ("int32 a = 1;", "uint64 renamed = 1;"),
+        ("bool a = 1;", "E a = 1;"),
+        ("string a = 1;", "repeated bytes a = 1;"),
+        ("map<string, int32> a = 1;", "map<string, int64> b = 1;"),
+        ("M a = 1;", "oneof o { M a = 1; int32 b = 2; }"),
+        (
+            "oneof o { A a = 1; B b = 2; }",
+            "oneof renamed { A a = 1; B b = 2; }",
+        ),
+        ("optional int32 a = 1;", ""),
+    ] {
+        assert_eq!(
+            violations(3, writer, reader),
+            [""; 0],
+            "{writer} -> {reader}"
+        );
+    }
+}
+
+#[test]
+fn incompatible_changes_name_the_path_and_the_rule() {
+    let both = "oneof o { A a = 1; B b = 2; }";
+    for (version, writer, reader, expected) in [
+        (
+            3,
+            "int32 a = 1;",
+            "sint32 a = 1;",
+            "M.a FIELD_SCALAR_KIND_CHANGED",
+        ),
+        (3, "bytes a = 1;", "A a = 1;", "M.a FIELD_KIND_CHANGED"),
+        (3, "A a = 1;", "B a = 1;", "M.a FIELD_NAMED_TYPE_CHANGED"),
+        (
+            3,
+            "map<bool, A> a = 1;",
+            "map<bool, B> a = 1;",
+            "M.a.value FIELD_NAMED_TYPE_CHANGED",
+        ),
+        (3, "message N {}", "", "M.N MESSAGE_REMOVED"),
+        (3, both, "oneof o { A a = 1; }", "M.b ONEOF_FIELD_REMOVED"),
+        (
+            3,
+            "A a = 1; B b = 2;",
+            both,
+            "M.o MULTIPLE_FIELDS_MOVED_TO_ONEOF",
+        ),
+        (
+            3,
+            "oneof o { A a = 1; } B b = 2;",
+            both,
+            "M.b FIELD_MOVED_TO_EXISTING_ONEOF",
+        ),
+        (2, "", "required A a = 1;", "M.a REQUIRED_FIELD_ADDED"),
+        (2, "required A a = 1;", "", "M.a REQUIRED_FIELD_REMOVED"),
+        (
+            2,
+            "optional bool a = 1;",
+            "repeated bool a = 1;",
+            "M.a FIELD_NUMERIC_LABEL_CHANGED",
+        ),
+    ] {
+        assert_eq!(violations(version, writer, reader), [expected]);
+    }
+    let found = parse(&proto(3, "package a;")).incompatibilities(&parse(&proto(3, "package b;")));
+    assert_eq!(found[0].rule, "PACKAGE_CHANGED");
+}
+
+#[test]
+fn json_round_trips_with_default_values_and_exact_integers() {
+    let schema = parse(ORDER);
+    assert_eq!(
+        encode(&schema, r#"{"orderId":150,"cash":false}"#),
+        [0x08, 0x96, 0x01, 0x28, 0]
+    );
+    let payload = encode(
+        &schema,
+        r#"{"order_id":9007199254740993,"lines":[{"sku":"a"}]}"#,
+    );
+    assert_eq!(
+        decode(&schema, &payload),
+        json!({"orderId": "9007199254740993", "counts": {}, "lines": [{"sku": "a", "gift": false}]})
+    );
+}
+
+#[test]
+fn plain_json_accepts_csv_strings() {
+    let schema = parse(ORDER);
+    let row = r#"{"order_id":"7","cash":"TRUE","lines":"","note":""}"#;
+    let mut out = Vec::new();
+    assert!(schema.encode(&[], row, &mut out).is_err());
+    schema.encode_plain(&[], row, &mut out).unwrap();
+    assert_eq!(out, [0x08, 7, 0x28, 1, 0x32, 0]);
+}
+
+#[test]
+fn data_errors_name_the_field() {
+    let schema = parse(ORDER);
+    let path = |json: &str| schema.encode(&[], json, &mut Vec::new()).unwrap_err().path;
+    assert_eq!(path(r#"{"lines":[{},{"gift":3}]}"#), "lines[1].gift");
+    assert_eq!(path(r#"{"unknown":1}"#), "unknown");
+    assert_eq!(path("{} {}"), "");
+    let invalid_text = length_delimited(3, &length_delimited(1, &[0xff]));
+    assert_eq!(
+        schema.validate(&[], &invalid_text).unwrap_err().path,
+        "lines.sku"
+    );
+    assert_eq!(
+        schema.validate(&[], &[0x0d, 0, 0, 0, 0]).unwrap_err().path,
+        "order_id"
+    );
+    schema
+        .validate(&[], &length_delimited(15, b"unknown field"))
+        .unwrap();
+
+    let schema = parse(&proto(
+        2,
+        "message M { repeated M m = 1; required int32 id = 2; }",
+    ));
+    let error = schema
+        .encode(&[], r#"{"id":1,"m":[{}]}"#, &mut Vec::new())
+        .unwrap_err();
+    assert_eq!(error.path, "m[0].id");
+    assert_eq!(schema.validate(&[], &[]).unwrap_err().path, "id");
+}
+
+#[test]
+fn hostile_payloads_are_rejected() {
+    let schema = parse(&proto(
+        3,
+        "import 'google/protobuf/any.proto';
+         message M { repeated M m = 1; google.protobuf.Any any = 2; repeated int32 n = 3; }",
+    ));
+    let nested = |depth: usize| (1..depth).fold(Vec::new(), |inner, _| length_delimited(1, &inner));
+    assert!(decode(&schema, &nested(50))["m"][0]["m"].is_array());
+    schema.decode(&[], &nested(100), &mut Vec::new()).unwrap();
+    let nested_any = (0..500).fold(Vec::new(), |inner, _| {
+        length_delimited(
+            2,
+            &[length_delimited(1, b"x/M"), length_delimited(2, &inner)].concat(),
+        )
+    });
+    for (payload, cause) in [
+        (nested(101), "nested deeper"),
+        (nested_any, "nested deeper"),
+        (vec![0x7b; 100_000], "nested deeper"),
+        (vec![0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f], "truncated"),
+        ([0x0a_u8, 0].repeat(300_000), "would exceed"),
+        (length_delimited(3, &vec![0; 1_100_000]), "would exceed"),
+    ] {
+        let error = schema.decode(&[], &payload, &mut Vec::new()).unwrap_err();
+        assert!(
+            error.message.contains(cause),
+            "expected {cause:?} in {:?}",
+            error.message
+        );
+    }
+    assert!(
+        schema
+            .encode(&[], &r#"{"m":["#.repeat(10_000), &mut Vec::new())
+            .is_err()
+    );
+}
