@@ -30,7 +30,9 @@ pub(super) struct CheckArguments {
 impl CheckArguments {
     pub(super) async fn run(self, options: &ConnectionOptions, printer: &mut Printer) -> Result {
         let (resource_type, name) = self.resource.at_most_one()?.ok_or_else(|| {
-            Failure::usage("name a resource: --topic, --group, --transactional-id or --cluster")
+            Failure::usage(
+                "name a resource: --topic, --group, --transactional-id, --subject or --cluster",
+            )
         })?;
         let mut query = vec![
             ("operation", self.operation.to_string()),

@@ -37,6 +37,7 @@ enum AclCommand {
     #[command(after_help = "Examples:
   trimaran acl add --principal alice --producer --topic orders
   trimaran acl add --principal bob --consumer --topic orders --group billing
+  trimaran acl add --principal alice --operation read,write --subject orders-value
   trimaran acl add --principal carol --operation all --topic team- --group team- --prefix
   trimaran acl add --principal monitor --operation describe --cluster --host 10.0.0.0/8
   trimaran acl add --principal '*' --operation delete --topic orders --deny")]

@@ -22,6 +22,9 @@ pub(super) struct Resources {
     /// A transactional id, or '*' for all ids.
     #[arg(long = "transactional-id", value_name = "ID")]
     transactional_ids: Vec<String>,
+    /// A subject of the schema registry, or '*' for all subjects.
+    #[arg(long = "subject", value_name = "SUBJECT")]
+    subjects: Vec<String>,
     /// The cluster.
     #[arg(long)]
     cluster: bool,
@@ -34,10 +37,10 @@ pub(super) struct Rules {
     #[arg(long = "principal", value_name = "PRINCIPAL", value_parser = parse_principal)]
     pub(super) principals: Vec<String>,
     /// The producer role: Write, Describe and Create on topics; Write and Describe on transactional
-    /// ids.
+    /// ids; Read and Write on subjects.
     #[arg(long)]
     producer: bool,
-    /// The consumer role: Read and Describe on topics; Read on groups.
+    /// The consumer role: Read and Describe on topics; Read on groups and subjects.
     #[arg(long)]
     consumer: bool,
     /// Operations, comma-separated: read, write, create, delete, alter, describe, describe-configs,
@@ -69,6 +72,7 @@ impl Resources {
             (AclResourceType::Topic, &self.topics),
             (AclResourceType::Group, &self.groups),
             (AclResourceType::TransactionalId, &self.transactional_ids),
+            (AclResourceType::Subject, &self.subjects),
         ];
         let named = named
             .into_iter()
@@ -110,6 +114,7 @@ impl Rules {
             AclResourceType::Topic => (&[Write, Describe, Create], &[Read, Describe]),
             AclResourceType::Group => (&[], &[Read]),
             AclResourceType::TransactionalId => (&[Write, Describe], &[]),
+            AclResourceType::Subject => (&[Read, Write], &[Read]),
             _ => (&[], &[]),
         };
         let mut operations = self.operations.clone();
@@ -234,7 +239,7 @@ impl Rules {
     }
 }
 
-/// Returns the operations that Kafka checks on resources of this type.
+/// Returns the operations that brokers check on resources of this type.
 const fn supported_operations(resource_type: AclResourceType) -> &'static [AclOperation] {
     use AclOperation::{
         Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
@@ -262,6 +267,7 @@ const fn supported_operations(resource_type: AclResourceType) -> &'static [AclOp
             IdempotentWrite,
         ],
         AclResourceType::TransactionalId => &[Write, Describe, TwoPhaseCommit],
+        AclResourceType::Subject => &[Read, Write, Delete, Describe, DescribeConfigs, AlterConfigs],
         _ => &[],
     }
 }
@@ -322,6 +328,23 @@ mod tests {
             expanded("--principal a --consumer --topic t --group g"),
             ["t READ", "t DESCRIBE", "g READ"]
         );
+    }
+
+    #[test]
+    fn roles_and_operations_apply_to_subjects() {
+        assert_eq!(
+            expanded("--principal a --producer --subject s"),
+            ["s READ", "s WRITE"]
+        );
+        assert_eq!(expanded("--principal a --consumer --subject s"), ["s READ"]);
+        let validate = |operation: &str| {
+            rules(&format!(
+                "--principal a --subject s --operation {operation}"
+            ))
+            .validate_for_creation()
+        };
+        assert_eq!(validate("delete,alter-configs"), Ok(()));
+        assert!(validate("create").is_err());
     }
 
     #[test]

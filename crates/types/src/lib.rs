@@ -13,6 +13,7 @@ pub mod heartbeat;
 pub mod limits;
 mod number;
 pub mod replica;
+pub mod schemas;
 mod time;
 mod topic_name;
 mod topic_partition;

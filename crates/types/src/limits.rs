@@ -61,3 +61,9 @@ pub const REPLICAS_REPORTED_MAX: usize = 1_000;
 /// The maximum number of partitions that one heartbeat reports as recently written. The limit keeps
 /// the election of their new leaders a small metadata change.
 pub const WRITTEN_REPORTED_MAX: usize = 500;
+
+/// The maximum length of a subject name in bytes. It leaves room for a topic name and a record name.
+pub const SUBJECT_NAME_BYTES_MAX: usize = 1_024;
+
+/// The maximum size of the schema registry in bytes. Every node holds the whole registry in memory.
+pub const SCHEMA_REGISTRY_BYTES_MAX: usize = 256 * 1024 * 1024;

@@ -5,6 +5,8 @@
 //! - The code 0, which is reserved for "unknown", closes the connection.
 //! - An unassigned code selects nothing in `DescribeAcls`, and fails its item in the other APIs.
 //! - A code that only filters may have fails all items of `CreateAcls` with `UNKNOWN_SERVER_ERROR`.
+//!
+//! Kafka has no resource type for subjects, so these APIs neither list nor delete their ACLs.
 
 use trimaran_kafka_wire::security::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
@@ -154,10 +156,14 @@ fn unassigned_code() -> OpError {
     OpError::new(KafkaError::InvalidRequest, message)
 }
 
+fn to_resource_type(code: i8) -> Option<ResourceType> {
+    ResourceType::from_code(code).filter(|resource_type| resource_type.exists_in_kafka())
+}
+
 /// Returns `None` if a code is unassigned.
 fn to_acl(creation: AclCreation) -> Option<Acl> {
     Some(Acl {
-        resource_type: ResourceType::from_code(creation.resource_type)?,
+        resource_type: to_resource_type(creation.resource_type)?,
         resource_name: creation.resource_name,
         pattern_type: PatternType::from_code(creation.resource_pattern_type)?,
         principal: creation.principal,
@@ -172,7 +178,7 @@ fn to_filter(filter: delete_acls::AclFilter) -> Option<AclFilter> {
     Some(AclFilter {
         resource_type: match filter.resource_type_filter {
             ANY => None,
-            code => Some(ResourceType::from_code(code)?),
+            code => Some(to_resource_type(code)?),
         },
         resource_name: filter.resource_name_filter,
         pattern_type: PatternFilter::from_code(filter.pattern_type_filter)?,
@@ -186,6 +192,7 @@ fn to_filter(filter: delete_acls::AclFilter) -> Option<AclFilter> {
             ANY => None,
             code => Some(Permission::from_code(code)?),
         },
+        kafka_types_only: filter.resource_type_filter == ANY,
     })
 }
 
@@ -224,5 +231,37 @@ fn to_matching_acl(acl: Acl) -> MatchingAcl {
         operation: acl.operation.code(),
         permission_type: acl.permission.code(),
         ..Default::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_filter_selects_an_acl_on_a_subject() {
+        let filter = |resource_type_filter| {
+            to_filter(delete_acls::AclFilter {
+                resource_type_filter,
+                resource_name_filter: None,
+                pattern_type_filter: ANY,
+                principal_filter: None,
+                host_filter: None,
+                operation: ANY,
+                permission_type: ANY,
+            })
+        };
+        let acl = |resource_type| Acl {
+            resource_type,
+            resource_name: "orders".to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: "User:alice".to_owned(),
+            host: "*".to_owned(),
+            operation: Operation::Read,
+            permission: Permission::Allow,
+        };
+        assert!(filter(ANY).unwrap().matches(&acl(ResourceType::Topic)));
+        assert!(!filter(ANY).unwrap().matches(&acl(ResourceType::Subject)));
+        assert_eq!(filter(ResourceType::Subject.code()), None);
     }
 }

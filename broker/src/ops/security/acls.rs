@@ -9,6 +9,7 @@ use serde_json::json;
 use trimaran_api::controller::{SecurityChanged, SecurityChanges};
 use trimaran_api::paths;
 use trimaran_api::rest::security::{AclCheck, AclCheckReason, AuthorizerModeData, WhoAmI};
+use trimaran_metadata::MetadataVersion;
 use trimaran_security::Principal;
 use trimaran_security::acl::{Acl, AclFilter, Decision, Operation, Requester, Resource, WILDCARD};
 use trimaran_types::KafkaError;
@@ -109,8 +110,14 @@ impl Ops {
         filters: Vec<OpResult<AclFilter>>,
     ) -> OpResult<Vec<OpResult<Vec<Acl>>>> {
         self.require_acl_management(context, Operation::Alter)?;
+        // Controllers of earlier releases reject the field, and store no ACLs on subjects.
+        let has_subjects = self.image().metadata_version() >= MetadataVersion::V5;
+        let sent = filters.iter().flatten().map(|filter| AclFilter {
+            kafka_types_only: filter.kafka_types_only && has_subjects,
+            ..filter.clone()
+        });
         let changes = SecurityChanges {
-            delete_acls: filters.iter().flatten().cloned().collect(),
+            delete_acls: sent.collect(),
             ..SecurityChanges::default()
         };
         let committed = if changes.delete_acls.is_empty() {

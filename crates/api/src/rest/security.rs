@@ -86,6 +86,8 @@ kafka_enums! {
         DelegationToken = 6 as "DELEGATION_TOKEN",
         /// A user, as the owner of delegation tokens.
         User = 7 as "USER",
+        /// A subject of the schema registry. The Kafka protocol has no such type.
+        Subject = 127 as "SUBJECT",
     }
 
     /// How an ACL's resource name is matched.
@@ -305,6 +307,7 @@ impl From<AclQuery> for AclFilter {
         let permission = query.permission.map(AclPermission::code);
         Self {
             resource_type: resource_type.and_then(ResourceType::from_code),
+            kafka_types_only: false,
             resource_name: query.resource_name,
             pattern_type: pattern_type
                 .and_then(PatternFilter::from_code)

@@ -120,6 +120,8 @@ acl_element! {
         DelegationToken = 6, "DELEGATION_TOKEN";
         /// A user.
         User = 7, "USER";
+        /// A subject of the schema registry. Kafka has no such type, so its code is never sent.
+        Subject = 127, "SUBJECT";
     }
 }
 
@@ -158,6 +160,11 @@ impl Operation {
 }
 
 impl ResourceType {
+    /// Returns whether the Kafka protocol can represent this type.
+    pub const fn exists_in_kafka(self) -> bool {
+        !matches!(self, Self::Subject)
+    }
+
     /// Returns the operations that apply to resources of this type.
     pub const fn operations(self) -> &'static [Operation] {
         use Operation as O;
@@ -191,6 +198,14 @@ impl ResourceType {
             Self::TransactionalId => &[O::Write, O::Describe, O::TwoPhaseCommit],
             Self::DelegationToken => &[O::Describe],
             Self::User => &[O::CreateTokens, O::DescribeTokens],
+            Self::Subject => &[
+                O::Read,
+                O::Write,
+                O::Delete,
+                O::Describe,
+                O::DescribeConfigs,
+                O::AlterConfigs,
+            ],
         }
     }
 
@@ -200,7 +215,7 @@ impl ResourceType {
             Self::Topic => KafkaError::TopicAuthorizationFailed,
             Self::Group => KafkaError::GroupAuthorizationFailed,
             Self::TransactionalId => KafkaError::TransactionalIdAuthorizationFailed,
-            Self::Cluster | Self::DelegationToken | Self::User => {
+            Self::Cluster | Self::DelegationToken | Self::User | Self::Subject => {
                 KafkaError::ClusterAuthorizationFailed
             }
         }
@@ -243,6 +258,11 @@ impl<'a> Resource<'a> {
         Self::new(ResourceType::TransactionalId, name)
     }
 
+    /// Returns a subject of the schema registry.
+    pub const fn subject(name: &'a str) -> Self {
+        Self::new(ResourceType::Subject, name)
+    }
+
     /// Returns a user.
     pub const fn user(name: &'a str) -> Self {
         Self::new(ResourceType::User, name)
@@ -259,6 +279,7 @@ impl fmt::Display for Resource<'_> {
             ResourceType::TransactionalId => "transactional id",
             ResourceType::DelegationToken => "delegation token",
             ResourceType::User => "user",
+            ResourceType::Subject => "subject",
         };
         let name = &self.name[..self.name.floor_char_boundary(255)];
         write!(formatter, "{kind} {name:?}")

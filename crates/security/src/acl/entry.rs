@@ -181,6 +181,10 @@ pub struct AclFilter {
     pub operation: Option<Operation>,
     /// The permission.
     pub permission: Option<Permission>,
+    /// Whether to select only ACLs that the Kafka protocol can represent. Controllers know this field
+    /// from `metadata.version` 5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kafka_types_only: bool,
 }
 
 impl AclFilter {
@@ -200,6 +204,7 @@ impl AclFilter {
             PatternFilter::Prefixed => is_named && acl.pattern_type == PatternType::Prefixed,
         };
         is_pattern_selected
+            && (!self.kafka_types_only || acl.resource_type.exists_in_kafka())
             && admits(self.resource_type.as_ref(), &acl.resource_type)
             && admits(self.principal.as_ref(), &acl.principal)
             && admits(self.host.as_ref(), &acl.host)

@@ -1,0 +1,363 @@
+//! The values of the schema registry: ids, subjects, references, compatibility levels and modes.
+//!
+//! They serialise as Confluent's API spells them.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::limits::SUBJECT_NAME_BYTES_MAX;
+
+/// The maximum number of characters of an invalid value to include in an error.
+const ECHOED_CHARACTERS_MAX: usize = 64;
+
+/// The error for a string that is not a value of the expected kind.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("invalid {kind} {text:?}; expected {expected}")]
+pub struct InvalidSchemaValue {
+    kind: &'static str,
+    text: String,
+    expected: String,
+}
+
+impl InvalidSchemaValue {
+    fn new(kind: &'static str, text: &str, expected: impl Into<String>) -> Self {
+        Self {
+            kind,
+            text: text.chars().take(ECHOED_CHARACTERS_MAX).collect(),
+            expected: expected.into(),
+        }
+    }
+}
+
+/// Defines enums that have the same names in `Display`, `FromStr` and serde.
+macro_rules! named_enums {
+    ($($(#[$about:meta])* $name:ident, $kind:literal {
+        $($(#[$variant_about:meta])* $variant:ident = $text:literal,)*
+    })*) => {$(
+        $(#[$about])*
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+        #[derive(
+            Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize,
+            Deserialize,
+        )]
+        pub enum $name {
+            $($(#[$variant_about])* #[serde(rename = $text)] $variant,)*
+        }
+
+        impl $name {
+            /// All values.
+            pub const ALL: &'static [Self] = &[$(Self::$variant),*];
+
+            /// Returns the name in Confluent's API.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$variant => $text),* }
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.pad(self.name())
+            }
+        }
+
+        impl FromStr for $name {
+            type Err = InvalidSchemaValue;
+
+            /// Parses a name in any case.
+            fn from_str(text: &str) -> Result<Self, Self::Err> {
+                let mut values = Self::ALL.iter().copied();
+                values.find(|value| value.name().eq_ignore_ascii_case(text)).ok_or_else(|| {
+                    let names = [$($text),*].join(", ");
+                    InvalidSchemaValue::new($kind, text, format!("one of {names}"))
+                })
+            }
+        }
+    )*};
+}
+
+named_enums! {
+    /// The language in which a schema is written.
+    SchemaType, "schema type" {
+        /// Apache Avro.
+        #[default]
+        Avro = "AVRO",
+        /// Protocol Buffers.
+        Protobuf = "PROTOBUF",
+        /// JSON Schema.
+        Json = "JSON",
+    }
+
+    /// The compatibility that a new version must have with the live versions of its subject.
+    CompatibilityLevel, "compatibility level" {
+        /// Any schema is accepted.
+        None = "NONE",
+        /// The new version can read the data of the latest one.
+        #[default]
+        Backward = "BACKWARD",
+        /// The new version can read the data of all versions.
+        BackwardTransitive = "BACKWARD_TRANSITIVE",
+        /// The latest version can read the data of the new one.
+        Forward = "FORWARD",
+        /// All versions can read the data of the new one.
+        ForwardTransitive = "FORWARD_TRANSITIVE",
+        /// The new version and the latest one can read each other's data.
+        Full = "FULL",
+        /// The new version and every other one can read each other's data.
+        FullTransitive = "FULL_TRANSITIVE",
+    }
+
+    /// The changes that a subject, or the whole registry, accepts.
+    RegistryMode, "mode" {
+        /// Schemas can be registered, and the registry assigns their ids.
+        #[default]
+        ReadWrite = "READWRITE",
+        /// Only the mode can be changed.
+        ReadOnly = "READONLY",
+        /// Only the mode can be changed. As the global mode, it overrides those of the subjects.
+        ReadOnlyOverride = "READONLY_OVERRIDE",
+        /// Schemas are registered with given ids, and without compatibility checks.
+        Import = "IMPORT",
+    }
+}
+
+impl CompatibilityLevel {
+    /// Returns whether a new version must be able to read the data of earlier ones.
+    pub const fn is_backward(self) -> bool {
+        !matches!(self, Self::None | Self::Forward | Self::ForwardTransitive)
+    }
+
+    /// Returns whether earlier versions must be able to read the data of a new one.
+    pub const fn is_forward(self) -> bool {
+        !matches!(self, Self::None | Self::Backward | Self::BackwardTransitive)
+    }
+
+    /// Returns whether the check covers all live versions instead of only the latest.
+    pub const fn is_transitive(self) -> bool {
+        matches!(
+            self,
+            Self::BackwardTransitive | Self::ForwardTransitive | Self::FullTransitive
+        )
+    }
+}
+
+impl RegistryMode {
+    /// Returns whether the mode rejects registrations, deletions and changes of the level.
+    pub const fn is_read_only(self) -> bool {
+        matches!(self, Self::ReadOnly | Self::ReadOnlyOverride)
+    }
+}
+
+/// The id of a schema, which records carry. It is never negative, and never names two schemas.
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SchemaId(pub i32);
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The number of a version within its subject, starting at 1.
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SchemaVersion(pub i32);
+
+impl fmt::Display for SchemaVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The 128-bit id of a schema, which record headers carry. Its text form is a hyphenated UUID.
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct SchemaGuid(#[cfg_attr(feature = "schema", schemars(with = "String"))] pub [u8; 16]);
+
+impl fmt::Display for SchemaGuid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Uuid::from_bytes(self.0).fmt(f)
+    }
+}
+
+impl FromStr for SchemaGuid {
+    type Err = InvalidSchemaValue;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Uuid::try_parse(text)
+            .map(|uuid| Self(uuid.into_bytes()))
+            .map_err(|_| InvalidSchemaValue::new("GUID", text, "a UUID"))
+    }
+}
+
+impl TryFrom<String> for SchemaGuid {
+    type Error = InvalidSchemaValue;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.parse()
+    }
+}
+
+impl From<SchemaGuid> for String {
+    fn from(guid: SchemaGuid) -> Self {
+        guid.to_string()
+    }
+}
+
+/// The name of a subject: 1 to [`SUBJECT_NAME_BYTES_MAX`] bytes without control characters.
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct SubjectName(Arc<str>);
+
+impl SubjectName {
+    /// Validates `name`, and removes the qualifier of the default context (`:.:`) from it.
+    ///
+    /// # Errors
+    /// Fails if the name is empty, too long or reserved, contains a control character, or names
+    /// another context.
+    pub fn new(name: &str) -> Result<Self, InvalidSchemaValue> {
+        let name = name.strip_prefix(":.:").unwrap_or(name);
+        let expected = if !(1..=SUBJECT_NAME_BYTES_MAX).contains(&name.len()) {
+            format!("1 to {SUBJECT_NAME_BYTES_MAX} bytes")
+        } else if name.chars().any(char::is_control) {
+            "a name without control characters".to_owned()
+        } else if name.starts_with(":.") || name.starts_with(":*:") {
+            "a name without a context, because only the default context is supported".to_owned()
+        } else if matches!(name, "*" | "__GLOBAL" | "__EMPTY") {
+            "a name that is not reserved".to_owned()
+        } else {
+            return Ok(Self(Arc::from(name)));
+        };
+        Err(InvalidSchemaValue::new("subject", name, expected))
+    }
+
+    /// Returns the name as a string slice.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl std::borrow::Borrow<str> for SubjectName {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for SubjectName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+impl FromStr for SubjectName {
+    type Err = InvalidSchemaValue;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        Self::new(name)
+    }
+}
+
+impl TryFrom<String> for SubjectName {
+    type Error = InvalidSchemaValue;
+
+    fn try_from(name: String) -> Result<Self, Self::Error> {
+        Self::new(&name)
+    }
+}
+
+impl From<SubjectName> for String {
+    fn from(name: SubjectName) -> Self {
+        name.as_str().to_owned()
+    }
+}
+
+/// A schema's reference to a version of a subject.
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct SchemaReference {
+    /// The name that the schema uses: an Avro full name, an import path or a `$ref`.
+    pub name: String,
+    /// The subject of the referenced schema.
+    pub subject: SubjectName,
+    /// The version of the referenced schema.
+    pub version: SchemaVersion,
+}
+
+/// The content of a schema. Two schemas are equal if their definitions are.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SchemaDefinition {
+    /// The language of the text.
+    pub schema_type: SchemaType,
+    /// The canonical text. All clones share it.
+    pub text: Arc<str>,
+    /// The direct references, in the order in which they were registered.
+    pub references: Vec<SchemaReference>,
+    /// Confluent's `metadata` as compact JSON. The registry stores it without interpreting it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Arc<str>>,
+    /// Confluent's `ruleSet` as compact JSON. The registry stores it without interpreting it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule_set: Option<Arc<str>>,
+}
+
+impl SchemaDefinition {
+    /// Returns the total length of the text, the metadata, the rules and the names in references.
+    pub fn text_bytes(&self) -> usize {
+        let optional = self.metadata.iter().chain(&self.rule_set);
+        let references = self.references.iter();
+        let references = references.map(|it| it.name.len() + it.subject.as_str().len());
+        let others: usize = optional.map(|text| text.len()).chain(references).sum();
+        self.text.len() + others
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subject_names_are_validated_and_lose_the_default_context() {
+        let longest = "x".repeat(SUBJECT_NAME_BYTES_MAX);
+        for valid in ["orders-value", "google/type/date.proto", "é b", &longest] {
+            assert_eq!(SubjectName::new(valid).unwrap().as_str(), valid);
+        }
+        assert_eq!(SubjectName::new(":.:a").unwrap().as_str(), "a");
+        let too_long = format!("{longest}x");
+        for invalid in ["", ":.:", ":.:*", "a\n", ":.eu:a", "__GLOBAL", &too_long] {
+            assert!(SubjectName::new(invalid).is_err(), "{invalid:?}");
+        }
+    }
+
+    #[test]
+    fn guid_is_a_hyphenated_uuid() {
+        let text = "00010203-0405-0607-0809-0a0b0c0d0e0f";
+        let guid = SchemaGuid([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]);
+        assert_eq!(text.parse(), Ok(guid));
+        assert_eq!(serde_json::to_value(guid).unwrap(), text);
+    }
+
+    #[test]
+    fn levels_parse_in_any_case_and_state_their_checks() {
+        for level in CompatibilityLevel::ALL {
+            let name = level.name();
+            assert_eq!(name.to_lowercase().parse(), Ok(*level));
+            let is_full = name.starts_with("FULL");
+            assert_eq!(level.is_backward(), is_full || name.starts_with("BACK"));
+            assert_eq!(level.is_forward(), is_full || name.starts_with("FOR"));
+            assert_eq!(level.is_transitive(), name.ends_with("TRANSITIVE"));
+        }
+        assert_eq!(
+            "xml".parse::<SchemaType>().unwrap_err().to_string(),
+            "invalid schema type \"xml\"; expected one of AVRO, PROTOBUF, JSON"
+        );
+    }
+}
