@@ -2,10 +2,11 @@
 
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
-    BrokerRegistrationChange, Config, ConfigResourceType, Partition, PartitionChange,
-    RegisterBroker,
+    BrokerRegistrationChange, Config, ConfigResourceType, DeleteSubjectVersions, Partition,
+    PartitionChange, RegisterBroker, Schema, SubjectVersion,
 };
 use trimaran_types::BrokerId;
+use trimaran_types::schemas::SubjectName;
 
 use super::replay_state::ReplayState;
 use crate::output::list;
@@ -57,10 +58,58 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
             Some(value) => format!("quota of {}: {}={}", quota.entity, quota.kind, value.get()),
             None => format!("quota of {}: {} removed", quota.entity, quota.kind),
         },
+        MetadataRecord::Schema(created) => schema(created),
+        MetadataRecord::SubjectVersion(added) => subject_version(added),
+        MetadataRecord::DeleteSubjectVersions(deleted) => deleted_versions(deleted),
+        MetadataRecord::RetiredSchemaId(retired) => format!("schema id {} retired", retired.id),
+        MetadataRecord::SchemaCompatibility(set) => {
+            registry_setting(set.subject.as_ref(), "compatibility", set.level)
+        }
+        MetadataRecord::SchemaMode(set) => registry_setting(set.subject.as_ref(), "mode", set.mode),
     };
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
         .collect()
+}
+
+fn schema(created: &Schema) -> String {
+    let (id, definition) = (created.id, &created.definition);
+    let (schema_type, bytes) = (definition.schema_type, definition.text.len());
+    format!("schema {id} created, {schema_type}, {bytes} bytes")
+}
+
+fn subject_version(added: &SubjectVersion) -> String {
+    let (subject, version, id) = (&added.subject, added.version, added.id);
+    let state = if added.deleted { ", soft-deleted" } else { "" };
+    format!("subject '{subject}': version {version} is schema {id}{state}")
+}
+
+fn deleted_versions(deleted: &DeleteSubjectVersions) -> String {
+    let versions = match deleted.version {
+        Some(version) => format!("version {version}"),
+        None => "all versions".to_owned(),
+    };
+    let action = if deleted.permanent {
+        "deleted permanently"
+    } else {
+        "soft-deleted"
+    };
+    format!("subject '{}': {versions} {action}", deleted.subject)
+}
+
+fn registry_setting(
+    subject: Option<&SubjectName>,
+    name: &str,
+    value: Option<impl std::fmt::Display>,
+) -> String {
+    let scope = match subject {
+        Some(subject) => format!("subject '{subject}'"),
+        None => "schema registry".to_owned(),
+    };
+    match value {
+        Some(value) => format!("{scope}: {name}={value}"),
+        None => format!("{scope}: {name} removed"),
+    }
 }
 
 fn register_broker(registered: &RegisterBroker) -> String {

@@ -96,7 +96,13 @@ impl ReplayState {
             | MetadataRecord::RemoveAccessControlEntry(_)
             | MetadataRecord::UserScramCredential(_)
             | MetadataRecord::RemoveUserScramCredential(_)
-            | MetadataRecord::ClientQuota(_) => {}
+            | MetadataRecord::ClientQuota(_)
+            | MetadataRecord::DeleteSubjectVersions(_)
+            | MetadataRecord::RetiredSchemaId(_)
+            | MetadataRecord::Schema(_)
+            | MetadataRecord::SchemaCompatibility(_)
+            | MetadataRecord::SchemaMode(_)
+            | MetadataRecord::SubjectVersion(_) => {}
         }
     }
 }

@@ -42,6 +42,8 @@ pub struct ImageDelta {
     pub users: bool,
     /// Whether the client quotas differ.
     pub quotas: bool,
+    /// Whether the schema registry differs.
+    pub schemas: bool,
 }
 
 /// A change to a broker's registration.
@@ -78,6 +80,7 @@ impl ImageDelta {
             acls: !old.acls.is_same(&new.acls) && old.acls != new.acls,
             users: !old.users.is_same(&new.users) && old.users != new.users,
             quotas: !old.quotas.is_same(&new.quotas) && old.quotas != new.quotas,
+            schemas: old.schemas != new.schemas,
             ..Self::default()
         };
         for item in old.brokers.map().diff(new.brokers.map()) {

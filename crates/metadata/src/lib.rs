@@ -32,8 +32,9 @@ pub use entry::{EntryError, MetadataEntry};
 pub use image::{
     BrokerRegistration, BrokersImage, ConfigsImage, FeaturesImage, ImagePosition, InvalidImage,
     InvalidPartition, MIN_INSYNC_REPLICAS_DEFAULT, MetadataImage, PartitionLastChange,
-    PartitionRef, PartitionState, ProducerIdBlockOwner, ProducerIdsImage, RegistrationLastChange,
-    TopicImage, TopicsImage,
+    PartitionRef, PartitionState, ProducerIdBlockOwner, ProducerIdsImage, RegistrationBasis,
+    RegistrationLastChange, SchemasImage, StoredSchema, SubjectImage, TopicImage, TopicsImage,
+    VersionEntry, schema_fingerprint,
 };
 pub use image_file::ImageFile;
 pub use metadata_version::MetadataVersion;

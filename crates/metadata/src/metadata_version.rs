@@ -26,8 +26,10 @@ impl MetadataVersion {
     pub const V3: Self = Self(3);
     /// Adds ACLs, SCRAM credentials, client quotas, and the named listeners in broker registrations.
     pub const V4: Self = Self(4);
+    /// Adds the schema registry, ACLs on subjects, and the topic settings for schema validation.
+    pub const V5: Self = Self(5);
     /// The newest level that this release supports.
-    pub const LATEST: Self = Self::V4;
+    pub const LATEST: Self = Self::V5;
 
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {

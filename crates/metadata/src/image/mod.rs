@@ -11,6 +11,7 @@ mod features;
 mod partition;
 mod partition_ref;
 mod producer_ids;
+mod schemas;
 mod topic;
 mod topics;
 mod validate;
@@ -31,6 +32,9 @@ pub use features::FeaturesImage;
 pub use partition::{InvalidPartition, PartitionLastChange, PartitionState};
 pub use partition_ref::PartitionRef;
 pub use producer_ids::{ProducerIdBlockOwner, ProducerIdsImage};
+pub use schemas::{
+    RegistrationBasis, SchemasImage, StoredSchema, SubjectImage, VersionEntry, schema_fingerprint,
+};
 pub use topic::TopicImage;
 pub use topics::TopicsImage;
 pub use validate::InvalidImage;
@@ -58,6 +62,9 @@ pub struct MetadataImage {
     pub users: UserSet,
     /// The client quotas.
     pub quotas: QuotaSet,
+    /// The schema registry. The tree omits it while it is empty.
+    #[serde(skip_serializing_if = "SchemasImage::is_empty")]
+    pub schemas: SchemasImage,
 }
 
 /// The position in the metadata log up to which an image has been replayed.

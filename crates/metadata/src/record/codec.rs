@@ -7,11 +7,13 @@ use std::fmt;
 
 use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeStruct, Serializer};
+use trimaran_security::acl::ResourceType;
 
 use super::{
-    AccessControlEntry, BrokerRegistrationChange, ClientQuota, Config, FeatureLevel, NoOp,
-    Partition, PartitionChange, ProducerIds, RegisterBroker, RemoveAccessControlEntry, RemoveTopic,
-    RemoveUserScramCredential, Topic, UnregisterBroker, UserScramCredential,
+    AccessControlEntry, BrokerRegistrationChange, ClientQuota, Config, DeleteSubjectVersions,
+    FeatureLevel, NoOp, Partition, PartitionChange, ProducerIds, RegisterBroker,
+    RemoveAccessControlEntry, RemoveTopic, RemoveUserScramCredential, RetiredSchemaId, Schema,
+    SchemaCompatibility, SchemaMode, SubjectVersion, Topic, UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 
@@ -117,6 +119,18 @@ metadata_records! {
     RemoveUserScramCredential = 0;
     /// A client quota was set or removed.
     ClientQuota = 0;
+    /// A schema received an id.
+    Schema = 0;
+    /// A version was added to a subject.
+    SubjectVersion = 0;
+    /// Versions of a subject were deleted.
+    DeleteSubjectVersions = 0;
+    /// A schema id must not be reused.
+    RetiredSchemaId = 0;
+    /// A compatibility level was set or removed.
+    SchemaCompatibility = 0;
+    /// A mode of the schema registry was set or removed.
+    SchemaMode = 0;
 }
 
 impl MetadataRecord {
@@ -134,6 +148,12 @@ impl MetadataRecord {
     /// Returns the `metadata.version` that introduced this version of the record. Below that level,
     /// the cluster may contain nodes of earlier releases that cannot decode the record.
     pub const fn metadata_version(&self) -> MetadataVersion {
+        if let Self::AccessControlEntry(AccessControlEntry { acl })
+        | Self::RemoveAccessControlEntry(RemoveAccessControlEntry { acl }) = self
+            && matches!(acl.resource_type, ResourceType::Subject)
+        {
+            return MetadataVersion::V5;
+        }
         match (self.record_type(), self.version()) {
             (RecordType::RegisterBroker, 1) => MetadataVersion::V2,
             (RecordType::RegisterBroker, 2)
@@ -145,6 +165,15 @@ impl MetadataRecord {
                 | RecordType::ClientQuota,
                 _,
             ) => MetadataVersion::V4,
+            (
+                RecordType::DeleteSubjectVersions
+                | RecordType::RetiredSchemaId
+                | RecordType::Schema
+                | RecordType::SchemaCompatibility
+                | RecordType::SchemaMode
+                | RecordType::SubjectVersion,
+                _,
+            ) => MetadataVersion::V5,
             _ => MetadataVersion::V1,
         }
     }

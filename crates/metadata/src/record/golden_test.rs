@@ -9,6 +9,10 @@ use trimaran_security::SecurityProtocol;
 use trimaran_security::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use trimaran_security::quota::{EntityName, QuotaEntity, QuotaKind};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
+use trimaran_types::schemas::{
+    CompatibilityLevel, RegistryMode, SchemaDefinition, SchemaGuid, SchemaId, SchemaReference,
+    SchemaType, SchemaVersion, SubjectName,
+};
 use trimaran_types::{
     BrokerEpoch, BrokerId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset, PartitionEpoch,
     PartitionIndex, Timestamp, TopicId, TopicName,
@@ -223,8 +227,43 @@ fn security_samples() -> Vec<(&'static str, MetadataRecord)> {
     ]
 }
 
+/// The records that `metadata.version` 5 introduced.
+#[rustfmt::skip]
+fn schema_samples() -> Vec<(&'static str, MetadataRecord)> {
+    let subject = || SubjectName::new("s").unwrap();
+    let (id, guid, version) = (SchemaId(7), SchemaGuid([1; 16]), SchemaVersion(2));
+    let definition = SchemaDefinition {
+        schema_type: SchemaType::Json,
+        text: "{}".into(),
+        references: vec![SchemaReference { name: "n".to_owned(), subject: subject(), version }],
+        metadata: Some("{}".into()),
+        rule_set: Some("{}".into()),
+    };
+    let deletion = DeleteSubjectVersions { subject: subject(), version: Some(version), permanent: false };
+    let level = Some(CompatibilityLevel::FullTransitive);
+    let acl = Acl {
+        resource_type: ResourceType::Subject,
+        resource_name: "s".to_owned(),
+        pattern_type: PatternType::Literal,
+        principal: "User:alice".to_owned(),
+        host: "*".to_owned(),
+        operation: Operation::Read,
+        permission: Permission::Allow,
+    };
+    vec![
+        ("schema", Schema { id, guid, definition }.into()),
+        ("subject-version", SubjectVersion { subject: subject(), version, id, deleted: true }.into()),
+        ("delete-subject-versions", deletion.into()),
+        ("retired-schema-id", RetiredSchemaId { id, fingerprint: guid }.into()),
+        ("schema-compatibility", SchemaCompatibility { subject: Some(subject()), level }.into()),
+        ("schema-mode", SchemaMode { subject: None, mode: Some(RegistryMode::ReadOnly) }.into()),
+        ("acl-subject", AccessControlEntry { acl: acl.clone() }.into()),
+        ("remove-acl-subject", RemoveAccessControlEntry { acl }.into()),
+    ]
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
-    [earlier_samples(), security_samples()].concat()
+    [earlier_samples(), security_samples(), schema_samples()].concat()
 }
 
 fn earlier_samples() -> Vec<(&'static str, MetadataRecord)> {
@@ -404,6 +443,13 @@ fn exactly_the_security_records_require_metadata_version_4() {
 }
 
 #[test]
+fn schema_records_and_acls_on_subjects_require_metadata_version_5() {
+    for (name, record) in schema_samples() {
+        assert_eq!(record.metadata_version(), MetadataVersion::V5, "{name}");
+    }
+}
+
+#[test]
 fn stored_names_of_acl_elements_and_quota_kinds_do_not_change() {
     let names = serde_json::json!([
         ResourceType::VALUES,
@@ -414,7 +460,7 @@ fn stored_names_of_acl_elements_and_quota_kinds_do_not_change() {
     ]);
     assert_eq!(
         names.to_string().replace('"', ""),
-        "[[TOPIC,GROUP,CLUSTER,TRANSACTIONAL_ID,DELEGATION_TOKEN,USER],[LITERAL,PREFIXED],\
+        "[[TOPIC,GROUP,CLUSTER,TRANSACTIONAL_ID,DELEGATION_TOKEN,USER,SUBJECT],[LITERAL,PREFIXED],\
          [DENY,ALLOW],[ALL,READ,WRITE,CREATE,DELETE,ALTER,DESCRIBE,CLUSTER_ACTION,\
          DESCRIBE_CONFIGS,ALTER_CONFIGS,IDEMPOTENT_WRITE,CREATE_TOKENS,DESCRIBE_TOKENS,\
          TWO_PHASE_COMMIT],[producer_byte_rate,consumer_byte_rate,request_percentage,\

@@ -19,6 +19,7 @@ mod producer_ids;
 mod reason;
 mod register_broker;
 mod remove_topic;
+mod schemas;
 mod topic;
 mod unregister_broker;
 mod user_scram_credential;
@@ -39,6 +40,9 @@ pub use producer_ids::ProducerIds;
 pub use reason::{ChangeReason, FenceReason};
 pub use register_broker::{ListenerEndpoint, RegisterBroker};
 pub use remove_topic::RemoveTopic;
+pub use schemas::{
+    DeleteSubjectVersions, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode, SubjectVersion,
+};
 pub use topic::Topic;
 pub use unregister_broker::UnregisterBroker;
 pub use user_scram_credential::{RemoveUserScramCredential, UserScramCredential};

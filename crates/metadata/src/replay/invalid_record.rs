@@ -2,6 +2,7 @@
 
 use trimaran_security::acl::Acl;
 use trimaran_security::users::ScramMechanism;
+use trimaran_types::schemas::{SchemaId, SchemaVersion, SubjectName};
 use trimaran_types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId, TopicName};
 
 use crate::image::InvalidPartition;
@@ -142,5 +143,31 @@ pub enum InvalidRecord {
         user: String,
         /// The mechanism.
         mechanism: ScramMechanism,
+    },
+    /// The record uses an id that belongs, or belonged, to another schema.
+    #[error("schema id {id} is already in use")]
+    SchemaIdTaken {
+        /// The id.
+        id: SchemaId,
+    },
+    /// The record refers to a schema that does not exist.
+    #[error("schema {id} does not exist")]
+    UnknownSchema {
+        /// The id.
+        id: SchemaId,
+    },
+    /// The record adds a version that exists.
+    #[error("subject '{subject}' already has version {version}")]
+    SubjectVersionExists {
+        /// The subject.
+        subject: SubjectName,
+        /// The version.
+        version: SchemaVersion,
+    },
+    /// The record deletes versions, but none is in the state that the deletion requires.
+    #[error("the deletion applies to no version of subject '{subject}'")]
+    NoVersionToDelete {
+        /// The subject.
+        subject: SubjectName,
     },
 }

@@ -22,6 +22,7 @@ pub use invalid_record::InvalidRecord;
 
 use crate::entry::MetadataEntry;
 use crate::image::{ImagePosition, MetadataImage};
+use crate::metadata_version::MetadataVersion;
 use crate::record::{ChangeOrigin, MetadataRecord};
 
 /// The result of applying an entry.
@@ -212,6 +213,9 @@ impl MetadataImage {
             MetadataRecord::ProducerIds(record) => cluster::allocate_producer_ids(self, record),
             MetadataRecord::FeatureLevel(record) => {
                 self.features.set(&record.name, record.level);
+                if self.metadata_version() < MetadataVersion::V5 {
+                    self.schemas.clear_retired_ids();
+                }
                 Ok(())
             }
             MetadataRecord::NoOp(_) => Ok(()),
@@ -228,6 +232,18 @@ impl MetadataImage {
             }
             MetadataRecord::ClientQuota(record) => {
                 self.quotas.set(&record.entity, record.kind, record.value);
+                Ok(())
+            }
+            MetadataRecord::Schema(record) => self.schemas.add_schema(record),
+            MetadataRecord::SubjectVersion(record) => self.schemas.add_version(record),
+            MetadataRecord::DeleteSubjectVersions(record) => self.schemas.delete_versions(record),
+            MetadataRecord::RetiredSchemaId(record) => self.schemas.add_retired_id(record),
+            MetadataRecord::SchemaCompatibility(record) => {
+                self.schemas.set_level(record);
+                Ok(())
+            }
+            MetadataRecord::SchemaMode(record) => {
+                self.schemas.set_mode(record);
                 Ok(())
             }
         }

@@ -59,6 +59,13 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("segment.ms", "Time after which a log rolls a new segment, even if the current one is not full."),
     ("unclean.leader.election.enable", "Whether a replica that may be missing acknowledged records can be elected as a last \
          resort, which loses those records."),
+    // Topic settings for schema validation.
+    ("confluent.key.schema.validation", "Whether each key must carry the id of a schema that is registered under its subject."),
+    ("confluent.key.subject.name.strategy", "How schema validation derives the subject of a key."),
+    ("key.schema.payload.validation", "Whether each key must conform to its schema, which must be registered under its subject."),
+    ("confluent.value.schema.validation", "Whether each value must carry the id of a schema that is registered under its subject."),
+    ("confluent.value.subject.name.strategy", "How schema validation derives the subject of a value."),
+    ("value.schema.payload.validation", "Whether each value must conform to its schema, which must be registered under its subject."),
     // Dynamic broker settings.
     ("cordoned.log.dirs", "Log directories that are not assigned new replicas."),
     ("default.replication.factor", "Replication factor of a new topic, if none is specified."),

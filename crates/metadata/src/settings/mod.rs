@@ -9,6 +9,7 @@ mod broker;
 pub mod descriptions;
 mod removed;
 mod replication_factor;
+mod schema_validation;
 mod topic;
 mod value_type;
 mod values;
@@ -22,6 +23,7 @@ pub use removed::{RemovedSetting, removed_setting};
 pub use replication_factor::{
     can_take_replicas, default_replication_factor, limited_replication_factor,
 };
+pub use schema_validation::{FieldValidation, SchemaValidation, SubjectNameStrategy};
 pub use topic::{TOPIC_SETTINGS, TopicSetting, topic_setting, topic_setting_by_cluster_name};
 pub use value_type::{ValueType, value_type};
 pub use values::{AllowedValues, InvalidValue};

@@ -1,6 +1,7 @@
 //! [`TOPIC_SETTINGS`]: the settings of a topic, by Kafka's names.
 
-use super::{AllowedValues, SettingScope};
+use super::schema_validation::{DEFAULT_STRATEGY, STRATEGY_NAMES};
+use super::{AllowedValues, SchemaValidation, SettingScope};
 
 /// A setting of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,9 +20,10 @@ pub struct TopicSetting {
 }
 
 impl TopicSetting {
-    /// Internal settings are listed only for topics that set them, as in Kafka.
+    /// Internal settings are listed only for topics that set them, as in Kafka. The settings for
+    /// schema validation count as internal, so that tools can copy a listing to a Kafka cluster.
     pub fn is_internal(&self) -> bool {
-        self.name.starts_with("internal.")
+        self.name.starts_with("internal.") || SchemaValidation::is_setting(self.name)
     }
 }
 
@@ -82,9 +84,10 @@ const CODECS: AllowedValues =
 const GZIP_LEVELS: AllowedValues = AllowedValues::Level { low: 1, high: 9 };
 const NO_TIERED_STORAGE: AllowedValues = AllowedValues::Disabled("there is no tiered storage");
 const POLICIES: AllowedValues = AllowedValues::ListOf(&["delete", "compact"]);
+const STRATEGIES: AllowedValues = AllowedValues::OneOf(STRATEGY_NAMES);
 const TIMES: AllowedValues = AllowedValues::OneOf(&["CreateTime", "LogAppendTime"]);
 
-/// Every topic setting of Kafka 4.4 (`LogConfig`), sorted by name.
+/// Every topic setting of Kafka 4.4 (`LogConfig`) and those for schema validation, sorted by name.
 ///
 /// A value that Kafka accepts and a log cannot use is accepted too: the log uses the nearest usable
 /// value. The `local.*` and `remote.*` settings take effect only with tiered storage, and
@@ -97,6 +100,10 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     cluster_wide("compression.lz4.level", "compression.lz4.level", int(1, 17), Some("9")),
     cluster_wide("compression.type", "compression.type", CODECS, Some("producer")),
     cluster_wide("compression.zstd.level", "compression.zstd.level", int(-131_072, 22), Some("3")),
+    topic_only("confluent.key.schema.validation", AllowedValues::Boolean, Some("false")),
+    topic_only("confluent.key.subject.name.strategy", STRATEGIES, Some(DEFAULT_STRATEGY)),
+    topic_only("confluent.value.schema.validation", AllowedValues::Boolean, Some("false")),
+    topic_only("confluent.value.subject.name.strategy", STRATEGIES, Some(DEFAULT_STRATEGY)),
     per_broker("delete.retention.ms", "log.cleaner.delete.retention.ms", from(0), Some("86400000")),
     topic_only("errors.deadletterqueue.group.enable", AllowedValues::Boolean, Some("false")),
     per_broker("file.delete.delay.ms", "log.segment.delete.delay.ms", from(0), Some("60000")),
@@ -105,6 +112,7 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     topic_only("follower.replication.throttled.replicas", AllowedValues::Replicas, Some("")),
     per_broker("index.interval.bytes", "log.index.interval.bytes", int(0, INT_MAX), Some("4096")),
     topic_only("internal.segment.bytes", int(-INT_MAX - 1, INT_MAX), None),
+    topic_only("key.schema.payload.validation", AllowedValues::Boolean, Some("false")),
     topic_only("leader.replication.throttled.replicas", AllowedValues::Replicas, Some("")),
     per_broker("local.retention.bytes", "log.local.retention.bytes", from(-2), Some("-2")),
     per_broker("local.retention.ms", "log.local.retention.ms", from(-2), Some("-2")),
@@ -130,6 +138,7 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     per_broker("segment.jitter.ms", "log.roll.jitter.ms", from(0), Some("0")),
     per_broker("segment.ms", "log.roll.ms", from(1), Some("604800000")),
     cluster_wide("unclean.leader.election.enable", "unclean.leader.election.enable", AllowedValues::Boolean, Some("false")),
+    topic_only("value.schema.payload.validation", AllowedValues::Boolean, Some("false")),
 ];
 
 /// The setting of this name.
