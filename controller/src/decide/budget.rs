@@ -3,10 +3,14 @@
 //! A log entry has limits on records and bytes, and is shared with other requests. A decision that
 //! can be split uses at most half of each limit; an atomic decision may fill an entry.
 
-use trimaran_metadata::record::{AccessControlEntry, PartitionChange, RemoveAccessControlEntry};
+use trimaran_metadata::record::{
+    AccessControlEntry, DeleteSubjectVersions, PartitionChange, RemoveAccessControlEntry,
+    SchemaCompatibility, SchemaMode, SubjectVersion,
+};
 use trimaran_metadata::{ListenerEndpoint, MetadataRecord};
 use trimaran_security::quota::{EntityName, QuotaEntity};
 use trimaran_types::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_ENTRY_RECORDS_MAX};
+use trimaran_types::schemas::SchemaDefinition;
 
 /// An upper bound on the envelope, field names, numbers and fixed-length strings of any record.
 const FIXED_BYTES_MAX: usize = 512;
@@ -16,6 +20,8 @@ const BROKER_BYTES_MAX: usize = 5;
 const ID_BYTES_MAX: usize = 23;
 /// An upper bound on the field names, length prefixes and protocol of one listener.
 const LISTENER_FIXED_BYTES_MAX: usize = 64;
+/// An upper bound on the field names, length prefixes and version of one schema reference.
+const REFERENCE_FIXED_BYTES_MAX: usize = 64;
 
 /// The records and bytes that a decision may still write.
 #[derive(Debug, Clone)]
@@ -80,7 +86,7 @@ impl RecordBudget {
 }
 
 /// Returns an upper bound on a record's encoded size without encoding it.
-pub(super) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
+pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
     let (brokers, ids, texts) = match record {
         MetadataRecord::RegisterBroker(record) => {
             let texts = record.client_address.len() + record.inter_node_address.len();
@@ -126,12 +132,26 @@ pub(super) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         }
         MetadataRecord::RemoveUserScramCredential(record) => (0, 0, record.name.len()),
         MetadataRecord::ClientQuota(record) => (0, 0, entity_name_bytes(&record.entity)),
+        MetadataRecord::Schema(record) => (0, 0, definition_bytes_max(&record.definition)),
+        MetadataRecord::SubjectVersion(SubjectVersion { subject, .. })
+        | MetadataRecord::DeleteSubjectVersions(DeleteSubjectVersions { subject, .. }) => {
+            (0, 0, subject.as_str().len())
+        }
+        MetadataRecord::SchemaCompatibility(SchemaCompatibility { subject, .. })
+        | MetadataRecord::SchemaMode(SchemaMode { subject, .. }) => {
+            (0, 0, subject.as_ref().map_or(0, |name| name.as_str().len()))
+        }
         MetadataRecord::UnregisterBroker(_)
+        | MetadataRecord::RetiredSchemaId(_)
         | MetadataRecord::RemoveTopic(_)
         | MetadataRecord::ProducerIds(_)
         | MetadataRecord::NoOp(_) => (0, 0, 0),
     };
     FIXED_BYTES_MAX + brokers * BROKER_BYTES_MAX + ids * ID_BYTES_MAX + texts
+}
+
+fn definition_bytes_max(definition: &SchemaDefinition) -> usize {
+    definition.text_bytes() + definition.references.len() * REFERENCE_FIXED_BYTES_MAX
 }
 
 const fn listener_bytes_max(listener: &ListenerEndpoint) -> usize {

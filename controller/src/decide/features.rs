@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_metadata::record::RegisterBroker;
+use trimaran_metadata::settings::SchemaValidation;
 use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataRecord, MetadataVersion};
+use trimaran_security::acl::ResourceType;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId, KafkaError};
 
 use super::{Decision, DecisionError};
@@ -77,6 +79,23 @@ pub(crate) fn highest_common_level(
     Ok(newest)
 }
 
+/// Rejects a request for `items`, a plural noun, while the cluster is below the `required` level.
+pub(super) fn require_level(
+    view: &MetadataImage,
+    required: MetadataVersion,
+    items: &str,
+) -> Result<(), DecisionError> {
+    let level = view.metadata_version();
+    if level >= required {
+        return Ok(());
+    }
+    let message = format!(
+        "{items} need metadata.version {required}, and the cluster is at {level}; once every node \
+         has the new release: trimaran features upgrade"
+    );
+    Err(DecisionError::new(KafkaError::UnsupportedVersion, message))
+}
+
 fn check_supported(
     view: &MetadataImage,
     supported: &SupportedLevels,
@@ -137,6 +156,9 @@ fn downgrade_records(
     if to < MetadataVersion::V1 {
         return Err(update_failed(format!("there is no metadata.version {to}")));
     }
+    if to < MetadataVersion::V5 {
+        check_registry_is_unused(view, to)?;
+    }
     if to < MetadataVersion::V4 {
         check_no_security_records(view, to)?;
         check_no_additional_listeners(view, to)?;
@@ -152,6 +174,37 @@ fn downgrade_records(
         .filter_map(|broker| downgraded_registration(broker, to))
         .map(MetadataRecord::from)
         .collect())
+}
+
+/// Rejects the downgrade while schemas, ACLs on subjects or settings for schema validation exist.
+fn check_registry_is_unused(
+    view: &MetadataImage,
+    to: MetadataVersion,
+) -> Result<(), DecisionError> {
+    let mut types = view.acls.iter().map(|acl| acl.resource_type);
+    let setting = view.topics.iter().find_map(|topic| {
+        let mut names = view.configs.topic(&topic.name).map(|(name, _)| name);
+        let name = names.find(|name| SchemaValidation::is_setting(name))?;
+        Some((&topic.name, name))
+    });
+    let (items, remedy) = if !view.schemas.is_empty() {
+        (
+            "the schema registry's subjects, levels and modes".to_owned(),
+            "delete them permanently",
+        )
+    } else if types.any(|resource_type| resource_type == ResourceType::Subject) {
+        (
+            "ACLs on subjects (trimaran acl list)".to_owned(),
+            "delete them",
+        )
+    } else if let Some((topic, name)) = setting {
+        (format!("{name} of topic {topic}"), "unset it")
+    } else {
+        return Ok(());
+    };
+    Err(update_failed(format!(
+        "metadata.version {to} cannot store {items}; {remedy} before the downgrade"
+    )))
 }
 
 /// Rejects the downgrade while ACLs, users or quotas exist.

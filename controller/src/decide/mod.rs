@@ -16,12 +16,15 @@ pub(crate) mod partitions;
 mod producer_ids;
 pub(crate) mod rebalance;
 mod recovery_snapshot;
+mod schemas;
 mod security;
 pub(crate) mod settings;
 pub(crate) mod topics;
 
+pub(crate) use budget::encoded_bytes_max;
 pub(crate) use producer_ids::allocate_producer_ids;
 pub(crate) use recovery_snapshot::build_recovery_snapshot;
+pub(crate) use schemas::change_schemas;
 pub(crate) use security::change_security;
 
 use trimaran_metadata::MetadataRecord;

@@ -1,15 +1,16 @@
 //! [`build_recovery_snapshot`]: builds the snapshot from which a recovered quorum restarts. Pure.
 
-use trimaran_metadata::record::ProducerIds;
-use trimaran_metadata::{ImagePosition, MetadataImage, MetadataRecord, Snapshot};
+use trimaran_metadata::record::{ProducerIds, RetiredSchemaId};
+use trimaran_metadata::{ImagePosition, MetadataImage, MetadataRecord, MetadataVersion, Snapshot};
+use trimaran_types::schemas::{SchemaGuid, SchemaId};
 use trimaran_types::{BrokerEpoch, BrokerId};
 
-/// The amount added to offsets, epochs and producer ids: more than the lost part of the log can
+/// The amount added to offsets, epochs and ids: more than the lost part of the log can
 /// have used, but small compared with the range of an epoch.
 const RECOVERY_GAP: u32 = 1_000_000;
 
-/// Returns a snapshot of `image` at `index` and `term`, with the metadata offset, partition epochs
-/// and producer ids advanced past any that the lost log may have used.
+/// Returns a snapshot of `image` at `index` and `term`, with the metadata offset, partition epochs,
+/// producer ids and schema ids advanced past any that the lost log may have used.
 pub(crate) fn build_recovery_snapshot(image: &MetadataImage, index: u64, term: u64) -> Snapshot {
     let mut snapshot = Snapshot::from_image(image);
     snapshot.position = ImagePosition {
@@ -37,6 +38,15 @@ pub(crate) fn build_recovery_snapshot(image: &MetadataImage, index: u64, term: u
         next_producer_id: ids.next_producer_id.saturating_add(RECOVERY_GAP.into()),
     };
     snapshot.records.push(skipped.into());
+    if image.metadata_version() >= MetadataVersion::V5
+        && let Some(next) = image.schemas.next_id()
+    {
+        let retired = RetiredSchemaId {
+            id: SchemaId(next.0.saturating_add(gap)),
+            fingerprint: SchemaGuid([0; 16]),
+        };
+        snapshot.records.push(retired.into());
+    }
     snapshot
 }
 

@@ -11,11 +11,12 @@ use trimaran_metadata::record::{
     UserScramCredential,
 };
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
-use trimaran_security::acl::{Acl, AclFilter, PatternFilter};
+use trimaran_security::acl::{Acl, AclFilter, PatternFilter, ResourceType};
 use trimaran_security::users::{ITERATIONS, ScramCredential, ScramMechanism};
 use trimaran_types::KafkaError;
 
 use super::budget::RecordBudget;
+use super::features::require_level;
 use super::{Decision, DecisionError};
 
 /// The maximum length of a user name, in bytes.
@@ -59,14 +60,7 @@ fn change_security_within(
     changes: &SecurityChanges,
     limits: SecurityLimits,
 ) -> Result<Decision<Vec<Vec<Acl>>>, DecisionError> {
-    let level = view.metadata_version();
-    if level < MetadataVersion::V4 {
-        let message = format!(
-            "ACLs, users and quotas need metadata.version 4, and the cluster is at {level}; once \
-             every node has the new release: trimaran features upgrade"
-        );
-        return Err(DecisionError::new(KafkaError::UnsupportedVersion, message));
-    }
+    require_level(view, MetadataVersion::V4, "ACLs, users and quotas")?;
     let acl_items = changes.create_acls.len() + changes.delete_acls.len();
     if acl_items.max(changes.users.len()).max(changes.quotas.len()) > REQUEST_ITEMS_MAX {
         return Err(too_large());
@@ -112,6 +106,9 @@ impl Draft {
         }
         for acl in created {
             acl.validate().map_err(invalid_request)?;
+            if acl.resource_type == ResourceType::Subject {
+                require_level(&self.image, MetadataVersion::V5, "ACLs on subjects")?;
+            }
             if self.image.acls.insert(acl.clone()) {
                 self.push(AccessControlEntry { acl: acl.clone() })?;
             }

@@ -43,6 +43,8 @@ pub(super) enum Rule {
     View,
     /// Nodes and super users. The audit log records the change unless a node relays it.
     Change,
+    /// Any broker, or a controller that forwards the request after this check.
+    AnyBroker,
     /// The broker that the body names, or a controller that forwards the request after this check.
     BrokerInBody(SenderInBody),
     /// The broker whose id is the third segment of the path.
@@ -275,7 +277,9 @@ pub(super) async fn enforce(
             access.require_node_or_super_user(&peer, path)?;
             return audit::run_change(&app, &peer, request, next).await;
         }
-        Rule::BrokerInBody(_) if is_forwarded_by_controller(&peer, request.headers()) => {}
+        Rule::AnyBroker | Rule::BrokerInBody(_)
+            if is_forwarded_by_controller(&peer, request.headers()) => {}
+        Rule::AnyBroker => access.require_role(&peer, path, NodeRole::Broker)?,
         Rule::BrokerInBody(sender) => {
             let checked = access.require_sender_in_body(&peer, request, NodeRole::Broker, sender);
             request = checked.await?;

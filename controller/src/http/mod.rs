@@ -18,6 +18,7 @@ mod quorum;
 mod raft;
 mod rollout;
 mod router;
+mod schemas;
 mod security;
 mod status;
 mod topics;

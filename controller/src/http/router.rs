@@ -19,7 +19,8 @@ use super::access::{self, Rule};
 use super::app::App;
 use super::codec::{HttpError, decode_body};
 use super::{
-    brokers, features, identity, metadata, partitions, quorum, raft, security, status, topics,
+    brokers, features, identity, metadata, partitions, quorum, raft, schemas, security, status,
+    topics,
 };
 use crate::config::{broker_name, controller_name};
 use crate::raft::{
@@ -30,7 +31,8 @@ use crate::raft::{
 #[rustfmt::skip]
 fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
     use Rule::{
-        AnyCertificate, BrokerInBody, BrokerInPath, Change, ControllerInBody, Open, RaftPeer, View,
+        AnyBroker, AnyCertificate, BrokerInBody, BrokerInPath, Change, ControllerInBody, Open,
+        RaftPeer, View,
     };
     vec![
         (paths::HEALTHZ, get(status::healthz), Open),
@@ -69,6 +71,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::ALTER_PARTITIONS, post(partitions::alter), BrokerInBody(isr_change_sender)),
         (paths::PRODUCER_IDS, post(brokers::producer_ids), BrokerInBody(producer_ids_sender)),
         (paths::BROKER_SESSION, get(brokers::open_session), BrokerInPath),
+        (paths::SCHEMAS, post(schemas::change), AnyBroker),
 
         (paths::BOOTSTRAP, post(quorum::adopt_bootstrap_record), ControllerInBody(bootstrap_sender)),
         (APPEND_PATH, post(raft::append), RaftPeer),

@@ -7,9 +7,15 @@ use std::collections::VecDeque;
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::MetadataOffset;
 
+use crate::decide::encoded_bytes_max;
+
 /// The batch size limit; a single decision may exceed it. Small batches let leader changes
 /// replicate while the next decision is made.
 const BATCH_RECORDS_MAX: usize = 500;
+
+/// The limit on a batch's encoded size; a single decision may exceed it. Without it, a few large
+/// schemas would exceed the size limit of an entry.
+const BATCH_BYTES_MAX: usize = 1024 * 1024;
 
 /// The records of one entry to be proposed.
 #[derive(Debug)]
@@ -36,6 +42,8 @@ pub(super) struct Pending<W> {
     pub(super) term: u64,
     view: MetadataImage,
     batch: Option<Batch<W>>,
+    /// An upper bound on the encoded size of the open batch.
+    batch_bytes: usize,
     in_flight: VecDeque<Vec<W>>,
 }
 
@@ -46,6 +54,7 @@ impl<W> Pending<W> {
             term,
             view: image,
             batch: None,
+            batch_bytes: 0,
             in_flight: VecDeque::new(),
         }
     }
@@ -67,6 +76,11 @@ impl<W> Pending<W> {
         self.batch
             .as_ref()
             .is_none_or(|batch| batch.records.len().saturating_add(records) <= BATCH_RECORDS_MAX)
+    }
+
+    /// Returns whether the open batch has capacity for the encoded size of `records`.
+    pub(super) fn fits_bytes(&self, records: &[MetadataRecord]) -> bool {
+        self.batch.is_none() || self.batch_bytes + bytes_max(records) <= BATCH_BYTES_MAX
     }
 
     /// Enqueues a decision that was made on [`Self::view`].
@@ -93,6 +107,7 @@ impl<W> Pending<W> {
             return EnqueueOutcome::Contradiction(waiter, cause);
         }
         self.view = view;
+        self.batch_bytes += bytes_max(&records);
         let batch = self.batch.get_or_insert_with(|| Batch {
             base_offset,
             records: Vec::new(),
@@ -106,6 +121,7 @@ impl<W> Pending<W> {
     /// Removes the open batch so that it can be proposed. The caller holds its waiters until it
     /// calls [`Self::mark_in_flight`].
     pub(super) fn take_batch(&mut self) -> Option<Batch<W>> {
+        self.batch_bytes = 0;
         self.batch.take()
     }
 
@@ -123,6 +139,10 @@ impl<W> Pending<W> {
     pub(super) fn in_flight(&self) -> usize {
         self.in_flight.len()
     }
+}
+
+fn bytes_max(records: &[MetadataRecord]) -> usize {
+    records.iter().map(encoded_bytes_max).sum()
 }
 
 /// Describes the first record that is newer than `level`, if any. It must never enter the log,

@@ -212,7 +212,7 @@ impl ProposerTask {
             };
             let activations_before = self.activations;
             let (records, waiter) = (job.decide)(pending.view());
-            if !pending.fits(records.len()) {
+            if !pending.fits(records.len()) || !pending.fits_bytes(&records) {
                 self.flush().await;
             }
             // If the flush failed, this decision was based on abandoned records and must fail too.

@@ -64,6 +64,7 @@ const ROUTES: &[(&str, &str, &[&str])] = &[
     ("POST", "/v1/leaders", NODES_AND_OPERATOR),
     ("POST", "/v1/features", NODES_AND_OPERATOR),
     ("POST", "/v1/security", NODES_AND_OPERATOR),
+    ("POST", "/v1/schemas", &["broker-1", "broker-2"]),
     ("POST", "/v1/brokers", &["broker-1"]),
     ("POST", "/v1/brokers/heartbeat", &["broker-1"]),
     ("POST", "/v1/partitions/alter", &["broker-1"]),

@@ -48,6 +48,8 @@ pub const REBALANCE: &str = "/v1/rebalance";
 pub const BROKER_CONFIGS: &str = "/v1/broker-configs";
 /// `POST` changes ACLs, users and quotas atomically. Only controllers serve it.
 pub const SECURITY: &str = "/v1/security";
+/// `POST` changes the schema registry. Only controllers serve it, and only to brokers.
+pub const SCHEMAS: &str = "/v1/schemas";
 /// `GET` reads the metadata log with a long poll.
 pub const METADATA_LOG: &str = "/v1/metadata/log";
 /// `GET` returns the metadata image as records.

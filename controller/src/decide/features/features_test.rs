@@ -1,14 +1,20 @@
 //! Tests that upgrades need support from every node and that downgrades lose no metadata.
 
+use trimaran_api::controller::SecurityChanges;
+use trimaran_metadata::record::{RetiredSchemaId, SchemaMode};
 use trimaran_security::SecurityProtocol;
+use trimaran_security::acl::{Acl, Operation, PatternType, Permission};
+use trimaran_types::schemas::{RegistryMode, SchemaGuid, SchemaId};
 
 use super::*;
+use crate::decide::change_security;
 use crate::decide::test_cluster::{TestCluster, expect_error, id, ids, listener};
 
 const V1: MetadataVersion = MetadataVersion::V1;
 const V2: MetadataVersion = MetadataVersion::V2;
 const V3: MetadataVersion = MetadataVersion::V3;
 const V4: MetadataVersion = MetadataVersion::V4;
+const V5: MetadataVersion = MetadataVersion::V5;
 
 /// Returns levels in which three controllers and all brokers support the latest version.
 fn all_support_latest(cluster: &TestCluster) -> SupportedLevels {
@@ -83,9 +89,9 @@ fn upgrade_requires_support_from_every_node() {
 
     let supported = all_support_latest(&cluster);
     let decision = update_features(&cluster.image, &newest, &supported).unwrap();
-    assert_eq!((decision.response.from, decision.response.to), (V1, V4));
+    assert_eq!((decision.response.from, decision.response.to), (V1, V5));
     cluster.commit(decision);
-    assert_eq!(cluster.image.metadata_version(), V4);
+    assert_eq!(cluster.image.metadata_version(), V5);
     let unsupported = MetadataVersion(MetadataVersion::LATEST.0 + 1);
     assert!(
         error_message(&cluster, &upgrade_to(unsupported), &supported)
@@ -257,4 +263,57 @@ fn downgrade_from_level_4_is_rejected_while_a_broker_in_service_has_two_kafka_li
     );
     cluster.fence(1);
     cluster.commit(update_features(&cluster.image, &downgrade_to(V1), &supported).unwrap());
+}
+
+fn commit_record(cluster: &mut TestCluster, record: impl Into<MetadataRecord>) {
+    cluster.commit(Decision {
+        records: vec![record.into()],
+        response: (),
+    });
+}
+
+#[test]
+fn downgrade_from_level_5_is_rejected_while_the_registry_is_in_use() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let supported = all_support_latest(&cluster);
+    let assert_rejected = |cluster: &TestCluster, expected: &str| {
+        let message = error_message(cluster, &downgrade_to(V4), &supported);
+        assert!(message.contains(expected), "{message}");
+    };
+    cluster.create_topic("t", &[&[1]], &[("key.schema.payload.validation", "true")]);
+    assert_rejected(&cluster, "key.schema.payload.validation of topic t");
+
+    let changes = SecurityChanges {
+        create_acls: vec![Acl {
+            resource_type: ResourceType::Subject,
+            resource_name: "s".to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: "User:alice".to_owned(),
+            host: "*".to_owned(),
+            operation: Operation::Read,
+            permission: Permission::Allow,
+        }],
+        ..SecurityChanges::default()
+    };
+    let error = expect_error(change_security(
+        &TestCluster::at_level(V4, 0).image,
+        &changes,
+    ));
+    assert_eq!(error.error, KafkaError::UnsupportedVersion);
+    cluster.commit(change_security(&cluster.image, &changes).unwrap());
+    assert_rejected(&cluster, "ACLs on subjects");
+
+    let (subject, mode) = (None, Some(RegistryMode::ReadOnly));
+    commit_record(&mut cluster, SchemaMode { subject, mode });
+    assert_rejected(&cluster, "subjects, levels and modes");
+}
+
+#[test]
+fn downgrade_from_level_5_forgets_retired_schema_ids() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let (id, fingerprint) = (SchemaId(7), SchemaGuid([1; 16]));
+    commit_record(&mut cluster, RetiredSchemaId { id, fingerprint });
+    let supported = all_support_latest(&cluster);
+    cluster.commit(update_features(&cluster.image, &downgrade_to(V4), &supported).unwrap());
+    assert_eq!(cluster.image.schemas.next_id(), Some(SchemaId(1)));
 }

@@ -3,13 +3,15 @@
 use trimaran_api::controller::ConfigEntry;
 use trimaran_metadata::settings;
 use trimaran_metadata::settings::{
-    BrokerSetting, InvalidValue, STATIC_BROKER_SETTINGS, SettingScope, TOPIC_SETTINGS,
-    TopicSetting, broker_setting, broker_settings, removed_setting, topic_setting,
+    BrokerSetting, InvalidValue, STATIC_BROKER_SETTINGS, SchemaValidation, SettingScope,
+    TOPIC_SETTINGS, TopicSetting, broker_setting, broker_settings, removed_setting, topic_setting,
     topic_setting_by_cluster_name,
 };
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_types::{BrokerId, KafkaError};
 
 use crate::decide::DecisionError;
+use crate::decide::features::require_level;
 
 /// The maximum length of a setting's value, which is the maximum string length in Kafka's protocol.
 const VALUE_BYTES_MAX: usize = 32_767;
@@ -46,6 +48,19 @@ pub(in crate::decide) fn validate_topic_configs(
         })?;
         Ok(Some(normalized))
     })
+}
+
+/// Rejects topic settings that brokers of an earlier release would silently ignore.
+pub(in crate::decide) fn check_metadata_version(
+    view: &MetadataImage,
+    changes: &[Change],
+) -> Result<(), DecisionError> {
+    let is_new = |it: &Change| it.value.is_some() && SchemaValidation::is_setting(&it.name);
+    if !changes.iter().any(is_new) {
+        return Ok(());
+    }
+    require_level(view, MetadataVersion::V5, "settings for schema validation")
+        .map_err(|error| invalid(error.message))
 }
 
 /// Validates changes to the settings of one broker or of all brokers.

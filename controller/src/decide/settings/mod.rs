@@ -5,5 +5,5 @@ mod check;
 mod consequences;
 
 pub(crate) use alter_brokers::alter_broker_configs;
-pub(super) use check::{Change, validate_topic_configs};
+pub(super) use check::{Change, check_metadata_version, validate_topic_configs};
 pub(super) use consequences::{Consequences, check_lags, consequences, touches_lags};

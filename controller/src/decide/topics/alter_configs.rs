@@ -8,7 +8,8 @@ use trimaran_types::{KafkaError, TopicName};
 use super::lifecycle::check_size;
 use super::topic_status;
 use crate::decide::settings::{
-    Change, Consequences, check_lags, consequences, touches_lags, validate_topic_configs,
+    Change, Consequences, check_lags, check_metadata_version, consequences, touches_lags,
+    validate_topic_configs,
 };
 use crate::decide::{Decision, DecisionError, FollowUp};
 
@@ -39,6 +40,7 @@ pub(crate) fn alter_topic_configs(
         ));
     }
     let changes = validate_topic_configs(&request.configs)?;
+    check_metadata_version(view, &changes)?;
     let changes_lag_settings = touches_lags(&changes);
     let is_changed = |change: &Change| {
         let mut overrides = view.configs.topic(name);
@@ -101,6 +103,17 @@ mod tests {
                 .collect(),
             validate_only: false,
         }
+    }
+
+    #[test]
+    fn schema_validation_needs_metadata_version_5() {
+        let mut cluster = TestCluster::at_level(trimaran_metadata::MetadataVersion::V4, 1);
+        cluster.create_topic("t", &[&[1]], &[]);
+        let name = TopicName::new("t").unwrap();
+        let changes = request(&[("confluent.value.schema.validation", Some("true"))]);
+        let error = expect_error(alter_topic_configs(&cluster.image, &name, &changes));
+        assert_eq!(error.error, KafkaError::InvalidConfig);
+        assert!(error.message.contains("need metadata.version 5"), "{error}");
     }
 
     #[test]

@@ -8,7 +8,9 @@ use trimaran_types::{BrokerId, DirectoryId, KafkaError, PartitionIndex, TopicId,
 use super::assignment::{self, DirectoryLoad};
 use super::status::topic_status;
 use crate::decide::budget::RecordBudget;
-use crate::decide::settings::{check_lags, touches_lags, validate_topic_configs};
+use crate::decide::settings::{
+    check_lags, check_metadata_version, touches_lags, validate_topic_configs,
+};
 use crate::decide::{Decision, DecisionError};
 
 /// Creates a topic with the caller's `topic_id`; `seed` determines the placement. With
@@ -25,6 +27,7 @@ pub(crate) fn create_topic(
 ) -> Result<Decision<CreateTopicResponse>, DecisionError> {
     let name = check_name(view, &request.name)?;
     let settings = validate_topic_configs(&request.configs)?;
+    check_metadata_version(view, &settings)?;
     let changes_lag_settings = touches_lags(&settings);
     let assignments = assignment::assign(view, request, seed)?;
     let mut records = vec![MetadataRecord::from(Topic {

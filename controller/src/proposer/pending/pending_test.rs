@@ -4,7 +4,7 @@ use trimaran_metadata::record::NoOp;
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::MetadataOffset;
 
-use super::{EnqueueOutcome, Pending};
+use super::{BATCH_BYTES_MAX, EnqueueOutcome, Pending};
 
 fn records(count: usize) -> Vec<MetadataRecord> {
     vec![NoOp {}.into(); count]
@@ -109,4 +109,25 @@ fn record_above_metadata_version_is_never_proposed() {
         pending.enqueue(vec![level, broker], "b"),
         EnqueueOutcome::InBatch
     );
+}
+
+#[test]
+fn batch_is_limited_by_its_encoded_size() {
+    let large = || {
+        vec![MetadataRecord::from(trimaran_metadata::record::Config {
+            resource_type: trimaran_metadata::record::ConfigResourceType::Broker,
+            resource_name: String::new(),
+            name: "key".to_owned(),
+            value: Some("x".repeat(BATCH_BYTES_MAX / 3)),
+        })]
+    };
+    let mut pending = Pending::begin(1, MetadataImage::default());
+    for _ in 0..2 {
+        for _ in 0..2 {
+            assert!(pending.fits_bytes(&large()));
+            assert_eq!(pending.enqueue(large(), ()), EnqueueOutcome::InBatch);
+        }
+        assert!(!pending.fits_bytes(&large()));
+        assert!(pending.take_batch().is_some());
+    }
 }

@@ -12,6 +12,7 @@ mod producer_ids;
 mod quorum;
 mod reassignments;
 mod rebalance;
+mod schemas;
 mod security;
 mod snapshot_stream;
 mod topics;
@@ -43,6 +44,10 @@ pub use quorum::{
 };
 pub use reassignments::{ReassignRequest, ReassignResponse, ReassignedPartition, Reassignment};
 pub use rebalance::{BrokerLoad, PartitionSize, RebalancePlan, RebalanceRequest};
+pub use schemas::{
+    RegisterSchema, SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection,
+    SchemaRejectionKind,
+};
 pub use security::{QuotaChange, SecurityChanged, SecurityChanges, UserChange};
 pub use snapshot_stream::{
     SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_PART_BYTES, SNAPSHOT_RECORDS_MAX, SNAPSHOT_STREAM,
