@@ -5,6 +5,7 @@ pub mod clients;
 mod consumers;
 pub(crate) mod lenient;
 mod produce_batch;
+pub mod schemas;
 pub mod search;
 pub mod security;
 pub mod summary;

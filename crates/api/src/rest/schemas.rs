@@ -1,0 +1,160 @@
+//! The messages and error codes of Confluent's Schema Registry API.
+//!
+//! Unknown fields are ignored, because clients send fields of features that Trimaran lacks.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use trimaran_types::schemas::SchemaType;
+
+/// The media type of the API. Plain JSON is accepted too.
+pub const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+
+/// The values of `error_code`. The first three digits are the HTTP status.
+pub mod error_codes {
+    /// The subject does not exist.
+    pub const SUBJECT_NOT_FOUND: u32 = 40401;
+    /// The subject has no such version.
+    pub const VERSION_NOT_FOUND: u32 = 40402;
+    /// No schema has this id, GUID or content.
+    pub const SCHEMA_NOT_FOUND: u32 = 40403;
+    /// The subject has no compatibility level of its own.
+    pub const LEVEL_NOT_CONFIGURED: u32 = 40408;
+    /// The subject has no mode of its own.
+    pub const MODE_NOT_CONFIGURED: u32 = 40409;
+    /// The schema is incompatible with a version of the subject.
+    pub const INCOMPATIBLE_SCHEMA: u32 = 409;
+    /// The schema or one of its references is invalid.
+    pub const INVALID_SCHEMA: u32 = 42201;
+    /// The version is neither a positive number nor `latest`.
+    pub const INVALID_VERSION: u32 = 42202;
+    /// The compatibility level is unknown.
+    pub const INVALID_LEVEL: u32 = 42203;
+    /// The mode is unknown.
+    pub const INVALID_MODE: u32 = 42204;
+    /// The mode or the state of the registry does not permit the operation.
+    pub const OPERATION_NOT_PERMITTED: u32 = 42205;
+    /// The subject name is invalid.
+    pub const INVALID_SUBJECT: u32 = 42208;
+    /// The schema exceeds a size limit.
+    pub const SCHEMA_TOO_LARGE: u32 = 42209;
+}
+
+/// A schema's reference to a version of another subject.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReferenceData {
+    /// The name by which the schema refers to it: an Avro full name, an import path or a `$ref`.
+    pub name: String,
+    /// The subject of the referenced schema.
+    pub subject: String,
+    /// The version in that subject. In a request, -1 selects the latest one.
+    pub version: i32,
+}
+
+/// The body of a request to register, look up or check a schema.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SchemaBody {
+    /// The schema's text. A Protobuf schema may also be a base64 `FileDescriptorProto`.
+    pub schema: String,
+    /// The format; default `AVRO`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_type: Option<SchemaType>,
+    /// The schemas that this one refers to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub references: Option<Vec<ReferenceData>>,
+    /// The id to assign, in the mode `IMPORT` only. A negative number means none, and so does zero
+    /// without a version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<i32>,
+    /// The version to assign, in the mode `IMPORT`. Zero or a negative number means the next one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<i32>,
+    /// The GUID to assign. It applies only together with `id`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guid: Option<String>,
+    /// Tags and properties, which are stored as given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Value>,
+    /// Rules for clients to execute, which are stored as given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule_set: Option<Value>,
+}
+
+/// A registered schema.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SchemaData {
+    /// The subject. It is absent in the response to a lookup by id or GUID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// The version in the subject. It is absent in the response to a lookup by id or GUID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<i32>,
+    /// The id, which equal schemas share across subjects.
+    #[serde(default)]
+    pub id: i32,
+    /// The hash of the schema, its references, its metadata and its rules, as a UUID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guid: Option<String>,
+    /// The format.
+    #[serde(default)]
+    pub schema_type: SchemaType,
+    /// The schemas that this one refers to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub references: Vec<ReferenceData>,
+    /// The tags and properties with which it was registered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Value>,
+    /// The rules with which it was registered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule_set: Option<Value>,
+    /// The canonical text, or with `format=serialized` a Protobuf schema's base64 descriptor.
+    pub schema: String,
+    /// Whether the version is soft-deleted. It is absent if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deleted: bool,
+}
+
+/// A version of a subject.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SubjectVersionData {
+    /// The subject.
+    pub subject: String,
+    /// The version.
+    pub version: i32,
+}
+
+/// The result of a compatibility check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CompatibilityData {
+    /// Whether the schema satisfies the subject's compatibility level.
+    pub is_compatible: bool,
+    /// The incompatibilities, each with its field and rule. Only `verbose=true` returns them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub messages: Option<Vec<String>>,
+}
+
+/// The body of a request to set a compatibility level, and of its response.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SetLevelBody {
+    /// `NONE`, or `BACKWARD`, `FORWARD` or `FULL`, each optionally followed by `_TRANSITIVE`.
+    #[serde(default)]
+    pub compatibility: String,
+}
+
+/// The compatibility level of a subject or of the registry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LevelData {
+    /// The level, such as `BACKWARD`.
+    pub compatibility_level: String,
+}
+
+/// The mode of a subject or of the registry, in requests and responses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ModeData {
+    /// The mode, such as `READWRITE`, `READONLY` or `IMPORT`.
+    #[serde(default)]
+    pub mode: String,
+}
