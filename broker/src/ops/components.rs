@@ -21,6 +21,7 @@ use crate::coordinators::transactions::TransactionCoordinators;
 use crate::ops::groups::NextRecordTimestamps;
 use crate::ops::records::fetch::ReplicaSelector;
 use crate::ops::records::produce::{LocalBroker, Sticky};
+use crate::ops::schemas::RegistryState;
 use crate::ops::security::{ClientRegistry, Security, Throttles};
 use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;
@@ -137,6 +138,8 @@ pub(crate) struct Ops {
     pub(super) throttles: Arc<Throttles>,
     /// The connected clients.
     pub(super) clients: Arc<ClientRegistry>,
+    /// The caches and limits of the schema registry.
+    pub(super) registry: Arc<RegistryState>,
 }
 
 impl Ops {
@@ -154,6 +157,7 @@ impl Ops {
             producer_ids: Arc::default(),
             throttles: Arc::default(),
             clients: Arc::default(),
+            registry: Arc::default(),
         };
         ops.share_acl_policy();
         ops

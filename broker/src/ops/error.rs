@@ -57,6 +57,11 @@ pub enum Reason {
     ConsumerExists,
     /// The state of the HTTP consumer or of its group does not allow the request.
     ConsumerConflict,
+    /// The schema registry rejected the request.
+    Registry {
+        /// The `error_code` of Confluent's registry API.
+        error_code: u32,
+    },
     /// Another node rejected the request.
     Relayed {
         /// The `error_code` of that node's response, which the REST API passes on.

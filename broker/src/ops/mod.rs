@@ -6,7 +6,7 @@
 //!
 //! The operations are in one folder for each subject: `records`, `topics`, `settings`, `cluster`,
 //! `groups`, `consumers` (the consumer instances of the REST API), `transactions`, `diagnosis`,
-//! `summary` and `security`.
+//! `summary`, `schemas` and `security`.
 //! The other modules support them:
 //!
 //! - `components` defines [`Ops`], which holds the metadata, the router, the coordinators and the
@@ -26,6 +26,7 @@ mod error;
 pub(crate) mod forwarding;
 pub(crate) mod groups;
 pub(crate) mod records;
+pub(crate) mod schemas;
 pub(crate) mod security;
 pub(crate) mod settings;
 pub(crate) mod status;

@@ -53,6 +53,7 @@ const fn rest_error_code(reason: Reason) -> (u32, bool) {
         Reason::NoController => (50302, true),
         Reason::ConsumerExists => (40902, true),
         Reason::ConsumerConflict => (40903, true),
+        Reason::Registry { error_code } => (error_code, false),
         Reason::Relayed {
             error_code,
             has_kafka_error,

@@ -1,0 +1,211 @@
+//! Finds a schema by id, by GUID, by subject and version, or by content.
+
+use std::fmt;
+use std::sync::Arc;
+
+use trimaran_api::rest::schemas::error_codes;
+use trimaran_metadata::{SchemasImage, StoredSchema, SubjectImage, VersionEntry};
+use trimaran_security::acl::Operation;
+use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaVersion, SubjectName};
+
+use super::{
+    SchemaSubmission, SubjectSchema, registry_error, schema_not_found, subject_not_found,
+    subject_resource,
+};
+use crate::ops::{OpError, OpResult, Ops, RequestContext};
+
+/// What a record carries to identify its schema.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum SchemaKey {
+    Id(SchemaId),
+    Guid(SchemaGuid),
+}
+
+impl fmt::Display for SchemaKey {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Id(id) => write!(formatter, "id {id}"),
+            Self::Guid(guid) => write!(formatter, "GUID {guid}"),
+        }
+    }
+}
+
+/// Selects a version of a subject.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum VersionSelector {
+    Latest,
+    Number(SchemaVersion),
+}
+
+impl Ops {
+    /// Returns a schema, even if all its versions are soft-deleted.
+    ///
+    /// # Errors
+    /// Fails with 40403 if it does not exist, or with a retriable error if that is uncertain.
+    pub(crate) async fn resolve_schema(&self, key: SchemaKey) -> OpResult<Arc<StoredSchema>> {
+        self.read_or_catch_up(|schemas| {
+            let schema = match key {
+                SchemaKey::Id(id) => schemas.schema(id),
+                SchemaKey::Guid(guid) => schemas.by_guid(guid),
+            };
+            schema.cloned().ok_or_else(|| schema_not_found(key))
+        })
+        .await
+    }
+
+    /// Returns the version under which a subject has a schema, preferring a live one.
+    ///
+    /// # Errors
+    /// Fails with 40403 if there is none, or with a retriable error if that is uncertain.
+    pub(crate) async fn resolve_version_with_id(
+        &self,
+        subject: &SubjectName,
+        id: SchemaId,
+    ) -> OpResult<VersionEntry> {
+        self.read_or_catch_up(|schemas| {
+            schemas.version_with_id(subject, id).ok_or_else(|| {
+                let message = format!("schema {id} is not registered under subject '{subject}'");
+                registry_error(error_codes::SCHEMA_NOT_FOUND, message)
+            })
+        })
+        .await
+    }
+
+    /// Returns a version of a subject. Finding the latest one takes a round trip to the controllers,
+    /// which concurrent callers share.
+    ///
+    /// # Errors
+    /// Fails with 40401 or 40402 if it does not exist, or with a retriable error if that is uncertain.
+    pub(crate) async fn resolve_subject_version(
+        &self,
+        subject: &SubjectName,
+        selector: VersionSelector,
+        include_deleted: bool,
+    ) -> OpResult<SubjectSchema> {
+        let read = |schemas: &SchemasImage| {
+            let entry = select_version(schemas, subject, selector, include_deleted)?;
+            SubjectSchema::new(schemas, subject, entry)
+        };
+        match selector {
+            VersionSelector::Latest => self.read_current(read).await,
+            VersionSelector::Number(_) => self.read_or_catch_up(read).await,
+        }
+    }
+
+    /// Returns a schema by its id or GUID.
+    ///
+    /// # Errors
+    /// Fails without Read on one of its subjects, or as [`Ops::resolve_schema`] does.
+    pub(crate) async fn describe_schema(
+        &self,
+        context: &RequestContext,
+        key: SchemaKey,
+    ) -> OpResult<Arc<StoredSchema>> {
+        let schema = self.resolve_schema(key).await?;
+        let (access, image) = (self.access(context), self.image());
+        let subjects = || (image.schemas.uses(schema.id)).map(|(name, _)| subject_resource(name));
+        if subjects().any(|subject| access.is_granted(Operation::Read, subject)) {
+            return Ok(schema);
+        }
+        let first = subjects().next().ok_or_else(|| schema_not_found(key))?;
+        // The audit log names the subject, but the caller must not learn it.
+        access.require(Operation::Read, first).map_err(|denial| {
+            let message = format!(
+                "{} lacks the permission READ on a subject of the schema with the {key}; an \
+                 administrator can grant it with `trimaran acl add`",
+                context.principal
+            );
+            OpError { message, ..denial }
+        })?;
+        Ok(schema)
+    }
+
+    /// Returns the version under which a subject has a schema, if the caller may see the subject.
+    pub(crate) async fn find_visible_version(
+        &self,
+        context: &RequestContext,
+        subject: &SubjectName,
+        id: SchemaId,
+    ) -> Option<VersionEntry> {
+        let resource = subject_resource(subject);
+        if !(self.access(context)).is_visible(Operation::Describe, resource) {
+            return None;
+        }
+        self.resolve_version_with_id(subject, id).await.ok()
+    }
+
+    /// Returns a version of a subject.
+    ///
+    /// # Errors
+    /// Fails without Read on the subject, or as [`Ops::resolve_subject_version`] does.
+    pub(crate) async fn describe_subject_version(
+        &self,
+        context: &RequestContext,
+        subject: &SubjectName,
+        selector: VersionSelector,
+        include_deleted: bool,
+    ) -> OpResult<SubjectSchema> {
+        let resource = subject_resource(subject);
+        self.access(context).require(Operation::Read, resource)?;
+        self.resolve_subject_version(subject, selector, include_deleted)
+            .await
+    }
+
+    /// Returns the version of a subject that has the submitted schema.
+    ///
+    /// # Errors
+    /// Fails without Read on the subject, if the schema is invalid, or if no version has it.
+    pub(crate) async fn look_up_schema(
+        &self,
+        context: &RequestContext,
+        subject: &SubjectName,
+        submission: SchemaSubmission,
+        include_deleted: bool,
+    ) -> OpResult<SubjectSchema> {
+        self.authorize_submission(context, Operation::Read, subject, &submission)?;
+        let caught_up = self.catch_up_with_registry().await;
+        let subject = subject.clone();
+        let result = self.run_schema_work(move |schemas, _| {
+            find_subject(schemas, &subject, include_deleted)?;
+            let (_, definition) = submission.parse(schemas)?;
+            let entry = schemas.find_version(subject.as_str(), &definition);
+            let Some(entry) = entry.filter(|entry| include_deleted || !entry.deleted) else {
+                let message = format!("subject '{subject}' has no version with this schema");
+                return Err(registry_error(error_codes::SCHEMA_NOT_FOUND, message));
+            };
+            SubjectSchema::new(schemas, &subject, entry)
+        });
+        (result.await).map_err(|error| caught_up.err().unwrap_or(error))
+    }
+}
+
+/// Returns a subject that has a live version, or with `include_deleted` any version.
+pub(super) fn find_subject<'a>(
+    schemas: &'a SchemasImage,
+    subject: &SubjectName,
+    include_deleted: bool,
+) -> OpResult<&'a SubjectImage> {
+    let versions = schemas.subject(subject.as_str());
+    let versions = versions.filter(|versions| include_deleted || versions.is_live());
+    versions.ok_or_else(|| subject_not_found(subject))
+}
+
+pub(super) fn select_version(
+    schemas: &SchemasImage,
+    subject: &SubjectName,
+    selector: VersionSelector,
+    include_deleted: bool,
+) -> OpResult<VersionEntry> {
+    let versions = find_subject(schemas, subject, include_deleted)?;
+    let VersionSelector::Number(number) = selector else {
+        let entry = versions.latest().or_else(|| versions.highest());
+        return entry.ok_or_else(|| subject_not_found(subject));
+    };
+    let entry = versions.version(number);
+    let entry = entry.filter(|entry| include_deleted || !entry.deleted);
+    entry.ok_or_else(|| {
+        let message =
+            format!("version {number} of subject '{subject}' does not exist or is deleted");
+        registry_error(error_codes::VERSION_NOT_FOUND, message)
+    })
+}
