@@ -6,6 +6,7 @@
 //! The handlers:
 //!
 //! - `v2` and `v3` implement those versions of the Kafka REST API.
+//! - `schemas` implements Confluent's Schema Registry API.
 //! - `views`, `cluster_changes`, `diagnosis`, `summary`, `search` and `security` serve Trimaran's own
 //!   routes for operators.
 //! - `console` serves the files of the web console, which calls the other routes.
@@ -37,6 +38,7 @@ mod openapi;
 mod params;
 mod record_stream;
 mod request_body;
+mod schemas;
 mod search;
 pub(crate) mod security;
 mod summary;

@@ -35,6 +35,10 @@ fn fill_path(path: &str) -> String {
         ("name", SETTING),
         ("path", "topics"),
         ("user", "alice"),
+        ("subject", "t-value"),
+        ("version", "1"),
+        ("id", "1"),
+        ("guid", "00000000-0000-0000-0000-000000000001"),
     ] {
         path = path.replace(&format!("{{{name}}}"), value);
     }
@@ -211,6 +215,10 @@ async fn invalid_path_parameters_are_rejected_as_described() {
         ("{topic}", "a%20b"),
         ("{partition}", "-1"),
         ("{broker}", "x"),
+        ("{subject}", "a%0Ab"),
+        ("{version}", "0"),
+        ("{id}", "x"),
+        ("{guid}", "x"),
     ] {
         let operations = operations().into_iter();
         for operation in operations.filter(|it| it.path().contains(part)) {

@@ -71,6 +71,30 @@ const PARAMS: &[PathParamSpec] = &[
         schema: || json!({ "type": "string", "minLength": 1, "examples": ["alice"] }),
     },
     PathParamSpec {
+        name: "subject",
+        description: "The subject's name, percent-encoded.",
+        error_statuses: &[400, 404, 422],
+        schema: || json!({ "type": "string", "minLength": 1, "examples": ["orders-value"] }),
+    },
+    PathParamSpec {
+        name: "version",
+        description: "The version number, starting at 1, or `latest` or -1 for the latest version.",
+        error_statuses: &[404, 422],
+        schema: || json!({ "type": "string", "pattern": "^([1-9][0-9]*|-1|latest)$" }),
+    },
+    PathParamSpec {
+        name: "id",
+        description: "The schema's id.",
+        error_statuses: &[404],
+        schema: || json!({ "type": "integer", "minimum": 0 }),
+    },
+    PathParamSpec {
+        name: "guid",
+        description: "The schema's GUID.",
+        error_statuses: &[404],
+        schema: || json!({ "type": "string", "format": "uuid" }),
+    },
+    PathParamSpec {
         name: "path",
         description: "A slash-separated path in the metadata tree, or in the web console.",
         error_statuses: &[404],

@@ -1,7 +1,8 @@
 //! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `v2`, `v3`,
-//! `security`, `admin`, `summary` or `search`.
+//! `schemas`, `security`, `admin`, `summary` or `search`.
 
 mod admin;
+mod schemas;
 mod search;
 mod security;
 mod summary;
@@ -18,6 +19,7 @@ pub(super) fn operations() -> Vec<Operation> {
     [
         v2::operations(),
         v3::operations(),
+        schemas::operations(),
         security::operations(),
         admin::operations(),
         summary::operations(),

@@ -1,0 +1,87 @@
+//! Builds the responses of the registry API.
+
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::http::HeaderValue;
+use axum::http::header::CONTENT_TYPE;
+use axum::middleware::Next;
+use axum::response::Response;
+use serde_json::Value;
+use trimaran_api::accepted_media_types;
+use trimaran_api::rest::schemas::{MEDIA_TYPE, ReferenceData, SchemaData};
+use trimaran_metadata::StoredSchema;
+
+use crate::ops::schemas::SubjectSchema;
+use crate::ops::{OpResult, Ops};
+use crate::rest::params::QueryArgs;
+
+/// Middleware that gives every response the registry's media type, or plain JSON's if the client
+/// prefers that.
+pub(super) async fn set_media_type(request: Request, next: Next) -> Response {
+    const JSON: &str = "application/json";
+    let accepted = accepted_media_types(request.headers()).unwrap_or_default();
+    let prefers_json = accepted.first().is_some_and(|media| media == JSON);
+    let media_type = HeaderValue::from_static(if prefers_json { JSON } else { MEDIA_TYPE });
+    let mut response = next.run(request).await;
+    response.headers_mut().insert(CONTENT_TYPE, media_type);
+    response
+}
+
+/// Describes a schema with its canonical text, and without a subject.
+pub(super) fn schema_data(stored: &StoredSchema) -> SchemaData {
+    let definition = &stored.definition;
+    let json = |text: Option<&str>| serde_json::from_str::<Value>(text?).ok();
+    let references = definition.references.iter().map(|it| ReferenceData {
+        name: it.name.clone(),
+        subject: it.subject.to_string(),
+        version: it.version.0,
+    });
+    SchemaData {
+        subject: None,
+        version: None,
+        id: stored.id.0,
+        guid: Some(stored.guid.to_string()),
+        schema_type: definition.schema_type,
+        references: references.collect(),
+        metadata: json(definition.metadata.as_deref()),
+        rule_set: json(definition.rule_set.as_deref()),
+        schema: definition.text.to_string(),
+        deleted: false,
+    }
+}
+
+/// Describes a version with its canonical text.
+pub(super) fn version_data(version: &SubjectSchema) -> SchemaData {
+    SchemaData {
+        subject: Some(version.subject.to_string()),
+        version: Some(version.entry.version.0),
+        deleted: version.entry.deleted,
+        ..schema_data(&version.schema)
+    }
+}
+
+/// Gives `data`, which describes `stored`, the text that the query parameter `format` selects.
+pub(super) async fn with_format(
+    mut data: SchemaData,
+    stored: &Arc<StoredSchema>,
+    ops: &Ops,
+    query: &QueryArgs,
+) -> OpResult<SchemaData> {
+    let format = query.text("format").unwrap_or_default();
+    if format.eq_ignore_ascii_case("serialized")
+        && let Some(serialized) = ops.serialized_schema(stored).await?
+    {
+        data.schema = serialized;
+    }
+    Ok(data)
+}
+
+/// Describes a version with the text that the query parameter `format` selects.
+pub(super) async fn formatted_version(
+    version: &SubjectSchema,
+    ops: &Ops,
+    query: &QueryArgs,
+) -> OpResult<SchemaData> {
+    with_format(version_data(version), &version.schema, ops, query).await
+}
