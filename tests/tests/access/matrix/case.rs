@@ -15,7 +15,7 @@ use trimaran_security::acl::{self, CLUSTER_NAME, Operation, PatternType, Resourc
 use super::row::{Need, Permission, Row};
 use crate::message::text;
 
-/// The types of the resources that requests use.
+/// The types of the resources that requests use, except subjects, which the Kafka protocol lacks.
 pub(super) const RESOURCE_TYPES: [ResourceType; 4] = [
     ResourceType::Topic,
     ResourceType::Group,
@@ -41,6 +41,8 @@ pub(super) struct Resources {
     pub generation: i32,
     pub producer_id: ProducerId,
     pub producer_epoch: i16,
+    pub schema_id: String,
+    pub schema_guid: String,
 }
 
 impl Resources {
@@ -83,11 +85,16 @@ impl Resources {
 
     /// Replaces the placeholders in a path, a body or an expected text.
     pub(super) fn fill(&self, template: &str) -> String {
-        let values: [(&str, &str); 11] = [
+        let values: [(&str, &str); 16] = [
             ("{topic}", &self.name(ResourceType::Topic)),
             ("{group}", &self.name(ResourceType::Group)),
             ("{transaction}", &self.name(ResourceType::TransactionalId)),
             ("{user}", &self.name(ResourceType::User)),
+            ("{subject}", &self.name(ResourceType::Subject)),
+            ("{version}", "1"),
+            ("{id}", &self.schema_id),
+            ("{guid}", &self.schema_guid),
+            ("{number}", &self.number),
             ("{cluster}", &self.cluster_id),
             ("{controller}", &self.controller_address),
             ("{consumer}", &self.member_id),
@@ -186,8 +193,9 @@ impl Case<'_> {
                 chosen.map(|it| entry(self.caller(), Allow, it)).collect()
             }
             Role::Lacking(need) => {
-                let all =
-                    RESOURCE_TYPES.map(|it| entry(self.caller(), Allow, (Operation::All, it)));
+                let subject = Some(need.last().1).filter(|it| *it == ResourceType::Subject);
+                let all = RESOURCE_TYPES.into_iter().chain(subject);
+                let all = all.map(|it| entry(self.caller(), Allow, (Operation::All, it)));
                 let denied = need
                     .alternatives
                     .iter()

@@ -25,6 +25,10 @@ use crate::tokens::TokenIssuer;
 /// A timeout that does not expire during the test.
 const LONG_MS: i32 = 600_000;
 
+/// The body that registers the schema of [`Fixture::Schema`].
+pub(super) const SCHEMA: &str =
+    r#"{"schema": "{\"type\": \"fixed\", \"name\": \"F{number}\", \"size\": 1}"}"#;
+
 /// Something that exists before a case's request. Fixtures are created in the order of the row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fixture {
@@ -58,13 +62,25 @@ pub(super) enum Fixture {
     User,
     /// The managed user has an ACL.
     Acl,
+    /// The subject has one version, whose schema no other subject has.
+    Schema,
+    /// The subject has a compatibility level of its own.
+    SubjectLevel,
+    /// The subject has a mode of its own.
+    SubjectMode,
 }
 
 impl Fixture {
     pub(super) const fn needs_topic(self) -> bool {
         !matches!(
             self,
-            Self::ClassicMember | Self::Producer | Self::User | Self::Acl
+            Self::ClassicMember
+                | Self::Producer
+                | Self::User
+                | Self::Acl
+                | Self::Schema
+                | Self::SubjectLevel
+                | Self::SubjectMode
         )
     }
 }
@@ -156,7 +172,9 @@ pub(super) async fn prepare(
         .try_collect::<()>()
         .await?;
 
-    let creations = cases.iter().flat_map(Case::acls).collect();
+    let (on_subjects, creations): (Vec<_>, Vec<_>) = (cases.iter().flat_map(Case::acls))
+        .partition(|acl| acl.resource_type == ResourceType::Subject.code());
+    setup.create_subject_acls(&on_subjects).await?;
     call(admin, 3, message!(CreateAclsRequest { creations })).await?;
     let everybody = message!(DeleteAclsRequest { filters: [{
         resource_type_filter: 1, resource_name_filter: None, pattern_type_filter: 1,
@@ -273,6 +291,51 @@ impl Setup<'_> {
         send(request.bearer_auth(self.issuer.token(user)).json(&body)).await
     }
 
+    /// Creates ACLs through the REST API, because the Kafka protocol cannot name subjects.
+    async fn create_subject_acls(&self, acls: &[AclCreation]) -> Result<()> {
+        let to_json = |acl: &AclCreation| {
+            json!({
+                "resource_type": "SUBJECT", "resource_name": acl.resource_name.as_str(),
+                "pattern_type": "LITERAL", "principal": acl.principal.as_str(), "host": "*",
+                "operation": Operation::from_code(acl.operation).map(Operation::name),
+                "permission": Permission::from_code(acl.permission_type).map(Permission::name),
+            })
+        };
+        let body = json!({ "data": acls.iter().map(to_json).collect::<Vec<_>>() });
+        let path = format!(
+            "/v3/clusters/{}/acls:batch",
+            cluster_id(self.cluster).await?
+        );
+        self.http(ADMIN, Method::POST, &path, body).await.map(drop)
+    }
+
+    /// Creates a fixture in the schema registry. Returns false for any other fixture.
+    async fn create_in_registry(
+        &self,
+        resources: &mut Resources,
+        fixture: Fixture,
+    ) -> Result<bool> {
+        let (method, path, body) = match fixture {
+            Fixture::Schema => (Method::POST, "/subjects/{subject}/versions", SCHEMA),
+            Fixture::SubjectLevel => (
+                Method::PUT,
+                "/config/{subject}",
+                r#"{"compatibility": "FULL"}"#,
+            ),
+            Fixture::SubjectMode => (Method::PUT, "/mode/{subject}", r#"{"mode": "READONLY"}"#),
+            _ => return Ok(false),
+        };
+        let body = serde_json::from_str(&resources.fill(body))?;
+        let response = self
+            .http(ADMIN, method, &resources.fill(path), body)
+            .await?;
+        if let Some(guid) = response["guid"].as_str() {
+            resources.schema_id = response["id"].to_string();
+            resources.schema_guid = guid.to_owned();
+        }
+        Ok(true)
+    }
+
     /// Waits until partition 0 has exactly these replicas, all in sync.
     async fn wait_for_replicas(&self, topic: &str, brokers: &[i32]) -> Result<()> {
         until("a reassignment", TIMEOUT, async || {
@@ -291,7 +354,11 @@ impl Setup<'_> {
     async fn create_fixtures(&self, case: &mut Case<'_>) -> Result<()> {
         let mut connection = None;
         for &fixture in &case.row.fixtures {
-            if self.create_over_http(case, fixture).await? {
+            if self
+                .create_in_registry(&mut case.resources, fixture)
+                .await?
+                || self.create_over_http(case, fixture).await?
+            {
                 continue;
             }
             let admin = match &mut connection {

@@ -4,9 +4,10 @@
 //! the other routes. A row without needs requires only a login.
 
 use super::fixtures::Fixture::{
-    Acl, Assignment, Consumer, NoTopic, Offsets, OtherPreferredLeader, Reassignment, Subscription,
-    Topic, User,
+    Acl, Assignment, Consumer, NoTopic, Offsets, OtherPreferredLeader, Reassignment, Schema,
+    SubjectLevel, SubjectMode, Subscription, Topic, User,
 };
+use super::fixtures::SCHEMA;
 use super::row::Consequence::{DenialWith, NotFound};
 use super::row::{HttpRequest, Request, Row};
 
@@ -20,6 +21,7 @@ pub(super) fn rows() -> Vec<Row> {
         settings(),
         groups(),
         consumers(),
+        schemas(),
     ];
     tables.into_iter().flatten().collect()
 }
@@ -262,5 +264,48 @@ fn consumers() -> Vec<Row> {
         instance("POST /positions").body(OFFSETS).needs("Read T").given(&[Assignment]),
         instance("POST /positions/beginning").body(PARTITIONS).needs("Read T").given(&[Assignment]),
         instance("POST /positions/end").body(PARTITIONS).needs("Read T").given(&[Assignment]),
+    ]
+}
+
+#[rustfmt::skip]
+fn schemas() -> Vec<Row> {
+    const LEVEL: &str = r#"{"compatibility": "BACKWARD"}"#;
+    const MODE: &str = r#"{"mode": "READWRITE"}"#;
+    let registered = |line| http(line).given(&[Schema]);
+    let read = |line| registered(line).needs("Read S").repeatable(true);
+    vec![
+        http("GET /schemas/types"),
+        http("GET /contexts"),
+        http("GET /v1/metadata/id"),
+        registered("GET /subjects").shows("{subject}", "Describe S"),
+        registered("GET /schemas").shows("{subject}", "Read S"),
+        registered("GET /subjects/{subject}/versions").needs("Describe S"),
+        read("GET /subjects/{subject}/versions/{version}"),
+        read("GET /subjects/{subject}/versions/{version}/schema"),
+        read("GET /subjects/{subject}/versions/{version}/referencedby"),
+        read("GET /schemas/ids/{id}"),
+        read("GET /schemas/ids/{id}/schema"),
+        read("GET /schemas/ids/{id}/subjects"),
+        read("GET /schemas/ids/{id}/versions"),
+        read("GET /schemas/guids/{guid}"),
+        read("POST /subjects/{subject}").body(SCHEMA),
+        read("POST /compatibility/subjects/{subject}/versions").body(SCHEMA),
+        read("POST /compatibility/subjects/{subject}/versions/{version}").body(SCHEMA),
+        http("POST /subjects/{subject}/versions").body(SCHEMA).needs("Write S").audits("register_schema"),
+        registered("DELETE /subjects/{subject}").needs("Delete S").audits("delete_subject"),
+        registered("DELETE /subjects/{subject}/versions/{version}").needs("Delete S").audits("delete_schema_version"),
+
+        http("GET /config").needs("DescribeConfigs C"),
+        http("PUT /config").body(LEVEL).needs("AlterConfigs C").audits("set_compatibility"),
+        http("DELETE /config").needs("AlterConfigs C").audits("set_compatibility"),
+        http("GET /config/{subject}").needs("DescribeConfigs S").given(&[SubjectLevel]),
+        http("PUT /config/{subject}").body(LEVEL).needs("AlterConfigs S").audits("set_compatibility"),
+        http("DELETE /config/{subject}").needs("AlterConfigs S").given(&[SubjectLevel]).audits("set_compatibility"),
+        http("GET /mode").needs("DescribeConfigs C"),
+        http("PUT /mode").body(MODE).needs("AlterConfigs C").audits("set_registry_mode"),
+        http("DELETE /mode").needs("AlterConfigs C").audits("set_registry_mode"),
+        http("GET /mode/{subject}").needs("DescribeConfigs S").given(&[SubjectMode]),
+        http("PUT /mode/{subject}").body(MODE).needs("AlterConfigs S").audits("set_registry_mode"),
+        http("DELETE /mode/{subject}").needs("AlterConfigs S").given(&[SubjectMode]).audits("set_registry_mode"),
     ]
 }

@@ -1,0 +1,343 @@
+//! Confluent's Schema Registry API on a real cluster. Consecutive requests go to different brokers,
+//! so every check also shows that a change is visible at once everywhere.
+
+use std::cell::Cell;
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+use trimaran_api::rest::schemas::MEDIA_TYPE;
+use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
+
+/// A client that sends each request to the next broker.
+struct Registry<'a> {
+    cluster: &'a Cluster,
+    requests: Cell<usize>,
+}
+
+impl Registry<'_> {
+    /// Sends a request such as `GET /subjects`, with a body unless that is null.
+    async fn send(&self, line: &str, body: &Value) -> Result<(u16, Value)> {
+        let (method, path) = line.split_once(' ').context("no method")?;
+        let brokers = self.cluster.broker_addresses();
+        let broker = &brokers[self.requests.replace(self.requests.get() + 1) % brokers.len()];
+        let url = self.cluster.url(broker, path);
+        let mut request = self.cluster.http().request(method.parse()?, url);
+        if !body.is_null() {
+            request = request
+                .header("content-type", MEDIA_TYPE)
+                .body(body.to_string());
+        }
+        let response = request.send().await?;
+        let status = response.status().as_u16();
+        let is_registry_type = response.headers()["content-type"] == MEDIA_TYPE;
+        ensure!(
+            is_registry_type || status == 404,
+            "{line}: wrong media type"
+        );
+        Ok((status, response.json().await?))
+    }
+
+    async fn succeed(&self, line: &str, body: &Value) -> Result<Value> {
+        let (status, response) = self.send(line, body).await?;
+        ensure!(status == 200, "{line}: {response}");
+        Ok(response)
+    }
+
+    /// Checks the response to a request without a body.
+    async fn expect(&self, line: &str, expected: Value) -> Result<()> {
+        let actual = self.succeed(line, &Value::Null).await?;
+        ensure!(actual == expected, "{line}: {actual}, not {expected}");
+        Ok(())
+    }
+
+    /// Checks that a request fails with `code` and its status, and returns the message.
+    async fn reject(&self, line: &str, body: &Value, code: u32) -> Result<String> {
+        let (status, response) = self.send(line, body).await?;
+        let has_status = code.to_string().starts_with(&status.to_string());
+        ensure!(
+            has_status && response["error_code"] == code,
+            "{line}: {status} {response}, not {code}"
+        );
+        Ok(response["message"].to_string())
+    }
+
+    /// Registers a schema, and checks its id and version.
+    async fn register(&self, subject: &str, body: &Value, id: i32, version: i32) -> Result<Value> {
+        let response = self
+            .succeed(&format!("POST /subjects/{subject}/versions"), body)
+            .await?;
+        ensure!(
+            response["id"] == id && response["version"] == version,
+            "{subject}: {response}"
+        );
+        Ok(response)
+    }
+}
+
+const NO_BODY: &Value = &Value::Null;
+
+fn run(check: impl AsyncFn(&Registry<'_>) -> Result<()>) {
+    scenario(&ClusterSpec::new(1, 3), async |cluster| {
+        let requests = Cell::new(0);
+        check(&Registry { cluster, requests }).await
+    });
+}
+
+/// Returns the body for an Avro record with these fields.
+fn record(name: &str, fields: Value) -> Value {
+    let schema = json!({ "type": "record", "name": name, "fields": fields });
+    json!({ "schema": format!("{schema:#}") })
+}
+
+fn order(amount_type: &str) -> Value {
+    record("Order", json!([{ "name": "amount", "type": amount_type }]))
+}
+
+#[test]
+fn schemas_are_registered_found_and_checked_through_any_broker() {
+    run(async |registry| {
+        registration_and_lookup(registry).await?;
+        compatibility(registry).await?;
+        invalid_requests(registry).await
+    });
+}
+
+async fn registration_and_lookup(registry: &Registry<'_>) -> Result<()> {
+    registry.expect("GET /subjects", json!([])).await?;
+    let first = registry.register("a", &order("int"), 1, 1).await?;
+    let by_id = registry.succeed("GET /schemas/ids/1", NO_BODY).await?;
+    ensure!(
+        by_id["schema"] == first["schema"] && by_id["schemaType"] == "AVRO",
+        "{by_id}"
+    );
+    let guid = first["guid"].as_str().context("no GUID")?;
+    registry
+        .expect(&format!("GET /schemas/guids/{guid}"), by_id)
+        .await?;
+    registry
+        .register("a", &json!({ "schema": first["schema"] }), 1, 1)
+        .await?;
+    let second = registry.register("a", &order("long"), 2, 2).await?;
+    registry
+        .expect("GET /subjects/a/versions/latest", second)
+        .await?;
+    registry.register("b%2Fc", &order("int"), 1, 1).await?;
+    ensure!(registry.succeed("POST /subjects/a", &order("int")).await? == first);
+    let uses = json!([{ "subject": "a", "version": 1 }, { "subject": "b/c", "version": 1 }]);
+    let text = serde_json::from_str(first["schema"].as_str().context("no text")?)?;
+    for (line, expected) in [
+        (
+            "GET /subjects?subjectPrefix=:*:&limit=-1",
+            json!(["a", "b/c"]),
+        ),
+        ("GET /subjects?subjectPrefix=b", json!(["b/c"])),
+        ("GET /subjects/a/versions?offset=1", json!([2])),
+        ("GET /subjects/a/versions/1/schema", text),
+        ("GET /schemas/ids/1/subjects", json!(["a", "b/c"])),
+        ("GET /schemas/ids/1/versions", uses),
+        ("GET /schemas?limit=1", json!([first])),
+        ("GET /schemas/types", json!(["AVRO", "PROTOBUF", "JSON"])),
+    ] {
+        registry.expect(line, expected).await?;
+    }
+    let mut annotated = order("long");
+    annotated["metadata"] = json!({ "properties": { "owner": "billing" } });
+    annotated["ruleSet"] = json!({ "domainRules": [{ "name": "positive" }] });
+    registry.register("annotated", &annotated, 3, 1).await?;
+    let stored = registry.succeed("GET /schemas/ids/3", NO_BODY).await?;
+    ensure!(
+        ["metadata", "ruleSet"]
+            .iter()
+            .all(|key| stored[*key] == annotated[*key]),
+        "{stored}"
+    );
+    Ok(())
+}
+
+async fn compatibility(registry: &Registry<'_>) -> Result<()> {
+    const REGISTER: &str = "POST /subjects/a/versions";
+    let message = registry.reject(REGISTER, &order("string"), 409).await?;
+    ensure!(
+        message.contains("amount") && message.contains("version 2"),
+        "{message}"
+    );
+    for (path, amount_type, expected) in [
+        ("a/versions", "double", true),
+        ("a/versions/latest", "int", false),
+        ("a/versions/1", "int", true),
+        ("empty/versions/latest", "string", true),
+    ] {
+        let line = format!("POST /compatibility/subjects/{path}?verbose=True");
+        let result = registry.succeed(&line, &order(amount_type)).await?;
+        ensure!(
+            result["is_compatible"] == expected && (result["messages"] == json!([])) == expected,
+            "{line}: {result}"
+        );
+    }
+    let level = |name: &str| json!({ "compatibilityLevel": name });
+    registry.reject("GET /config/a", NO_BODY, 40408).await?;
+    registry
+        .expect("GET /config/a?defaultToGlobal=true", level("BACKWARD"))
+        .await?;
+    registry
+        .succeed("PUT /config", &json!({ "compatibility": "FULL" }))
+        .await?;
+    registry.reject(REGISTER, &order("double"), 409).await?;
+    registry
+        .succeed("PUT /config/a", &json!({ "compatibility": "none" }))
+        .await?;
+    registry.register("a", &order("string"), 4, 3).await?;
+    registry.expect("DELETE /config/a", level("NONE")).await?;
+    // Bytes and strings can read each other, so only the older versions stand in the way.
+    registry
+        .succeed(
+            "PUT /config",
+            &json!({ "compatibility": "BACKWARD_TRANSITIVE" }),
+        )
+        .await?;
+    registry.reject(REGISTER, &order("bytes"), 409).await?;
+    registry
+        .expect("DELETE /config", level("BACKWARD_TRANSITIVE"))
+        .await?;
+    registry
+        .register("a", &order("bytes"), 5, 4)
+        .await
+        .map(drop)
+}
+
+async fn invalid_requests(registry: &Registry<'_>) -> Result<()> {
+    let oversized = json!({ "schema": format!("\"{}\"", "x".repeat(2 << 20)) });
+    for (line, body, code) in [
+        ("GET /subjects/none/versions", Value::Null, 40401),
+        ("GET /subjects/a/versions/9", Value::Null, 40402),
+        ("GET /schemas/ids/99", Value::Null, 40403),
+        ("GET /subjects/a/versions/0", Value::Null, 42202),
+        ("GET /mode/a", Value::Null, 40409),
+        ("GET /associations/resources/-/orders", Value::Null, 404),
+        ("POST /subjects/a", order("float"), 40403),
+        ("POST /subjects/a/versions", json!({ "schema": "{" }), 42201),
+        ("POST /subjects/a/versions", json!({}), 42201),
+        ("POST /subjects/a/versions", oversized, 42209),
+        ("POST /subjects/a%0A/versions", order("int"), 42208),
+        ("PUT /config", json!({ "compatibility": "SIDEWAYS" }), 42203),
+        ("PUT /mode", json!({ "mode": "WRITEONLY" }), 42204),
+    ] {
+        registry.reject(line, &body, code).await?;
+    }
+    Ok(())
+}
+
+#[test]
+fn references_deletion_and_modes_follow_the_rules_of_the_registry() {
+    run(async |registry| {
+        references_and_deletion(registry).await?;
+        modes(registry).await
+    });
+}
+
+async fn references_and_deletion(registry: &Registry<'_>) -> Result<()> {
+    let mut invoice = record("Invoice", json!([{ "name": "order", "type": "Order" }]));
+    invoice["references"] = json!([{ "name": "Order", "subject": "order", "version": -1 }]);
+    registry
+        .reject("POST /subjects/invoice/versions", &invoice, 42201)
+        .await?;
+    registry.register("order", &order("int"), 1, 1).await?;
+    let registered = registry.register("invoice", &invoice, 2, 1).await?;
+    ensure!(registered["references"][0]["version"] == 1, "{registered}");
+    registry
+        .expect("GET /subjects/order/versions/1/referencedby", json!([2]))
+        .await?;
+    registry
+        .reject("DELETE /subjects/order", NO_BODY, 42206)
+        .await?;
+    registry
+        .reject("DELETE /subjects/invoice?permanent=true", NO_BODY, 40405)
+        .await?;
+    registry
+        .expect("DELETE /subjects/invoice/versions/latest", json!(1))
+        .await?;
+    registry.expect("GET /subjects", json!(["order"])).await?;
+    registry
+        .expect("GET /subjects?deletedOnly=true", json!(["invoice"]))
+        .await?;
+    registry.succeed("GET /schemas/ids/2", NO_BODY).await?;
+    registry.register("invoice", &invoice, 2, 2).await?;
+    registry
+        .expect("GET /subjects/invoice/versions?deleted=true", json!([1, 2]))
+        .await?;
+    registry
+        .succeed("DELETE /subjects/invoice", NO_BODY)
+        .await?;
+    registry
+        .reject("DELETE /subjects/invoice", NO_BODY, 40404)
+        .await?;
+    registry
+        .expect("DELETE /subjects/invoice?permanent=true", json!([1, 2]))
+        .await?;
+    registry
+        .reject(
+            "GET /subjects/invoice/versions?deleted=true",
+            NO_BODY,
+            40401,
+        )
+        .await?;
+    // The id of the deleted schema is not used again.
+    registry
+        .register("order", &order("long"), 3, 2)
+        .await
+        .map(drop)
+}
+
+async fn modes(registry: &Registry<'_>) -> Result<()> {
+    const REGISTER: &str = "POST /subjects/order/versions";
+    let mode = |name: &str| json!({ "mode": name });
+    let mut imported = order("string");
+    (imported["id"], imported["version"]) = (json!(100), json!(7));
+    registry.succeed("PUT /mode", &mode("READONLY")).await?;
+    registry.reject(REGISTER, &order("double"), 42205).await?;
+    registry.register("order", &order("long"), 3, 2).await?;
+    registry.expect("DELETE /mode", mode("READONLY")).await?;
+    registry
+        .reject("POST /subjects/new/versions", &imported, 42205)
+        .await?;
+    registry
+        .reject("PUT /mode/order", &mode("IMPORT"), 42205)
+        .await?;
+    registry
+        .succeed("PUT /mode/order?force=true", &mode("IMPORT"))
+        .await?;
+    registry.expect("GET /mode/order", mode("IMPORT")).await?;
+    registry.register("order", &imported, 100, 7).await?;
+    registry
+        .register("new", &order("bytes"), 101, 1)
+        .await
+        .map(drop)
+}
+
+#[test]
+fn serialized_and_normalised_forms_identify_the_same_schema() {
+    run(async |registry| {
+        let text = "syntax = \"proto3\";\r\nmessage Order { int64 id = 1; }\r\n";
+        let mut body = json!({ "schemaType": "PROTOBUF", "schema": text });
+        registry.register("proto", &body, 1, 1).await?;
+        let serialized = registry
+            .succeed("GET /schemas/ids/1?format=serialized", NO_BODY)
+            .await?;
+        ensure!(
+            !serialized["schema"].to_string().contains("message "),
+            "{serialized}"
+        );
+        body["schema"] = serialized["schema"].clone();
+        registry.register("proto", &body, 1, 1).await?;
+        for text in [
+            r#"{"type":"string","maxLength":3}"#,
+            r#"{"maxLength":3,"type":"string"}"#,
+        ] {
+            let body = json!({ "schemaType": "JSON", "schema": text });
+            let line = "POST /subjects/json/versions?normalize=true";
+            let registered = registry.succeed(line, &body).await?;
+            ensure!(registered["id"] == 2, "{registered}");
+        }
+        Ok(())
+    });
+}
