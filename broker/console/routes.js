@@ -12,6 +12,8 @@ import { QuorumPage } from "./pages/quorum.js";
 import { QuotasPage } from "./pages/quotas.js";
 import { ReassignmentsPage } from "./pages/reassignments.js";
 import { RebalancePage } from "./pages/rebalance.js";
+import { SubjectPage } from "./pages/subject.js";
+import { SubjectsPage } from "./pages/subjects.js";
 import { TopicPage } from "./pages/topic.js";
 import { TopicsPage } from "./pages/topics.js";
 import { UsersPage } from "./pages/users.js";
@@ -29,6 +31,8 @@ const ROUTES = [
   ["topics/*/settings", TopicPage, "settings"],
   ["groups", GroupsPage],
   ["groups/*", GroupPage],
+  ["schemas", SubjectsPage],
+  ["schemas/*", SubjectPage],
   ["brokers", BrokersPage],
   ["brokers/*", BrokerPage],
   ["reassignments", ReassignmentsPage],

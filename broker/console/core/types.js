@@ -39,7 +39,13 @@
  * @typedef {{name: string, value: string | null, source: string, is_read_only: boolean, is_sensitive: boolean,
  *   synonyms: {name: string, value: string | null, source: string}[]}} Setting
  *
- * @typedef {{size: number, base64: string}} Field A key, a value or a header's value, which may be truncated.
+ * @typedef {"AVRO" | "PROTOBUF" | "JSON"} SchemaType
+ * @typedef {{name: string, subject: string, version: number}} SchemaReference
+ * @typedef {{subject: string, version: number, id: number, guid: string, schemaType: SchemaType, schema: string,
+ *   references?: SchemaReference[], metadata?: object, ruleSet?: object}} SubjectVersion
+ *
+ * @typedef {{schema_id: number, schema_type: SchemaType, size: number, base64: string}} DecodedField The bytes are JSON.
+ * @typedef {{size: number, base64: string, decoded?: DecodedField}} Field A key, a value or a header's value, which may be truncated.
  * @typedef {{partition: number, offset: Int, timestamp: Int, key: Field | null, value: Field | null,
  *   headers: {name: string, value: Field | null}[], omitted_headers?: number}} TopicRecord
  * @typedef {{partition: number, start: Int, end: Int}} OffsetRange

@@ -52,11 +52,12 @@ export function search(topic, body, signal) {
  * Reads one record.
  * @param {string} topic
  * @param {{partition: number, offset: import("../core/types.js").Int}} position
- * @param {number} [fieldBytesMax] By default, nothing is truncated.
+ * @param {number} [fieldBytesMax] By default, nothing is truncated, and nothing is decoded with a schema.
  */
 export async function readRecord(topic, { partition, offset }, fieldBytesMax) {
   const ranges = [{ partition, start: offset, end: BigInt(offset) + 1n }];
-  const { records, errors } = await search(topic, { ranges, limit: 1, max_field_bytes: fieldBytesMax });
+  const decode = fieldBytesMax !== undefined;
+  const { records, errors } = await search(topic, { ranges, limit: 1, max_field_bytes: fieldBytesMax, decode });
   if (errors.length > 0) throw new Error(errors[0].message);
   if (records.length === 0) throw new ApiError(404, `Partition ${partition} has no record at the offset ${offset}.`);
   return records[0];
@@ -128,7 +129,7 @@ class Reader {
     const limits = { limit, max_scan_ms: STEP_MS, max_field_bytes: PREVIEW_BYTES };
     for (;;) {
       try {
-        return await search(this.topic, { ...this.options, ...limits, ...changes }, signal);
+        return await search(this.topic, { ...this.options, ...limits, ...changes, decode: true }, signal);
       } catch (error) {
         // The user is over a quota, or the broker is short of memory.
         if (!(error instanceof ApiError && error.status === 429)) throw error;

@@ -49,6 +49,7 @@ test("every page loads over TLS for an administrator", async ({ page }) => {
     ["topics/orders/settings", "cleanup.policy"],
     ["groups", "billing"],
     ["groups/billing", "Committed offset"],
+    ["schemas", "No schemas yet"],
     ["brokers", "free of"],
     ["brokers/2", "advertised.listeners"],
     ["reassignments", "No partition is moving"],
@@ -113,6 +114,26 @@ test("a new user can do only what the ACLs allow, and is logged out when deleted
   await submit(adminPage, { "Type zoë to confirm": "zoë" });
   await expect(column(adminPage, "Users", 1)).toHaveText(["admin"]);
   await expect(page.getByText("Your credentials are no longer valid")).toBeVisible();
+});
+
+test("an ACL on subjects decides which ones a user sees", async ({ page, expectedFailures }) => {
+  for (const subject of ["orders-value", "salaries-value"])
+    await cluster.call("POST", `/subjects/${subject}/versions`, { schema: '"string"' });
+  await cluster.call("PUT", "/v1/users/analyst", { password: "analyst password" });
+  await openAsAdmin(page, "acls?q=analyst");
+  await button(page, "Create ACL").click();
+  await submit(page, { Principal: "analyst", "Resource type": "Subject", "Resource name": "orders-value" });
+  await expect(column(page, "ACLs", 4)).toHaveText(["Subject"]);
+
+  expectedFailures.push(403, /net::ERR_/);
+  await button(page, "Log out").click();
+  await logIn(page, "analyst", "analyst password");
+  await link(page, "Schemas").click();
+  await expect(column(page, "Subjects", 1)).toHaveText(["orders-value"]);
+  await link(page, "orders-value").click();
+  await expect(page.getByRole("region", { name: "Schema" }).locator("pre")).toHaveText('"string"');
+  await page.goto(`${cluster.url}/console/schemas/salaries-value`);
+  await expect(page.getByText("You do not have permission")).toBeVisible();
 });
 
 test("quotas are set, changed and deleted", async ({ page }) => {
