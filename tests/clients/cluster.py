@@ -51,6 +51,7 @@ class Cluster:
         told = json.loads(told)
         self.servers = told["bootstrap_servers"]
         brokers = [node["address"] for node in told["nodes"] if node["node"].startswith("broker")]
+        self.registry_urls = ",".join(f"http://{address}" for address in brokers)
         self.environment = os.environ | {"TRIMARAN_SERVER": ",".join(brokers)}
 
     def stop(self):

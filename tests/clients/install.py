@@ -48,14 +48,17 @@ class Python:
     version: str
     program: str
     slowness: int = 1
+    extras: tuple = ()
 
     @property
     def folder(self):
-        return CACHE / f"{self.package}-{self.version}"
+        return CACHE / "-".join([self.package, *self.extras, self.version])
 
     def install(self):
         run(sys.executable, "-m", "venv", self.folder)
-        run(self.folder / "bin/pip", "install", "--quiet", "--disable-pip-version-check", f"{self.package}=={self.version}")
+        extras = f"[{','.join(self.extras)}]" if self.extras else ""
+        requirement = f"{self.package}{extras}=={self.version}"
+        run(self.folder / "bin/pip", "install", "--quiet", "--disable-pip-version-check", requirement)
 
     def command(self):
         return [self.folder / "bin/python", HERE / self.program], {}
@@ -228,6 +231,17 @@ CLIENTS = {
 INTERFACES = {
     "kafka-ui": Java("3.9.1", "KafkaUi"),
     "Redpanda Console": Go("console"),
+}
+
+# The clients of the schema registry.
+REGISTRY_CLIENTS = {
+    "confluent-kafka 2.16, registry": Python(
+        "confluent-kafka", "2.16.2", "registry/confluent_serdes.py", slowness=2, extras=("avro", "json", "protobuf")
+    ),
+    "@kafkajs/confluent-schema-registry 4.1": Node(
+        "@kafkajs/confluent-schema-registry", "4.1.0", "registry/kafkajs.mjs", oldest=(22, 0)
+    ),
+    "franz-go sr 1.9, registry": Go("sr"),
 }
 
 

@@ -1,6 +1,13 @@
 import static org.apache.kafka.common.config.ConfigResource.Type.BROKER;
 import static org.apache.kafka.common.config.ConfigResource.Type.TOPIC;
 
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpRequest.BodyPublishers;
+import java.net.http.HttpResponse.BodyHandlers;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.HashMap;
@@ -47,6 +54,8 @@ import org.apache.kafka.common.serialization.StringSerializer;
  */
 public final class KafkaUi {
   private static final int RECORDS = 100;
+  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final HttpClient HTTP = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 
   private interface Page {
     void open() throws Exception;
@@ -72,6 +81,7 @@ public final class KafkaUi {
     ui.open("Reassignments", ui::reassignments);
     ui.open("ACLs", ui::acls);
     ui.open("Quotas", ui::quotas);
+    ui.open("Schemas", ui::schemas);
     ui.admin.close();
   }
 
@@ -218,6 +228,59 @@ public final class KafkaUi {
     var user = new ClientQuotaEntity(Map.of(ClientQuotaEntity.USER, "somebody"));
     setProducerQuota(user, 1e6, Map.of(user, Map.of("producer_byte_rate", 1e6)));
     setProducerQuota(user, null, Map.of());
+  }
+
+  /** Sends the requests of kafka-ui's own registry client, which is generated from an OpenAPI description. */
+  private void schemas() throws Exception {
+    var subject = topic + "-value";
+    var versions = "/subjects/" + subject + "/versions";
+    var global = registry("GET", "/config", null, 200);
+    check(global.path("compatibilityLevel").asText().equals("BACKWARD"), global);
+    registry("POST", versions, avro("int"), 200);
+    var compatibility = "/compatibility" + versions + "/latest?verbose=true";
+    for (var type : List.of("long", "string")) {
+      var verdict = registry("POST", compatibility, avro(type), 200);
+      check(verdict.get("is_compatible").asBoolean() == type.equals("long"), verdict);
+    }
+    registry("POST", versions, avro("string"), 409);
+    registry("POST", versions, avro("undefined"), 422);
+    var id = registry("POST", versions, avro("long"), 200).get("id");
+
+    var subjects = JSON.convertValue(registry("GET", "/subjects?deleted=false", null, 200), List.class);
+    check(subjects.contains(subject), subjects);
+    var numbers = registry("GET", versions, null, 200);
+    check(numbers.toString().equals("[1,2]"), numbers);
+    var latest = registry("GET", versions + "/latest?deleted=false", null, 200);
+    check(latest.get("id").equals(id) && latest.get("version").asInt() == 2, latest);
+    check(latest.get("subject").asText().equals(subject) && latest.get("schema").asText().equals("\"long\""), latest);
+
+    var config = "/config/" + subject;
+    check(registry("GET", config + "?defaultToGlobal=true", null, 200).equals(global), config);
+    registry("PUT", config, Map.of("compatibility", "FULL"), 200);
+    var own = registry("GET", config + "?defaultToGlobal=true", null, 200);
+    check(own.path("compatibilityLevel").asText().equals("FULL"), own);
+    registry("DELETE", versions + "/latest?permanent=false", null, 200);
+    registry("DELETE", "/subjects/" + subject + "?permanent=false", null, 200);
+    registry("GET", versions + "/latest?deleted=false", null, 404);
+  }
+
+  private static Map<String, Object> avro(String type) {
+    return Map.of("schema", "\"" + type + "\"", "schemaType", "AVRO", "references", List.of());
+  }
+
+  /** Sends a request to the schema registry, checks the status of the response, and returns its body. */
+  private static JsonNode registry(String method, String path, Object body, int status) throws Exception {
+    var url = URI.create(System.getenv("REGISTRY_URLS").split(",")[0] + path);
+    var request = HttpRequest.newBuilder(url).header("Accept", "application/json");
+    if (body == null) {
+      request.method(method, BodyPublishers.noBody());
+    } else {
+      request.header("Content-Type", "application/json");
+      request.method(method, BodyPublishers.ofString(JSON.writeValueAsString(body)));
+    }
+    var response = HTTP.send(request.build(), BodyHandlers.ofString());
+    check(response.statusCode() == status, response + " " + response.body());
+    return JSON.readTree(response.body());
   }
 
   /** Sets the quota, or removes it if the rate is null, and waits until a broker lists the expected quotas. */

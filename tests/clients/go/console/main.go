@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sr"
 )
 
 const records = 100
@@ -183,6 +185,50 @@ func quotas() {
 	expect(len(found) == 0, found)
 }
 
+// The page distinguishes soft-deleted entries by comparing two lists, and inherited settings by their error codes.
+func schemas() {
+	registry := must(sr.NewClient(sr.URLs(strings.Split(os.Getenv("REGISTRY_URLS"), ",")...)))
+	withDeleted := sr.WithParams(ctx, sr.ShowDeleted)
+	subject := topic + "-value"
+	hasCode := func(err error, code int) {
+		var response *sr.ResponseError
+		expect(errors.As(err, &response) && response.ErrorCode == code, err)
+	}
+	mode, level := registry.Mode(ctx, "")[0], registry.Compatibility(ctx, "")[0]
+	expect(mode.Err == nil && mode.Mode == sr.ModeReadWrite, mode)
+	expect(level.Err == nil && level.Level == sr.CompatBackward, level)
+	types := must(registry.SupportedTypes(ctx))
+	expect(len(types) == 3, types)
+
+	for _, text := range []string{`"int"`, `"long"`} {
+		schema := sr.Schema{Schema: text, Type: sr.TypeAvro}
+		verdict := must(registry.CheckCompatibility(ctx, subject, -1, schema))
+		expect(verdict.Is, verdict)
+		must(registry.CreateSchema(ctx, subject, schema))
+	}
+	hasCode(registry.Compatibility(ctx, subject)[0].Err, 40408)
+	hasCode(registry.Mode(ctx, subject)[0].Err, 40409)
+	must(0, registry.SetCompatibility(ctx, sr.SetCompatibility{Level: sr.CompatFull}, subject)[0].Err)
+	level = registry.Compatibility(ctx, subject)[0]
+	expect(level.Level == sr.CompatFull, level)
+	must(0, registry.ResetCompatibility(ctx, subject)[0].Err)
+	referrers := must(registry.SchemaReferences(ctx, subject, 1))
+	expect(len(referrers) == 0, referrers)
+
+	must(0, registry.DeleteSchema(ctx, subject, 1, sr.SoftDelete))
+	live, all := must(registry.SubjectVersions(ctx, subject)), must(registry.Schemas(withDeleted, subject))
+	expect(slices.Equal(live, []int{2}), live)
+	expect(len(all) == 2 && all[0].Schema.Schema == `"int"`, all)
+
+	must(registry.DeleteSubject(ctx, subject, sr.SoftDelete))
+	_, err := registry.SubjectVersions(ctx, subject)
+	hasCode(err, 40401)
+	expect(!slices.Contains(must(registry.Subjects(ctx)), subject), "a deleted subject is listed")
+	expect(slices.Contains(must(registry.Subjects(withDeleted)), subject), "a soft-deleted subject is missing")
+	must(registry.DeleteSubject(ctx, subject, sr.HardDelete))
+	expect(!slices.Contains(must(registry.Subjects(withDeleted)), subject), "a permanently deleted subject is listed")
+}
+
 func main() {
 	open("Overview", overview)
 	open("Brokers", brokers)
@@ -192,4 +238,5 @@ func main() {
 	open("Reassignments", reassignments)
 	open("ACLs", acls)
 	open("Quotas", quotas)
+	open("Schemas", schemas)
 }
