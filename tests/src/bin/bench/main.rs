@@ -25,6 +25,7 @@ mod produce;
 mod report;
 mod resources;
 mod row;
+mod schemas;
 mod security;
 mod single_node;
 mod start;
@@ -89,6 +90,9 @@ async fn run(options: &Options) -> Result<()> {
     }
     if options.is_selected(Part::Security) {
         security::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::Schemas) {
+        schemas::measure(options, &mut report).await?;
     }
     if options.is_selected(Part::Sustained) {
         sustained::measure(options, &mut report).await?;

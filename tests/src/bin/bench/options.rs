@@ -36,6 +36,9 @@ pub(crate) enum Part {
     /// The cost of TLS, of 10,000 ACLs and of HTTP Basic, each relative to a cluster or listener
     /// without it.
     Security,
+    /// Schema lookups, metadata changes beside 100,000 schema versions, Avro over HTTP and
+    /// validation, each relative to a baseline.
+    Schemas,
     /// Pauses and failed requests while producing single records for minutes, synced and in memory,
     /// followed by leader kills.
     Sustained,
@@ -224,6 +227,16 @@ impl Options {
     /// Number of pairs of rounds for each load that measures the CPU time of ACLs or of a login.
     pub(crate) const fn cpu_pairs(&self) -> usize {
         if self.quick { 40 } else { 200 }
+    }
+
+    /// Number of versions that the schemas part registers, a multiple of 1,000.
+    pub(crate) const fn schema_versions(&self) -> u32 {
+        if self.quick { 2_000 } else { 100_000 }
+    }
+
+    /// Number of pairs of rounds for each comparison of the schemas part.
+    pub(crate) const fn schema_pairs(&self) -> usize {
+        if self.quick { 3 } else { 15 }
     }
 
     /// Number of rounds per measurement. The median is reported.
