@@ -26,6 +26,7 @@ use crate::quorum::QuorumArguments;
 use crate::quota::QuotaArguments;
 use crate::reassign::ReassignArguments;
 use crate::rebalance::RebalanceArguments;
+use crate::schema::SchemaCommand;
 use crate::topic::TopicCommand;
 use crate::user::UserArguments;
 
@@ -91,6 +92,9 @@ pub(crate) enum Command {
     Produce(ProduceArguments),
     /// Read records of a topic.
     Consume(ConsumeArguments),
+    /// List, register, check, compare, delete and import schemas.
+    #[command(subcommand)]
+    Schema(SchemaCommand),
     /// Show consumer groups, and reset their offsets.
     #[command(subcommand)]
     Group(GroupCommand),
@@ -179,6 +183,12 @@ mod tests {
                 "-1h",
             ],
             vec!["trimaran", "group", "seek", "g", "-t", "t"],
+            vec!["trimaran", "schema", "show"],
+            vec!["trimaran", "schema", "show", "s", "--id", "1"],
+            vec!["trimaran", "schema", "delete", "s", "0"],
+            vec!["trimaran", "schema", "diff", "s", "--type", "avro"],
+            vec!["trimaran", "schema", "register", "s", "f", "--type", "xml"],
+            vec!["trimaran", "schema", "mode", "--set", "import", "--unset"],
             vec!["trimaran", "dev", "kill", "cat-1"],
             vec!["trimaran", "dev", "--brokers", "0"],
             vec!["trimaran", "user", "create", "a", "--password", "p"],

@@ -140,6 +140,11 @@ impl Failure {
         self.0.body.is_some()
     }
 
+    /// Returns the REST error code, if the server responded with an error.
+    pub(crate) fn error_code(&self) -> Option<u32> {
+        self.0.body.as_ref().map(|body| body.error_code)
+    }
+
     /// Returns whether TLS, the login or a permission is the cause, so that waiting cannot help.
     pub(crate) fn is_permanent(&self) -> bool {
         self.0.is_permanent

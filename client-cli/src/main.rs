@@ -37,6 +37,7 @@ mod quota;
 mod reassign;
 mod rebalance;
 mod record_json;
+mod schema;
 mod topic;
 mod user;
 mod whoami;
@@ -98,6 +99,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Rebalance(rebalance) => rebalance.run(&options.connect()?, printer).await,
             Command::Config(config) => config.run(&options.connect()?, printer).await,
             Command::Topic(topic) => topic.run(&options.connect()?, printer).await,
+            Command::Schema(schema) => Box::pin(schema.run(&options.connect()?, printer)).await,
             Command::Group(group) => group.run(&options.connect()?, printer).await,
             Command::Produce(produce) => Box::pin(produce.run(&options.connect()?, printer)).await,
             Command::Consume(consume) => consume.run(&options.connect()?, printer).await,

@@ -237,9 +237,29 @@ impl Connection {
         B: Serialize + ?Sized,
         T: DeserializeOwned,
     {
+        self.send_idempotent_with_query(method, path, &[], Some(body))
+            .await
+    }
+
+    /// Sends a request as [`Connection::send_idempotent`] does, with `query` and an optional body.
+    pub(crate) async fn send_idempotent_with_query<B, T>(
+        &self,
+        method: reqwest::Method,
+        path: &str,
+        query: &[(&str, String)],
+        body: Option<&B>,
+    ) -> Result<T>
+    where
+        B: Serialize + ?Sized,
+        T: DeserializeOwned,
+    {
         let request = |http: &Client, base: &str| {
             let request = http.request(method.clone(), url(base, path));
-            request.timeout(CALL_TIMEOUT).json(body)
+            let request = request.query(query).timeout(CALL_TIMEOUT);
+            match body {
+                Some(body) => request.json(body),
+                None => request,
+            }
         };
         let (_, response) = self.send_with_retries(request).await?;
         Ok(response)
