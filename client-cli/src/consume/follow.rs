@@ -49,7 +49,9 @@ pub(super) async fn run(
             let Some(page) = received.recv().await else {
                 break;
             };
-            sink.write(&page?)?;
+            let mut records = page?;
+            sink.decode(&mut records).await?;
+            sink.write(&records)?;
         }
         Ok(())
     };

@@ -46,7 +46,7 @@ pub(super) async fn run(
 async fn read(member: &mut GroupMember<'_>, follow: bool, sink: &mut Sink) -> Result {
     let mut has_read = false;
     while sink.remaining > 0 {
-        let records = member.read(READ_WAIT).await?;
+        let mut records = member.read(READ_WAIT).await?;
         if records.is_empty() {
             if std::mem::take(&mut has_read) {
                 // Also commit past trailing offsets that have no visible record, such as
@@ -58,6 +58,7 @@ async fn read(member: &mut GroupMember<'_>, follow: bool, sink: &mut Sink) -> Re
             }
             return Ok(());
         }
+        sink.decode(&mut records).await?;
         let limit = usize::try_from(sink.remaining).unwrap_or(usize::MAX);
         let written = records.get(..limit.min(records.len())).unwrap_or_default();
         sink.write(written)?;

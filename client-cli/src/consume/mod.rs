@@ -1,5 +1,6 @@
 //! `trimaran consume`: writes the records of a topic to standard output.
 
+mod decode;
 mod filter;
 mod follow;
 mod group;
@@ -24,6 +25,7 @@ use crate::failure::{Failure, Result};
 use crate::output::{OutputFormat, Printer, notice};
 use crate::partition_reader::{PartitionReader, ReadRecord};
 use crate::record_json::{self, DataFormat, DataFormats};
+use decode::RecordDecoder;
 
 /// The long-poll wait of a read below the end offset. The data exists, so the wait only has to
 /// cover a leader change.
@@ -82,6 +84,10 @@ pub(crate) struct ConsumeArguments {
         conflicts_with = "group"
     )]
     pub(crate) filters: Vec<SearchFilter>,
+    /// Convert Avro, Protobuf and JSON Schema data to JSON, with the registered schema that each
+    /// key or value names. Other data is written unchanged. --filter then matches the decoded data.
+    #[arg(long)]
+    pub(crate) decode: bool,
     /// The isolation level for transactional records.
     #[arg(long, value_enum, default_value_t = IsolationLevel::ReadUncommitted)]
     pub(crate) isolation: IsolationLevel,
@@ -149,6 +155,7 @@ impl ConsumeArguments {
                 key: self.key_format,
                 value: self.value_format,
             },
+            decoder: self.decode.then(|| RecordDecoder::new(connection, is_json)),
             has_reported_mismatch: false,
             remaining: self.count.unwrap_or(u64::MAX),
         };
@@ -237,7 +244,7 @@ impl ConsumeArguments {
             } else {
                 READ_WAIT
             };
-            let records = reader.read(wait).await?;
+            let mut records = reader.read(wait).await?;
             empty_reads = if records.is_empty() {
                 empty_reads + 1
             } else {
@@ -251,7 +258,9 @@ impl ConsumeArguments {
                     end,
                 ));
             }
-            sink.write(records.iter().filter(|record| record.offset < end))?;
+            records.retain(|record| record.offset < end);
+            sink.decode(&mut records).await?;
+            sink.write(&records)?;
         }
         Ok(())
     }
@@ -295,11 +304,23 @@ struct Sink {
     printer: Printer,
     format: RecordFormat,
     data_formats: DataFormats,
+    decoder: Option<RecordDecoder>,
     has_reported_mismatch: bool,
     remaining: u64,
 }
 
 impl Sink {
+    /// Applies `--decode` to those of the records that [`Sink::write`] will print.
+    async fn decode(&mut self, records: &mut [ReadRecord]) -> Result {
+        let count = usize::try_from(self.remaining).unwrap_or(usize::MAX);
+        if let Some(decoder) = &mut self.decoder {
+            for record in records.iter_mut().take(count) {
+                decoder.decode(record).await?;
+            }
+        }
+        Ok(())
+    }
+
     fn write<'a>(&mut self, records: impl IntoIterator<Item = &'a ReadRecord>) -> Result {
         for record in records {
             if self.remaining == 0 {

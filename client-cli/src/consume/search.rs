@@ -133,11 +133,13 @@ impl Search<'_> {
                 limit: Some(wanted.min(PAGE_RECORDS_MAX)),
                 max_scan_ms: Some(SCAN_MS),
                 isolation_level: self.arguments.isolation.into(),
+                decode: self.arguments.decode,
                 ..SearchRequest::default()
             };
             let response = self.send(&request, is_progress).await?;
             let records = response.records.iter().map(decode);
-            let records: Vec<ReadRecord> = records.collect::<Result<_>>()?;
+            let mut records: Vec<ReadRecord> = records.collect::<Result<_>>()?;
+            sink.decode(&mut records).await?;
             if !records.is_empty() {
                 bar.suspend(|| sink.write(&records))?;
             }

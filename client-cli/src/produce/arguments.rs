@@ -6,6 +6,7 @@ use clap::Args;
 use encoding_rs::Encoding;
 use trimaran_types::TopicName;
 
+use super::encode::SchemaOptions;
 use super::input::{InputFormat, InputOptions, KeyFormat, KeySource, LineParts, TableOptions};
 use super::property::Property;
 use super::{Header, ProduceRecord};
@@ -15,6 +16,7 @@ use crate::failure::{Failure, Result};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     trimaran produce orders orders.csv --key-field id\n  \
+    trimaran produce orders orders.csv --key-field id --encode\n  \
     trimaran produce orders export.json --encoding windows-1252\n  \
     echo 'k1:some text' | trimaran produce notes --format text --key-separator :\n  \
     trimaran produce orders --tombstone --key 42\n  \
@@ -71,6 +73,8 @@ pub(crate) struct ProduceArguments {
         conflicts_with = "key_field"
     )]
     pub(crate) properties: Vec<Property>,
+    #[command(flatten)]
+    pub(super) schemas: SchemaOptions,
     /// How long to retry a batch that the cluster rejects without writing it, in seconds. The
     /// default matches Kafka's producer.
     #[arg(

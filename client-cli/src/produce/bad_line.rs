@@ -59,6 +59,13 @@ pub(crate) enum BadLine {
         cause: String,
         fix: &'static str,
     },
+    /// The key or the value cannot be encoded with the selected schema.
+    #[error("line {line}: the {part} {cause}")]
+    NotEncodable {
+        line: u64,
+        part: &'static str,
+        cause: String,
+    },
     /// Reading the input failed.
     #[error("cannot read line {line}: {cause}")]
     Unreadable { line: u64, cause: String },
@@ -120,6 +127,9 @@ impl BadLine {
                 "specify the encoding of the file, for instance --encoding windows-1252"
             }
             Self::BinaryFormat { fix, .. } | Self::Table { fix, .. } => fix,
+            Self::NotEncodable { .. } => {
+                "correct the line, or compare it with the schema: trimaran schema show SUBJECT"
+            }
             Self::Unreadable { .. } => "send the rest again",
         }
         .to_owned()

@@ -11,6 +11,7 @@ mod batch;
 mod batch_limit;
 mod batches;
 mod embedded_format;
+mod encode;
 mod input;
 mod key_field;
 mod outcome;
@@ -44,6 +45,7 @@ use crate::connection::Connection;
 use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
+use crate::schema::Registry;
 use batches::Batches;
 use pipeline::{Pipeline, PipelineEvent};
 use progress::Progress;
@@ -118,11 +120,15 @@ impl ProduceArguments {
 
     /// Starts reading the input.
     async fn batches(&self, connection: &Connection) -> Result<Batches> {
+        let encoder = Box::pin(self.schemas.encoder(Registry::new(connection), &self.topic));
         if self.tombstone {
-            let record = self.tombstone()?;
-            return Batches::start(None, move |on_record| on_record(1, record.borrowed()));
+            let (record, encoder) = (self.tombstone()?, encoder.await?);
+            return Batches::start(None, move |on_record| {
+                encoder.emit(1, record.borrowed(), on_record)
+            });
         }
         let mut options = self.input_options()?;
+        let encoder = encoder.await?;
         let input: Box<dyn Read + Send> = match &self.file {
             Some(path) if path != Path::new("-") => Box::new(open(path)?),
             _ => {
@@ -135,7 +141,11 @@ impl ProduceArguments {
         let topic = self.look_up_topic(connection).await;
         options.limit = RecordLimit::for_topic(topic.as_ref());
         let partitions = topic.map(|topic| partition_count(&topic.partitions));
-        Batches::start(partitions, move |on_record| options.read(input, on_record))
+        Batches::start(partitions, move |on_record| {
+            options.read(input, &mut |line, record| {
+                encoder.emit(line, record, on_record)
+            })
+        })
     }
 
     /// Fetches the topic without retrying. If that fails, the first produce request reports the
