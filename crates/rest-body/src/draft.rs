@@ -44,6 +44,22 @@ impl Draft<'_> {
         part(&self.key) + part(&self.value) + headers
     }
 
+    /// Returns a copy that does not borrow from the request.
+    pub fn to_static(&self) -> Draft<'static> {
+        let copy = |bytes: &[u8]| Cow::Owned(bytes.to_vec());
+        let headers = self.headers.iter().map(|header| DraftHeader {
+            name: Cow::Owned(header.name.to_string()),
+            value: header.value.clone(),
+        });
+        Draft {
+            partition: self.partition,
+            key: self.key.as_deref().map(copy),
+            value: self.value.as_deref().map(copy),
+            headers: headers.collect(),
+            timestamp: self.timestamp,
+        }
+    }
+
     /// Checks the limits that do not depend on the topic. The size is checked when the record joins a batch.
     ///
     /// # Errors

@@ -14,6 +14,7 @@ pub mod json_error;
 mod json_scalar;
 mod json_scan;
 mod record_error;
+mod schema_selector;
 pub mod v2;
 pub mod v3;
 
@@ -22,3 +23,4 @@ pub use draft::{DataKind, Draft, DraftHeader};
 pub use json_scalar::canonical_json_key;
 pub use json_scan::split_json_value;
 pub use record_error::RecordError;
+pub use schema_selector::{SchemaSelector, SchemaSource, SubjectSource};

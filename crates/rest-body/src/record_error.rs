@@ -3,6 +3,7 @@
 use trimaran_api::ApiError;
 use trimaran_records::TimestampOutOfBounds;
 use trimaran_types::limits::RECORD_HEADERS_MAX;
+use trimaran_types::schemas::SchemaId;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
 /// The reason why a record was rejected.
@@ -43,9 +44,19 @@ pub enum RecordError {
         /// The partition.
         partition: PartitionIndex,
     },
-    /// The format requires a schema registry.
-    #[error("Payload error. Schema Registry must be configured when using schemas.")]
-    SchemaRegistryRequired,
+    /// The JSON of a key or value cannot be encoded with its schema.
+    #[error("the {what} does not match schema {id}: {cause}")]
+    SchemaMismatch {
+        /// The invalid field: key or value.
+        what: &'static str,
+        /// The schema.
+        id: SchemaId,
+        /// The location of the offending value, and what is wrong with it.
+        cause: String,
+    },
+    /// The record fails its topic's schema validation, for this reason.
+    #[error("{0}")]
+    SchemaValidation(String),
     /// The record has an unknown field, whose content would be lost if it were ignored.
     #[error("Unrecognized field: {field}; expected {expected}")]
     UnknownField {
@@ -86,10 +97,10 @@ impl RecordError {
         match self {
             Self::Malformed { .. } => 400,
             Self::TooLarge { .. } => 413,
-            Self::Timestamp(_) => 40002,
+            Self::Timestamp(_) | Self::SchemaValidation(_) => 40002,
             Self::TooManyHeaders { .. } | Self::UnknownField { .. } => 422,
             Self::NoSuchPartition { .. } | Self::InvalidPartitionIndex { .. } => 40402,
-            Self::SchemaRegistryRequired => 42206,
+            Self::SchemaMismatch { .. } => 42203,
         }
     }
 
@@ -106,6 +117,7 @@ impl RecordError {
                 Some(KafkaError::UnknownTopicOrPartition)
             }
             Self::Timestamp(_) => Some(KafkaError::InvalidTimestamp),
+            Self::SchemaValidation(_) => Some(KafkaError::InvalidRecord),
             _ => None,
         };
         if let Some(index) = index {

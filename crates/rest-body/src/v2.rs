@@ -11,6 +11,7 @@ use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use trimaran_api::ApiError;
 use trimaran_types::limits::REQUEST_RECORDS_MAX;
+use trimaran_types::schemas::{SchemaId, SchemaType};
 
 use crate::bounded_list::BoundedList;
 use crate::header_list::{HeaderList, JsonHeader};
@@ -18,7 +19,22 @@ use crate::json_error;
 use crate::json_scalar::{
     canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
 };
-use crate::{DataKind, Draft, DraftHeader, RecordError, split_json_value};
+use crate::schema_selector::{schema_number, schema_text};
+use crate::{
+    DataKind, Draft, DraftHeader, RecordError, SchemaSelector, SchemaSource, SubjectSource,
+    split_json_value,
+};
+
+/// The records of a request body, and their schemas.
+#[derive(Debug, Default)]
+pub struct ParsedBody<'a> {
+    /// The records. A key or value that has a schema is still JSON.
+    pub drafts: Vec<Draft<'a>>,
+    /// The schema of the keys.
+    pub key_schema: Option<SchemaSelector>,
+    /// The schema of the values.
+    pub value_schema: Option<SchemaSelector>,
+}
 
 /// Parses the records of a request body.
 ///
@@ -33,6 +49,48 @@ pub fn parse_records(body: &[u8], format: DataKind) -> Result<Vec<Draft<'_>>, Ap
         return Ok(drafts);
     }
     parse_general(body, format)
+}
+
+/// Parses a request body in a format with schemas.
+///
+/// # Errors
+/// Fails as [`parse_records`] does. Returns 42201 for keys without a schema, and 42202 for values
+/// without one.
+pub fn parse_schema_records(
+    body: &[u8],
+    schema_type: SchemaType,
+) -> Result<ParsedBody<'_>, ApiError> {
+    let body = parse_body(body)?;
+    let selector = |fields: SchemaFields<'_>, names| {
+        let selector = fields.into_selector(schema_type, names);
+        selector.map_err(|error| error.to_api_error(None))
+    };
+    let key_schema = selector(body.key_schema, ("key_schema", "key_schema_id"))?;
+    let value_schema = selector(body.value_schema, ("value_schema", "value_schema_id"))?;
+    let missing = |code, field: &str| {
+        let message =
+            format!("the request has {field}s, but neither {field}_schema nor {field}_schema_id");
+        ApiError::new(code, message)
+    };
+    let mut drafts = Vec::with_capacity(body.records.count);
+    for (index, mut record) in body.records.items.into_iter().enumerate() {
+        if record.key.is_some() && key_schema.is_none() {
+            return Err(missing(42201, "key"));
+        }
+        if record.value.is_some() && value_schema.is_none() {
+            return Err(missing(42202, "value"));
+        }
+        // The key bypasses canonicalisation, which can change numbers.
+        let key = (record.key.take()).map(|key| Cow::Borrowed(key.get().as_bytes()));
+        let draft = record.into_draft(DataKind::Json);
+        let draft = draft.map_err(|error| error.to_api_error(Some(index)))?;
+        drafts.push(Draft { key, ..draft });
+    }
+    Ok(ParsedBody {
+        drafts,
+        key_schema,
+        value_schema,
+    })
 }
 
 /// Parses the form that bulk loaders send: no whitespace outside keys and values, and records with
@@ -68,6 +126,18 @@ fn parse_compact_json(body: &[u8]) -> Option<Vec<Draft<'_>>> {
 
 /// Parses a body in any form, with the errors of [`parse_records`].
 fn parse_general(body: &[u8], format: DataKind) -> Result<Vec<Draft<'_>>, ApiError> {
+    let records = parse_body(body)?.records.items.into_iter().enumerate();
+    records
+        .map(|(index, record)| {
+            record
+                .into_draft(format)
+                .map_err(|error| error.to_api_error(Some(index)))
+        })
+        .collect()
+}
+
+/// Parses the structure of a body, and checks the number of its records.
+fn parse_body(body: &[u8]) -> Result<Body<'_>, ApiError> {
     json_error::require_non_empty(body)?;
     let body: Body<'_> = serde_json::from_slice(body).map_err(|error| {
         RecordError::from_unknown_field(&error).map_or_else(
@@ -75,10 +145,7 @@ fn parse_general(body: &[u8], format: DataKind) -> Result<Vec<Draft<'_>>, ApiErr
             |record_error| record_error.to_api_error(None),
         )
     })?;
-    let BoundedList {
-        items: records,
-        count,
-    } = body.records;
+    let count = body.records.count;
     if count == 0 {
         return Err(ApiError::new(
             422,
@@ -91,20 +158,40 @@ fn parse_general(body: &[u8], format: DataKind) -> Result<Vec<Draft<'_>>, ApiErr
             format!("the request has {count} records, the limit is {REQUEST_RECORDS_MAX}"),
         ));
     }
-    records
-        .into_iter()
-        .enumerate()
-        .map(|(index, record)| {
-            record
-                .into_draft(format)
-                .map_err(|error| error.to_api_error(Some(index)))
-        })
-        .collect()
+    Ok(body)
 }
 
 #[derive(Default)]
 struct Body<'a> {
     records: Records<'a>,
+    key_schema: SchemaFields<'a>,
+    value_schema: SchemaFields<'a>,
+}
+
+/// The fields of a body that select the schema of its keys or of its values.
+#[derive(Default)]
+struct SchemaFields<'a> {
+    text: Option<&'a RawValue>,
+    id: Option<&'a RawValue>,
+}
+
+impl SchemaFields<'_> {
+    /// The id takes precedence, because clients add it to their requests once they have learned it.
+    fn into_selector(
+        self,
+        schema_type: SchemaType,
+        (text_name, id_name): (&'static str, &'static str),
+    ) -> Result<Option<SchemaSelector>, RecordError> {
+        let source = match (self.id, self.text) {
+            (Some(id), _) => {
+                SchemaSource::Id(SchemaId(schema_number(id_name, id)?), Some(schema_type))
+            }
+            (None, Some(text)) => SchemaSource::Text(schema_type, schema_text(text_name, text)?),
+            (None, None) => return Ok(None),
+        };
+        let subject = SubjectSource::TopicSetting;
+        Ok(Some(SchemaSelector { subject, source }))
+    }
 }
 
 type Records<'a> = BoundedList<RecordJson<'a>, REQUEST_RECORDS_MAX>;
@@ -159,6 +246,7 @@ impl<'de> Deserialize<'de> for Body<'de> {
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Body<'de>, A::Error> {
                 let mut records: Option<Records<'de>> = None;
+                let mut body = Body::default();
                 while let Some(field) = map.next_key()? {
                     match field {
                         BodyField::Records if records.is_some() => {
@@ -167,17 +255,14 @@ impl<'de> Deserialize<'de> for Body<'de> {
                         BodyField::Records => {
                             records = Some(map.next_value::<Option<_>>()?.unwrap_or_default());
                         }
-                        BodyField::KeySchema
-                        | BodyField::KeySchemaId
-                        | BodyField::ValueSchema
-                        | BodyField::ValueSchemaId => {
-                            map.next_value::<IgnoredAny>()?;
-                        }
+                        BodyField::KeySchema => body.key_schema.text = map.next_value()?,
+                        BodyField::KeySchemaId => body.key_schema.id = map.next_value()?,
+                        BodyField::ValueSchema => body.value_schema.text = map.next_value()?,
+                        BodyField::ValueSchemaId => body.value_schema.id = map.next_value()?,
                     }
                 }
-                Ok(Body {
-                    records: records.unwrap_or_default(),
-                })
+                body.records = records.unwrap_or_default();
+                Ok(body)
             }
         }
         deserializer.deserialize_map(BodyVisitor)

@@ -294,3 +294,30 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn schema_format_keeps_the_json_and_prefers_the_schema_id() {
+    let body = br#"{"key_schema":"\"double\"","value_schema":"x","value_schema_id":7,
+        "records":[{"key":1.50,"value":{"a": 1}},{"value":null}]}"#;
+    let parsed = parse_schema_records(body, SchemaType::Avro).unwrap();
+    assert_eq!(parsed.drafts[0].key.as_deref(), Some(&b"1.50"[..]));
+    assert_eq!(parsed.drafts[0].value.as_deref(), Some(&br#"{"a": 1}"#[..]));
+    assert_eq!(parsed.drafts[1], Draft::default());
+    let text = SchemaSource::Text(SchemaType::Avro, "\"double\"".into());
+    assert_eq!(parsed.key_schema.unwrap().source, text);
+    let id = SchemaSource::Id(SchemaId(7), Some(SchemaType::Avro));
+    assert_eq!(parsed.value_schema.unwrap().source, id);
+}
+
+#[test]
+fn schema_format_rejects_missing_and_malformed_schemas() {
+    for (body, code) in [
+        (r#"{"value_schema_id":1,"records":[{"key":1}]}"#, 42201),
+        (r#"{"value_schema_id":null,"records":[{"value":1}]}"#, 42202),
+        (r#"{"value_schema":{},"records":[{"value":1}]}"#, 400),
+        (r#"{"value_schema_id":1.5,"records":[{"value":1}]}"#, 400),
+    ] {
+        let error = parse_schema_records(body.as_bytes(), SchemaType::Json).unwrap_err();
+        assert_eq!(error.body.error_code, code, "{body}");
+    }
+}

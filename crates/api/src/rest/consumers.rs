@@ -18,7 +18,8 @@ pub struct CreateConsumerBody {
     /// Legacy alias of `name`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// The format of keys and values: `binary` (the default), `json` or `text`.
+    /// The format of keys and values: `binary` (the default), `json`, `text`, `avro`, `jsonschema`
+    /// or `protobuf`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<String>,
     /// Where to start if there is no committed offset: `latest` (the default) or `earliest`.

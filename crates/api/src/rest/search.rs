@@ -6,6 +6,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::replica::Isolation;
+use trimaran_types::schemas::{SchemaId, SchemaType};
 use trimaran_types::{Offset, PartitionIndex, Timestamp};
 
 /// One step of a search.
@@ -41,6 +42,10 @@ pub struct SearchRequest {
     pub max_field_bytes: Option<u64>,
     /// Whether to omit the records of open and aborted transactions.
     pub isolation_level: Isolation,
+    /// Whether to decode each key and value whose schema the caller may read. Filters then see its
+    /// JSON. Everything else is treated as plain bytes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub decode: bool,
 }
 
 /// The offsets to scan in one partition. Both bounds are clamped to the visible part of the log.
@@ -138,6 +143,7 @@ pub struct SearchResponse {
     /// The number of visible records in `scanned`.
     pub scanned_records: u64,
     /// The uncompressed size of the batches that were examined, which may extend beyond `scanned`.
+    /// It includes the JSON that was decoded for the filters.
     pub scanned_bytes: u64,
     /// Why the request stopped.
     pub stopped_by: SearchStop,
@@ -203,5 +209,21 @@ pub struct SearchField {
     /// The full length in bytes.
     pub size: usize,
     /// The first `max_field_bytes` bytes, in standard base64.
+    pub base64: String,
+    /// The key or value as JSON, if the request has `decode` and it could be decoded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decoded: Option<DecodedField>,
+}
+
+/// A key or value that was decoded with its schema.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DecodedField {
+    /// The id of the schema.
+    pub schema_id: SchemaId,
+    /// The type of the schema.
+    pub schema_type: SchemaType,
+    /// The full length of the JSON in bytes.
+    pub size: usize,
+    /// The first `max_field_bytes` bytes of the JSON, in standard base64.
     pub base64: String,
 }

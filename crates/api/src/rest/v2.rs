@@ -75,9 +75,9 @@ pub struct OffsetsAtTimeV2 {
 pub struct ProduceResponseV2 {
     /// One result per record, in request order.
     pub offsets: Vec<ProduceOffset>,
-    /// Always null: schemas are not supported.
+    /// The id of the schema that encoded the keys, or null if there is none.
     pub key_schema_id: Option<i64>,
-    /// Always null: schemas are not supported.
+    /// The id of the schema that encoded the values, or null if there is none.
     pub value_schema_id: Option<i64>,
 }
 

@@ -277,9 +277,18 @@ pub struct ProducedRecord {
 /// The kind and size of a key or value.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ProducedData {
-    /// `BINARY`, `JSON` or `STRING`.
+    /// `BINARY`, `JSON`, `STRING`, `AVRO`, `JSONSCHEMA` or `PROTOBUF`.
     #[serde(rename = "type")]
     pub kind: String,
     /// The stored size in bytes.
     pub size: usize,
+    /// The subject of the schema. Present only for a type with a schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// The id of the schema. Present only for a type with a schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_id: Option<i32>,
+    /// The version of the schema within its subject. Present only for a type with a schema.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_version: Option<i32>,
 }

@@ -42,7 +42,7 @@ pub(crate) fn string_bytes(raw: &RawValue) -> Option<Cow<'_, [u8]>> {
 
 /// Returns the text of a number, which may be quoted: some clients, such as those of
 /// `kafka-bridge`, send all numbers as strings.
-fn lenient_text(raw: &RawValue) -> Cow<'_, str> {
+pub(crate) fn lenient_text(raw: &RawValue) -> Cow<'_, str> {
     string(raw).unwrap_or(Cow::Borrowed(raw.get()))
 }
 

@@ -4,13 +4,15 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
+use trimaran_types::schemas::{SchemaId, SchemaType, SchemaVersion, SubjectName};
 
 use crate::header_list::{HeaderList, JsonHeader};
 use crate::json_error;
 use crate::json_scalar::{
     canonical_json_key, decode_base64, malformed, partition, string, string_bytes, timestamp,
 };
-use crate::{DataKind, Draft, RecordError};
+use crate::schema_selector::{schema_number, schema_text};
+use crate::{DataKind, Draft, RecordError, SchemaSelector, SchemaSource, SubjectSource};
 
 /// The reason why an object is not a valid record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +33,10 @@ pub struct ParsedRecord<'a> {
     pub key_kind: Option<DataKind>,
     /// The value's encoding, or `None` if the record has no `value` field.
     pub value_kind: Option<DataKind>,
+    /// The schema with which the key's JSON has yet to be encoded.
+    pub key_schema: Option<SchemaSelector>,
+    /// The schema with which the value's JSON has yet to be encoded.
+    pub value_schema: Option<SchemaSelector>,
 }
 
 #[derive(Deserialize)]
@@ -103,6 +109,62 @@ impl DataJson<'_> {
         .into_iter()
         .find_map(|(name, value)| value.map(|_| name))
     }
+
+    /// Returns the schema that the fields select. `schema_type` is the parsed `type`.
+    fn schema_selector(
+        &self,
+        what: &'static str,
+        schema_type: Option<SchemaType>,
+    ) -> Result<SchemaSelector, RecordError> {
+        let source = match (
+            schema_type,
+            self.schema,
+            self.schema_id,
+            self.schema_version,
+        ) {
+            (Some(schema_type), Some(text), None, None) => {
+                SchemaSource::Text(schema_type, schema_text("schema", text)?)
+            }
+            (None, None, Some(id), None) => {
+                SchemaSource::Id(SchemaId(schema_number("schema_id", id)?), None)
+            }
+            (None, None, None, Some(version)) => {
+                SchemaSource::Version(SchemaVersion(schema_number("schema_version", version)?))
+            }
+            (None, None, None, None) => SchemaSource::Latest,
+            _ => {
+                let cause = "send either 'type' with 'schema', or 'schema_id', or \
+                             'schema_version', or none of them for the latest version";
+                return Err(malformed(what, cause));
+            }
+        };
+        let subject = self.subject_source(what)?;
+        Ok(SchemaSelector { subject, source })
+    }
+
+    fn subject_source(&self, what: &'static str) -> Result<SubjectSource, RecordError> {
+        match (self.subject, self.subject_name_strategy) {
+            (None, None) => Ok(SubjectSource::TopicSetting),
+            (Some(raw), None) => {
+                let name = string(raw).ok_or_else(|| malformed("subject", "expected a string"))?;
+                let subject = SubjectName::new(&name).map(SubjectSource::Named);
+                subject.map_err(|error| malformed("subject", error.to_string()))
+            }
+            (None, Some(raw)) => match string(raw).as_deref() {
+                Some("TOPIC_NAME") => Ok(SubjectSource::TopicName),
+                Some("RECORD_NAME") => Ok(SubjectSource::RecordName),
+                Some("TOPIC_RECORD_NAME") => Ok(SubjectSource::TopicRecordName),
+                _ => {
+                    let cause = "expected TOPIC_NAME, RECORD_NAME or TOPIC_RECORD_NAME";
+                    Err(malformed("subject_name_strategy", cause))
+                }
+            },
+            (Some(_), Some(_)) => {
+                let cause = "send only one of 'subject' and 'subject_name_strategy'";
+                Err(malformed(what, cause))
+            }
+        }
+    }
 }
 
 /// An entry of a batch: a record and the id under which its result is reported.
@@ -164,8 +226,8 @@ pub fn parse_record(object: &[u8]) -> Result<ParsedRecord<'_>, BadRecord> {
 
 impl<'a> RecordJson<'a> {
     fn into_parsed(self) -> Result<ParsedRecord<'a>, RecordError> {
-        let (key, key_kind) = decode_datum("key", self.key, canonical_json_key)?;
-        let (value, value_kind) = decode_datum("value", self.value, as_sent)?;
+        let (key, key_kind, key_schema) = decode_datum("key", self.key, canonical_json_key)?;
+        let (value, value_kind, value_schema) = decode_datum("value", self.value, as_sent)?;
         let partition = self.partition_id.map(|raw| partition("partition_id", raw));
         let partition = partition.transpose()?;
         let headers = self.headers.unwrap_or_default();
@@ -182,6 +244,8 @@ impl<'a> RecordJson<'a> {
             draft,
             key_kind,
             value_kind,
+            key_schema,
+            value_schema,
         })
     }
 }
@@ -206,7 +270,11 @@ fn structure_error(error: &serde_json::Error) -> RecordError {
         .unwrap_or_else(|| malformed("the record", trimaran_api::describe_json_error(error)))
 }
 
-type Datum<'a> = (Option<Cow<'a, [u8]>>, Option<DataKind>);
+type Datum<'a> = (
+    Option<Cow<'a, [u8]>>,
+    Option<DataKind>,
+    Option<SchemaSelector>,
+);
 
 /// Converts a JSON value into the bytes to store.
 type JsonEncoder = fn(&RawValue) -> Result<Cow<'_, [u8]>, RecordError>;
@@ -216,29 +284,35 @@ fn as_sent(json: &RawValue) -> Result<Cow<'_, [u8]>, RecordError> {
     Ok(Cow::Borrowed(json.get().as_bytes()))
 }
 
-/// Returns the bytes to store for a key or value, and its encoding.
+/// Returns the bytes to store for a key or value, its encoding, and its schema.
 fn decode_datum<'a>(
     what: &'static str,
     raw: Option<DataJson<'a>>,
     json_bytes: JsonEncoder,
 ) -> Result<Datum<'a>, RecordError> {
     let Some(raw) = raw else {
-        return Ok((None, None));
+        return Ok((None, None, None));
     };
-    let kind = match raw.kind.as_deref() {
-        Some("BINARY") => DataKind::Binary,
-        Some("JSON") => DataKind::Json,
-        Some("STRING") => DataKind::String,
-        Some("AVRO" | "JSONSCHEMA" | "PROTOBUF") | None => {
-            return Err(RecordError::SchemaRegistryRequired);
-        }
+    let with_schema = |schema_type| {
+        let selector = raw.schema_selector(what, schema_type);
+        selector.map(|selector| (DataKind::Json, Some(selector)))
+    };
+    let (kind, schema) = match raw.kind.as_deref() {
+        Some("BINARY") => (DataKind::Binary, None),
+        Some("JSON") => (DataKind::Json, None),
+        Some("STRING") => (DataKind::String, None),
+        Some("AVRO") => with_schema(Some(SchemaType::Avro))?,
+        Some("JSONSCHEMA") => with_schema(Some(SchemaType::Json))?,
+        Some("PROTOBUF") => with_schema(Some(SchemaType::Protobuf))?,
+        None => with_schema(None)?,
         Some(other) => {
-            let truncated: String = other.chars().take(64).collect();
-            let cause = format!("type is '{truncated}', expected BINARY, JSON or STRING");
+            let cause = format!(
+                "type is '{other:.64}', expected BINARY, JSON, STRING, AVRO, JSONSCHEMA or PROTOBUF"
+            );
             return Err(malformed(what, cause));
         }
     };
-    if let Some(field) = raw.schema_field() {
+    if let Some(field) = raw.schema_field().filter(|_| schema.is_none()) {
         let cause = format!("'{field}' is not used with type {}", kind.name());
         return Err(malformed(what, cause));
     }
@@ -247,9 +321,10 @@ fn decode_datum<'a>(
         return Err(malformed(what, cause));
     };
     let Some(data) = data else {
-        return Ok((None, Some(kind)));
+        return Ok((None, Some(kind), schema));
     };
     let bytes = match kind {
+        DataKind::Json if schema.is_some() => as_sent(data)?,
         DataKind::Json => json_bytes(data)?,
         DataKind::String => {
             string_bytes(data).ok_or_else(|| malformed(what, "expected a JSON string"))?
@@ -259,7 +334,7 @@ fn decode_datum<'a>(
             .map(Cow::Owned)
             .ok_or_else(|| malformed(what, "it is not a base64 string"))?,
     };
-    Ok((Some(bytes), Some(kind)))
+    Ok((Some(bytes), Some(kind), schema))
 }
 
 #[cfg(test)]
@@ -297,14 +372,45 @@ mod tests {
     }
 
     #[test]
+    fn schema_fields_select_a_schema_and_a_subject() {
+        let named = SubjectSource::Named(SubjectName::new("s").unwrap());
+        for (fields, subject, source) in [
+            ("", SubjectSource::TopicSetting, SchemaSource::Latest),
+            (
+                r#""subject":"s","schema_version":2,"#,
+                named,
+                SchemaSource::Version(SchemaVersion(2)),
+            ),
+            (
+                r#""subject_name_strategy":"RECORD_NAME","schema_id":3,"#,
+                SubjectSource::RecordName,
+                SchemaSource::Id(SchemaId(3), None),
+            ),
+            (
+                r#""type":"JSONSCHEMA","schema":"{}","#,
+                SubjectSource::TopicSetting,
+                SchemaSource::Text(SchemaType::Json, "{}".into()),
+            ),
+        ] {
+            let object = format!(r#"{{"key":{{{fields}"data":[1, 2]}}}}"#);
+            let parsed = parse_record(object.as_bytes()).unwrap();
+            assert_eq!(parsed.key_schema, Some(SchemaSelector { subject, source }));
+            assert_eq!(parsed.draft.key.as_deref(), Some(&b"[1, 2]"[..]));
+        }
+    }
+
+    #[test]
     fn record_errors_are_distinguished_from_stream_errors() {
         for (object, code) in [
             (r#"{"value":{"type":"BINARY","data":"!!"}}"#, 400),
             (r#"{"value":{"type":"BINARY","data":7}}"#, 400),
             (r#"{"value":{"type":"STRING","data":7}}"#, 400),
             (r#"{"value":{"type":"PICTURE","data":7}}"#, 400),
-            (r#"{"value":{"type":"AVRO","data":7}}"#, 42206),
-            (r#"{"value":{"schema_id":1,"data":7}}"#, 42206),
+            (r#"{"value":{"type":"AVRO","data":7}}"#, 400),
+            (r#"{"value":{"type":"AVRO","schema_id":1,"data":7}}"#, 400),
+            (r#"{"value":{"schema":"1","data":7}}"#, 400),
+            (r#"{"value":{"subject":"","data":7}}"#, 400),
+            (r#"{"value":{"subject_name_strategy":"X","data":7}}"#, 400),
             (r#"{"value":7}"#, 400),
             (r#"{"colour":7}"#, 422),
             (r#"{"Value":{"type":"JSON","data":1}}"#, 422),
