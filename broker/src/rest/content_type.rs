@@ -13,6 +13,7 @@ use axum::routing::Route;
 use tower::layer::layer_fn;
 use tower::{Service as _, service_fn};
 use trimaran_api::{ApiError, accepted_media_types};
+use trimaran_types::schemas::SchemaType;
 
 use super::compat::with_status_as_code;
 use super::record_stream::StreamFormat;
@@ -27,6 +28,8 @@ pub(super) enum EmbeddedFormat {
     Binary,
     /// A JSON string; its UTF-8 bytes are stored.
     Text,
+    /// A JSON value that is stored in the encoding of a schema.
+    Schema(SchemaType),
 }
 
 /// Middleware that rejects a request, before its handler runs, if `Accept` lists no supported media
@@ -84,19 +87,15 @@ pub(super) fn set_v2_error_content_type(mut response: Response) -> Response {
     response
 }
 
-/// The embedded format that a media type selects.
-enum MediaTypeClass {
-    Format(EmbeddedFormat),
-    /// A format that needs a schema registry.
-    Schema,
-    Unknown,
-}
+/// The media types of records, for error messages.
+const RECORD_MEDIA_TYPES: &str = "application/vnd.kafka.json.v2+json, or that type with binary, \
+                                  text, avro, jsonschema or protobuf in place of the first json";
 
 impl EmbeddedFormat {
     /// Returns the format of a request body. A missing or generic media type means binary.
     ///
     /// # Errors
-    /// Returns 415 if the media type is unknown or needs a schema registry.
+    /// Returns 415 if the media type is unknown.
     pub(super) fn from_content_type(headers: &HeaderMap) -> Result<Self, ApiError> {
         let media_type = headers
             .get(header::CONTENT_TYPE)
@@ -104,55 +103,31 @@ impl EmbeddedFormat {
         let Some(media_type) = media_type.filter(|text| !text.trim().is_empty()) else {
             return Ok(Self::Binary);
         };
-        let truncated = || media_type.chars().take(100).collect::<String>();
-        match classify_media_type(media_type) {
-            MediaTypeClass::Format(format) => Ok(format),
-            MediaTypeClass::Schema => Err(ApiError::new(
-                415,
-                format!(
-                    "content type '{}' needs a schema registry, which is not supported",
-                    truncated()
-                ),
-            )),
-            MediaTypeClass::Unknown => Err(ApiError::new(
-                415,
-                format!(
-                    "content type '{}' is not supported; send \
-                     application/vnd.kafka.json.v2+json, application/vnd.kafka.binary.v2+json or \
-                     application/vnd.kafka.text.v2+json",
-                    truncated()
-                ),
-            )),
-        }
+        parse_media_type(media_type).ok_or_else(|| {
+            let message = format!(
+                "content type '{media_type:.100}' is not supported; send {RECORD_MEDIA_TYPES}"
+            );
+            ApiError::new(415, message)
+        })
     }
 
     /// Returns the client's most preferred supported format, or binary if there is no `Accept`
     /// header.
     ///
     /// # Errors
-    /// Returns 406 if every accepted type is unknown or needs a schema registry.
+    /// Returns 406 if every accepted type is unknown.
     pub(super) fn from_accept(headers: &HeaderMap) -> Result<Self, ApiError> {
         let Some(accepted) = accepted_media_types(headers) else {
             return Ok(Self::Binary);
         };
-        let mut has_schema = false;
-        for range in &accepted {
-            match classify_media_type(range) {
-                MediaTypeClass::Format(format) => return Ok(format),
-                MediaTypeClass::Schema => has_schema = true,
-                MediaTypeClass::Unknown => {}
-            }
+        if let Some(format) = accepted.iter().find_map(|range| parse_media_type(range)) {
+            return Ok(format);
         }
-        let message = if has_schema {
-            "schema formats need a schema registry, which is not supported".to_owned()
-        } else {
-            let truncated: String = accepted.join(", ").chars().take(100).collect();
-            format!(
-                "no supported media type in Accept '{truncated}'; accept application/json or \
-                 {V2}, or for records application/vnd.kafka.json.v2+json, \
-                 application/vnd.kafka.binary.v2+json or application/vnd.kafka.text.v2+json"
-            )
-        };
+        let message = format!(
+            "no supported media type in Accept '{:.100}'; accept application/json or {V2}, or for \
+             records {RECORD_MEDIA_TYPES}",
+            accepted.join(", ")
+        );
         Err(ApiError::new(406, message))
     }
 
@@ -162,12 +137,9 @@ impl EmbeddedFormat {
         let Some(accepted) = accepted_media_types(headers) else {
             return true;
         };
-        accepted
-            .iter()
-            .any(|range| match classify_media_type(range) {
-                MediaTypeClass::Format(format) => format == self || is_generic_media_type(range),
-                MediaTypeClass::Schema | MediaTypeClass::Unknown => false,
-            })
+        accepted.iter().any(|range| {
+            parse_media_type(range).is_some_and(|it| it == self || is_generic_media_type(range))
+        })
     }
 
     /// Returns the v2 media type of a response with records in this format.
@@ -176,6 +148,9 @@ impl EmbeddedFormat {
             Self::Json => "application/vnd.kafka.json.v2+json",
             Self::Binary => "application/vnd.kafka.binary.v2+json",
             Self::Text => "application/vnd.kafka.text.v2+json",
+            Self::Schema(SchemaType::Avro) => "application/vnd.kafka.avro.v2+json",
+            Self::Schema(SchemaType::Json) => "application/vnd.kafka.jsonschema.v2+json",
+            Self::Schema(SchemaType::Protobuf) => "application/vnd.kafka.protobuf.v2+json",
         }
     }
 
@@ -185,6 +160,9 @@ impl EmbeddedFormat {
             Self::Json => "application/vnd.kafka.json.v1+json",
             Self::Binary => "application/vnd.kafka.binary.v1+json",
             Self::Text => "application/vnd.kafka.text.v1+json",
+            Self::Schema(SchemaType::Avro) => "application/vnd.kafka.avro.v1+json",
+            Self::Schema(SchemaType::Json) => "application/vnd.kafka.jsonschema.v1+json",
+            Self::Schema(SchemaType::Protobuf) => "application/vnd.kafka.protobuf.v1+json",
         }
     }
 }
@@ -199,7 +177,8 @@ fn is_generic_media_type(essence: &str) -> bool {
     kafka.is_none_or(|rest| matches!(rest, "+json" | ".v1+json" | ".v2+json"))
 }
 
-fn classify_media_type(media_type: &str) -> MediaTypeClass {
+/// Returns the embedded format that a media type selects.
+fn parse_media_type(media_type: &str) -> Option<EmbeddedFormat> {
     let essence = media_type.split(';').next().unwrap_or_default().trim();
     let essence = match essence.bytes().any(|byte| byte.is_ascii_uppercase()) {
         true => Cow::Owned(essence.to_ascii_lowercase()),
@@ -209,21 +188,18 @@ fn classify_media_type(media_type: &str) -> MediaTypeClass {
         &*essence,
         "application/json" | "application/octet-stream" | "*/*" | "application/*" | "*/json" | ""
     ) {
-        return MediaTypeClass::Format(EmbeddedFormat::Binary);
+        return Some(EmbeddedFormat::Binary);
     }
-    let Some(kafka) = essence
-        .strip_prefix("application/vnd.kafka")
-        .and_then(|rest| rest.strip_suffix("+json"))
-    else {
-        return MediaTypeClass::Unknown;
-    };
-    let format = kafka.trim_end_matches(".v2").trim_end_matches(".v1");
-    match format {
-        "" | ".binary" => MediaTypeClass::Format(EmbeddedFormat::Binary),
-        ".json" => MediaTypeClass::Format(EmbeddedFormat::Json),
-        ".text" => MediaTypeClass::Format(EmbeddedFormat::Text),
-        ".avro" | ".jsonschema" | ".protobuf" => MediaTypeClass::Schema,
-        _ => MediaTypeClass::Unknown,
+    let kafka = essence.strip_prefix("application/vnd.kafka")?;
+    let kafka = kafka.strip_suffix("+json")?;
+    match kafka.trim_end_matches(".v2").trim_end_matches(".v1") {
+        "" | ".binary" => Some(EmbeddedFormat::Binary),
+        ".json" => Some(EmbeddedFormat::Json),
+        ".text" => Some(EmbeddedFormat::Text),
+        ".avro" => Some(EmbeddedFormat::Schema(SchemaType::Avro)),
+        ".jsonschema" => Some(EmbeddedFormat::Schema(SchemaType::Json)),
+        ".protobuf" => Some(EmbeddedFormat::Schema(SchemaType::Protobuf)),
+        _ => None,
     }
 }
 
@@ -248,6 +224,10 @@ mod tests {
             ("application/vnd.kafka+json", Binary),
             ("application/json", Binary),
             ("", Binary),
+            (
+                "application/vnd.kafka.jsonschema.v2+json",
+                EmbeddedFormat::Schema(SchemaType::Json),
+            ),
         ] {
             let headers = single_header(header::CONTENT_TYPE, value);
             assert_eq!(
@@ -256,11 +236,7 @@ mod tests {
                 "{value}"
             );
         }
-        for value in [
-            "text/html",
-            "application/vnd.kafka.avro.v2+json",
-            "application/vnd.kafka.x+json",
-        ] {
+        for value in ["text/html", "application/vnd.kafka.x+json"] {
             let headers = single_header(header::CONTENT_TYPE, value);
             let error = EmbeddedFormat::from_content_type(&headers).unwrap_err();
             assert_eq!(error.body.error_code, 415);
@@ -295,7 +271,7 @@ mod tests {
         for (value, format) in [
             (
                 "application/vnd.kafka.avro.v2+json, application/vnd.kafka.json.v2+json;q=0.5",
-                Json,
+                EmbeddedFormat::Schema(SchemaType::Avro),
             ),
             ("*/*, application/vnd.kafka.json.v2+json", Json),
             (
@@ -313,7 +289,7 @@ mod tests {
             );
         }
         for value in [
-            "application/vnd.kafka.avro.v2+json",
+            "application/vnd.kafka.thrift.v2+json",
             "text/html, application/xml;q=0.9",
             "application/json;q=0",
         ] {

@@ -2,6 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
+use trimaran_api::rest::schemas::error_codes;
 use trimaran_api::{ApiError, with_outcome};
 
 use crate::ops::{OpError, Reason};
@@ -84,4 +85,19 @@ pub(super) fn produce_error(error: OpError) -> ApiError {
         Some(Reason::UnknownTopic) => ApiError::from(error).with_code(UNKNOWN_TOPIC_ON_PRODUCE),
         _ => error.into(),
     }
+}
+
+/// The REST Proxy's error code for an invalid schema.
+const INVALID_SCHEMA_ON_PRODUCE: u32 = 42205;
+
+/// Converts the error with which a produce request fails to find or register a schema. The registry's
+/// codes mean other things in the REST Proxy's API, so `lookup_code` replaces them.
+pub(super) fn schema_error(error: OpError, lookup_code: u32) -> ApiError {
+    let Some(Reason::Registry { error_code }) = error.reason else {
+        return error.into();
+    };
+    ApiError::from(error).with_code(match error_code {
+        error_codes::INVALID_SCHEMA | error_codes::SCHEMA_TOO_LARGE => INVALID_SCHEMA_ON_PRODUCE,
+        _ => lookup_code,
+    })
 }

@@ -76,6 +76,8 @@ mod memory_test;
 #[cfg(test)]
 mod produce_test;
 #[cfg(test)]
+mod schema_records_test;
+#[cfg(test)]
 mod settings_test;
 #[cfg(test)]
 mod stream_test;

@@ -189,13 +189,13 @@ fn wrong_values() -> Vec<Case> {
             "utf-32",
         ),
         Case::rejected(
-            "a schema format",
+            "a schema format without a schema",
             Request::produce(
                 "application/vnd.kafka.avro.v2+json",
                 r#"{"records":[{"value":1}]}"#,
             ),
-            (415, 415),
-            "avro",
+            (422, 42202),
+            "value_schema",
         ),
     ]
 }

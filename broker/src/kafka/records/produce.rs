@@ -119,10 +119,13 @@ fn encode_result(
             response.error_code =
                 downgrade_storage_error(error, version >= STORAGE_ERROR_FROM).into();
             response.error_message = Some(cause.message);
-            let records = failure.records.iter().map(|record| RecordError {
-                batch_index: record.index.cast_signed(),
-                batch_index_error_message: Some(record.fault.to_string()),
-            });
+            let records = failure
+                .records
+                .into_iter()
+                .map(|(index, fault)| RecordError {
+                    batch_index: index.cast_signed(),
+                    batch_index_error_message: Some(fault),
+                });
             response.record_errors = records.collect();
         }
     }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use trimaran_api::headers;
 use trimaran_api::rpc::{CallError, Response};
+use trimaran_metadata::MetadataVersion;
 use trimaran_transport::{Body, Peer};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{KafkaError, TopicName};
@@ -134,6 +135,10 @@ impl Ops {
                 // If the coordinator's response is lost, the retry repeats the number, so that the
                 // records are delivered again instead of being acknowledged.
                 options.number.get_or_insert_with(rand::random);
+                // A coordinator of an earlier release could not parse the request otherwise.
+                if self.with_image(|image| image.metadata_version() < MetadataVersion::V5) {
+                    (options.accepted_formats).retain(|format| !format.uses_schemas());
+                }
                 RESPONSE_TIMEOUT
             }
             ConsumeMode::Stream => STREAM_TIMEOUT,
@@ -268,5 +273,8 @@ pub(super) const fn embedded_format(format: RecordFormat) -> EmbeddedFormat {
         RecordFormat::Binary => EmbeddedFormat::Binary,
         RecordFormat::Json => EmbeddedFormat::Json,
         RecordFormat::Text => EmbeddedFormat::Text,
+        RecordFormat::Avro | RecordFormat::JsonSchema | RecordFormat::Protobuf => {
+            EmbeddedFormat::Schema
+        }
     }
 }

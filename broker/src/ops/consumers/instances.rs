@@ -64,12 +64,17 @@ impl Ops {
     /// Creates a consumer that belongs to the caller, and returns its name within the group.
     ///
     /// # Errors
-    /// Fails if the name is taken or the coordinator has reached its limit of consumers.
+    /// Fails if the name is taken or the coordinator has reached its limit of consumers, or for a
+    /// format with schemas, before `metadata.version` 5.
     pub(crate) async fn create_consumer(
         &self,
         context: &RequestContext,
         request: CreateConsumer,
     ) -> OpResult<String> {
+        if request.settings.format.uses_schemas() {
+            // A broker of an earlier release could neither create nor load such a consumer.
+            Box::pin(self.require_registry()).await?;
+        }
         self.run_at_coordinator(context, &request).await
     }
 

@@ -10,7 +10,8 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_MAX};
 use trimaran_types::{Backoff, KafkaError, Offset, PartitionIndex, TopicIdPartition, TopicName};
 
-use super::json::{JsonEncoder, append_json_array};
+use super::json::{EmbeddedFormat, JsonEncoder, append_json_array};
+use crate::ops::schemas::{RecordSchemas, SchemaScope};
 use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
 use crate::response_body::reserve_response;
 
@@ -199,13 +200,19 @@ impl Ops {
         let share = reserve_response(&app.response_budget, fetched_bytes + capacity);
         let _share = share.map_err(OpError::relayed)?;
         let (codec_effort, end) = scan_batch_headers(&records.bytes);
-        let encode = move || {
+        let encode = move |schemas: Option<&mut RecordSchemas>| {
             let mut encoded = Vec::with_capacity(capacity);
-            let written = encoder.encode(&mut encoded, &read, &records);
+            let written = encoder.encode(&mut encoded, &read, &records, schemas);
             written.map(|written| (encoded, written))
         };
         let effort = codec_effort.saturating_add(CodecWork::json_effort(fetched_bytes));
-        let (encoded, written) = self.codecs().run(effort, encode).await??;
+        let (encoded, written) = if encoder.format == EmbeddedFormat::Schema {
+            let scope = SchemaScope::new(self, context);
+            let encode = move |schemas: &mut RecordSchemas| encode(Some(schemas));
+            Box::pin(scope.run(encode)).await??
+        } else {
+            self.codecs().run(effort, move || encode(None)).await??
+        };
         app.metrics.fetched(written.count, fetched_bytes);
         Ok(RecordPage {
             encoded,

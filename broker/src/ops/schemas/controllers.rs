@@ -122,7 +122,7 @@ impl Ops {
     ///
     /// # Errors
     /// Fails with 42205 if it does not.
-    pub(super) async fn require_registry(&self) -> OpResult<()> {
+    pub(in crate::ops) async fn require_registry(&self) -> OpResult<()> {
         let required = MetadataVersion::V5;
         if self.image().metadata_version() < required {
             self.catch_up_with_registry().await?;
@@ -181,7 +181,7 @@ pub(super) fn unexpected_outcome(outcome: &SchemaOutcome) -> OpError {
     OpError::new(KafkaError::UnknownServerError, message)
 }
 
-fn possibly_stale(cause: &str) -> OpError {
+pub(super) fn possibly_stale(cause: &str) -> OpError {
     let message = format!(
         "this broker cannot confirm that its copy of the schema registry is current, because \
          {cause}; try again"

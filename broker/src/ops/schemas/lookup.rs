@@ -21,6 +21,15 @@ pub(crate) enum SchemaKey {
     Guid(SchemaGuid),
 }
 
+impl SchemaKey {
+    pub(super) fn find(self, schemas: &SchemasImage) -> Option<&Arc<StoredSchema>> {
+        match self {
+            Self::Id(id) => schemas.schema(id),
+            Self::Guid(guid) => schemas.by_guid(guid),
+        }
+    }
+}
+
 impl fmt::Display for SchemaKey {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -44,10 +53,7 @@ impl Ops {
     /// Fails with 40403 if it does not exist, or with a retriable error if that is uncertain.
     pub(crate) async fn resolve_schema(&self, key: SchemaKey) -> OpResult<Arc<StoredSchema>> {
         self.read_or_catch_up(|schemas| {
-            let schema = match key {
-                SchemaKey::Id(id) => schemas.schema(id),
-                SchemaKey::Guid(guid) => schemas.by_guid(guid),
-            };
+            let schema = key.find(schemas);
             schema.cloned().ok_or_else(|| schema_not_found(key))
         })
         .await
@@ -63,10 +69,8 @@ impl Ops {
         id: SchemaId,
     ) -> OpResult<VersionEntry> {
         self.read_or_catch_up(|schemas| {
-            schemas.version_with_id(subject, id).ok_or_else(|| {
-                let message = format!("schema {id} is not registered under subject '{subject}'");
-                registry_error(error_codes::SCHEMA_NOT_FOUND, message)
-            })
+            let entry = schemas.version_with_id(subject, id);
+            entry.ok_or_else(|| unregistered_id(subject, id))
         })
         .await
     }
@@ -102,10 +106,22 @@ impl Ops {
         key: SchemaKey,
     ) -> OpResult<Arc<StoredSchema>> {
         let schema = self.resolve_schema(key).await?;
-        let (access, image) = (self.access(context), self.image());
-        let subjects = || (image.schemas.uses(schema.id)).map(|(name, _)| subject_resource(name));
+        self.require_schema_read(context, &self.image().schemas, key, schema.id)?;
+        Ok(schema)
+    }
+
+    /// Requires Read on one of the subjects of the schema `id`, which the caller selected by `key`.
+    pub(super) fn require_schema_read(
+        &self,
+        context: &RequestContext,
+        schemas: &SchemasImage,
+        key: SchemaKey,
+        id: SchemaId,
+    ) -> OpResult<()> {
+        let access = self.access(context);
+        let subjects = || schemas.uses(id).map(|(name, _)| subject_resource(name));
         if subjects().any(|subject| access.is_granted(Operation::Read, subject)) {
-            return Ok(schema);
+            return Ok(());
         }
         let first = subjects().next().ok_or_else(|| schema_not_found(key))?;
         // The audit log names the subject, but the caller must not learn it.
@@ -116,8 +132,7 @@ impl Ops {
                 context.principal
             );
             OpError { message, ..denial }
-        })?;
-        Ok(schema)
+        })
     }
 
     /// Returns the version under which a subject has a schema, if the caller may see the subject.
@@ -177,6 +192,11 @@ impl Ops {
         });
         (result.await).map_err(|error| caught_up.err().unwrap_or(error))
     }
+}
+
+pub(super) fn unregistered_id(subject: &SubjectName, id: SchemaId) -> OpError {
+    let message = format!("schema {id} is not registered under subject '{subject}'");
+    registry_error(error_codes::SCHEMA_NOT_FOUND, message)
 }
 
 /// Returns a subject that has a live version, or with `include_deleted` any version.

@@ -5,6 +5,8 @@
 //!   the subject has not changed. `delete` removes versions.
 //! - `controllers` sends changes, and catches up with those made through other brokers.
 //! - `parsing` resolves references and caches parsed schemas.
+//! - `records` finds the schemas of keys and values, and decodes them. `encoding` and `validation`
+//!   build on it for produce requests.
 //!
 //! Methods without a [`RequestContext`](super::RequestContext) check no ACL. They serve operations on
 //! records, which the ACLs of the topic govern.
@@ -12,11 +14,14 @@
 mod compatibility;
 mod controllers;
 mod delete;
+mod encoding;
 mod listing;
 mod lookup;
 mod parsing;
+mod records;
 mod register;
 mod settings;
+mod validation;
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
@@ -32,10 +37,14 @@ use trimaran_types::schemas::{SchemaId, SubjectName};
 pub(crate) use listing::{DeletedVersions, SchemaSearch};
 pub(crate) use lookup::{SchemaKey, VersionSelector};
 pub(crate) use parsing::{SchemaSubmission, SubmittedReference};
+pub(crate) use records::Field;
+pub(super) use records::{FieldData, RecordSchemas, SchemaScope};
 pub(crate) use register::ImportedIdentity;
+pub(super) use validation::Validator;
 
 use super::{OpError, OpResult, Ops, Reason};
 use controllers::ReadBarrier;
+use encoding::TextCache;
 use parsing::SchemaCache;
 
 /// The number of locks among which the subjects are distributed.
@@ -45,6 +54,7 @@ const SUBJECT_LOCKS: usize = 32;
 #[derive(Debug, Default)]
 pub(super) struct RegistryState {
     cache: SchemaCache,
+    texts: TextCache,
     barrier: ReadBarrier,
     /// Limits the parsing and checking of schemas. It is separate from the limit for codecs, so that
     /// large schemas do not delay produce requests.

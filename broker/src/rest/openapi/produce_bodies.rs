@@ -17,10 +17,14 @@ pub(super) struct ProduceBody<T> {
     /// Up to 10,000 records. If any record is invalid, none is written.
     #[schemars(length(min = 1, max = 10_000))]
     records: Vec<Record<T>>,
-    /// Ignored, like the other schema fields, because the supported formats have no schema.
+    /// The schema of the keys as a string, which is registered if necessary. The formats without a
+    /// schema ignore all schema fields.
     key_schema: Option<Value>,
+    /// The id of the keys' schema. It takes precedence over `key_schema`.
     key_schema_id: Option<Value>,
+    /// The schema of the values as a string, which is registered if necessary.
     value_schema: Option<Value>,
+    /// The id of the values' schema. It takes precedence over `value_schema`.
     value_schema_id: Option<Value>,
 }
 
@@ -110,10 +114,41 @@ struct StreamedHeader {
     value: Option<Base64>,
 }
 
-/// A key or value, tagged with its encoding.
+/// A key or value, with or without a schema.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+enum Datum {
+    Plain(PlainDatum),
+    WithSchema(SchemaDatum),
+}
+
+/// A key or value that is encoded with a schema. It has either `type` and `schema`, or `schema_id`, or
+/// `schema_version`, or none of them for the subject's latest version.
+#[derive(JsonSchema)]
+#[schemars(deny_unknown_fields)]
+struct SchemaDatum {
+    /// The type of `schema`.
+    #[schemars(rename = "type", regex(pattern = "^(AVRO|JSONSCHEMA|PROTOBUF)$"))]
+    kind: Option<String>,
+    /// The schema, which is registered if necessary.
+    schema: Option<String>,
+    /// The id of a schema of the subject.
+    schema_id: Option<i32>,
+    /// A version of the subject.
+    schema_version: Option<i32>,
+    /// The subject. By default, the topic's subject name strategy derives it.
+    subject: Option<String>,
+    /// How to derive the subject, in place of `subject`.
+    #[schemars(regex(pattern = "^(TOPIC_NAME|RECORD_NAME|TOPIC_RECORD_NAME)$"))]
+    subject_name_strategy: Option<String>,
+    /// The data in the JSON form of the schema.
+    data: Value,
+}
+
+/// A key or value without a schema, tagged with its encoding.
 #[derive(JsonSchema)]
 #[schemars(tag = "type", content = "data")]
-enum Datum {
+enum PlainDatum {
     /// Any JSON value.
     #[schemars(rename = "JSON")]
     Json(Value),

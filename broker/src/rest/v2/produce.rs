@@ -11,7 +11,7 @@ use axum::response::IntoResponse;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::{ApiError, headers};
 use trimaran_rest_body::DataKind;
-use trimaran_rest_body::v2::parse_records;
+use trimaran_rest_body::v2::{ParsedBody, parse_records, parse_schema_records};
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 use trimaran_types::{KafkaError, PartitionIndex, TopicName};
 
@@ -22,12 +22,15 @@ use crate::ops::records::produce::{
     are_all_duplicates,
 };
 use crate::rest::content_type::{EmbeddedFormat, V2};
-use crate::rest::error::produce_error;
+use crate::rest::error::{produce_error, schema_error};
 use crate::rest::params::{
     PathParams, idempotency_key, partition_index, replayed_header, topic_name,
 };
 use crate::rest::request_body::{self, BufferedBody};
 use crate::rest::{Caller, HttpResult, RestCompat};
+
+/// The REST Proxy's error code for a schema that cannot be found or registered.
+const SCHEMA_LOOKUP_FAILED: u32 = 40801;
 
 /// Produces each record to its explicit partition, the partition of its key, or otherwise the
 /// sticky partition.
@@ -88,9 +91,10 @@ pub(in crate::rest) async fn produce(
     // The share is held until the last batch is acknowledged, because the batches use about as
     // much memory as the body did.
     drop(share);
-    let results = results.map_err(|error| match error {
+    let (results, schema_ids) = results.map_err(|error| match error {
         ProduceRecordsError::Operation(error) => produce_error(error),
         ProduceRecordsError::Body(error) => error,
+        ProduceRecordsError::Schema(error) => schema_error(error, SCHEMA_LOOKUP_FAILED),
         ProduceRecordsError::Record { index, error } => error.to_api_error(Some(index)),
     })?;
     let replayed = replayed_header(are_all_duplicates(&results));
@@ -100,7 +104,7 @@ pub(in crate::rest) async fn produce(
     } else {
         params.compat.behaviour().partial_failure_status
     };
-    let response_json = produce_response::encode(results)?;
+    let response_json = produce_response::encode(results, schema_ids)?;
     let content_type = [(CONTENT_TYPE, HeaderValue::from_static(V2))];
     Ok((status, content_type, replayed, response_json).into_response())
 }
@@ -147,15 +151,25 @@ struct BodyDecoder {
 impl RecordDecoder for BodyDecoder {
     type Error = ApiError;
 
-    fn decode<'a>(&self, body: &'a [u8]) -> Result<Vec<Draft<'a>>, ApiError> {
-        let format = match self.format {
-            EmbeddedFormat::Json => DataKind::Json,
-            EmbeddedFormat::Binary => DataKind::Binary,
-            EmbeddedFormat::Text => DataKind::String,
+    fn uses_schemas(&self) -> bool {
+        matches!(self.format, EmbeddedFormat::Schema(_))
+    }
+
+    fn decode<'a>(&self, body: &'a [u8]) -> Result<ParsedBody<'a>, ApiError> {
+        let without_schemas = |kind| {
+            parse_records(body, kind).map(|drafts| ParsedBody {
+                drafts,
+                ..ParsedBody::default()
+            })
         };
-        let mut drafts = parse_records(body, format)?;
-        apply_path_partition(&mut drafts, self.partition)?;
-        Ok(drafts)
+        let mut parsed = match self.format {
+            EmbeddedFormat::Json => without_schemas(DataKind::Json),
+            EmbeddedFormat::Binary => without_schemas(DataKind::Binary),
+            EmbeddedFormat::Text => without_schemas(DataKind::String),
+            EmbeddedFormat::Schema(schema_type) => parse_schema_records(body, schema_type),
+        }?;
+        apply_path_partition(&mut parsed.drafts, self.partition)?;
+        Ok(parsed)
     }
 }
 

@@ -5,13 +5,16 @@ use trimaran_api::rest::{ProduceOffset, WriteOutcome};
 use trimaran_api::{ApiError, write_outcome};
 
 use crate::ops::records::json::number_text;
-use crate::ops::records::produce::RecordResult;
+use crate::ops::records::produce::{RecordResult, SchemaIds};
 
 /// Encodes the entries as JSON, or returns an error if it is certain that nothing was written.
 ///
 /// A request that failed completely gets an error status. If any record was or may have been
 /// written, the entries report the result per record, as in Confluent's REST Proxy.
-pub(super) fn encode(results: Vec<Option<RecordResult>>) -> Result<Vec<u8>, ApiError> {
+pub(super) fn encode(
+    results: Vec<Option<RecordResult>>,
+    schema_ids: SchemaIds,
+) -> Result<Vec<u8>, ApiError> {
     if let Some(error) = whole_request_error(&results) {
         return Err(error);
     }
@@ -23,7 +26,17 @@ pub(super) fn encode(results: Vec<Option<RecordResult>>) -> Result<Vec<u8>, ApiE
         }
         push_entry(&mut out, result);
     }
-    out.extend_from_slice(b"],\"key_schema_id\":null,\"value_schema_id\":null}");
+    for (prefix, id) in [
+        ("],\"key_schema_id\":", schema_ids.key),
+        (",\"value_schema_id\":", schema_ids.value),
+    ] {
+        out.extend_from_slice(prefix.as_bytes());
+        match id {
+            Some(id) => number_text::push(&mut out, i64::from(id.0)),
+            None => out.extend_from_slice(b"null"),
+        }
+    }
+    out.push(b'}');
     Ok(out)
 }
 
@@ -97,6 +110,10 @@ mod tests {
 
     use crate::ops::records::errors::append_error;
     use crate::peer::routing::RoutingError;
+
+    fn encode(results: Vec<Option<RecordResult>>) -> Result<Vec<u8>, ApiError> {
+        super::encode(results, SchemaIds::default())
+    }
 
     fn result(partition: u32, result: Result<i64, RoutingError>) -> Option<RecordResult> {
         Some(RecordResult {

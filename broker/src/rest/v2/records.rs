@@ -58,6 +58,7 @@ impl From<EmbeddedFormat> for json::EmbeddedFormat {
             EmbeddedFormat::Json => Self::Json,
             EmbeddedFormat::Binary => Self::Binary,
             EmbeddedFormat::Text => Self::Text,
+            EmbeddedFormat::Schema(_) => Self::Schema,
         }
     }
 }

@@ -33,11 +33,30 @@ pub(crate) enum RecordFormat {
     Json,
     /// As text strings.
     Text,
+    /// As JSON that is decoded with Avro schemas.
+    Avro,
+    /// As JSON that is stored with the id of a JSON schema.
+    JsonSchema,
+    /// As JSON that is decoded with Protobuf schemas.
+    Protobuf,
 }
 
 impl RecordFormat {
     /// All formats.
-    pub(crate) const ALL: [Self; 3] = [Self::Binary, Self::Json, Self::Text];
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Binary,
+        Self::Json,
+        Self::Text,
+        Self::Avro,
+        Self::JsonSchema,
+        Self::Protobuf,
+    ];
+
+    /// Returns whether the format needs the schema registry. Brokers that do not support
+    /// `metadata.version` 5 cannot parse such a format.
+    pub(crate) const fn uses_schemas(self) -> bool {
+        matches!(self, Self::Avro | Self::JsonSchema | Self::Protobuf)
+    }
 
     /// Returns the name of the format.
     pub(crate) const fn name(self) -> &'static str {
@@ -45,6 +64,9 @@ impl RecordFormat {
             Self::Binary => "binary",
             Self::Json => "json",
             Self::Text => "text",
+            Self::Avro => "avro",
+            Self::JsonSchema => "jsonschema",
+            Self::Protobuf => "protobuf",
         }
     }
 }

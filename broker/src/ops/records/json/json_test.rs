@@ -43,7 +43,7 @@ fn encode_and_parse(
         is_v1: false,
     };
     let mut out = Vec::new();
-    let written = write_records(&mut out, &params, records)?;
+    let written = write_records(&mut out, &params, records, None)?;
     let read: Vec<FetchedRecord> = serde_json::from_slice(&out).unwrap();
     let last = read.last().map_or(params.offset, |last| last.offset.next());
     assert_eq!((read.len(), last), (written.count, written.next));

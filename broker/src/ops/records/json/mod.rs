@@ -18,6 +18,7 @@ use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
 pub(super) use self::aborted_batches::AbortedBatches;
 use super::{PartitionRead, Records};
+use crate::ops::schemas::{Field, RecordSchemas};
 use crate::ops::{OpError, OpResult, Reason};
 
 /// No further record is added to an array of this size. The limit on keys and values does not bound the JSON of a
@@ -33,6 +34,8 @@ pub(crate) enum EmbeddedFormat {
     Binary,
     /// The stored bytes, which must be UTF-8, as a string.
     Text,
+    /// The JSON form of the stored bytes, which must carry the id of a schema of any type.
+    Schema,
 }
 
 /// The form in which a read returns its records.
@@ -51,6 +54,7 @@ impl JsonEncoder {
         out: &mut Vec<u8>,
         read: &PartitionRead,
         records: &Records,
+        schemas: Option<&mut RecordSchemas>,
     ) -> OpResult<EncodedRecords> {
         let params = EncodeParams {
             topic: &read.topic,
@@ -61,7 +65,7 @@ impl JsonEncoder {
             format: self.format,
             is_v1: self.is_v1,
         };
-        write_records(out, &params, records)
+        write_records(out, &params, records, schemas)
     }
 }
 
@@ -120,10 +124,12 @@ fn write_records(
     out: &mut Vec<u8>,
     params: &EncodeParams<'_>,
     records: &Records,
+    schemas: Option<&mut RecordSchemas>,
 ) -> OpResult<EncodedRecords> {
     let mut array = ArrayWriter {
         out,
         params,
+        schemas,
         count: 0,
         next: params.offset,
         payload_bytes: 0,
@@ -182,6 +188,8 @@ fn write_records(
 struct ArrayWriter<'a> {
     out: &'a mut Vec<u8>,
     params: &'a EncodeParams<'a>,
+    /// The registry, which the format `Schema` needs.
+    schemas: Option<&'a mut RecordSchemas>,
     count: usize,
     next: Offset,
     payload_bytes: usize,
@@ -213,7 +221,11 @@ impl ArrayWriter<'_> {
         }
         self.count += 1;
         self.next = record.offset.next();
-        self.payload_bytes += payload;
+        // Decoded records can be many times larger than stored ones.
+        self.payload_bytes += match self.params.format {
+            EmbeddedFormat::Schema => payload.max(self.out.len() - before),
+            _ => payload,
+        };
         Ok(self.payload_bytes < self.params.bytes_max
             && self.count < self.params.records_max
             && self.out.len() < ARRAY_BYTES_MAX)
@@ -231,9 +243,9 @@ impl ArrayWriter<'_> {
             self.out.extend_from_slice(b"\",");
         }
         self.out.extend_from_slice(b"\"key\":");
-        self.write_embedded("key", record.key, record.offset)?;
+        self.write_embedded(Field::Key, record.key, record)?;
         self.out.extend_from_slice(b",\"value\":");
-        self.write_embedded("value", record.value, record.offset)?;
+        self.write_embedded(Field::Value, record.value, record)?;
         self.out.extend_from_slice(b",\"partition\":");
         number_text::push(self.out, i64::from(self.params.partition.0));
         self.out.extend_from_slice(b",\"offset\":");
@@ -271,13 +283,20 @@ impl ArrayWriter<'_> {
         Ok(())
     }
 
-    fn write_embedded(&mut self, what: &str, bytes: Option<&[u8]>, offset: Offset) -> OpResult<()> {
+    fn write_embedded(
+        &mut self,
+        field: Field,
+        bytes: Option<&[u8]>,
+        record: &RecordView<'_>,
+    ) -> OpResult<()> {
+        let (what, offset) = (field.name(), record.offset);
         let Some(bytes) = bytes else {
             self.out.extend_from_slice(b"null");
             return Ok(());
         };
         match self.params.format {
             EmbeddedFormat::Binary => self.write_base64(bytes),
+            EmbeddedFormat::Schema => self.write_decoded(field, record)?,
             EmbeddedFormat::Text => {
                 let text = std::str::from_utf8(bytes);
                 self.write_string(
@@ -291,6 +310,20 @@ impl ArrayWriter<'_> {
             }
         }
         Ok(())
+    }
+
+    fn write_decoded(&mut self, field: Field, record: &RecordView<'_>) -> OpResult<()> {
+        let (Some(schemas), Some(data)) = (self.schemas.as_deref_mut(), field.read(record)) else {
+            return Err(self.format_mismatch_error(field.name(), record.offset, "decodable"));
+        };
+        match schemas.decode(data, self.out) {
+            Ok(_) => Ok(()),
+            Err(error) if error.code == KafkaError::InvalidRecord => {
+                let form = format!("decodable ({error})");
+                Err(self.format_mismatch_error(field.name(), record.offset, &form))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     fn write_base64(&mut self, bytes: &[u8]) {

@@ -13,9 +13,7 @@ use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_data_plane::partition::{AppendOrder, PartitionError};
 use trimaran_metadata::{MetadataImage, TopicImage};
-use trimaran_records::{
-    Attributes, Compression, ProducedBatch, RecordBatch, RejectedRecord, ValidationError,
-};
+use trimaran_records::{Attributes, Compression, ProducedBatch, RecordBatch, ValidationError};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition, TopicPartition};
 
@@ -99,8 +97,8 @@ pub(crate) struct Appended {
 #[derive(Debug)]
 pub(crate) struct BatchFailure {
     pub(crate) cause: OpError,
-    /// The invalid records, if they caused the error (KIP-467).
-    pub(crate) records: Vec<RejectedRecord>,
+    /// The indexes and faults of the invalid records, if they caused the error (KIP-467).
+    pub(crate) records: Vec<(u32, String)>,
 }
 
 impl From<OpError> for BatchFailure {
@@ -111,18 +109,25 @@ impl From<OpError> for BatchFailure {
 }
 
 impl BatchFailure {
-    /// Lists as many of the invalid records as `budget` still allows, and at least one.
     fn from_validation_error(error: ValidationError, budget: &AtomicUsize) -> Self {
         let cause = OpError::new(error.kafka_error(), error.to_string());
-        let ValidationError::Records { mut rejected, .. } = error else {
+        let ValidationError::Records { rejected, .. } = error else {
             return cause.into();
         };
+        let records = rejected.iter().map(|it| (it.index, it.fault.to_string()));
+        Self::with_records(cause, records, budget)
+    }
+
+    /// Lists as many of the invalid records as `budget` still allows, and at least one.
+    fn with_records(
+        cause: OpError,
+        records: impl ExactSizeIterator<Item = (u32, String)>,
+        budget: &AtomicUsize,
+    ) -> Self {
         // The appends of a request run on one task, so the load and the store do not race.
         let remaining = budget.load(Ordering::Relaxed);
-        budget.store(remaining.saturating_sub(rejected.len()), Ordering::Relaxed);
-        rejected.truncate(remaining.max(1));
-        rejected.shrink_to_fit();
-        let records = rejected;
+        budget.store(remaining.saturating_sub(records.len()), Ordering::Relaxed);
+        let records = records.take(remaining.max(1)).collect();
         Self { cause, records }
     }
 }
@@ -130,6 +135,7 @@ impl BatchFailure {
 /// The state that the appends of one request share.
 struct Appends<'a> {
     ops: &'a Ops,
+    context: &'a RequestContext,
     app: &'a App,
     transaction: Option<Transaction>,
     deadline: Instant,
@@ -175,6 +181,7 @@ impl Ops {
         let request_check = check_transactional_batches(&access, transaction.as_ref(), &requested);
         let appends = &Appends {
             ops: self,
+            context,
             app,
             transaction,
             deadline,
@@ -341,6 +348,9 @@ impl Appends<'_> {
         let (bytes, is_transactional) = (batch.total_bytes(), is_transactional(&batch));
         rules.check_size(bytes, is_transactional)?;
         let batch = self.validate(batch, &rules).await?;
+        if rules.validates_schemas {
+            Box::pin(self.validate_schemas(&name, &batch)).await?;
+        }
         let header = *batch.header();
         let batches = compress(ops.codecs(), rules.compression, vec![batch]).await;
         let batches = batches.map_err(OpError::from)?;
@@ -382,6 +392,27 @@ impl Appends<'_> {
         let validated = validated.map_err(|error| local_error(PartitionError::from(error)))?;
         let budget = &self.record_errors_left;
         validated.map_err(|error| BatchFailure::from_validation_error(error, budget))
+    }
+
+    async fn validate_schemas(
+        &self,
+        name: &TopicPartition,
+        batch: &RecordBatch,
+    ) -> Result<(), BatchFailure> {
+        let (topic, batch) = (name.topic.clone(), batch.clone());
+        let invalid = self.ops.validate_batch_schemas(self.context, topic, batch);
+        let invalid = invalid.await?;
+        let Some((index, fault)) = invalid.first() else {
+            return Ok(());
+        };
+        let message = format!("the batch has invalid records; record {index}: {fault}");
+        let cause = OpError::new(KafkaError::InvalidRecord, message);
+        let budget = &self.record_errors_left;
+        Err(BatchFailure::with_records(
+            cause,
+            invalid.into_iter(),
+            budget,
+        ))
     }
 }
 

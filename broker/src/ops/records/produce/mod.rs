@@ -3,12 +3,14 @@
 //! `batches` appends the finished batches of a client to local leaders. `records` builds batches
 //! from single records and routes them to any leader. Both take their limits from `topic_rules` and
 //! their codec from `compression`, and write to all partitions of a request concurrently.
+//! `schemas` encodes and validates records with the schema registry.
 
 mod assign;
 mod batches;
 mod compression;
 mod records;
 mod request_key;
+mod schemas;
 mod send;
 mod sticky;
 mod topic_rules;
@@ -19,6 +21,7 @@ pub(crate) use records::{
     PreparedRecords, ProduceRecords, ProduceRecordsError, ProduceTopic, RecordChunk, RecordDecoder,
 };
 pub(crate) use request_key::RequestKey;
+pub(crate) use schemas::{EncodeError, EncodedField, JsonField, SchemaIds};
 pub(crate) use send::{RecordResult, are_all_duplicates};
 pub(crate) use sticky::{LocalBroker, Sticky};
 pub(crate) use transaction::Transaction;

@@ -12,16 +12,20 @@ use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_metadata::settings::SchemaValidation;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::TopicCompression;
+use trimaran_rest_body::v2::ParsedBody;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Timestamp, TopicId, TopicName};
 
 use super::assign::{DeliveryMode, PartitionBatches, assign, validate_for_topic};
 use super::compression::topic_compression;
+use super::schemas::{SchemaIds, encode_and_validate};
 use super::send::{ProduceTarget, send};
 use super::topic_rules::produce_body_bytes_max;
 use super::{Draft, RecordError, RecordResult, RequestKey};
+use crate::ops::schemas::{RecordSchemas, SchemaScope};
 use crate::ops::{App, OpError, OpResult, Ops, Reason, RequestContext};
 use crate::wall_clock;
 
@@ -31,8 +35,11 @@ pub(crate) trait RecordDecoder: Send + 'static {
     /// The front end's error for an invalid body.
     type Error: Send + 'static;
 
+    /// Returns whether a body in this format selects schemas.
+    fn uses_schemas(&self) -> bool;
+
     /// Returns the records in `body`.
-    fn decode<'a>(&self, body: &'a [u8]) -> Result<Vec<Draft<'a>>, Self::Error>;
+    fn decode<'a>(&self, body: &'a [u8]) -> Result<ParsedBody<'a>, Self::Error>;
 }
 
 /// A request to produce the records in a body.
@@ -53,6 +60,8 @@ pub(crate) enum ProduceRecordsError<E> {
     Operation(OpError),
     /// The decoder rejected the body.
     Body(E),
+    /// A schema of the body cannot be found, registered or used by the caller.
+    Schema(OpError),
     /// The record at `index` is not valid for the topic.
     Record { index: usize, error: RecordError },
 }
@@ -123,7 +132,8 @@ impl PreparedRecords {
 }
 
 impl Ops {
-    /// Produces the records of a body, and returns one result for each, in order.
+    /// Produces the records of a body, and returns one result for each, in order, and the ids of the
+    /// schemas that encoded them.
     ///
     /// # Errors
     /// Fails without sending anything if the caller lacks Write on the topic, the topic is unknown or
@@ -133,7 +143,7 @@ impl Ops {
         context: &RequestContext,
         app: &App,
         request: ProduceRecords<D>,
-    ) -> Result<Vec<Option<RecordResult>>, ProduceRecordsError<D::Error>> {
+    ) -> Result<(Vec<Option<RecordResult>>, SchemaIds), ProduceRecordsError<D::Error>> {
         let ProduceRecords {
             topic,
             acks,
@@ -145,16 +155,29 @@ impl Ops {
         let resolved = self.resolve_writable_topic(&topic).await?;
         let effort = CodecWork::json_effort(body.len());
         let sticky = self.sticky_partition(resolved.topic(), body.len());
-        let prepare = move || {
-            let drafts = decoder.decode(&body).map_err(ProduceRecordsError::Body)?;
+        let needs_schemas = decoder.uses_schemas()
+            || SchemaValidation::for_topic(resolved.image(), &topic).is_enabled();
+        let prepare = move |schemas: Option<&mut RecordSchemas>| {
+            let mut parsed = decoder.decode(&body).map_err(ProduceRecordsError::Body)?;
+            let ids = match schemas {
+                Some(schemas) => encode_and_validate::<D::Error>(schemas, &topic, &mut parsed)?,
+                None => SchemaIds::default(),
+            };
             let mode = (key.as_ref()).map_or(DeliveryMode::Once { sticky }, DeliveryMode::Keyed);
-            let now = wall_clock::now();
-            PreparedRecords::build(resolved.image(), resolved.topic(), &drafts, now, mode)
-                .map_err(|(index, error)| ProduceRecordsError::Record { index, error })
+            let (drafts, now) = (&parsed.drafts, wall_clock::now());
+            PreparedRecords::build(resolved.image(), resolved.topic(), drafts, now, mode)
+                .map(|prepared| (prepared, ids))
+                .map_err(|(index, error)| ProduceRecordsError::<D::Error>::Record { index, error })
         };
-        let prepared = self.codecs().run(effort, prepare).await;
-        let prepared = prepared.map_err(OpError::from)??;
-        Ok(self.append_records(context, app, prepared, acks).await)
+        let (prepared, ids) = if needs_schemas {
+            let scope = SchemaScope::new(self, context);
+            let prepare = move |schemas: &mut RecordSchemas| prepare(Some(schemas));
+            Box::pin(scope.run(prepare)).await??
+        } else {
+            let prepared = self.codecs().run(effort, move || prepare(None)).await;
+            prepared.map_err(OpError::from)??
+        };
+        Ok((self.append_records(context, app, prepared, acks).await, ids))
     }
 
     /// Resolves the topic for the chunks of one request or stream.
@@ -194,13 +217,16 @@ impl Ops {
     /// Builds batches from the valid records of a chunk, and also returns the invalid ones.
     ///
     /// # Errors
-    /// Fails if the caller has lost Write on the topic, or the topic has been deleted.
-    pub(crate) fn prepare_records(
+    /// Fails if the caller has lost Write on the topic, if the topic has been deleted, or if it is
+    /// uncertain whether a schema that the topic's validation needs exists.
+    pub(crate) async fn prepare_records(
         &self,
         context: &RequestContext,
         chunk: RecordChunk<'_>,
     ) -> OpResult<(PreparedRecords, RejectedRecords)> {
         self.reject_denied_write(context, &chunk.topic.name)?;
+        let causes = self.validate_drafts(context, &chunk.topic.name, &chunk.drafts);
+        let mut causes = causes.await?.into_iter();
         let (image, now) = (self.image(), chunk.received_at);
         let Some(topic) = image.topics.get(chunk.topic.id) else {
             let message = format!("topic {} no longer exists", chunk.topic.name);
@@ -211,7 +237,9 @@ impl Ops {
         let (mut drafts, mut rejected) = (chunk.drafts, Vec::new());
         let mut index = 0;
         drafts.retain(|draft| {
+            let schema_error = causes.next().flatten().map(RecordError::SchemaValidation);
             let error = validate_for_topic(&image, topic, draft, now).err();
+            let error = error.or(schema_error);
             let is_valid = error.is_none();
             rejected.extend(error.map(|error| (index, error)));
             index += 1;
@@ -287,7 +315,11 @@ impl Ops {
         authorized.map_err(|denial| denial.with_outcome(WriteOutcome::NothingWritten))
     }
 
-    fn reject_denied_write(&self, context: &RequestContext, topic: &TopicName) -> OpResult<()> {
+    pub(super) fn reject_denied_write(
+        &self,
+        context: &RequestContext,
+        topic: &TopicName,
+    ) -> OpResult<()> {
         let resource = Resource::topic(topic.as_str());
         let authorized = self.reject_if_denied(context, Operation::Write, resource);
         authorized.map_err(|denial| denial.with_outcome(WriteOutcome::NothingWritten))

@@ -4,6 +4,7 @@
 //! leader.
 
 use trimaran_data_plane::partition;
+use trimaran_metadata::settings::SchemaValidation;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_records::{RecordRules, TimestampBounds, TimestampType, TopicCompression};
 use trimaran_types::limits::{BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, REQUEST_BODY_BYTES_MAX};
@@ -56,6 +57,7 @@ pub(super) fn timestamp_bounds(image: &MetadataImage, topic: &TopicName) -> Time
 pub(super) struct TopicRules {
     pub(super) records: RecordRules,
     pub(super) compression: TopicCompression,
+    pub(super) validates_schemas: bool,
     message_bytes_max: usize,
     segment_bytes: usize,
     cluster_bytes_max: usize,
@@ -78,6 +80,7 @@ impl TopicRules {
                     .unwrap_or(usize::MAX),
             },
             compression: topic_compression(image, topic),
+            validates_schemas: SchemaValidation::for_topic(image, topic).is_enabled(),
             message_bytes_max: size("max.message.bytes")
                 .unwrap_or(BATCH_BYTES_DEFAULT)
                 .min(BATCH_BYTES_MAX),

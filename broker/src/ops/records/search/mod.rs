@@ -31,6 +31,7 @@ use self::merge::{Merge, ReadOutcome};
 use self::query::{Query, SCAN_TIME_MAX};
 use self::scan::{Window, scan};
 use super::read::scan_batch_headers;
+use crate::ops::schemas::{RecordSchemas, SchemaScope};
 use crate::ops::security::Allowance;
 use crate::ops::{App, ByteShare, OpError, OpResult, Ops, RequestContext};
 use crate::response_body::reserve_response;
@@ -73,6 +74,7 @@ impl Ops {
             app,
             leaders: Leaders::new(self, topic.topic().topic_id, query.isolation),
             query,
+            schemas: request.decode.then(|| SchemaScope::new(self, context)),
             deadline: Instant::now() + SCAN_TIME_MAX,
             byte_quota: self.allowance(context, QuotaKind::ConsumerByteRate),
             time_quota: self.allowance(context, QuotaKind::RequestPercentage),
@@ -101,6 +103,8 @@ struct Search<'a> {
     app: &'a App,
     leaders: Leaders<'a>,
     query: Arc<Query>,
+    /// The registry, if the request asks for decoding.
+    schemas: Option<SchemaScope<'a>>,
     deadline: Instant,
     byte_quota: Option<Allowance>,
     time_quota: Option<Allowance>,
@@ -201,17 +205,27 @@ impl Search<'_> {
         let effort = codec_effort.saturating_add(read_bytes);
         let (query, window) = (Arc::clone(&self.query), window.clone());
         let time_quota = self.time_quota.clone();
-        let work = move || {
-            let (_share, started) = (read_share, std::time::Instant::now());
-            let chunk = scan(&query, &window, &records);
+        let work = move |schemas: Option<&mut RecordSchemas>| {
+            let (_share, started) = (&read_share, std::time::Instant::now());
+            let chunk = scan(&query, &window, &records, schemas);
             // The front end does not measure the codec threads. A small scan runs inline, so its
             // short time counts twice.
-            if let Some(quota) = time_quota {
+            if let Some(quota) = &time_quota {
                 quota.spend_busy_time(started.elapsed());
             }
             chunk
         };
-        let chunk = match self.ops.codecs().run(effort, work).await {
+        let chunk = match &self.schemas {
+            Some(scope) => {
+                let work = move |schemas: &mut RecordSchemas| work(Some(schemas));
+                Box::pin(scope.run(work)).await
+            }
+            None => {
+                let chunk = self.ops.codecs().run(effort, move || work(None)).await;
+                chunk.map_err(OpError::from)
+            }
+        };
+        let chunk = match chunk {
             Ok(chunk) => chunk,
             Err(error) => return Ok((ReadOutcome::Failed(error.to_string()), None)),
         };

@@ -6,14 +6,16 @@ use std::ops::Range;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use trimaran_api::replica::Isolation;
-use trimaran_api::rest::search::{SearchField, SearchHeader, SearchRecord};
+use trimaran_api::rest::search::{DecodedField, SearchField, SearchHeader, SearchRecord};
 use trimaran_records::{DecompressLimits, RecordBatch, RecordView, decompress, split};
 use trimaran_types::limits::RECORD_HEADERS_MAX;
+use trimaran_types::schemas::{SchemaId, SchemaType};
 use trimaran_types::{PartitionIndex, Timestamp};
 
 use super::query::Query;
 use crate::ops::records::Records;
 use crate::ops::records::json::AbortedBatches;
+use crate::ops::schemas::{Field, FieldData, RecordSchemas};
 
 /// A scan starts no further batch after this many uncompressed bytes, so that highly compressed
 /// batches cannot make a request exceed its budgets by much.
@@ -24,6 +26,8 @@ const HEADER_NAME_BYTES_MAX: usize = 1024;
 const RECORD_OVERHEAD_BYTES: usize = 224;
 /// An upper bound on the JSON of a header, without its name and value.
 const HEADER_OVERHEAD_BYTES: usize = 64;
+/// An upper bound on the JSON of a decoded field, without its content.
+const DECODED_OVERHEAD_BYTES: usize = 96;
 
 /// The next read of one partition.
 #[derive(Debug, Clone)]
@@ -71,11 +75,16 @@ pub(super) struct Chunk {
     pub(super) error: Option<String>,
 }
 
-/// Scans the result of reading `window`.
+/// Scans the result of reading `window`. With `schemas`, it decodes keys and values.
 ///
 /// A log can only be read forward. A backward search therefore makes no progress with a read that
 /// stops before the end of the unscanned offsets, and must retry with a smaller window.
-pub(super) fn scan(query: &Query, window: &Window, records: &Records) -> Chunk {
+pub(super) fn scan(
+    query: &Query,
+    window: &Window,
+    records: &Records,
+    schemas: Option<&mut RecordSchemas>,
+) -> Chunk {
     let Range { start, end } = window.unscanned;
     let is_backward = query.is_backward();
     let mut chunk = Chunk {
@@ -103,6 +112,7 @@ pub(super) fn scan(query: &Query, window: &Window, records: &Records) -> Chunk {
     let aborted = AbortedBatches::new(&records.aborted);
     let mut scanner = Scanner {
         query,
+        schemas,
         partition: window.partition,
         offsets: offsets.clone(),
         chunk,
@@ -189,6 +199,7 @@ fn split_batches(
 
 struct Scanner<'a> {
     query: &'a Query,
+    schemas: Option<&'a mut RecordSchemas>,
     partition: PartitionIndex,
     /// The offsets of the records to examine.
     offsets: Range<i64>,
@@ -220,7 +231,7 @@ impl Scanner<'_> {
                 last_timestamp = Some(record.timestamp);
             }
             count += 1;
-            if !self.query.filters.iter().all(|it| it.matches(&record)) {
+            if !self.is_match(&record) {
                 continue;
             }
             if is_backward {
@@ -250,9 +261,55 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    fn push(&mut self, record: &RecordView<'_>, ordinal: u64) {
-        let record = encode_record(self.partition, record, self.query.field_bytes_max);
-        let field_bytes = |field: Option<&SearchField>| field.map_or(0, |it| it.base64.len());
+    /// Returns whether a record passes all filters, which see the decoded key and value.
+    fn is_match(&mut self, record: &RecordView<'_>) -> bool {
+        let query = self.query;
+        let passes = |record: &RecordView<'_>| query.filters.iter().all(|it| it.matches(record));
+        if self.schemas.is_none() || query.filters.is_empty() {
+            return passes(record);
+        }
+        let key = self.decode(Field::Key, record).map(|it| it.json);
+        let value = self.decode(Field::Value, record).map(|it| it.json);
+        self.chunk.scanned_bytes += key.iter().chain(&value).map(Vec::len).sum::<usize>();
+        passes(&RecordView {
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key: key.as_deref().or(record.key),
+            value: value.as_deref().or(record.value),
+            headers: record.headers,
+        })
+    }
+
+    /// Returns `None` unless the request asks for decoding and the field can be decoded.
+    fn decode(&mut self, field: Field, record: &RecordView<'_>) -> Option<Decoded> {
+        let schemas = self.schemas.as_deref_mut()?;
+        let data = field.read(record).filter(FieldData::may_have_schema)?;
+        let mut json = Vec::with_capacity(2 * data.bytes.len());
+        let (schema_id, schema_type) = schemas.decode(data, &mut json).ok()?;
+        Some(Decoded {
+            schema_id,
+            schema_type,
+            json,
+        })
+    }
+
+    fn push(&mut self, view: &RecordView<'_>, ordinal: u64) {
+        let bytes_max = self.query.field_bytes_max;
+        let mut record = encode_record(self.partition, view, bytes_max);
+        let fields = [
+            (Field::Key, &mut record.key),
+            (Field::Value, &mut record.value),
+        ];
+        for (field, encoded) in fields {
+            if let Some(encoded) = encoded {
+                encoded.decoded = self.decode(field, view).map(|it| DecodedField {
+                    schema_id: it.schema_id,
+                    schema_type: it.schema_type,
+                    size: it.json.len(),
+                    base64: STANDARD.encode(prefix(&it.json, bytes_max.unwrap_or(usize::MAX))),
+                });
+            }
+        }
         let header_bytes = record.headers.iter().map(|header| {
             // JSON needs six bytes for a control character.
             HEADER_OVERHEAD_BYTES + 6 * header.name.len() + field_bytes(header.value.as_ref())
@@ -270,6 +327,21 @@ impl Scanner<'_> {
     }
 }
 
+/// A key or value as JSON, with the schema that decoded it.
+struct Decoded {
+    schema_id: SchemaId,
+    schema_type: SchemaType,
+    json: Vec<u8>,
+}
+
+/// Returns the approximate size of a field's JSON.
+fn field_bytes(field: Option<&SearchField>) -> usize {
+    field.map_or(0, |field| {
+        let decoded = field.decoded.as_ref();
+        field.base64.len() + decoded.map_or(0, |it| DECODED_OVERHEAD_BYTES + it.base64.len())
+    })
+}
+
 fn encode_record(
     partition: PartitionIndex,
     record: &RecordView<'_>,
@@ -282,6 +354,7 @@ fn encode_record(
     let encode_field = |bytes: &[u8]| SearchField {
         size: bytes.len(),
         base64: STANDARD.encode(prefix(bytes, field_bytes_max)),
+        decoded: None,
     };
     let mut unread_headers = record.headers;
     let headers = unread_headers.by_ref().take(headers_max);

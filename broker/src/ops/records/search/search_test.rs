@@ -139,7 +139,7 @@ impl Log {
             log_start: Offset(self.start),
             leader_epoch: LeaderEpoch(0),
         };
-        ReadOutcome::Scanned(scan(query, window, &records))
+        ReadOutcome::Scanned(scan(query, window, &records, None))
     }
 }
 

@@ -11,9 +11,10 @@ use trimaran_api::rest::{
 };
 use trimaran_types::TopicName;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX, REQUEST_RECORDS_MAX};
+use trimaran_types::schemas::SchemaType;
 
 use super::{COMPAT_DESCRIPTION, Operation, V2, compat_schema, integer_schema};
-use crate::rest::content_type::EmbeddedFormat::{Binary, Json, Text};
+use crate::rest::content_type::EmbeddedFormat::{Binary, Json, Schema, Text};
 use crate::rest::content_type::V2 as V2_JSON;
 use crate::rest::openapi::produce_bodies::{Base64, ProduceBody};
 use crate::rest::record_stream::StreamFormat;
@@ -79,6 +80,9 @@ const RECORDS: &[&str] = &[
     Binary.content_type(),
     Json.content_type(),
     Text.content_type(),
+    Schema(SchemaType::Avro).content_type(),
+    Schema(SchemaType::Json).content_type(),
+    Schema(SchemaType::Protobuf).content_type(),
 ];
 
 /// Describes the routes for producing records and for reading them from an offset.
@@ -95,10 +99,16 @@ fn record_operations() -> Vec<Operation> {
 
 fn produce(path: &str, summary: &'static str) -> Operation {
     let body = |key: &str, value: Value| json!({ "records": [{ "key": key, "value": value }] });
+    let with_schema =
+        |schema: &str| json!({ "value_schema": schema, "records": [{ "value": { "delay": 12 } }] });
+    let avro = r#"{"type":"record","name":"Flight","fields":[{"name":"delay","type":"int"}]}"#;
+    let json_schema = r#"{"type":"object","properties":{"delay":{"type":"integer"}}}"#;
+    let protobuf = r#"syntax = "proto3"; message Flight { int32 delay = 1; }"#;
     Operation::new(&V2, Method::POST, path, summary)
         .text(
             "The media type of the body determines how keys and values are encoded: as JSON, as \
-             base64, or as text. The response has one entry per record, in request order.",
+             base64, as text, or as JSON that a schema encodes. The response has one entry per \
+             record, in request order.",
         )
         .header(KAFKA_ACKS, acks_schema(), ACKS_DESCRIPTION)
         .header(
@@ -110,6 +120,15 @@ fn produce(path: &str, summary: &'static str) -> Operation {
         .body_as::<ProduceBody<Value>>(Json.content_type(), body("LH400", json!({ "delay": 12 })))
         .body_as::<ProduceBody<Base64>>(Binary.content_type(), body("TEg0MDA=", "MTI=".into()))
         .body_as::<ProduceBody<String>>(Text.content_type(), body("LH400", "late".into()))
+        .body_as::<ProduceBody<Value>>(Schema(SchemaType::Avro).content_type(), with_schema(avro))
+        .body_as::<ProduceBody<Value>>(
+            Schema(SchemaType::Json).content_type(),
+            with_schema(json_schema),
+        )
+        .body_as::<ProduceBody<Value>>(
+            Schema(SchemaType::Protobuf).content_type(),
+            with_schema(protobuf),
+        )
         .response::<ProduceResponseV2>(200)
 }
 
@@ -345,6 +364,7 @@ const MESSAGES: &[&str] = &[
     Binary.content_type_v1(),
     Json.content_type_v1(),
     Text.content_type_v1(),
+    Schema(SchemaType::Avro).content_type_v1(),
 ];
 
 /// Describes the reads of the v1 API that clients still use.

@@ -210,20 +210,10 @@ fn parse_settings(
 }
 
 fn parse_format(body: &CreateConsumerBody) -> Result<RecordFormat, ApiError> {
-    let format = match body.format.as_deref().unwrap_or("binary") {
-        "binary" => RecordFormat::Binary,
-        "json" => RecordFormat::Json,
-        "text" => RecordFormat::Text,
-        schema @ ("avro" | "jsonschema" | "protobuf") => {
-            let message =
-                format!("format '{schema}' needs a schema registry, which is not supported");
-            return Err(ApiError::new(422, message));
-        }
-        other => {
-            return Err(invalid_setting("format", other, "binary, json or text").with_code(422));
-        }
-    };
-    Ok(format)
+    let name = body.format.as_deref().unwrap_or("binary");
+    let format = RecordFormat::ALL.into_iter().find(|it| it.name() == name);
+    let expected = "binary, json, text, avro, jsonschema or protobuf";
+    format.ok_or_else(|| invalid_setting("format", name, expected).with_code(422))
 }
 
 fn parse_fetch_min_bytes(body: &CreateConsumerBody) -> Result<Option<u64>, ApiError> {
@@ -265,7 +255,6 @@ mod tests {
     #[test]
     fn invalid_settings_get_rest_proxy_error_codes() {
         for (json, status, code) in [
-            (r#"{"format":"avro"}"#, 422, 422),
             (r#"{"format":"xml"}"#, 422, 422),
             (r#"{"auto.offset.reset":"soon"}"#, 422, 42204),
             (r#"{"auto.commit.enable":"perhaps"}"#, 422, 42204),

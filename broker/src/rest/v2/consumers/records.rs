@@ -9,6 +9,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
 use trimaran_types::TopicName;
+use trimaran_types::schemas::SchemaType;
 
 use super::request::ConsumerPath;
 use crate::ops::consumers::{
@@ -129,5 +130,8 @@ const fn embedded_format(format: RecordFormat) -> EmbeddedFormat {
         RecordFormat::Binary => EmbeddedFormat::Binary,
         RecordFormat::Json => EmbeddedFormat::Json,
         RecordFormat::Text => EmbeddedFormat::Text,
+        RecordFormat::Avro => EmbeddedFormat::Schema(SchemaType::Avro),
+        RecordFormat::JsonSchema => EmbeddedFormat::Schema(SchemaType::Json),
+        RecordFormat::Protobuf => EmbeddedFormat::Schema(SchemaType::Protobuf),
     }
 }

@@ -48,7 +48,7 @@ pub(in crate::rest) async fn batch(
         ..ChunkContext::open(&caller, topic, acks).await?
     };
     let Entries { ids, records } = parse_batch(&body.bytes)?;
-    let chunk = Chunk::prepare(&caller, &context, records)?;
+    let chunk = Chunk::prepare(&caller, &context, records).await?;
     let mut results = BatchResults::default();
     let (receipts, is_replayed) = chunk.send_each(&app, &caller, &context).await;
     for (id, receipt) in ids.into_iter().zip(receipts) {

@@ -12,6 +12,7 @@ use trimaran_rest_body::v3::{BadRecord, ParsedRecord, parse_record};
 use trimaran_types::TopicName;
 
 use super::receipt::{ReceiptBuilder, RecordSummary, push, rejected_record_error};
+use super::schema_fields::EncodedFields;
 use crate::ops::records::produce::{
     PreparedRecords, ProduceTopic, RecordChunk, RecordError, RequestKey, are_all_duplicates,
 };
@@ -26,7 +27,7 @@ pub(super) struct Chunk {
     /// The caller, with a deadline for this chunk alone.
     context: RequestContext,
     /// Each record in stream order: its summary if it is sent, and otherwise its error.
-    items: Vec<Result<RecordSummary, RecordError>>,
+    items: Vec<Result<RecordSummary, ApiError>>,
     prepared: PreparedRecords,
 }
 
@@ -81,21 +82,25 @@ impl Chunk {
     ///
     /// # Errors
     /// Fails if the caller may no longer write to the topic, or the topic has been deleted.
-    pub(super) fn prepare(
+    pub(super) async fn prepare(
         caller: &Caller,
         stream: &ChunkContext,
         records: Vec<Result<ParsedRecord<'_>, RecordError>>,
     ) -> Result<Self, ApiError> {
         let mut context = caller.context.clone();
         caller.ops.restart_produce_timeout(&mut context);
+        let encoded = EncodedFields::new(&caller.ops, &context, &stream.topic, &records);
+        let mut encoded = encoded.await?;
         let received_at = wall_clock::now();
         let mut drafts = Vec::with_capacity(records.len());
         let mut items = Vec::with_capacity(records.len());
         for record in records {
-            items.push(record.map(|parsed| {
-                let summary = RecordSummary::from_record(&parsed, received_at);
+            let record = record.map_err(|error| rejected_record_error(&error));
+            items.push(record.and_then(|mut parsed| {
+                let versions = encoded.apply(&mut parsed)?;
+                let summary = RecordSummary::new(&parsed, versions, received_at);
                 drafts.push(parsed.draft);
-                summary
+                Ok(summary)
             }));
         }
         let chunk = RecordChunk {
@@ -104,12 +109,12 @@ impl Chunk {
             key: stream.key.as_ref(),
             received_at,
         };
-        let (prepared, rejected) = caller.ops.prepare_records(&context, chunk)?;
+        let (prepared, rejected) = caller.ops.prepare_records(&context, chunk).await?;
         // The operation counts only the records that were parsed.
         let mut parsed = items.iter_mut().filter(|item| item.is_ok()).enumerate();
         for (index, error) in rejected {
             if let Some((_, item)) = parsed.find(|(position, _)| *position == index) {
-                *item = Err(error);
+                *item = Err(rejected_record_error(&error));
             }
         }
         Ok(Self {
@@ -150,7 +155,7 @@ impl Chunk {
         let is_replayed = are_all_duplicates(&results);
         let mut results = results.into_iter();
         let receipts = self.items.into_iter().map(move |item| {
-            let summary = item.map_err(|error| rejected_record_error(&error))?;
+            let summary = item?;
             match results.next().flatten() {
                 Some(result) => stream.receipts.build(&summary, result),
                 None => Err(ApiError::new(50002, "the record was not sent")),

@@ -34,7 +34,7 @@ pub(super) async fn send_buffered(
     };
     let objects = split_objects(&body.bytes)?;
     let (records, syntax_error) = parse_objects(&objects);
-    let chunk = Chunk::prepare(caller, &context, records)?;
+    let chunk = Chunk::prepare(caller, &context, records).await?;
     if let Some(error) = syntax_error {
         return Err(error.into());
     }

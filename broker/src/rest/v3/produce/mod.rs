@@ -8,6 +8,7 @@ mod chunk;
 mod keyed;
 mod open;
 mod receipt;
+mod schema_fields;
 mod stream;
 
 pub(in crate::rest) use batch::batch;

@@ -5,29 +5,68 @@ use trimaran_api::ApiError;
 use trimaran_api::rest::{ProducedData, ProducedRecord};
 use trimaran_rest_body::DataKind;
 use trimaran_rest_body::v3::ParsedRecord;
+use trimaran_types::schemas::SchemaType;
 use trimaran_types::{ClusterId, Timestamp, TopicName};
 
 use crate::ops::records::produce::{RecordError, RecordResult};
+use crate::ops::schemas::SubjectSchema;
 use crate::wall_clock;
+
+/// The versions of the schemas that encoded a record.
+#[derive(Debug)]
+pub(super) struct RecordVersions {
+    pub(super) key: Option<SubjectSchema>,
+    pub(super) value: Option<SubjectSchema>,
+}
 
 /// The properties of a record that its receipt reports.
 #[derive(Debug, Clone)]
 pub(super) struct RecordSummary {
-    key: Option<(DataKind, usize)>,
-    value: Option<(DataKind, usize)>,
+    key: Option<FieldSummary>,
+    value: Option<FieldSummary>,
     timestamp: Timestamp,
 }
 
 impl RecordSummary {
-    pub(super) fn from_record(parsed: &ParsedRecord<'_>, now: Timestamp) -> Self {
-        let size =
-            |bytes: &Option<std::borrow::Cow<'_, [u8]>>| bytes.as_ref().map_or(0, |it| it.len());
+    pub(super) fn new(parsed: &ParsedRecord<'_>, versions: RecordVersions, now: Timestamp) -> Self {
+        let summary = |kind: Option<DataKind>, bytes: Option<&[u8]>, version| {
+            kind.map(|kind| FieldSummary {
+                kind,
+                size: bytes.map_or(0, <[u8]>::len),
+                version,
+            })
+        };
+        let draft = &parsed.draft;
         Self {
-            key: parsed.key_kind.map(|kind| (kind, size(&parsed.draft.key))),
-            value: parsed
-                .value_kind
-                .map(|kind| (kind, size(&parsed.draft.value))),
-            timestamp: parsed.draft.timestamp.unwrap_or(now),
+            key: summary(parsed.key_kind, draft.key.as_deref(), versions.key),
+            value: summary(parsed.value_kind, draft.value.as_deref(), versions.value),
+            timestamp: draft.timestamp.unwrap_or(now),
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+struct FieldSummary {
+    kind: DataKind,
+    size: usize,
+    version: Option<SubjectSchema>,
+}
+
+impl FieldSummary {
+    fn to_data(&self) -> ProducedData {
+        let version = self.version.as_ref();
+        let kind = match version.map(|it| it.schema.definition.schema_type) {
+            None => self.kind.name(),
+            Some(SchemaType::Avro) => "AVRO",
+            Some(SchemaType::Json) => "JSONSCHEMA",
+            Some(SchemaType::Protobuf) => "PROTOBUF",
+        };
+        ProducedData {
+            kind: kind.to_owned(),
+            size: self.size,
+            subject: version.map(|it| it.subject.to_string()),
+            schema_id: version.map(|it| it.entry.id.0),
+            schema_version: version.map(|it| it.entry.version.0),
         }
     }
 }
@@ -53,10 +92,6 @@ impl ReceiptBuilder {
         let offset = result
             .result
             .map_err(|error| with_receipt_error_code(error.into()))?;
-        let data = |(kind, size): (DataKind, usize)| ProducedData {
-            kind: kind.name().to_owned(),
-            size,
-        };
         Ok(ProducedRecord {
             error_code: 200,
             cluster_id: self.cluster_id,
@@ -64,18 +99,20 @@ impl ReceiptBuilder {
             partition_id: result.partition,
             offset,
             timestamp: wall_clock::to_rfc3339(append_time.unwrap_or(record.timestamp)),
-            key: record.key.map(data),
-            value: record.value.map(data),
+            key: record.key.as_ref().map(FieldSummary::to_data),
+            value: record.value.as_ref().map(FieldSummary::to_data),
         })
     }
 }
 
-/// Converts the error of a record that was not sent. As in Confluent's API, an unknown field has
-/// code 400 in a receipt, but 422 when it fails a whole body.
+/// Converts the error of a record that was not sent. As in Confluent's API, an unknown field and data
+/// that does not match its schema have code 400 in a receipt, but status 422 when they fail a whole body.
 pub(super) fn rejected_record_error(error: &RecordError) -> ApiError {
     let api_error = error.to_api_error(None);
     match error {
-        RecordError::UnknownField { .. } => api_error.with_code(400),
+        RecordError::UnknownField { .. } | RecordError::SchemaMismatch { .. } => {
+            api_error.with_code(400)
+        }
         _ => api_error,
     }
 }

@@ -75,7 +75,7 @@ impl ProduceStream {
         let mut chunk: Option<BoxFuture<'static, Vec<u8>>> = None;
         loop {
             if chunk.is_none() {
-                chunk = self.next_chunk(&mut input);
+                chunk = self.next_chunk(&mut input).await;
             }
             if chunk.is_none() && input.is_ended && input.objects.is_empty() {
                 break;
@@ -103,7 +103,7 @@ impl ProduceStream {
     }
 
     /// Starts sending the buffered records, if there are any.
-    fn next_chunk(&self, input: &mut StreamInput) -> Option<BoxFuture<'static, Vec<u8>>> {
+    async fn next_chunk(&self, input: &mut StreamInput) -> Option<BoxFuture<'static, Vec<u8>>> {
         input.split_records(CHUNK_RECORDS_MAX);
         let count = input.objects.len().min(CHUNK_RECORDS_MAX);
         if count == 0 {
@@ -111,7 +111,7 @@ impl ProduceStream {
         }
         let objects: Vec<Bytes> = input.objects.drain(..count).collect();
         let (records, syntax_error) = parse_objects(&objects);
-        let prepared = Chunk::prepare(&self.caller, &self.context, records);
+        let prepared = Chunk::prepare(&self.caller, &self.context, records).await;
         if let Some(error) = prepared.as_ref().err().cloned().or(syntax_error) {
             input.stop(Some(error));
             input.objects.clear();
