@@ -50,6 +50,8 @@ mod replicas_moved;
 mod retention;
 mod rolling_restart;
 mod rollout_probe;
+mod schema_commands;
+mod schema_records;
 mod schema_registrations_race;
 mod schema_registry;
 mod search;
