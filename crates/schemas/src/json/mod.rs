@@ -17,6 +17,7 @@ use std::fmt;
 
 use jsonschema::{Draft, PatternOptions, ValidationError, Validator};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::json_text::{OrderedJson, exceeds_depth};
 use crate::limits::{DATA_DEPTH_MAX, DECODED_BYTES_MAX};
@@ -108,13 +109,24 @@ impl JsonSchema {
     /// Appends any well-formed payload. Like Confluent's deserialiser, it does not apply the
     /// schema, so that consumers can read records that producers did not validate.
     pub(crate) fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
-        parse_payload(payload, DATA_DEPTH_MAX)?;
+        let text = payload_text(payload)?;
+        if exceeds_depth(payload, DATA_DEPTH_MAX) {
+            return Err(DataError::new(format!(
+                "the JSON is nested more than {DATA_DEPTH_MAX} levels deep"
+            )));
+        }
+        serde_json::from_str::<&RawValue>(text).map_err(invalid_json)?;
         out.extend_from_slice(payload);
         Ok(())
     }
 
     pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), DataError> {
-        let value = parse_payload(payload, self.cost.payload_depth_max())?;
+        let text = payload_text(payload)?;
+        let value = to_value(OrderedJson::parse_data(
+            text,
+            self.cost.payload_depth_max(),
+        )?)
+        .map_err(invalid_json)?;
         if self.validator.is_valid(&value) {
             return Ok(());
         }
@@ -140,8 +152,9 @@ impl fmt::Debug for JsonSchema {
 
 /// Returns the canonical text and the value of a schema document.
 fn parse_document(text: &str) -> Result<(String, Value), SchemaError> {
-    let canonical_text = OrderedJson::parse_schema(text)?.to_string();
-    let value = serde_json::from_str(&canonical_text)
+    let document = OrderedJson::parse_schema(text)?;
+    let canonical_text = document.to_string();
+    let value = to_value(document)
         .map_err(|error| SchemaError::Invalid(format!("invalid JSON Schema: {error}")))?;
     Ok((canonical_text, value))
 }
@@ -176,20 +189,45 @@ fn metaschema_violation(document: &Value) -> Option<String> {
     Some(locate(&result.err()?, document).to_string())
 }
 
-fn parse_payload(payload: &[u8], depth_max: usize) -> Result<Value, DataError> {
+fn payload_text(payload: &[u8]) -> Result<&str, DataError> {
     if payload.len() > DECODED_BYTES_MAX {
         return Err(DataError::new(format!(
             "the JSON has {} bytes, but the limit is {DECODED_BYTES_MAX}",
             payload.len()
         )));
     }
-    if exceeds_depth(payload, depth_max) {
-        return Err(DataError::new(format!(
-            "the JSON is nested more than {depth_max} levels deep"
-        )));
-    }
-    serde_json::from_slice(payload)
-        .map_err(|error| DataError::new(format!("invalid JSON: {error}")))
+    str::from_utf8(payload).map_err(invalid_json)
+}
+
+fn invalid_json(cause: impl fmt::Display) -> DataError {
+    DataError::new(format!("invalid JSON: {cause}"))
+}
+
+/// Converts parsed JSON for the validator. Fails if a number exceeds the range of a double.
+///
+/// Deserialising a `Value` is not equivalent: `serde_json` replaces an object that begins with the
+/// key `$serde_json::private::RawValue` by the JSON in that key's string, which no depth limit has
+/// checked and which is not the value that consumers read.
+fn to_value(json: OrderedJson<'_>) -> Result<Value, String> {
+    Ok(match json {
+        OrderedJson::Null => Value::Null,
+        OrderedJson::Bool(value) => Value::Bool(value),
+        OrderedJson::Number(text) => match text.parse() {
+            Ok(number) => Value::Number(number),
+            Err(_) => return Err(format!("the number {} is out of range", excerpt(&text))),
+        },
+        OrderedJson::String(text) => Value::String(text.into_owned()),
+        OrderedJson::Array(items) => {
+            Value::Array(items.into_iter().map(to_value).collect::<Result<_, _>>()?)
+        }
+        OrderedJson::Object(members) => {
+            let mut object = serde_json::Map::new();
+            for (key, value) in members {
+                object.insert(key.into_owned(), to_value(value)?);
+            }
+            Value::Object(object)
+        }
+    })
 }
 
 /// Returns the depth of `value`, which is 0 for a scalar, and the number of values in it.

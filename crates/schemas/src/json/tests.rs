@@ -266,3 +266,23 @@ fn patterns_support_look_ahead_and_stop_backtracking() {
         assert!(!accepts(&parse(&json!({"pattern": pattern})), &payload));
     }
 }
+
+#[test]
+fn raw_value_key_of_serde_json_is_an_ordinary_key() {
+    let wrap = |inner: &str| format!(r#"{{"$serde_json::private::RawValue":"{inner}"}}"#);
+    assert!(!accepts(&parse(&json!({"type": "integer"})), &wrap("1")));
+    assert!(accepts(&parse(&json!({"type": "object"})), &wrap("1")));
+    let schema = JsonSchema::parse(&wrap("false"), &[]).unwrap();
+    assert!(accepts(&schema, "1"));
+}
+
+#[test]
+fn numbers_beyond_a_double_are_decoded_but_not_validated() {
+    let schema = parse(&json!({}));
+    assert_eq!(schema.decode(b"[1e400]", &mut Vec::new()), Ok(()));
+    let error = schema.validate(b"[1e400]").unwrap_err();
+    assert!(error.message.contains("1e400 is out of range"), "{error}");
+    let deep = nested_arrays(101, "");
+    let error = schema.decode(deep.as_bytes(), &mut Vec::new()).unwrap_err();
+    assert!(error.message.contains("100 levels"), "{error}");
+}
