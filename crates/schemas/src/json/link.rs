@@ -190,8 +190,11 @@ impl<'a> Linker<'a> {
         for keyword in ["properties", "patternProperties"] {
             for (name, value) in entries(keywords, keyword)? {
                 let id = self.child(source, keyword, value)?;
-                let map = node.maps.entry(keyword).or_default();
-                map.insert(name.clone(), id);
+                let key = match keyword {
+                    "properties" => name.clone(),
+                    _ => escape_literal_hyphens(name),
+                };
+                node.maps.entry(keyword).or_default().insert(key, id);
             }
         }
         self.translate_items(source, draft, &mut node)?;
@@ -291,7 +294,47 @@ fn assertions(
             }
         }
     }
+    if let Some(Value::String(pattern)) = assertions.get_mut("pattern") {
+        *pattern = escape_literal_hyphens(pattern);
+    }
+    // The validator rejects a repeated name, but other registries accept it.
+    if let Some(Value::Array(names)) = assertions.get_mut("required") {
+        let mut seen = HashSet::new();
+        names.retain(|name| seen.insert(name.to_string()));
+    }
+    // Only drafts that do not enforce `format` define these two.
+    let format = assertions.get("format").and_then(Value::as_str);
+    if matches!(format, Some("duration" | "uuid")) {
+        assertions.remove("format");
+    }
     Ok(assertions)
+}
+
+/// Escapes the hyphen in a class such as `[\w-.]`. Java and JavaScript read it as a literal, but
+/// the validator reads it as an invalid range.
+fn escape_literal_hyphens(pattern: &str) -> String {
+    let mut escaped = String::with_capacity(pattern.len());
+    let mut in_class = false;
+    let mut chars = pattern.chars();
+    while let Some(character) = chars.next() {
+        escaped.push(character);
+        match character {
+            '[' => in_class = true,
+            ']' => in_class = false,
+            '\\' => {
+                let next = chars.next();
+                escaped.extend(next);
+                let is_set = matches!(next, Some('d' | 'D' | 's' | 'S' | 'w' | 'W'));
+                // The validator reads a doubled hyphen correctly.
+                let rest = chars.as_str();
+                if in_class && is_set && rest.starts_with('-') && !rest.starts_with("--") {
+                    escaped.push('\\');
+                }
+            }
+            _ => {}
+        }
+    }
+    escaped
 }
 
 /// Returns the entries of the object in `keyword`, or none if the keyword is absent.

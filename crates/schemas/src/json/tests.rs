@@ -286,3 +286,26 @@ fn numbers_beyond_a_double_are_decoded_but_not_validated() {
     let error = schema.decode(deep.as_bytes(), &mut Vec::new()).unwrap_err();
     assert!(error.message.contains("100 levels"), "{error}");
 }
+
+#[test]
+fn hyphen_after_a_class_escape_is_a_literal() {
+    let email = parse(&json!({"pattern": r"^[\w-\.]+@([\w-]+\.)+\w-\d$"}));
+    assert!(accepts(&email, r#""a-b.c@d-e.f-1""#));
+    assert!(!accepts(&email, r#""a b@d.f-1""#));
+    let keys = parse(&json!({"patternProperties": {r"^[\d-x]+$": false}}));
+    assert!(!accepts(&keys, r#"{"1-x":0}"#) && accepts(&keys, r#"{"a":0}"#));
+}
+
+#[test]
+fn required_may_repeat_a_name() {
+    let schema = parse(&json!({"required": ["type", "id", "type"]}));
+    assert!(accepts(&schema, r#"{"type":1,"id":1}"#) && !accepts(&schema, r#"{"id":1}"#));
+}
+
+#[test]
+fn formats_of_later_drafts_are_not_enforced() {
+    // Pydantic and Jackson write fractional seconds, which the format's grammar does not have.
+    let duration = parse(&json!({"format": "duration"}));
+    assert!(accepts(&duration, r#""PT1.5S""#));
+    assert!(accepts(&parse(&json!({"format": "uuid"})), r#""1""#));
+}
