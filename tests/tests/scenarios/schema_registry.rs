@@ -131,6 +131,7 @@ async fn registration_and_lookup(registry: &Registry<'_>) -> Result<()> {
             json!(["a", "b/c"]),
         ),
         ("GET /subjects?subjectPrefix=b", json!(["b/c"])),
+        ("GET /subjects?deleted=false&deleted_only=true", json!([])),
         ("GET /subjects/a/versions?offset=1", json!([2])),
         ("GET /subjects/a/versions/1/schema", text),
         ("GET /schemas/ids/1/subjects", json!(["a", "b/c"])),
@@ -207,6 +208,7 @@ async fn compatibility(registry: &Registry<'_>) -> Result<()> {
 
 async fn invalid_requests(registry: &Registry<'_>) -> Result<()> {
     let oversized = json!({ "schema": format!("\"{}\"", "x".repeat(2 << 20)) });
+    let with_text = |field: &str| json!({ "schema": "\"int\"", field: "{}" });
     for (line, body, code) in [
         ("GET /subjects/none/versions", Value::Null, 40401),
         ("GET /subjects/a/versions/9", Value::Null, 40402),
@@ -218,6 +220,8 @@ async fn invalid_requests(registry: &Registry<'_>) -> Result<()> {
         ("POST /subjects/a/versions", json!({ "schema": "{" }), 42201),
         ("POST /subjects/a/versions", json!({}), 42201),
         ("POST /subjects/a/versions", oversized, 42209),
+        ("POST /subjects/c/versions", with_text("metadata"), 42201),
+        ("POST /subjects/c/versions", with_text("ruleSet"), 42201),
         ("POST /subjects/a%0A/versions", order("int"), 42208),
         ("PUT /config", json!({ "compatibility": "SIDEWAYS" }), 42203),
         ("PUT /mode", json!({ "mode": "WRITEONLY" }), 42204),
@@ -337,6 +341,8 @@ fn serialized_and_normalised_forms_identify_the_same_schema() {
             let line = "POST /subjects/json/versions?normalize=true";
             let registered = registry.succeed(line, &body).await?;
             ensure!(registered["id"] == 2, "{registered}");
+            let found = registry.succeed("POST /subjects/json", &body).await?;
+            ensure!(found == registered, "{text}: {found}");
         }
         Ok(())
     });

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::{SchemasImage, StoredSchema, SubjectImage, VersionEntry};
 use trimaran_security::acl::Operation;
-use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaVersion, SubjectName};
+use trimaran_types::schemas::{SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion, SubjectName};
 
 use super::{
     SchemaSubmission, SubjectSchema, registry_error, schema_not_found, subject_not_found,
@@ -166,7 +166,7 @@ impl Ops {
             .await
     }
 
-    /// Returns the version of a subject that has the submitted schema.
+    /// Returns the version of a subject that has the submitted schema, or else its normalised form.
     ///
     /// # Errors
     /// Fails without Read on the subject, if the schema is invalid, or if no version has it.
@@ -182,9 +182,18 @@ impl Ops {
         let subject = subject.clone();
         let result = self.run_schema_work(move |schemas, _| {
             find_subject(schemas, &subject, include_deleted)?;
-            let (_, definition) = submission.parse(schemas)?;
-            let entry = schemas.find_version(subject.as_str(), &definition);
-            let Some(entry) = entry.filter(|entry| include_deleted || !entry.deleted) else {
+            let find = |definition: &SchemaDefinition| {
+                let entry = schemas.find_version(subject.as_str(), definition);
+                entry.filter(|entry| include_deleted || !entry.deleted)
+            };
+            let (schema, mut definition) = submission.parse(schemas)?;
+            let entry = find(&definition).or_else(|| {
+                // Serialisers do not normalise by default, but the tool that registered may have.
+                definition.text = schema.normalized_text().into();
+                definition.references.sort_unstable();
+                find(&definition)
+            });
+            let Some(entry) = entry else {
                 let message = format!("subject '{subject}' has no version with this schema");
                 return Err(registry_error(error_codes::SCHEMA_NOT_FOUND, message));
             };

@@ -71,15 +71,26 @@ pub(super) fn submission(
     query: &QueryArgs,
 ) -> Result<SchemaSubmission, ApiError> {
     let references = body.references.into_iter().flatten().map(reference);
-    let json_text = |value: Value| Arc::<str>::from(value.to_string());
     Ok(SchemaSubmission {
         schema_type: body.schema_type.unwrap_or_default(),
         text: body.schema.into(),
         references: references.collect::<Result<_, _>>()?,
-        metadata: body.metadata.map(json_text),
-        rule_set: body.rule_set.map(json_text),
+        metadata: object_text("metadata", body.metadata)?,
+        rule_set: object_text("ruleSet", body.rule_set)?,
         normalize: flag(query, "normalize"),
     })
+}
+
+/// Returns the JSON text of an object. Clients could not read a schema that has any other value.
+fn object_text(field: &str, value: Option<Value>) -> Result<Option<Arc<str>>, ApiError> {
+    match value {
+        None => Ok(None),
+        Some(object @ Value::Object(_)) => Ok(Some(object.to_string().into())),
+        Some(_) => Err(ApiError::new(
+            error_codes::INVALID_SCHEMA,
+            format!("invalid request body: `{field}` must be an object or null"),
+        )),
+    }
 }
 
 fn reference(data: ReferenceData) -> Result<SubmittedReference, ApiError> {
@@ -120,7 +131,9 @@ pub(super) fn flag(query: &QueryArgs, name: &str) -> bool {
 }
 
 pub(super) fn deleted_versions(query: &QueryArgs) -> DeletedVersions {
-    match (flag(query, "deletedOnly"), flag(query, "deleted")) {
+    // Confluent's Python client sends the second spelling.
+    let only = flag(query, "deletedOnly") || flag(query, "deleted_only");
+    match (only, flag(query, "deleted")) {
         (true, _) => DeletedVersions::Only,
         (false, true) => DeletedVersions::Include,
         (false, false) => DeletedVersions::Exclude,
