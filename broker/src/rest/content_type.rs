@@ -112,7 +112,8 @@ impl EmbeddedFormat {
     }
 
     /// Returns the client's most preferred supported format, or binary if there is no `Accept`
-    /// header.
+    /// header. A format with schemas is chosen only if no other is accepted, because it cannot
+    /// represent plain records, and earlier releases ignored it.
     ///
     /// # Errors
     /// Returns 406 if every accepted type is unknown.
@@ -120,7 +121,8 @@ impl EmbeddedFormat {
         let Some(accepted) = accepted_media_types(headers) else {
             return Ok(Self::Binary);
         };
-        if let Some(format) = accepted.iter().find_map(|range| parse_media_type(range)) {
+        let formats = accepted.iter().filter_map(|range| parse_media_type(range));
+        if let Some(format) = formats.min_by_key(|it| matches!(it, Self::Schema(_))) {
             return Ok(format);
         }
         let message = format!(
@@ -271,6 +273,11 @@ mod tests {
         for (value, format) in [
             (
                 "application/vnd.kafka.avro.v2+json, application/vnd.kafka.json.v2+json;q=0.5",
+                Json,
+            ),
+            ("application/vnd.kafka.avro.v2+json, */*", Binary),
+            (
+                "application/vnd.kafka.protobuf.v2+json;q=0.5, application/vnd.kafka.avro.v2+json",
                 EmbeddedFormat::Schema(SchemaType::Avro),
             ),
             ("*/*, application/vnd.kafka.json.v2+json", Json),
