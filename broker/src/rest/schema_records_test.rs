@@ -10,7 +10,7 @@ use trimaran_metadata::{MetadataRecord, MetadataVersion, schema_fingerprint};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::schemas::{SchemaDefinition, SchemaId, SchemaType, SchemaVersion, SubjectName};
 
-use super::test_client::{TestBroker, TestResponse};
+use super::test_client::{TestBroker, TestResponse, cluster_id};
 
 const AVRO: &str = "application/vnd.kafka.avro.v2+json";
 const PARTITION: &str = "/topics/t/partitions/0";
@@ -117,4 +117,18 @@ async fn validation_without_a_controller_rejects_only_what_is_certainly_invalid(
         let response = broker.post(PARTITION, "application/json", &body).await;
         assert_eq!(response.status.as_u16(), status, "{value:?}: {response:?}");
     }
+}
+
+#[tokio::test]
+async fn request_with_an_idempotency_key_writes_nothing_if_a_schema_is_uncertain() {
+    let broker = with_schema(TestBroker::serving());
+    let record = |id: i32| json!({ "partition_id": 0, "value": { "schema_id": id, "data": 21 } });
+    let request = Request::post(format!("/v3/clusters/{}/topics/t/records", cluster_id()))
+        .header("content-type", "application/json")
+        .header("idempotency-key", "order-1")
+        .body(Body::from(format!("{}{}", record(1), record(2))));
+    let response = broker.request(request.unwrap()).await;
+    assert_eq!(response.status.as_u16(), 503, "{response:?}");
+    let response = produce_avro(&broker, "value_schema_id", json!(1)).await;
+    assert_eq!(response.json()["offsets"][0]["offset"], 0, "{response:?}");
 }

@@ -81,7 +81,8 @@ impl Chunk {
     /// rejected individually.
     ///
     /// # Errors
-    /// Fails if the caller may no longer write to the topic, or the topic has been deleted.
+    /// Fails if the caller may no longer write to the topic, or the topic has been deleted. With
+    /// an idempotency key, it also fails if a schema is temporarily unavailable.
     pub(super) async fn prepare(
         caller: &Caller,
         stream: &ChunkContext,
@@ -91,6 +92,13 @@ impl Chunk {
         caller.ops.restart_produce_timeout(&mut context);
         let encoded = EncodedFields::new(&caller.ops, &context, &stream.topic, &records);
         let mut encoded = encoded.await?;
+        // A retry with the same idempotency key must build the same batches, so a record that only
+        // fails this time cannot be left out.
+        if stream.key.is_some()
+            && let Some(error) = encoded.retriable_error()
+        {
+            return Err(error);
+        }
         let received_at = wall_clock::now();
         let mut drafts = Vec::with_capacity(records.len());
         let mut items = Vec::with_capacity(records.len());

@@ -36,6 +36,16 @@ impl EncodedFields {
         Ok(Self(results.into_iter()))
     }
 
+    /// Returns the first schema error that a retry may not repeat.
+    pub(super) fn retriable_error(&self) -> Option<ApiError> {
+        self.0.as_slice().iter().find_map(|result| match result {
+            Err(EncodeError::Schema(error)) if error.is_retriable => {
+                Some(schema_error(error.clone(), SCHEMA_LOOKUP_FAILED))
+            }
+            _ => None,
+        })
+    }
+
     /// Replaces the JSON in the next valid record with its encoded form.
     pub(super) fn apply(
         &mut self,
