@@ -6,7 +6,9 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use trimaran_metadata::settings::{FieldValidation, SchemaValidation};
 use trimaran_metadata::{MetadataImage, StoredSchema};
 use trimaran_records::RecordView;
@@ -20,6 +22,9 @@ use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// The maximum number of parsed schemas that one run of work keeps alive.
 const RESOLVED_MAX: usize = 256;
+/// The time after which one run of work stops validating or searching records. Each record has its
+/// own limits, but a compressed batch can have millions of records.
+const RUN_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A part of a record that can have a schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -142,6 +147,7 @@ impl<'a> SchemaScope<'a> {
                 resolved: HashMap::new(),
                 registrations,
                 encoded_bytes: 0,
+                deadline: Instant::now() + RUN_TIME_MAX,
             };
             let job = move || {
                 let result = work(&mut schemas);
@@ -179,9 +185,26 @@ pub(in crate::ops) struct RecordSchemas {
     pub(super) registrations: Registrations,
     /// The total size of the keys and values that this run has encoded.
     pub(super) encoded_bytes: usize,
+    pub(super) deadline: Instant,
 }
 
 impl RecordSchemas {
+    /// Checks that this run may process another record.
+    ///
+    /// # Errors
+    /// Fails with `REQUEST_TIMED_OUT` once the run has taken too long.
+    pub(in crate::ops) fn check_deadline(&self) -> OpResult<()> {
+        if Instant::now() < self.deadline {
+            return Ok(());
+        }
+        let message = format!(
+            "applying the records' schemas takes longer than {} s; produce smaller batches, or use \
+             a simpler schema",
+            RUN_TIME_MAX.as_secs()
+        );
+        Err(OpError::new(KafkaError::RequestTimedOut, message))
+    }
+
     /// Appends a key or value as JSON, and returns the id and the type of its schema.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ use crate::ops::{OpResult, Reason};
 /// Checks the records of one topic. The producer needs no permission on the subjects.
 ///
 /// Each check returns why the record is invalid, or `None` if it is valid. It fails with a retriable
-/// error if the broker cannot confirm that a schema is missing.
+/// error if the broker cannot confirm that a schema is missing, or if the checks take too long.
 #[derive(Debug)]
 pub(in crate::ops) struct Validator<'a> {
     schemas: &'a mut RecordSchemas,
@@ -60,6 +60,9 @@ impl<'a> Validator<'a> {
         &mut self,
         read: impl Fn(Field) -> Option<FieldData<'r>>,
     ) -> OpResult<Option<String>> {
+        if self.rules.key.payload || self.rules.value.payload {
+            self.schemas.check_deadline()?;
+        }
         for field in [Field::Key, Field::Value] {
             if field.rules(self.rules).is_enabled()
                 && let Some(data) = read(field)
@@ -98,5 +101,38 @@ impl<'a> Validator<'a> {
             validated.map_err(|error| mismatch_error(id, &error))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::time::Instant;
+    use trimaran_transport::Peer;
+    use trimaran_types::KafkaError;
+
+    use super::*;
+    use crate::ops::schemas::SchemaScope;
+    use crate::ops::{ClientListener, RequestContext};
+    use crate::rest::test_client::TestBroker;
+
+    #[tokio::test]
+    async fn payload_validation_stops_at_the_deadline_of_its_run() {
+        let broker = TestBroker::serving();
+        let ops = broker.app.ops().unwrap();
+        let timeout = Duration::from_secs(30);
+        let context = RequestContext::new(ClientListener::Kafka, Peer::default(), timeout);
+        let work = |schemas: &mut RecordSchemas| {
+            let topic = TopicName::new("t").unwrap();
+            let mut validator = Validator::new(schemas, &topic);
+            validator.rules.value.payload = true;
+            let before = validator.check_draft(&Draft::default());
+            validator.schemas.deadline = Instant::now();
+            (before, validator.check_draft(&Draft::default()))
+        };
+        let (before, after) = SchemaScope::new(ops, &context).run(work).await.unwrap();
+        assert_eq!(before, Ok(None));
+        assert_eq!(after.unwrap_err().code, KafkaError::RequestTimedOut);
     }
 }

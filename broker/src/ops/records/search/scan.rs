@@ -231,6 +231,9 @@ impl Scanner<'_> {
                 last_timestamp = Some(record.timestamp);
             }
             count += 1;
+            if let Some(schemas) = &self.schemas {
+                schemas.check_deadline().map_err(|error| error.message)?;
+            }
             if !self.is_match(&record) {
                 continue;
             }
