@@ -127,13 +127,22 @@ async fn fetch(registry: Registry<'_>, key: SchemaKey) -> Result<Option<Schema>>
     schema.await.map(Some)
 }
 
+/// Returns the GUID or the id in a schema header, and the rest of the header.
+fn split_header(header: &[u8]) -> Option<(SchemaKey, &[u8])> {
+    if let Ok((guid, rest)) = wire::split_guid(header) {
+        return Some((SchemaKey::Guid(SchemaGuid(guid)), rest));
+    }
+    let (id, rest) = wire::split_id(header).ok()?;
+    Some((SchemaKey::Id(id), rest))
+}
+
 impl<'a> Framed<'a> {
     /// Returns `None` if neither the header nor a prefix identifies a schema. The header takes
     /// precedence, as in Confluent's deserialisers.
     fn split(data: &'a [u8], header: Option<&'a [u8]>) -> Option<Self> {
-        if let Some((guid, rest)) = header.and_then(|it| wire::split_guid(it).ok()) {
+        if let Some((schema, rest)) = header.and_then(split_header) {
             return Some(Self {
-                schema: SchemaKey::Guid(SchemaGuid(guid)),
+                schema,
                 header_rest: Some(rest),
                 data,
             });
@@ -184,6 +193,8 @@ mod tests {
         let expected = r#"{"b":5}"#.to_owned();
         let prefixed = decode(&schema, &[0, 0, 0, 0, 7, 2, 2, 8, 5], None);
         assert_eq!(prefixed, (SchemaKey::Id(7), expected.clone()));
+        let id_header = [0_u8, 0, 0, 0, 7, 2, 2];
+        assert_eq!(decode(&schema, &[8, 5], Some(&id_header)), prefixed);
         let header = [&[1_u8][..], &[9; 16], &[2, 2]].concat();
         let guid = SchemaKey::Guid(SchemaGuid([9; 16]));
         assert_eq!(decode(&schema, &[8, 5], Some(&header)), (guid, expected));
