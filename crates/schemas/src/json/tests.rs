@@ -266,3 +266,46 @@ fn patterns_support_look_ahead_and_stop_backtracking() {
         assert!(!accepts(&parse(&json!({"pattern": pattern})), &payload));
     }
 }
+
+#[test]
+fn raw_value_key_of_serde_json_is_an_ordinary_key() {
+    let wrap = |inner: &str| format!(r#"{{"$serde_json::private::RawValue":"{inner}"}}"#);
+    assert!(!accepts(&parse(&json!({"type": "integer"})), &wrap("1")));
+    assert!(accepts(&parse(&json!({"type": "object"})), &wrap("1")));
+    let schema = JsonSchema::parse(&wrap("false"), &[]).unwrap();
+    assert!(accepts(&schema, "1"));
+}
+
+#[test]
+fn numbers_beyond_a_double_are_decoded_but_not_validated() {
+    let schema = parse(&json!({}));
+    assert_eq!(schema.decode(b"[1e400]", &mut Vec::new()), Ok(()));
+    let error = schema.validate(b"[1e400]").unwrap_err();
+    assert!(error.message.contains("1e400 is out of range"), "{error}");
+    let deep = nested_arrays(101, "");
+    let error = schema.decode(deep.as_bytes(), &mut Vec::new()).unwrap_err();
+    assert!(error.message.contains("100 levels"), "{error}");
+}
+
+#[test]
+fn hyphen_after_a_class_escape_is_a_literal() {
+    let email = parse(&json!({"pattern": r"^[\w-\.]+@([\w-]+\.)+\w-\d$"}));
+    assert!(accepts(&email, r#""a-b.c@d-e.f-1""#));
+    assert!(!accepts(&email, r#""a b@d.f-1""#));
+    let keys = parse(&json!({"patternProperties": {r"^[\d-x]+$": false}}));
+    assert!(!accepts(&keys, r#"{"1-x":0}"#) && accepts(&keys, r#"{"a":0}"#));
+}
+
+#[test]
+fn required_may_repeat_a_name() {
+    let schema = parse(&json!({"required": ["type", "id", "type"]}));
+    assert!(accepts(&schema, r#"{"type":1,"id":1}"#) && !accepts(&schema, r#"{"id":1}"#));
+}
+
+#[test]
+fn formats_of_later_drafts_are_not_enforced() {
+    // Pydantic and Jackson write fractional seconds, which the format's grammar does not have.
+    let duration = parse(&json!({"format": "duration"}));
+    assert!(accepts(&duration, r#""PT1.5S""#));
+    assert!(accepts(&parse(&json!({"format": "uuid"})), r#""1""#));
+}
