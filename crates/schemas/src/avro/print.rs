@@ -13,7 +13,9 @@ pub(super) enum Style {
     /// The canonical style with sorted properties and aliases.
     Normalized,
     /// A self-contained schema for validation: it has no annotations or field defaults, and
-    /// placeholders stand for the types of dependencies.
+    /// placeholders stand for the types of dependencies. Characters that the specification forbids
+    /// but Avro's Java library has long accepted are escaped: any character in a namespace, and
+    /// non-ASCII letters and digits in a name.
     Structure,
 }
 
@@ -73,7 +75,14 @@ impl<'a> Printer<'a> {
         let is_own = id >= table.first_own;
         let needs_definition = is_own || self.style == Style::Structure;
         if !needs_definition || !self.defined.insert(id) {
-            return OrderedJson::String(self.reference(name, namespace).into());
+            let reference = self.reference(name, namespace);
+            let text = match reference.rsplit_once('.') {
+                Some((prefix, simple)) => {
+                    format!("{}.{}", self.namespace(prefix), self.name(simple))
+                }
+                None => self.name(&reference).into_owned(),
+            };
+            return OrderedJson::String(text.into());
         }
         let node = &table.nodes[id];
         let keyword = match (self.style, &node.kind) {
@@ -83,10 +92,11 @@ impl<'a> Printer<'a> {
         };
         let mut members = vec![
             member("type", string(keyword)),
-            member("name", string(name.simple())),
+            member("name", OrderedJson::String(self.name(name.simple()))),
         ];
         if name.namespace() != namespace {
-            members.push(member("namespace", string(name.namespace())));
+            let text = self.namespace(name.namespace());
+            members.push(member("namespace", OrderedJson::String(text)));
         }
         if is_own {
             self.definition(node, name.namespace(), &mut members);
@@ -94,6 +104,29 @@ impl<'a> Printer<'a> {
             members.push(member("size", OrderedJson::Number("1".into())));
         }
         OrderedJson::Object(members)
+    }
+
+    fn name<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        self.escape(text, |next| !next.is_ascii() && next.is_alphanumeric())
+    }
+
+    fn namespace<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        self.escape(text, |next| !next.is_ascii_alphabetic())
+    }
+
+    fn escape<'t>(&self, text: &'t str, needs_escape: fn(char) -> bool) -> Cow<'t, str> {
+        if self.style != Style::Structure || !text.contains(needs_escape) {
+            return Cow::Borrowed(text);
+        }
+        let mut escaped = String::new();
+        for next in text.chars() {
+            if needs_escape(next) {
+                escaped.extend(["_", u32::from(next).to_string().as_str(), "_"]);
+            } else {
+                escaped.push(next);
+            }
+        }
+        Cow::Owned(escaped)
     }
 
     fn reference(&self, name: &Name, namespace: &str) -> String {
@@ -118,10 +151,11 @@ impl<'a> Printer<'a> {
                 members.push(member("fields", OrderedJson::Array(fields)));
             }
             Kind::Enum(enumeration) => {
-                let symbols = enumeration.symbols.iter().map(|symbol| string(symbol));
+                let symbol = |text: &'a String| OrderedJson::String(self.name(text));
+                let symbols = enumeration.symbols.iter().map(symbol);
                 members.push(member("symbols", OrderedJson::Array(symbols.collect())));
-                let default = enumeration.default.as_deref();
-                members.extend(default.map(|symbol| member("default", string(symbol))));
+                let default = enumeration.default.as_ref();
+                members.extend(default.map(|text| member("default", symbol(text))));
             }
             Kind::Fixed(size) => {
                 members.push(member("size", OrderedJson::Number(size.to_string().into())));
@@ -134,7 +168,7 @@ impl<'a> Printer<'a> {
 
     fn field(&mut self, field: &'a Field, namespace: &str) -> OrderedJson<'a> {
         let mut members = vec![
-            member("name", string(&field.name)),
+            member("name", OrderedJson::String(self.name(&field.name))),
             member("type", self.node(field.node, namespace)),
         ];
         if self.style != Style::Structure {

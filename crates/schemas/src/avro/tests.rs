@@ -93,6 +93,24 @@ fn null_namespace_survives_printing() {
 }
 
 #[test]
+fn namespaces_with_hyphens_and_non_ascii_names_are_accepted() {
+    // Debezium derives the namespace from the topic prefix and the table.
+    let text = concat!(
+        r#"{"type":"record","name":"Envelope","namespace":"db-1.2024.orders","fields":["#,
+        r#"{"name":"before","type":["null",{"type":"record","name":"Value","fields":["#,
+        r#"{"name":"größe","type":{"type":"enum","name":"Größe","namespace":"db-1","#,
+        r#""symbols":["GROß"],"default":"GROß"}},{"name":"alt","type":"db-1.Größe"}],"#,
+        r#""connect.name":"db-1.2024.orders.Value"}],"default":null},"#,
+        r#"{"name":"after","type":["null","Value"],"default":null}]}"#
+    );
+    let schema = parse(text);
+    assert_eq!(schema.canonical_text(), text);
+    let json =
+        r#"{"before":null,"after":{"db-1.2024.orders.Value":{"größe":"GROß","alt":"GROß"}}}"#;
+    assert_eq!(to_json(&schema, &[0, 2, 0, 0]).unwrap(), json);
+}
+
+#[test]
 fn only_normalization_sorts_properties_and_aliases() {
     let schema =
         parse(r#"{"aliases":["n.Z","m.A"],"z":1,"a":2,"type":"fixed","name":"n.F","size":1}"#);
