@@ -1,7 +1,7 @@
 //! The compatibility rules that Confluent's registry applies to Protobuf.
 //!
-//! Messages and oneofs are matched by name, and fields by number. Imported messages are compared
-//! where a field uses them. Enums may change freely.
+//! Messages are matched by name, and fields by number. Imported messages are compared where a
+//! field uses them. Enums may change freely.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,6 +11,8 @@ use prost_reflect::{
 
 use super::print::{declared_oneof, type_name};
 use crate::Incompatibility;
+
+const FINDINGS_MAX: usize = 100;
 
 /// The reasons why `reader` cannot read data written with `writer`.
 pub(super) fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
@@ -33,12 +35,15 @@ pub(super) fn compare(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<I
 struct Comparison {
     /// The reader's and the writer's version of each message that is still to be compared.
     queue: VecDeque<(MessageDescriptor, MessageDescriptor)>,
-    queued_names: BTreeSet<String>,
+    queued_names: BTreeSet<(String, String)>,
     incompatibilities: Vec<Incompatibility>,
 }
 
 impl Comparison {
     fn report(&mut self, path: &str, rule: &'static str, message: impl Into<String>) {
+        if self.incompatibilities.len() == FINDINGS_MAX {
+            return;
+        }
         let (path, message) = (path.to_owned(), message.into());
         self.incompatibilities.push(Incompatibility {
             path,
@@ -48,7 +53,8 @@ impl Comparison {
     }
 
     fn enqueue(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
-        if self.queued_names.insert(writer.full_name().to_owned()) {
+        let names = (reader.full_name().to_owned(), writer.full_name().to_owned());
+        if self.queued_names.insert(names) {
             self.queue.push_back((reader.clone(), writer.clone()));
         }
     }
@@ -103,7 +109,8 @@ impl Comparison {
                 }
                 return;
             }
-            (Kind::Message(new), Kind::Message(old)) if new.full_name() == old.full_name() => {
+            // A message may move to another package, such as that of a new API version.
+            (Kind::Message(new), Kind::Message(old)) if local_name(new) == local_name(old) => {
                 self.enqueue(new, old);
                 return;
             }
@@ -132,37 +139,49 @@ impl Comparison {
     }
 
     fn oneofs(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
-        let old_oneofs = oneof_members(writer);
-        for (name, members) in oneof_members(reader) {
+        let (new_oneofs, old_oneofs) = (oneof_members(reader), oneof_members(writer));
+        for (name, members) in &new_oneofs {
             let written = members
                 .keys()
                 .filter_map(|number| writer.get_field(*number));
-            let Some(old_members) = old_oneofs.get(&name) else {
-                // Fields that already excluded each other may move together.
-                let origins: BTreeSet<String> = written
-                    .map(|old| oneof_name(&old).unwrap_or_else(|| old.full_name().to_owned()))
-                    .collect();
-                if origins.len() > 1 {
-                    let message = "the writer can set several fields of this oneof together; \
-                                   move at most one existing field into a new oneof";
-                    self.report(&name, "MULTIPLE_FIELDS_MOVED_TO_ONEOF", message);
-                }
+            // Fields that already excluded each other may move together.
+            let origins: BTreeSet<String> = written
+                .clone()
+                .map(|old| oneof_name(&old).unwrap_or_else(|| old.full_name().to_owned()))
+                .collect();
+            if origins.len() <= 1 {
                 continue;
-            };
-            for old in written.filter(|old| !old_members.contains_key(&old.number())) {
+            }
+            if !origins.contains(name) {
+                let message = "the writer can set several fields of this oneof together; \
+                               move at most one existing field into a new oneof";
+                self.report(name, "MULTIPLE_FIELDS_MOVED_TO_ONEOF", message);
+                continue;
+            }
+            for old in written.filter(|old| oneof_name(old).as_ref() != Some(name)) {
                 let message =
                     format!("the writer can set this field together with {name}; keep it outside");
                 self.report(old.full_name(), "FIELD_MOVED_TO_EXISTING_ONEOF", message);
             }
-            for old in old_members
-                .values()
-                .filter(|old| !members.contains_key(&old.number()))
-            {
-                let message = format!("the reader's oneof {name} lacks this field; keep it there");
+        }
+        for (name, members) in &old_oneofs {
+            let is_removed = |old: &&FieldDescriptor| reader.get_field(old.number()).is_none();
+            let removed: Vec<_> = members.values().filter(is_removed).collect();
+            // A oneof may be removed together with all of its fields.
+            if removed.len() == members.len() && !new_oneofs.contains_key(name) {
+                continue;
+            }
+            for old in removed {
+                let message = format!("the reader lacks this field of the oneof {name}; keep it");
                 self.report(old.full_name(), "ONEOF_FIELD_REMOVED", message);
             }
         }
     }
+}
+
+/// The name of `message` within its package.
+fn local_name(message: &MessageDescriptor) -> &str {
+    message.full_name()[message.package_name().len()..].trim_start_matches('.')
 }
 
 fn oneof_name(field: &FieldDescriptor) -> Option<String> {

@@ -16,6 +16,8 @@ use crate::Dependency;
 /// `prost-reflect` may follow every path of public imports, and their number can be exponential.
 const PUBLIC_IMPORT_PATHS_MAX: usize = 1_000;
 
+const META_FILE: &str = "confluent/meta.proto";
+
 /// The files compiled so far.
 #[derive(Clone, Default)]
 pub(super) struct Compiler {
@@ -60,7 +62,7 @@ impl Compiler {
             return Err("the text is empty".to_owned());
         }
         // Source with any declaration contains a character that base64 does not use.
-        let (file, encoded) = match STANDARD.decode(text.trim()) {
+        let (mut file, encoded) = match STANDARD.decode(text.trim()) {
             Ok(bytes) => {
                 let (file, encoded) = read_descriptor(name, &bytes)?;
                 (file, Some(encoded))
@@ -68,7 +70,20 @@ impl Compiler {
             Err(_) => (read_source(name, text)?, None),
         };
         descriptor_check::check(&file, &mut self.extension_numbers)?;
+        if text.contains("confluent.") && self.lacks_meta_import(&file) {
+            file.dependency.push(META_FILE.to_owned());
+        }
         self.insert(file, encoded.as_deref())
+    }
+
+    /// Confluent's registry accepts options such as `(confluent.field_meta)` without their import,
+    /// and its Kafka Connect converter omits the import.
+    fn lacks_meta_import(&self, file: &FileDescriptorProto) -> bool {
+        let meta = self.pool.get_message_by_name("confluent.Meta");
+        file.package() != "confluent"
+            && !file.dependency.iter().any(|import| import == META_FILE)
+            && meta.is_none_or(|meta| meta.parent_file().name() == META_FILE)
+            && has_meta_option(&file.transcode_to_dynamic())
     }
 
     /// Adds `file` to the pool. `encoded` is the same file with its custom options, which
@@ -141,6 +156,20 @@ fn read_descriptor(name: &str, bytes: &[u8]) -> Result<(FileDescriptorProto, Vec
     let encoded = file.encode_to_vec();
     let file = FileDescriptorProto::decode(encoded.as_slice()).map_err(malformed)?;
     Ok((file, encoded))
+}
+
+fn has_meta_option(message: &DynamicMessage) -> bool {
+    message.fields().any(|(field, value)| match value {
+        Value::String(name) if field.name() == "name_part" => {
+            name.trim_start_matches('.').starts_with("confluent.") && name.ends_with("_meta")
+        }
+        Value::Message(message) => has_meta_option(message),
+        Value::List(values) => values
+            .iter()
+            .filter_map(Value::as_message)
+            .any(has_meta_option),
+        _ => false,
+    })
 }
 
 /// An uninterpreted option holds source text, which would bypass the checks on source.

@@ -216,6 +216,34 @@ fn every_built_in_file_can_be_imported() {
 }
 
 #[test]
+fn confluent_options_need_no_import() {
+    let body = r#"message Value {
+        int32 age = 1 [(confluent.field_meta) = {
+          params: [ { value: "int16", key: "connect.type" } ]
+        }];
+    }"#;
+    let implicit = parse(&proto(3, body));
+    let explicit = parse(&proto(3, &format!("import 'confluent/meta.proto'; {body}")));
+    assert_eq!(implicit.canonical_text(), explicit.canonical_text());
+    assert!(implicit.canonical_text().contains("connect.type"));
+    assert_round_trips(&implicit);
+    let unrelated = parse(&proto(3, "option java_package = 'confluent.field_meta';"));
+    assert!(descriptor(&unrelated).dependency.is_empty());
+}
+
+#[test]
+fn explicit_map_entries_of_generated_java_classes_are_maps() {
+    let explicit = "message M {
+        repeated .M.TagsEntry tags = 1;
+        message TagsEntry { option map_entry = true; string key = 1; int32 value = 2; }
+    }";
+    assert_eq!(
+        parse(&proto(3, explicit)).canonical_text(),
+        parse(&proto(3, "message M { map<string, int32> tags = 1; }")).canonical_text()
+    );
+}
+
+#[test]
 fn imports_resolve_only_to_references() {
     let text = proto(3, "import 'Cargo.toml'; message M { Part part = 1; }");
     assert_rejected(&text, "add a reference");
@@ -332,6 +360,15 @@ fn compatible_changes_are_accepted() {
             "oneof renamed { A a = 1; B b = 2; }",
         ),
         ("optional int32 a = 1;", ""),
+        ("oneof o { A a = 1; B b = 2; }", ""),
+        (
+            "oneof o { A a = 1; B b = 2; }",
+            "oneof o { A a = 1; } oneof p { B b = 2; }",
+        ),
+        (
+            "oneof o { A a = 1; B b = 2; }",
+            "oneof o { A a = 1; } B b = 2;",
+        ),
     ] {
         assert_eq!(
             violations(3, writer, reader),
@@ -361,6 +398,7 @@ fn incompatible_changes_name_the_path_and_the_rule() {
         ),
         (3, "message N {}", "", "M.N MESSAGE_REMOVED"),
         (3, both, "oneof o { A a = 1; }", "M.b ONEOF_FIELD_REMOVED"),
+        (3, both, "oneof p { A a = 1; }", "M.b ONEOF_FIELD_REMOVED"),
         (
             3,
             "A a = 1; B b = 2;",
@@ -386,6 +424,35 @@ fn incompatible_changes_name_the_path_and_the_rule() {
     }
     let found = parse(&proto(3, "package a;")).incompatibilities(&parse(&proto(3, "package b;")));
     assert_eq!(found[0].rule, "PACKAGE_CHANGED");
+}
+
+#[test]
+fn imported_message_may_move_to_another_package() {
+    let schema = |package: &str, kind: &str| {
+        let part = proto(
+            3,
+            &format!("package {package}; message Part {{ {kind} id = 1; }}"),
+        );
+        let text = proto(
+            3,
+            &format!("import 'part'; message M {{ {package}.Part part = 1; }}"),
+        );
+        let dependency = Dependency {
+            name: "part",
+            text: &part,
+        };
+        ProtobufSchema::parse(&text, &[dependency]).unwrap()
+    };
+    let writer = schema("v1", "int32");
+    assert!(schema("v2", "int64").incompatibilities(&writer).is_empty());
+    let found = schema("v2", "string").incompatibilities(&writer);
+    assert_eq!(found[0].path, "v2.Part.id");
+}
+
+#[test]
+fn findings_are_limited() {
+    let messages: Vec<_> = (0..101).map(|at| format!("message N{at} {{}}")).collect();
+    assert_eq!(violations(3, &messages.concat(), "").len(), 100);
 }
 
 #[test]
