@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::net::{TcpListener, lookup_host};
 
-use crate::Listener;
+use crate::{Listener, simulated};
 
 /// Maximum attempts to find an ephemeral port that is free on all of the host's addresses.
 const BIND_ATTEMPTS_MAX: usize = 32;
@@ -76,6 +76,10 @@ fn advice(cause: &io::Error) -> &'static str {
 pub async fn bind(address: &str, allow_open: bool) -> Result<Listener, BindError> {
     let socket_addrs = socket_addrs(address).await?;
     check_exposure(&socket_addrs, allow_open)?;
+    if let (Some(network), &[address]) = (simulated::network(), socket_addrs.as_slice()) {
+        let bound = network.bind(address).await.map(Listener::simulated);
+        return bound.map_err(|cause| BindError::Io { address, cause });
+    }
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let is_name = host != "localhost" && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err();
     if is_name && !socket_addrs.iter().any(is_exposed) {
@@ -107,7 +111,8 @@ pub async fn bind(address: &str, allow_open: bool) -> Result<Listener, BindError
     }
 }
 
-/// Resolves `address` to socket addresses, with the preferred one first.
+/// Resolves `address` to socket addresses, with the preferred one first. A simulated host has exactly
+/// one.
 async fn socket_addrs(address: &str) -> Result<Vec<SocketAddr>, BindError> {
     let unusable = |cause: &str| BindError::Address {
         address: address.to_owned(),
@@ -116,6 +121,11 @@ async fn socket_addrs(address: &str) -> Result<Vec<SocketAddr>, BindError> {
     let parts = address.rsplit_once(':');
     let parts = parts.and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
     let (host, port) = parts.ok_or_else(|| unusable("expected host:port"))?;
+    if let Some(network) = simulated::network() {
+        let ip = simulated::resolve(network, if host == "*" { "0.0.0.0" } else { host });
+        let ip = ip.map_err(|error| unusable(&error.to_string()))?;
+        return Ok(vec![SocketAddr::new(ip, port)]);
+    }
     let dual_stack_ips: [IpAddr; 2] = match host {
         // Bypass the hosts file, which may list only one of the two addresses.
         "localhost" => [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],

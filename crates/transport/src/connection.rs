@@ -25,6 +25,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use trimaran_certificates::CertificateInfo;
 
 use crate::attachments::Attachments;
+use crate::simulated::{SimulatedSocket, SimulatedStream};
 use crate::tls::{HANDSHAKE_RECORD, Session};
 
 /// The client of a request. A request without a connection, as in tests, has a peer that never
@@ -37,7 +38,7 @@ pub struct Peer {
 /// The part of a connection that its [`Peer`] handles share.
 #[derive(Debug)]
 struct Shared {
-    socket: OwnedWriteHalf,
+    socket: Socket,
     address: SocketAddr,
     accepted_at: Instant,
     /// Set by a successful handshake, before any handler sees the connection.
@@ -50,6 +51,12 @@ struct Shared {
 }
 
 #[derive(Debug)]
+enum Socket {
+    Tcp(OwnedWriteHalf),
+    Simulated(Box<SimulatedSocket>),
+}
+
+#[derive(Debug)]
 struct TlsState {
     /// Only [`Peer::close`] competes with the connection's task for this lock.
     session: Mutex<Session>,
@@ -57,13 +64,17 @@ struct TlsState {
 }
 
 impl Shared {
-    fn stream(&self) -> &TcpStream {
-        self.socket.as_ref()
+    /// Returns the socket, unless it is simulated.
+    fn stream(&self) -> Option<&TcpStream> {
+        match &self.socket {
+            Socket::Tcp(socket) => Some(socket.as_ref()),
+            Socket::Simulated(_) => None,
+        }
     }
 
     fn send_close_notify(&self) {
-        if let Some(tls) = self.tls.get() {
-            tls.session.lock().close(self.stream());
+        if let (Some(tls), Some(stream)) = (self.tls.get(), self.stream()) {
+            tls.session.lock().close(stream);
         }
     }
 }
@@ -94,7 +105,10 @@ impl Peer {
 
     /// Returns the listener's address to which the client connected.
     pub fn local_address(&self) -> Option<SocketAddr> {
-        self.connection.as_ref()?.stream().local_addr().ok()
+        match &self.connection.as_ref()?.socket {
+            Socket::Tcp(socket) => socket.local_addr().ok(),
+            Socket::Simulated(socket) => socket.local_addr().ok(),
+        }
     }
 
     /// Returns whether the connection uses TLS.
@@ -107,10 +121,10 @@ impl Peer {
         self.tls()?.certificate.as_ref()
     }
 
-    /// Returns the socket, unless the connection uses TLS.
+    /// Returns the socket, unless the connection uses TLS or is simulated.
     pub(crate) fn plaintext_socket(&self) -> Option<&TcpStream> {
         let shared = self.connection.as_ref().filter(|_| !self.is_tls())?;
-        Some(shared.stream())
+        shared.stream()
     }
 
     fn tls(&self) -> Option<&TlsState> {
@@ -141,7 +155,11 @@ impl Peer {
         };
         shared.is_closed.store(true, Ordering::Relaxed);
         shared.send_close_notify();
-        if let Err(error) = SockRef::from(shared.stream()).shutdown(Shutdown::Both) {
+        let stream: &TcpStream = match &shared.socket {
+            Socket::Tcp(socket) => socket.as_ref(),
+            Socket::Simulated(socket) => return socket.close(),
+        };
+        if let Err(error) = SockRef::from(stream).shutdown(Shutdown::Both) {
             tracing::trace!(%error, "the connection had already ended");
         }
     }
@@ -156,21 +174,24 @@ impl Peer {
     }
 
     async fn wait_for_close(&self) {
-        if let Some(shared) = &self.connection {
-            let stream = shared.stream();
+        let Some(shared) = &self.connection else {
+            return pending().await;
+        };
+        let has_data = match &shared.socket {
             // With TLS, the end of the stream follows close_notify, which a peek would take for a
             // request. No socket is registered for priority data, so only a close ends this wait.
             #[cfg(target_os = "linux")]
-            if self.is_tls() {
-                let _ = stream.ready(tokio::io::Interest::PRIORITY).await;
-                return;
+            Socket::Tcp(socket) if self.is_tls() => {
+                let _ = socket.ready(tokio::io::Interest::PRIORITY).await;
+                false
             }
-            // Further data is a pipelined request, so the client is still connected.
-            if !matches!(stream.peek(&mut [0]).await, Ok(1..)) {
-                return;
-            }
+            Socket::Tcp(socket) => matches!(socket.as_ref().peek(&mut [0]).await, Ok(1..)),
+            Socket::Simulated(socket) => socket.has_data().await,
+        };
+        // Further data is a pipelined request, so the client is still connected.
+        if has_data {
+            pending::<()>().await;
         }
-        pending().await
     }
 }
 
@@ -185,13 +206,24 @@ impl<S: Sync> FromRequestParts<S> for Peer {
 /// A TCP connection, with or without TLS, that shares its socket with the [`Peer`] handles of its requests.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    reading: OwnedReadHalf,
+    /// `None` if the socket is simulated.
+    reading: Option<OwnedReadHalf>,
     shared: Arc<Shared>,
 }
 
 impl Connection {
     pub(crate) fn new(stream: TcpStream, address: SocketAddr) -> Self {
         let (reading, socket) = stream.into_split();
+        Self::from_parts(Some(reading), Socket::Tcp(socket), address)
+    }
+
+    pub(crate) fn simulated(stream: Box<dyn SimulatedStream>) -> io::Result<Self> {
+        let address = stream.peer_addr()?;
+        let socket = Socket::Simulated(Box::new(SimulatedSocket::new(stream)));
+        Ok(Self::from_parts(None, socket, address))
+    }
+
+    fn from_parts(reading: Option<OwnedReadHalf>, socket: Socket, address: SocketAddr) -> Self {
         let shared = Arc::new(Shared {
             socket,
             address,
@@ -214,13 +246,9 @@ impl Connection {
         self.shared.address
     }
 
-    pub(crate) fn stream(&self) -> &TcpStream {
-        self.reading.as_ref()
-    }
-
-    /// Returns the socket, for the handshake.
-    pub(crate) const fn read_half(&mut self) -> &mut OwnedReadHalf {
-        &mut self.reading
+    /// Returns the socket, for the handshake. Returns `None` if it is simulated.
+    pub(crate) const fn read_half(&mut self) -> Option<&mut OwnedReadHalf> {
+        self.reading.as_mut()
     }
 
     /// Passes all further data through `session`, whose handshake is complete.
@@ -239,13 +267,13 @@ impl Connection {
     }
 
     fn poll_write_with(
-        &self,
+        stream: &TcpStream,
         cx: &mut Context<'_>,
         write: impl Fn(&TcpStream) -> io::Result<usize>,
     ) -> Poll<io::Result<usize>> {
         loop {
-            ready!(self.stream().poll_write_ready(cx))?;
-            match write(self.stream()) {
+            ready!(stream.poll_write_ready(cx))?;
+            match write(stream) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 written => return Poll::Ready(written),
             }
@@ -269,6 +297,10 @@ impl AsyncRead for Connection {
         if shared.is_closed.load(Ordering::Relaxed) {
             return Poll::Ready(Ok(()));
         }
+        if let Socket::Simulated(socket) = &shared.socket {
+            return socket.poll_read(cx, buffer);
+        }
+        let reading = reading.as_mut().expect("a TCP connection has a read half");
         if let Some(tls) = shared.tls.get() {
             return tls.session.lock().poll_read(cx, reading, buffer);
         }
@@ -287,10 +319,10 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.session().is_some() {
-            return self.poll_write_vectored(cx, &[IoSlice::new(bytes)]);
+        if let (None, Some(stream)) = (self.session(), self.shared.stream()) {
+            return Self::poll_write_with(stream, cx, |stream| stream.try_write(bytes));
         }
-        self.poll_write_with(cx, |stream| stream.try_write(bytes))
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -298,9 +330,13 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        let stream: &TcpStream = match &self.shared.socket {
+            Socket::Tcp(socket) => socket.as_ref(),
+            Socket::Simulated(socket) => return socket.poll_write(cx, pieces),
+        };
         match self.session() {
-            Some(session) => session.lock().poll_write(cx, self.stream(), pieces),
-            None => self.poll_write_with(cx, |stream| stream.try_write_vectored(pieces)),
+            Some(session) => session.lock().poll_write(cx, stream, pieces),
+            None => Self::poll_write_with(stream, cx, |stream| stream.try_write_vectored(pieces)),
         }
     }
 
@@ -309,22 +345,24 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.session() {
-            Some(session) => session.lock().poll_flush(cx, self.stream()),
-            None => Poll::Ready(Ok(())),
+        match (self.session(), self.shared.stream()) {
+            (Some(session), Some(stream)) => session.lock().poll_flush(cx, stream),
+            _ => Poll::Ready(Ok(())),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let stream: &TcpStream = match &self.shared.socket {
+            Socket::Tcp(socket) => socket.as_ref(),
+            Socket::Simulated(socket) => return socket.poll_shutdown(cx),
+        };
         if let Some(session) = self.session() {
-            ready!(session.lock().poll_shutdown(cx, self.stream()))?;
+            ready!(session.lock().poll_shutdown(cx, stream))?;
         }
-        Poll::Ready(
-            match SockRef::from(self.stream()).shutdown(Shutdown::Write) {
-                Err(error) if error.kind() == ErrorKind::NotConnected => Ok(()),
-                shut => shut,
-            },
-        )
+        Poll::Ready(match SockRef::from(stream).shutdown(Shutdown::Write) {
+            Err(error) if error.kind() == ErrorKind::NotConnected => Ok(()),
+            shut => shut,
+        })
     }
 }
 

@@ -149,7 +149,7 @@ impl Connector {
     /// # Errors
     /// Returns an error of the kind that the operating system reported, such as `ConnectionRefused`.
     pub async fn probe(&self, address: &str) -> io::Result<Stream> {
-        Ok(Stream::new(self.dialer.connect_tcp(address).await?, None))
+        self.dialer.connect_plaintext(address).await
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::net::SocketAddr;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use tower::Service;
 use trimaran_certificates::NodeName;
 
 use crate::resolver::Resolver;
+use crate::simulated;
 use crate::stream::Stream;
 use crate::tls::outbound::NodeTls;
 
@@ -59,7 +61,7 @@ impl Dialer {
     async fn dial(&self, uri: &Uri) -> io::Result<Stream> {
         let authority = uri.authority().map_or("", |authority| authority.as_str());
         let Some(tls) = &self.tls else {
-            return Ok(Stream::new(self.connect_tcp(authority).await?, None));
+            return self.connect_plaintext(authority).await;
         };
         let (target, address) = match authority.split_once('@') {
             Some((node, address)) => (Some(node.parse().map_err(io::Error::other)?), address),
@@ -76,7 +78,7 @@ impl Dialer {
                     address,
                     "the node does not speak TLS; connecting in plaintext"
                 );
-                Ok(Stream::new(self.connect_tcp(address).await?, None))
+                self.connect_plaintext(address).await
             }
             Err(cause) => {
                 tracing::warn!(address, %cause, "TLS handshake with another node failed");
@@ -85,11 +87,29 @@ impl Dialer {
         }
     }
 
+    /// Connects to `address` (`host:port`) without TLS, on the simulated network if there is one.
+    pub(crate) async fn connect_plaintext(&self, address: &str) -> io::Result<Stream> {
+        let Some(network) = simulated::network() else {
+            return Ok(Stream::new(self.connect_tcp(address).await?, None));
+        };
+        let uri = node_uri(address, None, PathAndQuery::from_static("/"))?;
+        let ip = simulated::resolve(network, uri.host().unwrap_or_default())?;
+        let connecting = network.connect(SocketAddr::new(ip, uri.port_u16().unwrap_or_default()));
+        let connected = tokio::time::timeout(self.timeout, connecting).await;
+        connected
+            .map_err(|_| timeout_error())?
+            .map(Stream::simulated)
+    }
+
     /// Connects to `address` (`host:port`). The timeout includes the name lookup.
     ///
     /// # Errors
-    /// Returns an error with the kind and the message that the operating system reported.
+    /// Returns an error with the kind and the message that the operating system reported. Always
+    /// fails in a simulation, which must open no real socket.
     pub(crate) async fn connect_tcp(&self, address: &str) -> io::Result<TcpStream> {
+        if simulated::network().is_some() {
+            return Err(simulated::unsupported_error());
+        }
         let uri = node_uri(address, None, PathAndQuery::from_static("/"))?;
         let connecting = self.tcp.clone().call(uri);
         match tokio::time::timeout(self.timeout, connecting).await {
@@ -98,12 +118,13 @@ impl Dialer {
                 let kind = io_error_kind(&error).unwrap_or(io::ErrorKind::Other);
                 Err(io::Error::new(kind, root_cause(&error)))
             }
-            Err(_) => Err(io::Error::new(
-                io::ErrorKind::TimedOut,
-                "operation timed out",
-            )),
+            Err(_) => Err(timeout_error()),
         }
     }
+}
+
+fn timeout_error() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "operation timed out")
 }
 
 /// The form in which the connection pool calls [`Dialer::dial`].

@@ -73,7 +73,7 @@ async fn connect(url: &Uri, timeout: Duration) -> Result<Stream, DocumentError> 
         if !is_https {
             return Ok(Stream::new(socket, None));
         }
-        let config = tokio::task::spawn_blocking(system_trust_config).await??;
+        let config = trimaran_runtime::spawn_blocking(system_trust_config).await??;
         match outbound::handshake(config, &mut socket, host).await? {
             Some(session) => Ok(Stream::new(socket, Some(session))),
             None => Err(io::Error::other("the server does not speak TLS")),

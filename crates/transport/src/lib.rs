@@ -7,7 +7,8 @@
 //!
 //! The [`Connector`] sends requests to other nodes. Both use TLS if they are given a [`Tls`].
 //!
-//! Sockets are created in two places only: `Listener::accept` and `Dialer::connect_tcp`.
+//! Sockets are created in two places only: `Listener::accept` and `Dialer::connect_tcp`. A
+//! simulation replaces them, and all name lookups, with a [`SimulatedNetwork`].
 
 mod accept;
 mod address_limits;
@@ -24,6 +25,7 @@ mod limits;
 mod listener;
 mod resolver;
 mod serve;
+mod simulated;
 mod stream;
 mod streams;
 mod tls;
@@ -38,7 +40,9 @@ pub use connector::{Connector, ResponseBody, TransportError, Upgraded, upgrade};
 pub use document::{DocumentError, get_document};
 pub use limits::Limits;
 pub use listener::Listener;
+pub use resolver::lookup_ips;
 pub use serve::{Routes, serve};
+pub use simulated::{SimulatedListener, SimulatedNetwork, SimulatedStream, install_network};
 pub use stream::Stream;
 pub use streams::{ClientStream, serve_streams};
 pub use tls::{ClientAuth, RejectionObserver, Tls, TlsError, TlsSettings, TlsStatus};

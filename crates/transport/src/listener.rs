@@ -9,36 +9,43 @@ use tokio::net::TcpListener;
 
 use crate::connection::Connection;
 use crate::keepalive::enable_keepalive;
+use crate::simulated::SimulatedListener;
 
 /// A port bound on one or more addresses. For example, `localhost` has an IPv4 and an IPv6 address.
 #[derive(Debug)]
-pub struct Listener {
-    first: TcpListener,
-    others: Vec<TcpListener>,
+pub struct Listener(Sockets);
+
+#[derive(Debug)]
+enum Sockets {
+    /// At least one socket.
+    Tcp(Vec<TcpListener>),
+    Simulated(Box<dyn SimulatedListener>),
 }
 
 impl Listener {
     /// Returns `None` if `sockets` is empty.
     pub(crate) fn from_sockets(sockets: Vec<TcpListener>) -> Option<Self> {
-        let mut sockets = sockets.into_iter();
-        Some(Self {
-            first: sockets.next()?,
-            others: sockets.collect(),
-        })
+        (!sockets.is_empty()).then_some(Self(Sockets::Tcp(sockets)))
     }
 
-    fn sockets(&self) -> impl Iterator<Item = &TcpListener> {
-        std::iter::once(&self.first).chain(&self.others)
+    pub(crate) fn simulated(listener: Box<dyn SimulatedListener>) -> Self {
+        Self(Sockets::Simulated(listener))
     }
 
     /// Returns the first bound address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.first.local_addr()
+        match &self.0 {
+            Sockets::Tcp(sockets) => sockets[0].local_addr(),
+            Sockets::Simulated(listener) => listener.local_addr(),
+        }
     }
 
     /// Returns all bound addresses.
     pub fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
-        self.sockets().map(TcpListener::local_addr).collect()
+        match &self.0 {
+            Sockets::Tcp(sockets) => sockets.iter().map(TcpListener::local_addr).collect(),
+            Sockets::Simulated(listener) => Ok(vec![listener.local_addr()?]),
+        }
     }
 
     /// Accepts the next connection on any address. This method is cancel safe.
@@ -46,8 +53,12 @@ impl Listener {
     /// # Errors
     /// Returns the error of the `accept` system call.
     pub(crate) async fn accept(&self) -> io::Result<Connection> {
+        let sockets = match &self.0 {
+            Sockets::Tcp(sockets) => sockets,
+            Sockets::Simulated(listener) => return Connection::simulated(listener.accept().await?),
+        };
         let (stream, address) = poll_fn(|cx| {
-            let mut accepted = self.sockets().map(|socket| socket.poll_accept(cx));
+            let mut accepted = sockets.iter().map(|socket| socket.poll_accept(cx));
             accepted.find(Poll::is_ready).unwrap_or(Poll::Pending)
         })
         .await?;
@@ -62,8 +73,7 @@ impl Listener {
 }
 
 impl From<TcpListener> for Listener {
-    fn from(first: TcpListener) -> Self {
-        let others = Vec::new();
-        Self { first, others }
+    fn from(socket: TcpListener) -> Self {
+        Self(Sockets::Tcp(vec![socket]))
     }
 }

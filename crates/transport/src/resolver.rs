@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -18,9 +18,23 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tower::Service;
 
+use crate::simulated;
+
 /// How long a result waits for a retry if no caller was left to receive it. This exceeds the delay
 /// of every retry loop.
 const UNDELIVERED_LIFETIME: Duration = Duration::from_secs(2);
+
+/// Returns the addresses of `host`, which is a name or an IP address without brackets.
+///
+/// # Errors
+/// Fails if the name does not resolve.
+pub async fn lookup_ips(host: &str) -> io::Result<Vec<IpAddr>> {
+    if let Some(network) = simulated::network() {
+        return Ok(vec![simulated::resolve(network, host)?]);
+    }
+    let addresses = tokio::net::lookup_host((host, 0)).await?;
+    Ok(addresses.map(|address| address.ip()).collect())
+}
 
 /// The result of a lookup.
 #[derive(Debug, Clone)]
@@ -76,7 +90,7 @@ impl Resolver {
         let start = || {
             let (sender, lookup) = watch::channel(None);
             let (look_up, host) = (Arc::clone(&self.look_up), host.to_owned());
-            tokio::task::spawn_blocking(move || {
+            trimaran_runtime::spawn_blocking(move || {
                 let addresses = look_up(&host).map_err(|error| error.to_string());
                 sender.send_replace(Some(Resolution {
                     finished_at: Instant::now(),

@@ -9,26 +9,37 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
+use crate::simulated::{SimulatedSocket, SimulatedStream};
 use crate::tls::Session;
 
 /// An outgoing connection to another node.
 #[derive(Debug)]
-pub struct Stream {
-    socket: TcpStream,
-    tls: Option<Box<Session>>,
+pub struct Stream(Socket);
+
+#[derive(Debug)]
+enum Socket {
+    Plaintext(TcpStream),
+    Tls(TcpStream, Box<Session>),
+    Simulated(Box<SimulatedSocket>),
 }
 
 impl Stream {
     pub(crate) fn new(socket: TcpStream, tls: Option<Session>) -> Self {
-        let tls = tls.map(Box::new);
-        Self { socket, tls }
+        Self(match tls {
+            Some(session) => Socket::Tls(socket, Box::new(session)),
+            None => Socket::Plaintext(socket),
+        })
+    }
+
+    pub(crate) fn simulated(stream: Box<dyn SimulatedStream>) -> Self {
+        Self(Socket::Simulated(Box::new(SimulatedSocket::new(stream))))
     }
 }
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        if let Some(session) = &mut self.tls {
-            session.close(&self.socket);
+        if let Socket::Tls(socket, session) = &mut self.0 {
+            session.close(socket);
         }
     }
 }
@@ -49,10 +60,10 @@ impl AsyncRead for Stream {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { socket, tls } = self.get_mut();
-        match tls {
-            Some(session) => session.poll_read(cx, socket, buffer),
-            None => Pin::new(socket).poll_read(cx, buffer),
+        match &mut self.get_mut().0 {
+            Socket::Tls(socket, session) => session.poll_read(cx, socket, buffer),
+            Socket::Plaintext(socket) => Pin::new(socket).poll_read(cx, buffer),
+            Socket::Simulated(socket) => socket.poll_read(cx, buffer),
         }
     }
 }
@@ -63,10 +74,10 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let Self { socket, tls } = self.get_mut();
-        match tls {
-            Some(session) => session.poll_write(cx, socket, &[IoSlice::new(bytes)]),
-            None => Pin::new(socket).poll_write(cx, bytes),
+        match &mut self.get_mut().0 {
+            Socket::Tls(socket, session) => session.poll_write(cx, socket, &[IoSlice::new(bytes)]),
+            Socket::Plaintext(socket) => Pin::new(socket).poll_write(cx, bytes),
+            Socket::Simulated(socket) => socket.poll_write(cx, &[IoSlice::new(bytes)]),
         }
     }
 
@@ -75,10 +86,10 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Self { socket, tls } = self.get_mut();
-        match tls {
-            Some(session) => session.poll_write(cx, socket, pieces),
-            None => Pin::new(socket).poll_write_vectored(cx, pieces),
+        match &mut self.get_mut().0 {
+            Socket::Tls(socket, session) => session.poll_write(cx, socket, pieces),
+            Socket::Plaintext(socket) => Pin::new(socket).poll_write_vectored(cx, pieces),
+            Socket::Simulated(socket) => socket.poll_write(cx, pieces),
         }
     }
 
@@ -87,18 +98,20 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { socket, tls } = self.get_mut();
-        match tls {
-            Some(session) => session.poll_flush(cx, socket),
-            None => Poll::Ready(Ok(())),
+        match &mut self.get_mut().0 {
+            Socket::Tls(socket, session) => session.poll_flush(cx, socket),
+            Socket::Plaintext(_) | Socket::Simulated(_) => Poll::Ready(Ok(())),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { socket, tls } = self.get_mut();
-        if let Some(session) = tls {
-            ready!(session.poll_shutdown(cx, socket))?;
+        match &mut self.get_mut().0 {
+            Socket::Tls(socket, session) => {
+                ready!(session.poll_shutdown(cx, socket))?;
+                Pin::new(socket).poll_shutdown(cx)
+            }
+            Socket::Plaintext(socket) => Pin::new(socket).poll_shutdown(cx),
+            Socket::Simulated(socket) => socket.poll_shutdown(cx),
         }
-        Pin::new(socket).poll_shutdown(cx)
     }
 }

@@ -63,7 +63,7 @@ impl ClientStream {
         loop {
             // The clone keeps the socket open if this future is dropped.
             let peer = self.peer.clone();
-            let attempt = tokio::task::spawn_blocking(move || {
+            let attempt = trimaran_runtime::spawn_blocking(move || {
                 let socket = peer.plaintext_socket().ok_or(ErrorKind::Unsupported.into());
                 (socket.and_then(|socket| write(socket.as_fd())), write)
             });

@@ -74,7 +74,7 @@ impl Tls {
         loop {
             tokio::time::sleep(RELOAD_INTERVAL).await;
             let tls = self.clone();
-            if let Err(error) = tokio::task::spawn_blocking(move || tls.reload()).await {
+            if let Err(error) = trimaran_runtime::spawn_blocking(move || tls.reload()).await {
                 tracing::debug!(%error, "the check for new TLS certificates did not complete");
             }
         }

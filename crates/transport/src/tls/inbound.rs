@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::failure::to_io_error;
 use super::{HANDSHAKE_RECORD, Session, Tls};
 use crate::connection::Connection;
+use crate::simulated::unsupported_error;
 use crate::{Limits, Peer};
 
 /// How long, and for how many bytes, a rejected connection is drained. Closing a socket with unread
@@ -74,7 +75,8 @@ async fn negotiate(
         limits.handshake_timeout
     };
     let mut first = [0];
-    let Ok(Ok(1)) = timeout(idle_timeout, connection.stream().peek(&mut first)).await else {
+    let socket = connection.read_half()?;
+    let Ok(Ok(1)) = timeout(idle_timeout, socket.peek(&mut first)).await else {
         // Load balancers and other nodes connect only to see whether the port is open.
         return None;
     };
@@ -102,7 +104,8 @@ async fn negotiate(
 async fn handshake(connection: &mut Connection, tls: &Tls, limit: Duration) -> io::Result<()> {
     let server = ServerConnection::new(tls.server_config()).map_err(to_io_error)?;
     let mut session = Session::new(server);
-    let result = timeout(limit, session.handshake(connection.read_half())).await;
+    let socket = connection.read_half().ok_or_else(unsupported_error)?;
+    let result = timeout(limit, session.handshake(&mut *socket)).await;
     let result = result.unwrap_or_else(|_| {
         let cause = format!("the peer did not complete the handshake within {limit:?}");
         Err(io::Error::new(io::ErrorKind::TimedOut, cause))
@@ -113,7 +116,7 @@ async fn handshake(connection: &mut Connection, tls: &Tls, limit: Duration) -> i
             Ok(())
         }
         Err(error) => {
-            session.close(connection.stream());
+            session.close(socket.as_ref());
             Err(error)
         }
     }
