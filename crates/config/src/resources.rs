@@ -1,6 +1,5 @@
 //! [`Resources`]: the memory and processors that this process may use, which determine defaults.
 
-use std::num::NonZero;
 use std::path::{Path, PathBuf};
 
 /// With this much memory, every budget has its full default.
@@ -26,11 +25,16 @@ impl Default for Resources {
 }
 
 impl Resources {
-    /// Reads the limits from `/proc` and from the cgroup file systems, of version 1 or 2.
+    /// Reads the limits from `/proc` and from the cgroup file systems, of version 1 or 2. A
+    /// simulated node has no memory limit, because its behaviour must not depend on the machine.
     pub fn detect() -> Self {
+        let read = |path: &Path| std::fs::read_to_string(path).unwrap_or_default();
         Self {
-            memory_bytes: memory_bytes(&|path| std::fs::read_to_string(path).unwrap_or_default()),
-            processors: std::thread::available_parallelism().map_or(1, NonZero::get),
+            memory_bytes: match trimaran_runtime::is_simulated() {
+                true => None,
+                false => memory_bytes(&read),
+            },
+            processors: trimaran_runtime::parallelism(),
         }
     }
 
