@@ -24,3 +24,5 @@ mod response_body;
 mod rest;
 pub mod server;
 mod wall_clock;
+
+pub use server::{Environment, serve_embedded};

@@ -1,6 +1,6 @@
 //! Reads and formats wall-clock time for record timestamps. It is never used for deadlines.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use trimaran_types::Timestamp;
 
@@ -9,7 +9,7 @@ const MAX_TIMESTAMP_MS: i64 = 253_402_300_799_999;
 
 /// Returns the current wall-clock time.
 pub(crate) fn now() -> Timestamp {
-    let since = SystemTime::now()
+    let since = trimaran_runtime::wall_clock()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     Timestamp(i64::try_from(since.as_millis()).unwrap_or(MAX_TIMESTAMP_MS))

@@ -14,6 +14,7 @@ use futures_util::future::join_all;
 use tokio::net::{UdpSocket, lookup_host};
 use trimaran_config::Address;
 use trimaran_metadata::BrokerRegistration;
+use trimaran_transport::lookup_ips;
 
 use super::Fatal;
 
@@ -66,7 +67,7 @@ pub(super) async fn warn_about_unresolved_names(registration: &BrokerRegistratio
 }
 
 async fn lookup_error(host: &str) -> Option<String> {
-    let error = lookup_host((host, 0)).await.err()?;
+    let error = lookup_ips(host).await.err()?;
     Some(format!("{host}: {error}"))
 }
 
@@ -104,6 +105,10 @@ fn resolve(
 }
 
 async fn detect_address(bound: SocketAddr, controllers: &[String]) -> Result<Address, Fatal> {
+    // A simulated node has neither a routing table nor a machine name.
+    if trimaran_runtime::is_simulated() {
+        return Err(Fatal::NoAddress { listener: bound });
+    }
     let mut route_sources = Vec::new();
     for controller in controllers {
         // Skip a controller whose name does not resolve yet. Any other controller gives the same
@@ -116,8 +121,7 @@ async fn detect_address(bound: SocketAddr, controllers: &[String]) -> Result<Add
         .nodename()
         .to_string_lossy()
         .into_owned();
-    let hostname_ips = lookup_host((name, 0)).await.into_iter().flatten();
-    let hostname_ips: Vec<IpAddr> = hostname_ips.map(|address| address.ip()).collect();
+    let hostname_ips = lookup_ips(&name).await.unwrap_or_default();
     let ip = choose_advertised_ip(bound.is_ipv4(), &route_sources, &hostname_ips)
         .ok_or(Fatal::NoAddress { listener: bound })?;
     if ip.is_loopback() {

@@ -36,11 +36,7 @@ pub fn check_log_directories(config: &BrokerConfig) -> Result<(), Fatal> {
             Err(error @ UnusableDirectory::Inaccessible { .. }) => inaccessible.push(error),
             checked => checked?,
         }
-        match LogDir::check_owner(&RealDisk, log_dir, config.broker_id) {
-            // Locking the directory reports this error, and skips the directory if it can.
-            Err(LogDirError::Io { .. }) => {}
-            checked => checked?,
-        }
+        check_owner(&RealDisk, log_dir, config.broker_id)?;
     }
     let is_any_usable = inaccessible.len() < log_dirs.len();
     match inaccessible.into_iter().next() {
@@ -49,12 +45,28 @@ pub fn check_log_directories(config: &BrokerConfig) -> Result<(), Fatal> {
     }
 }
 
+/// Fails if the directory belongs to another broker. Writes nothing, and blocks.
+pub(super) fn check_owner(
+    disk: &dyn Disk,
+    log_dir: &Path,
+    broker_id: BrokerId,
+) -> Result<(), Fatal> {
+    match LogDir::check_owner(disk, log_dir, broker_id) {
+        // Locking the directory reports this error, and skips the directory if it can.
+        Err(LogDirError::Io { .. }) => Ok(()),
+        checked => Ok(checked?),
+    }
+}
+
 /// Returns the cluster that the directories belong to, or `None` if they are all new.
-pub(super) fn stored_cluster_id(log_dirs: &[PathBuf]) -> Result<Option<ClusterId>, Fatal> {
+pub(super) fn stored_cluster_id(
+    disk: &dyn Disk,
+    log_dirs: &[PathBuf],
+) -> Result<Option<ClusterId>, Fatal> {
     let mut first: Option<ClusterId> = None;
     let mut io_error = None;
     for log_dir in log_dirs {
-        match read_cluster_id(log_dir) {
+        match read_cluster_id(disk, log_dir) {
             Ok(None) => {}
             Ok(Some(found)) => {
                 let expected = *first.get_or_insert(found);
@@ -77,25 +89,26 @@ pub(super) fn stored_cluster_id(log_dirs: &[PathBuf]) -> Result<Option<ClusterId
     }
 }
 
-fn read_cluster_id(log_dir: &Path) -> Result<Option<ClusterId>, LogDirError> {
-    let disk = RealDisk;
+fn read_cluster_id(disk: &dyn Disk, log_dir: &Path) -> Result<Option<ClusterId>, LogDirError> {
     disk.create_dir(log_dir).map_err(|source| LogDirError::Io {
         path: log_dir.to_owned(),
         source,
     })?;
-    Ok(MetaProperties::read(&disk, log_dir)?.map(|meta| meta.cluster_id))
+    Ok(MetaProperties::read(disk, log_dir)?.map(|meta| meta.cluster_id))
 }
 
 /// Locks the directories for this broker, and initialises the empty ones.
 pub(super) async fn lock_directories(
+    disk: &Arc<dyn Disk>,
     log_dirs: &[PathBuf],
     cluster_id: ClusterId,
     broker_id: BrokerId,
     journal: Option<JournalLimits>,
 ) -> Result<LogDirs, Fatal> {
-    let log_dirs = log_dirs.to_owned();
-    let locking =
-        tokio::task::spawn_blocking(move || lock_all(&log_dirs, cluster_id, broker_id, journal));
+    let (disk, log_dirs) = (Arc::clone(disk), log_dirs.to_owned());
+    let locking = trimaran_runtime::spawn_blocking(move || {
+        lock_all(&disk, &log_dirs, cluster_id, broker_id, journal)
+    });
     let locked = locking.await.map_err(|_| Fatal::TaskEnded {
         task: "locking the log directories",
     })??;
@@ -112,6 +125,7 @@ pub(super) async fn lock_directories(
 }
 
 fn lock_all(
+    disk: &Arc<dyn Disk>,
     log_dirs: &[PathBuf],
     cluster_id: ClusterId,
     broker_id: BrokerId,
@@ -120,9 +134,9 @@ fn lock_all(
     let mut locked = LogDirs::default();
     for log_dir in log_dirs {
         let directory_id = DirectoryId::from_uuid(Uuid::new_v4());
-        let disk = Arc::new(RealDisk);
+        let disk = Arc::clone(disk);
         // A directory whose owner cannot be read must not get a lock file.
-        let opened = LogDir::check_owner(&RealDisk, log_dir, broker_id)
+        let opened = LogDir::check_owner(disk.as_ref(), log_dir, broker_id)
             .and_then(|()| LogDir::open(disk, log_dir, cluster_id, broker_id, directory_id));
         let opened = opened.and_then(|mut dir| {
             if let Some(bytes) = process::available_memory_bytes() {

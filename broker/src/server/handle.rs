@@ -1,12 +1,16 @@
-//! The interface for the programs that run a broker: [`run`] and [`ReadinessProbe`].
+//! The interface for the programs that run a broker: [`run`] and [`ReadinessProbe`], and
+//! [`serve_embedded`] for several brokers in one process.
 
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::runtime::{Builder, Runtime};
+use tokio_util::sync::CancellationToken;
+use trimaran_commit_log::Disk;
 
-use super::Fatal;
 use super::config::BrokerConfig;
-use super::run::serve_on;
+use super::run::{serve_in, serve_on};
+use super::{Fatal, RecurringLogs};
 use crate::ops::status::readiness::Readiness;
 
 /// Reports the readiness of a broker in this process, as its `/readyz` does.
@@ -46,6 +50,33 @@ pub fn run(config: BrokerConfig, probe: &ReadinessProbe) -> Result<(), Fatal> {
     // Do not wait for running tasks, because nothing may be written after a fatal error.
     runtime.shutdown_background();
     result
+}
+
+/// What an embedded broker uses instead of the state of its process.
+#[derive(Debug)]
+pub struct Environment {
+    /// The file system of the log directories.
+    pub disk: Arc<dyn Disk>,
+    /// Cancelling this token starts a clean shutdown, as SIGTERM does.
+    pub stop: CancellationToken,
+    /// The broker reports the recurring warnings and errors that the caller passes to this tracker.
+    pub recurring_logs: RecurringLogs,
+}
+
+/// Runs a broker on the current runtime until it is stopped or fails. Unlike [`run`], it installs no
+/// signal handler, changes no limit of the process, and does not check the log directories for
+/// permissions or for the data of other products.
+///
+/// Background tasks may outlive the future, so the caller must drop the runtime when the future ends.
+/// The future is boxed so that the caller does not compile the whole broker again.
+///
+/// # Errors
+/// Returns an unrecoverable error. Nothing was shut down cleanly in that case.
+pub fn serve_embedded(
+    config: BrokerConfig,
+    environment: Environment,
+) -> LocalBoxFuture<'static, Result<(), Fatal>> {
+    Box::pin(serve_in(config, environment))
 }
 
 /// Builds the runtime. A single thread uses the current-thread runtime, because waking another

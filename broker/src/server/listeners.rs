@@ -12,13 +12,12 @@ use std::time::Duration;
 use axum::Router;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use tokio::net::lookup_host;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::paths;
 use trimaran_metadata::ListenerEndpoint;
 use trimaran_transport::{
     AddressLimits, AllowedHost, BindError, BrowserPolicy, CertificateInfo, Limits, Listener,
-    RejectionObserver, Tls, bind, serve,
+    RejectionObserver, Tls, bind, lookup_ips, serve,
 };
 
 use super::Fatal;
@@ -258,12 +257,11 @@ fn limits(config: &ListenersConfig, app: &App, name: &str, tls: Option<&Tls>) ->
 async fn resolve_address_limits(config: &AddressLimitsConfig) -> Result<AddressLimits, Fatal> {
     let mut overrides = BTreeMap::new();
     for (host, limit) in &config.overrides {
-        let addresses = lookup_host((host.as_str(), 0)).await;
-        let addresses = addresses.map_err(|cause| Fatal::UnknownHost {
+        let ips = lookup_ips(host).await.map_err(|cause| Fatal::UnknownHost {
             host: host.clone(),
             cause,
         })?;
-        overrides.extend(addresses.map(|address| (address.ip().to_canonical(), *limit)));
+        overrides.extend(ips.iter().map(|ip| (ip.to_canonical(), *limit)));
     }
     Ok(AddressLimits::new(config.default, overrides))
 }

@@ -1,9 +1,16 @@
 //! The process log, as human-readable text or as one JSON object per line.
 
+use std::sync::LazyLock;
+
+use tracing::Event;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{LevelFilter, ParseError};
 
+use crate::ops::status::problems::RecurringLogs;
 use crate::server::config::{LogFormat, LoggingConfig};
+
+/// The recurring lines of the process log. The state is global because the log is.
+pub(super) static RECURRING_LOGS: LazyLock<RecurringLogs> = LazyLock::new(RecurringLogs::default);
 
 /// Checks that `level` is a level or a filter such as `info,trimaran_broker=debug`.
 ///
@@ -47,7 +54,7 @@ pub fn start(config: &LoggingConfig) -> Result<(), ParseError> {
     let lines = tracing_subscriber::fmt()
         .with_env_filter(trimaran_logging::with_summaries(filter))
         .with_writer(std::io::stderr);
-    let observer = crate::ops::status::problems::observe_log_event;
+    let observer = |event: &Event<'_>| RECURRING_LOGS.observe(event);
     match config.format {
         LogFormat::Text => trimaran_logging::init(lines.with_ansi(false).finish(), observer),
         LogFormat::Json => {

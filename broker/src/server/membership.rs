@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
-use trimaran_commit_log::{LogDir, TAILS_BYTES_DEFAULT};
+use trimaran_commit_log::{Disk, LogDir, TAILS_BYTES_DEFAULT};
 use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
 use trimaran_transport::{NodeRole, Tls};
@@ -55,8 +55,8 @@ pub(super) struct RegisteredBroker {
 /// Joins the controllers' cluster, waiting indefinitely for them to respond.
 pub(super) async fn join(
     config: &BrokerConfig,
-    addresses: Addresses,
-    tls: Option<&Tls>,
+    disk: &Arc<dyn Disk>,
+    (addresses, tls): (Addresses, Option<&Tls>),
     readiness: &Arc<Readiness>,
     tasks: &Tasks,
     stop: &CancellationToken,
@@ -65,19 +65,19 @@ pub(super) async fn join(
     let controller_client = || ControllerClient::new(shared.clone(), config.controllers.clone());
     let feed_client = Arc::new(controller_client().following_active());
     let log_dirs = &config.logs.dirs;
-    let stored_cluster = directory::stored_cluster_id(log_dirs)?;
+    let stored_cluster = directory::stored_cluster_id(disk.as_ref(), log_dirs)?;
     if let Some(stored) = stored_cluster {
         check_cluster_id(config, stored, "the log directories", "log.dirs")?;
     }
     // Lock initialised directories before reading or writing anything else in them.
     let locked_dirs = match stored_cluster {
-        Some(cluster_id) => Some(lock_dirs(config, cluster_id).await?),
+        Some(cluster_id) => Some(lock_dirs(config, disk, cluster_id).await?),
         None => None,
     };
     let follower = MetadataFollower::open(FollowerStart {
         controllers: Arc::clone(&feed_client),
         cluster_id: stored_cluster,
-        checkpoint: Checkpoint::in_log_dir(&log_dirs[0]),
+        checkpoint: Checkpoint::in_log_dir(Arc::clone(disk), &log_dirs[0]),
         stop: stop.clone(),
     })
     .await;
@@ -90,7 +90,7 @@ pub(super) async fn join(
     check_cluster_id(config, cluster_id, "the controllers", controllers_key)?;
     let locked_dirs = match locked_dirs {
         Some(locked_dirs) => locked_dirs,
-        None => lock_dirs(config, cluster_id).await?,
+        None => lock_dirs(config, disk, cluster_id).await?,
     };
     readiness.set_phase(Phase::Registering);
     let identity = identity(config, addresses, &locked_dirs);
@@ -132,10 +132,14 @@ pub(super) async fn join(
 }
 
 /// Locks the log directories, and fits their caches to the available memory.
-async fn lock_dirs(config: &BrokerConfig, cluster_id: ClusterId) -> Result<LogDirs, Fatal> {
+async fn lock_dirs(
+    config: &BrokerConfig,
+    disk: &Arc<dyn Disk>,
+    cluster_id: ClusterId,
+) -> Result<LogDirs, Fatal> {
     let (dirs, journal) = (&config.logs.dirs, config.logs.journal);
     let mut locked =
-        directory::lock_directories(dirs, cluster_id, config.broker_id, journal).await?;
+        directory::lock_directories(disk, dirs, cluster_id, config.broker_id, journal).await?;
     for dir in &mut locked.dirs {
         dir.limit_caches(config.resources.budget(TAILS_BYTES_DEFAULT, 0));
     }

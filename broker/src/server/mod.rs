@@ -41,5 +41,7 @@ mod topic_defaults;
 
 pub use directory::check_log_directories;
 pub use fatal::Fatal;
-pub use handle::{ReadinessProbe, run};
+pub use handle::{Environment, ReadinessProbe, run, serve_embedded};
 pub use security::check_certificates;
+
+pub use crate::ops::status::problems::RecurringLogs;

@@ -3,15 +3,20 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio_util::sync::CancellationToken;
 use trimaran_config::Resources;
 
 use super::Fatal;
 
 /// Receives the signals that request a clean shutdown.
 #[derive(Debug)]
-pub(super) struct StopSignals {
-    terminate: Signal,
-    interrupt: Signal,
+pub(super) enum StopSignals {
+    Process {
+        terminate: Signal,
+        interrupt: Signal,
+    },
+    /// Cancelling the token counts as one signal. The token is `None` once that was received.
+    Embedded(Option<CancellationToken>),
 }
 
 impl StopSignals {
@@ -23,7 +28,7 @@ impl StopSignals {
                 cause,
             })
         };
-        Ok(Self {
+        Ok(Self::Process {
             terminate: on(SignalKind::terminate())?,
             interrupt: on(SignalKind::interrupt())?,
         })
@@ -31,9 +36,20 @@ impl StopSignals {
 
     /// Waits for the next signal and returns its name.
     pub(super) async fn next(&mut self) -> &'static str {
-        tokio::select! {
-            _ = self.terminate.recv() => "SIGTERM",
-            _ = self.interrupt.recv() => "SIGINT",
+        match self {
+            Self::Process {
+                terminate,
+                interrupt,
+            } => tokio::select! {
+                _ = terminate.recv() => "SIGTERM",
+                _ = interrupt.recv() => "SIGINT",
+            },
+            Self::Embedded(Some(stop)) => {
+                stop.cancelled().await;
+                *self = Self::Embedded(None);
+                "stop request"
+            }
+            Self::Embedded(None) => std::future::pending().await,
         }
     }
 }
@@ -89,7 +105,19 @@ pub(super) fn log_resources(resources: Resources) {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
+
+    #[test]
+    fn cancellation_is_one_signal_so_that_the_shutdown_is_not_cut_short() {
+        let stop = CancellationToken::new();
+        let mut signals = StopSignals::Embedded(Some(stop.clone()));
+        assert_eq!(signals.next().now_or_never(), None);
+        stop.cancel();
+        assert_eq!(signals.next().now_or_never(), Some("stop request"));
+        assert_eq!(signals.next().now_or_never(), None);
+    }
 
     #[test]
     fn soft_limit_is_raised_to_the_hard_limit() {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+use trimaran_commit_log::{Disk, RealDisk};
 use trimaran_metadata::MetadataImage;
 use trimaran_transport::Tls;
 
@@ -15,7 +16,10 @@ use super::observations::{self, MetricSources};
 use super::process::{self, StopSignals};
 use super::security::{self, ListenerGuards};
 use super::tasks::Tasks;
-use super::{Fatal, ReadinessProbe, controlled_shutdown, membership, topic_defaults};
+use super::{
+    Environment, Fatal, ReadinessProbe, controlled_shutdown, directory, logging, membership,
+    topic_defaults,
+};
 use crate::cluster::session::{SessionIntent, SessionState};
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::runtime::ReplicaGrowth;
@@ -24,7 +28,7 @@ use crate::coordinators::transactions::{
 };
 use crate::ops::security::Security;
 use crate::ops::status::metrics::Metrics;
-use crate::ops::status::problems::Problems;
+use crate::ops::status::problems::{Problems, RecurringLogs};
 use crate::ops::status::readiness::{Phase, Readiness};
 use crate::ops::{App, Ops, OpsParts};
 use crate::peer::routing::PartitionRouter;
@@ -48,6 +52,13 @@ struct Running {
     intent: watch::Sender<SessionIntent>,
 }
 
+/// What differs between a broker that owns its process and an embedded one.
+struct Host {
+    disk: Arc<dyn Disk>,
+    signals: StopSignals,
+    recurring_logs: RecurringLogs,
+}
+
 /// Runs a broker until it receives a stop signal or fails. `probe` follows its readiness.
 pub(super) fn serve_on(
     runtime: &Runtime,
@@ -58,20 +69,44 @@ pub(super) fn serve_on(
     let guards = ListenerGuards::load(&config)?;
     let authorizer = security::open_authorizer(&config)?;
     let audit = authorizer.audit.clone();
-    let result = runtime.block_on(serve(config, guards, authorizer, probe.readiness()));
+    let host = Host {
+        disk: Arc::new(RealDisk),
+        signals: runtime.block_on(async { StopSignals::listen() })?,
+        recurring_logs: logging::RECURRING_LOGS.clone(),
+    };
+    process::log_resources(config.resources);
+    process::raise_open_file_limit(config.listeners.connections_max, guards.clients.len());
+    let result = runtime.block_on(serve(config, host, guards, authorizer, probe.readiness()));
+    audit.flush();
+    result
+}
+
+/// Runs a broker on the current runtime until `environment` stops it or it fails.
+pub(super) async fn serve_in(config: BrokerConfig, environment: Environment) -> Result<(), Fatal> {
+    for log_dir in &config.logs.dirs {
+        directory::check_owner(environment.disk.as_ref(), log_dir, config.broker_id)?;
+    }
+    let guards = ListenerGuards::load(&config)?;
+    let authorizer = security::open_authorizer(&config)?;
+    let audit = authorizer.audit.clone();
+    let host = Host {
+        disk: environment.disk,
+        signals: StopSignals::Embedded(Some(environment.stop)),
+        recurring_logs: environment.recurring_logs,
+    };
+    let result = Box::pin(serve(config, host, guards, authorizer, Arc::default())).await;
     audit.flush();
     result
 }
 
 async fn serve(
     config: BrokerConfig,
+    host: Host,
     guards: ListenerGuards,
     authorizer: Security,
     readiness: Arc<Readiness>,
 ) -> Result<(), Fatal> {
-    let mut signals = StopSignals::listen()?;
-    process::log_resources(config.resources);
-    process::raise_open_file_limit(config.listeners.connections_max, guards.clients.len());
+    let mut signals = host.signals;
     let (tasks, mut failures) = Tasks::new();
     let app = Arc::new(App::new(
         Arc::clone(&readiness),
@@ -79,6 +114,7 @@ async fn serve(
         &config.requests,
         authorizer,
     ));
+    app.problems.watch_log(host.recurring_logs);
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
     let peer_server = listeners::peer_server(&app);
     guards.maintain(&app, &tasks, &stop_listening);
@@ -90,7 +126,7 @@ async fn serve(
         node_tls: guards.node_tls,
         peer_server,
     };
-    let starting = start(&config, network, &app, &tasks, &stop_membership);
+    let starting = start(&config, &host.disk, network, &app, &tasks, &stop_membership);
     let running = tokio::select! {
         started = starting => started?,
         failure = next_failure(&mut failures) => return Err(failure),
@@ -130,6 +166,7 @@ async fn next_failure(failures: &mut mpsc::Receiver<Fatal>) -> Fatal {
 /// Starts the broker, and returns once it is unfenced and serving.
 async fn start(
     config: &BrokerConfig,
+    disk: &Arc<dyn Disk>,
     network: Network,
     app: &Arc<App>,
     tasks: &Tasks,
@@ -138,9 +175,9 @@ async fn start(
     let readiness = &app.readiness;
     let (addresses, tls) = (network.addresses, network.node_tls.as_ref());
     let client_address = addresses.client.clone();
-    let member = membership::join(config, addresses, tls, readiness, tasks, stop).await?;
+    let member = membership::join(config, disk, (addresses, tls), readiness, tasks, stop).await?;
     membership::wait_for_own_registration(config, &member.image, &member.state).await?;
-    topic_defaults::apply(config, &member, tasks, stop).await?;
+    topic_defaults::apply(config, disk, &member, tasks, stop).await?;
     let image = Arc::clone(&member.image.borrow());
     let (state, intent) = (member.state.clone(), member.intent.clone());
     let (images, feed, cluster_id) = (member.image.clone(), member.feed.clone(), member.cluster_id);
@@ -347,7 +384,7 @@ async fn stop(
     } = running.data_plane;
     stop_data_plane.cancel();
     fetchers.stop();
-    let stopping = tokio::task::spawn_blocking(move || {
+    let stopping = trimaran_runtime::spawn_blocking(move || {
         log_scrub.stop();
         log_cleaner.stop();
     });

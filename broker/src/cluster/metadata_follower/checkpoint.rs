@@ -6,11 +6,11 @@
 //!
 //! The image includes the users' credentials, so only the file's owner may read it.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use trimaran_commit_log::{Disk, OpenMode};
 use trimaran_metadata::{ImageFile, MetadataImage, SnapshotError};
 use trimaran_types::ClusterId;
 
@@ -21,6 +21,7 @@ const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 /// The location of the metadata checkpoint.
 #[derive(Debug, Clone)]
 pub(crate) struct Checkpoint {
+    disk: Arc<dyn Disk>,
     directory: PathBuf,
 }
 
@@ -49,8 +50,9 @@ pub(crate) enum CheckpointError {
 
 impl Checkpoint {
     /// Returns the checkpoint in the `metadata` subdirectory of a log directory.
-    pub(crate) fn in_log_dir(log_dir: &Path) -> Self {
+    pub(crate) fn in_log_dir(disk: Arc<dyn Disk>, log_dir: &Path) -> Self {
         Self {
+            disk,
             directory: log_dir.join("metadata"),
         }
     }
@@ -67,14 +69,13 @@ impl Checkpoint {
         &self,
         cluster_id: ClusterId,
     ) -> Result<Option<MetadataImage>, CheckpointError> {
-        let file = self.file();
-        let bytes = match fs::metadata(&file) {
-            Ok(metadata) if metadata.len() > FILE_BYTES_MAX => {
+        let bytes = match self.read() {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => {
                 return Err(CheckpointError::Damaged {
                     cause: "it is too large",
                 });
             }
-            Ok(_) => fs::read(&file).map_err(|cause| self.io_error(cause))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(self.io_error(error)),
         };
@@ -93,6 +94,21 @@ impl Checkpoint {
         Ok(Some(image))
     }
 
+    /// Returns the file's content, or `None` if it exceeds [`FILE_BYTES_MAX`].
+    fn read(&self) -> io::Result<Option<Vec<u8>>> {
+        let file = self.disk.open(&self.file(), OpenMode::Existing)?;
+        let length = file.bytes()?;
+        if length > FILE_BYTES_MAX {
+            return Ok(None);
+        }
+        let (length, mut bytes) = (
+            usize::try_from(length).map_err(io::Error::other)?,
+            Vec::new(),
+        );
+        file.read_at(0, length, &mut bytes)?;
+        Ok(Some(bytes))
+    }
+
     /// Writes `image` durably.
     ///
     /// # Errors
@@ -107,23 +123,19 @@ impl Checkpoint {
     }
 
     fn replace(&self, content: &[u8]) -> io::Result<()> {
-        fs::create_dir_all(&self.directory)?;
+        self.disk.create_dir(&self.directory)?;
         let temp_path = self.directory.join("image-checkpoint.tmp");
         // The mode applies only to a new file, so a leftover of an interrupted write is not reused.
-        match fs::remove_file(&temp_path) {
+        match self.disk.remove_file(&temp_path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        let mut file = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&temp_path)?;
-        file.write_all(content)?;
-        file.sync_all()?;
+        let file = self.disk.create_private(&temp_path)?;
+        file.write_all_at(0, content)?;
+        file.sync_data()?;
         drop(file);
-        fs::rename(&temp_path, self.file())?;
-        File::open(&self.directory)?.sync_all()
+        self.disk.rename(&temp_path, &self.file())?;
+        self.disk.sync_dir(&self.directory)
     }
 
     fn io_error(&self, cause: io::Error) -> CheckpointError {
@@ -136,12 +148,15 @@ impl Checkpoint {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+    use trimaran_commit_log::RealDisk;
     use trimaran_metadata::MetadataEntry;
     use trimaran_metadata::record::Topic;
     use trimaran_security::users::{ScramCredential, ScramMechanism};
+    use trimaran_sim_disk::NodeDisk;
     use trimaran_types::{MetadataOffset, Timestamp, TopicId, TopicName};
 
     fn cluster(number: u128) -> ClusterId {
@@ -165,7 +180,7 @@ mod tests {
     #[test]
     fn saved_image_is_loaded_and_replaced_by_a_newer_one() {
         let directory = tempfile::tempdir().unwrap();
-        let checkpoint = Checkpoint::in_log_dir(directory.path());
+        let checkpoint = Checkpoint::in_log_dir(Arc::new(RealDisk), directory.path());
         assert!(checkpoint.load(cluster(1)).unwrap().is_none());
         checkpoint.save(cluster(1), &image()).unwrap();
         assert_eq!(checkpoint.load(cluster(1)).unwrap(), Some(image()));
@@ -175,9 +190,26 @@ mod tests {
     }
 
     #[test]
+    fn replaced_checkpoint_survives_a_power_cut() {
+        for seed in 0..20 {
+            let disk = NodeDisk::new(seed);
+            let (mounted, root) = (disk.mount(), Path::new("/"));
+            mounted.create_dir(Path::new("/metadata")).unwrap();
+            mounted.sync_dir(root).unwrap();
+            let checkpoint = Checkpoint::in_log_dir(mounted, root);
+            let newer = image().advance(12, 3);
+            checkpoint.save(cluster(1), &image()).unwrap();
+            checkpoint.save(cluster(1), &newer).unwrap();
+            disk.cut_power();
+            let loaded = Checkpoint::in_log_dir(disk.mount(), root).load(cluster(1));
+            assert_eq!(loaded.unwrap(), Some(newer), "seed {seed}");
+        }
+    }
+
+    #[test]
     fn other_cluster_and_any_corruption_are_rejected() {
         let directory = tempfile::tempdir().unwrap();
-        let checkpoint = Checkpoint::in_log_dir(directory.path());
+        let checkpoint = Checkpoint::in_log_dir(Arc::new(RealDisk), directory.path());
         checkpoint.save(cluster(1), &image()).unwrap();
         assert!(checkpoint.load(cluster(2)).is_err());
         let intact = fs::read(checkpoint.file()).unwrap();
@@ -197,7 +229,7 @@ mod tests {
     #[test]
     fn checkpoint_is_readable_only_by_its_owner_even_after_an_interrupted_write() {
         let directory = tempfile::tempdir().unwrap();
-        let checkpoint = Checkpoint::in_log_dir(directory.path());
+        let checkpoint = Checkpoint::in_log_dir(Arc::new(RealDisk), directory.path());
         let leftover = directory.path().join("metadata/image-checkpoint.tmp");
         fs::create_dir(directory.path().join("metadata")).unwrap();
         fs::write(&leftover, b"half a fi").unwrap();
@@ -210,7 +242,7 @@ mod tests {
     #[test]
     fn credentials_are_restored_and_an_image_with_blank_ones_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
-        let checkpoint = Checkpoint::in_log_dir(directory.path());
+        let checkpoint = Checkpoint::in_log_dir(Arc::new(RealDisk), directory.path());
         let mechanism = ScramMechanism::Sha256;
         let credential = ScramCredential::from_salted_password(mechanism, b"p", vec![1], 4_096);
         let mut image = image();
@@ -226,7 +258,7 @@ mod tests {
     #[test]
     fn interrupted_write_keeps_the_previous_image() {
         let directory = tempfile::tempdir().unwrap();
-        let checkpoint = Checkpoint::in_log_dir(directory.path());
+        let checkpoint = Checkpoint::in_log_dir(Arc::new(RealDisk), directory.path());
         checkpoint.save(cluster(1), &image()).unwrap();
         fs::write(
             directory.path().join("metadata/image-checkpoint.tmp"),

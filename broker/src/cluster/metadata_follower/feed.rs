@@ -185,7 +185,7 @@ impl PartialSnapshot {
                     require_credentials(&records, address)?;
                     // Replaying a frame takes milliseconds, so keep it off the async worker
                     // threads.
-                    let replaying = tokio::task::spawn_blocking(move || {
+                    let replaying = trimaran_runtime::spawn_blocking(move || {
                         replay.replay(&records).map(|()| replay)
                     });
                     let replayed = replaying.await;

@@ -438,7 +438,7 @@ impl MetadataFollower {
         }
         self.checkpointed_index = image.position.index;
         let checkpoint = self.start.checkpoint.clone();
-        Some(tokio::task::spawn_blocking(move || {
+        Some(trimaran_runtime::spawn_blocking(move || {
             if let Err(error) = checkpoint.save(cluster_id, &image) {
                 tracing::warn!(
                     ?error,
@@ -451,7 +451,7 @@ impl MetadataFollower {
 
 async fn load_checkpoint(checkpoint: &Checkpoint, cluster_id: ClusterId) -> MetadataImage {
     let checkpoint = checkpoint.clone();
-    let loaded = tokio::task::spawn_blocking(move || checkpoint.load(cluster_id)).await;
+    let loaded = trimaran_runtime::spawn_blocking(move || checkpoint.load(cluster_id)).await;
     match loaded {
         Ok(Ok(Some(image))) => {
             tracing::info!(index = image.position.index, "metadata image found on disk");

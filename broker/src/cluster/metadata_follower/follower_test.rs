@@ -19,6 +19,7 @@ use trimaran_api::controller::{
 };
 use trimaran_api::rpc::Connector;
 use trimaran_api::{ApiError, headers, paths};
+use trimaran_commit_log::RealDisk;
 use trimaran_metadata::record::{Topic, UserScramCredential};
 use trimaran_metadata::{MetadataImage, MetadataRecord, Snapshot};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
@@ -172,7 +173,7 @@ async fn follower(
     MetadataFollower::open(FollowerStart {
         controllers: Arc::new(ControllerClient::new(connector, vec![address]).following_active()),
         cluster_id,
-        checkpoint: Checkpoint::in_log_dir(directory),
+        checkpoint: Checkpoint::in_log_dir(Arc::new(RealDisk), directory),
         stop: stop.clone(),
     })
     .await
@@ -303,7 +304,8 @@ async fn snapshot_replaces_purged_entries() {
     follow_to(51, &script, directory.path()).await;
     assert_eq!(script.requested_indexes.lock().unwrap()[..4], [1, 1, 1, 51]);
     assert_eq!(script.snapshots.load(Ordering::Relaxed), 3);
-    let checkpointed = Checkpoint::in_log_dir(directory.path()).load(cluster(1));
+    let checkpointed =
+        Checkpoint::in_log_dir(Arc::new(RealDisk), directory.path()).load(cluster(1));
     assert_eq!(
         checkpointed.unwrap().unwrap().topics,
         large_image(51).topics
@@ -325,7 +327,8 @@ async fn page_with_a_blank_credential_is_fetched_again() {
     blanked.entries[0].records[0].blank_credential();
     let script = Arc::new(Script::new([blanked, complete]));
     follow_to(1, &script, directory.path()).await;
-    let checkpointed = Checkpoint::in_log_dir(directory.path()).load(cluster(1));
+    let checkpointed =
+        Checkpoint::in_log_dir(Arc::new(RealDisk), directory.path()).load(cluster(1));
     assert_eq!(checkpointed.unwrap().unwrap().users, large_image(1).users);
 }
 

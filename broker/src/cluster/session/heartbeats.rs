@@ -157,18 +157,12 @@ impl Session {
         let last_progress = watch::Sender::new(Instant::now());
         self.progress = Some(last_progress.subscribe());
         let interval = self.start.config.session_timeout / PROGRESS_SIGNALS_PER_SESSION;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(SessionError::Thread)?;
         let (result_sender, result) = oneshot::channel();
-        std::thread::Builder::new()
-            .name("session".to_owned())
-            .spawn(move || {
-                // Sending fails only if the process is exiting.
-                drop(result_sender.send(runtime.block_on(self.run())));
-            })
-            .map_err(SessionError::Thread)?;
+        let running = async move {
+            // Sending fails only if the process is exiting.
+            drop(result_sender.send(Box::pin(self.run()).await));
+        };
+        trimaran_runtime::spawn_isolated("session", running).map_err(SessionError::Thread)?;
         let progress = async {
             loop {
                 tokio::time::sleep(interval).await;

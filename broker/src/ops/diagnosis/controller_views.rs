@@ -8,12 +8,12 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use trimaran_api::controller::{BrokerStatus, FeaturesStatus, MetadataSnapshot, QuorumStatus};
 use trimaran_api::rpc::Request;
 use trimaran_api::{body, headers, paths};
 use trimaran_metadata::{BrokerRegistration, ImagePosition, MetadataImage, Snapshot};
+use trimaran_runtime::spawn_blocking;
 use trimaran_types::KafkaError;
 
 use crate::ops::cluster::ControllerView;

@@ -87,7 +87,7 @@ impl Ops {
 
     async fn log_if_password_differs(&self, admin: &Arc<BootstrapAdmin>) {
         let (checked, image) = (Arc::clone(admin), self.image());
-        let differs = tokio::task::spawn_blocking(move || checked.has_other_password(&image));
+        let differs = trimaran_runtime::spawn_blocking(move || checked.has_other_password(&image));
         if differs.await.unwrap_or(false) {
             tracing::info!(
                 user = admin.user,
@@ -99,7 +99,7 @@ impl Ops {
 
     async fn create_bootstrap_admin(&self, admin: &Arc<BootstrapAdmin>) -> OpResult<()> {
         let hashed = Arc::clone(admin);
-        let credentials = tokio::task::spawn_blocking(move || hashed.credentials()).await;
+        let credentials = trimaran_runtime::spawn_blocking(move || hashed.credentials()).await;
         let upserts = credentials.ok().flatten().ok_or_else(|| {
             let message = "the operating system provided no random bytes for a salt";
             OpError::new(KafkaError::UnknownServerError, message)

@@ -20,7 +20,7 @@ use crate::ops::OpResult;
 /// Runs `work` on a blocking thread. It takes no codec permit, so that a summary which waits for a
 /// hung disk cannot delay producers.
 async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> OpResult<T> {
-    let task = tokio::task::spawn_blocking(work);
+    let task = trimaran_runtime::spawn_blocking(work);
     Ok(task.await.map_err(task_error)?)
 }
 

@@ -375,7 +375,7 @@ impl LocalPartitions for Replicas {
         let replicas: Vec<PartitionHandle> = replicas.collect();
         async move {
             // Each replica's last batch may have to be read from disk.
-            let reading = tokio::task::spawn_blocking(move || {
+            let reading = trimaran_runtime::spawn_blocking(move || {
                 replicas.iter().map(PartitionHandle::end).collect()
             });
             reading.await.unwrap_or_default()

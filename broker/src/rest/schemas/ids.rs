@@ -34,7 +34,7 @@ pub(super) async fn search(Caller { ops, context, .. }: Caller, query: QueryArgs
     };
     let versions = ops.search_schemas(&context, search).await?;
     // The texts can add up to many megabytes.
-    let response = tokio::task::spawn_blocking(move || {
+    let response = trimaran_runtime::spawn_blocking(move || {
         json_response(&versions.iter().map(version_data).collect::<Vec<_>>())
     });
     (response.await).map_err(|error| ApiError::new(500, error.to_string()))?

@@ -1,10 +1,11 @@
 //! [`BaseFile`]: stores the topic defaults of a broker's previous merge in a log directory.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use trimaran_commit_log::{Disk, OpenMode};
 
 use super::merge::Values;
 
@@ -21,17 +22,19 @@ struct Content {
 /// The location of the file.
 #[derive(Debug, Clone)]
 pub(super) struct BaseFile {
+    disk: Arc<dyn Disk>,
     directory: PathBuf,
 }
 
 impl BaseFile {
     /// Selects the log directory that has the file, or else the first one. Returns `None` if there is
     /// no directory.
-    pub(super) fn locate(log_dirs: &[&Path]) -> Option<Self> {
+    pub(super) fn locate(disk: &Arc<dyn Disk>, log_dirs: &[&Path]) -> Option<Self> {
         let mut candidates = log_dirs.iter().map(|log_dir| Self {
+            disk: Arc::clone(disk),
             directory: log_dir.join(DIRECTORY),
         });
-        let existing = candidates.clone().find(|file| file.path().exists());
+        let existing = candidates.clone().find(Self::exists);
         existing.or_else(|| candidates.next())
     }
 
@@ -39,9 +42,22 @@ impl BaseFile {
         self.directory.join(FILE_NAME)
     }
 
+    fn exists(&self) -> bool {
+        let entries = self.disk.list(&self.directory).unwrap_or_default();
+        entries.iter().any(|entry| entry.name == FILE_NAME)
+    }
+
+    fn read(&self) -> io::Result<Vec<u8>> {
+        let file = self.disk.open(&self.path(), OpenMode::Existing)?;
+        let length = usize::try_from(file.bytes()?).map_err(io::Error::other)?;
+        let mut bytes = Vec::new();
+        file.read_at(0, length, &mut bytes)?;
+        Ok(bytes)
+    }
+
     /// Returns the stored values, of which there are none if the file does not exist.
     pub(super) fn load(&self) -> io::Result<Values> {
-        let content: Content = match fs::read(self.path()) {
+        let content: Content = match self.read() {
             Ok(bytes) => serde_json::from_slice(&bytes)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Values::new()),
             Err(error) => return Err(error),
@@ -55,36 +71,45 @@ impl BaseFile {
     /// Replaces the file atomically and durably, or removes it if there are no values.
     pub(super) fn save(&self, values: Values) -> io::Result<()> {
         if values.is_empty() {
-            fs::remove_file(self.path())?;
+            self.disk.remove_file(&self.path())?;
         } else {
-            fs::create_dir_all(&self.directory)?;
+            self.disk.create_dir(&self.directory)?;
             let content = Content {
                 version: VERSION,
                 values,
             };
             let temp_path = self.path().with_extension("tmp");
-            let mut file = File::create(&temp_path)?;
-            file.write_all(&serde_json::to_vec_pretty(&content)?)?;
-            file.sync_all()?;
-            fs::rename(&temp_path, self.path())?;
+            let file = self.disk.open(&temp_path, OpenMode::Empty)?;
+            file.write_all_at(0, &serde_json::to_vec_pretty(&content)?)?;
+            file.sync_data()?;
+            self.disk.rename(&temp_path, &self.path())?;
         }
-        File::open(&self.directory)?.sync_all()
+        self.disk.sync_dir(&self.directory)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use trimaran_commit_log::RealDisk;
+
     use super::*;
+
+    fn locate(log_dirs: &[&Path]) -> BaseFile {
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+        BaseFile::locate(&disk, log_dirs).unwrap()
+    }
 
     #[test]
     fn values_are_found_after_the_log_directories_are_reordered() {
         let root = tempfile::tempdir().unwrap();
         let (a, b) = (root.path().join("a"), root.path().join("b"));
         let values = Values::from([("log.roll.ms".to_owned(), "5".to_owned())]);
-        let file = BaseFile::locate(&[&a, &b]).unwrap();
+        let file = locate(&[&a, &b]);
         assert_eq!(file.load().unwrap(), Values::new());
         file.save(values.clone()).unwrap();
-        let file = BaseFile::locate(&[&b, &a]).unwrap();
+        let file = locate(&[&b, &a]);
         assert_eq!(file.path(), a.join("metadata/topic-defaults"));
         assert_eq!(file.load().unwrap(), values);
         file.save(Values::new()).unwrap();
@@ -95,7 +120,7 @@ mod tests {
     fn only_a_complete_file_of_version_1_is_loaded() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir(root.path().join(DIRECTORY)).unwrap();
-        let file = BaseFile::locate(&[root.path()]).unwrap();
+        let file = locate(&[root.path()]);
         let load = |text: &str| {
             fs::write(file.path(), text).unwrap();
             file.load()

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::{AlterBrokerConfigsRequest, BrokerConfigs, ConfigEntry};
 use trimaran_api::paths;
 use trimaran_api::rpc::{CallError, Request};
-use trimaran_commit_log::LogDir;
+use trimaran_commit_log::{Disk, LogDir};
 use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, KafkaError};
@@ -38,12 +38,13 @@ const RETRY_BACKOFF: Backoff = Backoff::from_millis(100, 5_000);
 /// configured value then applies again.
 pub(super) async fn apply(
     config: &BrokerConfig,
+    disk: &Arc<dyn Disk>,
     member: &RegisteredBroker,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<(), Fatal> {
     let log_dirs = member.locked_dirs.dirs.iter().map(LogDir::data_dir);
-    let Some(base_file) = BaseFile::locate(&log_dirs.collect::<Vec<&Path>>()) else {
+    let Some(base_file) = BaseFile::locate(disk, &log_dirs.collect::<Vec<&Path>>()) else {
         return Ok(());
     };
     let mut writer = DefaultsWriter {
@@ -197,7 +198,7 @@ impl DefaultsWriter {
     async fn save_base(&mut self, base: Values) {
         self.base.clone_from(&base);
         let file = self.base_file.clone();
-        let saved = tokio::task::spawn_blocking(move || file.save(base)).await;
+        let saved = trimaran_runtime::spawn_blocking(move || file.save(base)).await;
         if let Err(error) = saved.unwrap_or_else(|error| Err(error.into())) {
             tracing::warn!(
                 path = %self.base_file.path().display(),

@@ -32,7 +32,7 @@ pub(super) struct Verifier {
 
 impl Verifier {
     pub(super) fn new() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let cores = trimaran_runtime::parallelism();
         Self::with_limits((cores / 4).clamp(1, RUNNING_MAX), ADMITTED_MAX)
     }
 
@@ -79,7 +79,7 @@ impl Verifier {
             return Ok(login);
         }
         let cache = Arc::clone(&self.cache);
-        let checking = tokio::task::spawn_blocking(move || {
+        let checking = trimaran_runtime::spawn_blocking(move || {
             // The thread holds the permit, because it continues if the client disconnects.
             let _running = running;
             let login = Arc::new(check()?);

@@ -9,6 +9,10 @@ use trimaran_api::problems::{Problem, Severity, kinds};
 const REPORT_PERCENT: u64 = 90;
 
 pub(super) fn problems() -> Vec<Problem> {
+    // A simulated node has no descriptors, and those of the process belong to the simulator.
+    if trimaran_runtime::is_simulated() {
+        return Vec::new();
+    }
     let Some(limit) = getrlimit(Resource::Nofile).current else {
         return Vec::new();
     };

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_data_plane::replicas::Replicas;
 
-pub(crate) use recurring_logs::observe_log_event;
+pub use recurring_logs::RecurringLogs;
 
 use crate::cluster::metadata_follower::FeedStatus;
 use crate::coordinators::runtime::LoadingGauge;
@@ -43,12 +43,9 @@ impl fmt::Debug for Problems {
 }
 
 impl Default for Problems {
-    /// Starts with the sources that concern the whole process.
+    /// Starts with the source that concerns the whole process.
     fn default() -> Self {
-        let sources: Vec<Source> = vec![
-            Box::new(descriptors::problems),
-            Box::new(recurring_logs::problems),
-        ];
+        let sources: Vec<Source> = vec![Box::new(descriptors::problems)];
         Self {
             sources: RwLock::new(sources),
         }
@@ -59,6 +56,11 @@ impl Problems {
     /// Adds a source. It runs for every report and must not block.
     pub(crate) fn add_source(&self, source: impl Fn() -> Vec<Problem> + Send + Sync + 'static) {
         self.sources.write().push(Box::new(source));
+    }
+
+    /// Reports the warnings and errors that the broker keeps logging.
+    pub(crate) fn watch_log(&self, recurring_logs: RecurringLogs) {
+        self.add_source(move || recurring_logs.problems());
     }
 
     /// Reports the problems of log directories, replicas, writes, replication and compaction.

@@ -4,10 +4,11 @@
 //! cannot delete a segment or a checkpoint that cannot be written. A recurring error degrades the broker's
 //! health. A recurring warning is only a note, because clients can cause warnings.
 //!
-//! The state is global because the log is. Bounds: one entry for each log statement in the program.
+//! Bounds: one entry for each log statement in the program.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -29,8 +30,12 @@ const TEXT_BYTES_MAX: usize = 500;
 /// Warnings with this log target mean that clients cannot connect, so they count as errors.
 const ACCEPT_TARGET: &str = "trimaran_transport::accept";
 
-/// The series of each log statement, by the name that `tracing` derives from its file and line.
-static SERIES: Mutex<BTreeMap<&'static str, (Series, Line)>> = Mutex::new(BTreeMap::new());
+/// Tracks the warnings and errors of one broker. Clones share their state.
+#[derive(Debug, Clone, Default)]
+pub struct RecurringLogs {
+    /// The series of each log statement, by the name that `tracing` derives from its file and line.
+    series: Arc<Mutex<BTreeMap<&'static str, (Series, Line)>>>,
+}
 
 /// The times at which one log statement occurred.
 #[derive(Debug, Clone, Copy)]
@@ -117,27 +122,27 @@ impl Visit for Line {
     }
 }
 
-/// Counts a log event. The subscriber calls this before it applies the rate limit.
-pub(crate) fn observe_log_event(event: &Event<'_>) {
-    if !matches!(*event.metadata().level(), Level::ERROR | Level::WARN) {
-        return;
+impl RecurringLogs {
+    /// Counts a log event. The subscriber calls this before it applies the rate limit.
+    pub fn observe(&self, event: &Event<'_>) {
+        if !matches!(*event.metadata().level(), Level::ERROR | Level::WARN) {
+            return;
+        }
+        let (name, now) = (event.metadata().name(), Instant::now());
+        let previous = self.series.lock().get(name).map(|(series, _)| *series);
+        let series = previous.map_or(Some(Series::starting(now)), |it| it.continued(now));
+        if let Some(series) = series {
+            // Formatting a field may log, so it happens outside the lock.
+            let line = Line::of(event);
+            self.series.lock().insert(name, (series, line));
+        }
     }
-    let (name, now) = (event.metadata().name(), Instant::now());
-    let previous = SERIES.lock().get(name).map(|(series, _)| *series);
-    let series = previous.map_or(Some(Series::starting(now)), |it| it.continued(now));
-    if let Some(series) = series {
-        // Formatting a field may log, so it happens outside the lock.
-        let line = Line::of(event);
-        SERIES.lock().insert(name, (series, line));
-    }
-}
 
-pub(super) fn problems() -> Vec<Problem> {
-    let now = Instant::now();
-    let all = SERIES.lock();
-    let recurring = all.values().filter(|(series, _)| series.is_recurring(now));
-    recurring
-        .map(|(series, line)| Problem {
+    pub(super) fn problems(&self) -> Vec<Problem> {
+        let now = Instant::now();
+        let all = self.series.lock();
+        let recurring = all.values().filter(|(series, _)| series.is_recurring(now));
+        let problems = recurring.map(|(series, line)| Problem {
             kind: kinds::RECURRING_LOG_LINE.to_owned(),
             severity: line.severity,
             summary: format!(
@@ -154,8 +159,9 @@ pub(super) fn problems() -> Vec<Problem> {
                      message stops"
                     .to_owned(),
             partitions: 0,
-        })
-        .collect()
+        });
+        problems.collect()
+    }
 }
 
 #[cfg(test)]
@@ -193,23 +199,30 @@ mod tests {
 
     #[test]
     fn the_message_and_fields_of_errors_are_stored_and_info_lines_are_ignored() {
-        struct Observer;
+        struct Observer(RecurringLogs);
         impl<S: tracing::Subscriber> Layer<S> for Observer {
             fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-                observe_log_event(event);
+                self.0.observe(event);
             }
         }
-        let subscriber = tracing_subscriber::registry().with(Observer);
+        let logs = RecurringLogs::default();
+        let subscriber = tracing_subscriber::registry().with(Observer(logs.clone()));
         tracing::subscriber::with_default(subscriber, || {
             tracing::error!(error = %"denied", "cannot write the test file");
             tracing::info!("wrote the test file");
         });
-        let all = SERIES.lock();
+        let all = logs.series.lock();
         let lines = all.values().map(|(_, line)| line);
         let lines: Vec<_> = lines
-            .filter(|line| line.message.contains("the test file"))
-            .map(|line| (line.severity, line.fields.as_str()))
+            .map(|line| (line.severity, line.message.as_str(), line.fields.as_str()))
             .collect();
-        assert_eq!(lines, [(Severity::Degraded, " error=denied")]);
+        assert_eq!(
+            lines,
+            [(
+                Severity::Degraded,
+                "cannot write the test file",
+                " error=denied"
+            )]
+        );
     }
 }
