@@ -38,8 +38,8 @@ pub use dir::{
 };
 pub use disk::{
     DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, OpenMode, RESERVE_BYTES_DEFAULT,
-    RealDisk, RemovalSteps, Remover, Reserve, check_blocking_allowed, is_exhausted, is_unreadable,
-    without_blocking,
+    RealDisk, RemovalSteps, Remover, Reserve, check_blocking_allowed, is_cache_only, is_exhausted,
+    is_unreadable, without_blocking,
 };
 pub use log::cleaner::{
     CleanControl, CleanError, CleanJob, CleanPlan, CleanReport, CleanedSegment, Cleaner,

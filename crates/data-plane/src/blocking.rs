@@ -16,7 +16,7 @@ pub async fn run_with_permit<T: Send + 'static>(
     permit: OwnedSemaphorePermit,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, BlockingTaskError> {
-    let task = tokio::task::spawn_blocking(move || {
+    let task = trimaran_runtime::spawn_blocking(move || {
         let _permit = permit;
         work()
     });

@@ -24,7 +24,7 @@ pub struct CodecWork {
 
 impl Default for CodecWork {
     fn default() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let cores = trimaran_runtime::parallelism();
         Self {
             permits: Arc::new(Semaphore::new(cores * RUNNING_PER_CORE_MAX)),
         }

@@ -111,7 +111,7 @@ impl DirRetention {
             return;
         }
         let (replicas, dir) = (Arc::clone(&self.replicas), self.dir);
-        let has_space = tokio::task::spawn_blocking(move || replicas.has_free_space(dir));
+        let has_space = trimaran_runtime::spawn_blocking(move || replicas.has_free_space(dir));
         match has_space.await {
             Ok(true) => {}
             Ok(false) => self.removals.remove_all(),
@@ -127,7 +127,7 @@ impl DirRetention {
     /// Grows the directory's reserved space as much as free space allows.
     async fn fill_reserve(&self) {
         let (replicas, dir) = (Arc::clone(&self.replicas), self.dir);
-        let filled = tokio::task::spawn_blocking(move || {
+        let filled = trimaran_runtime::spawn_blocking(move || {
             let log_dir = replicas.dirs().get(dir);
             log_dir
                 .filter(|log_dir| !log_dir.has_failed())
@@ -153,7 +153,7 @@ impl DirRetention {
             return;
         }
         let (replicas, dir) = (Arc::clone(&self.replicas), self.dir);
-        let written = tokio::task::spawn_blocking(move || {
+        let written = trimaran_runtime::spawn_blocking(move || {
             let log_dir = replicas.dirs().get(dir);
             log_dir.map_or_else(Vec::new, |log_dir| persist_log_starts(log_dir, deletable))
         });
@@ -181,7 +181,7 @@ impl DirRetention {
                 segments = deleted.segments(), bytes = deleted.bytes(), "segments deleted"
             );
             let is_last_round = deleted.is_last_round();
-            let synced = tokio::task::spawn_blocking(move || {
+            let synced = trimaran_runtime::spawn_blocking(move || {
                 // A failed sync takes the directory offline, which is reported elsewhere.
                 let synced = deleted.sync().is_ok();
                 synced.then_some(deleted)
@@ -349,7 +349,7 @@ impl Removals {
             return;
         }
         let (due, remover) = (std::mem::take(&mut self.due), Arc::clone(&self.remover));
-        self.running = Some(tokio::task::spawn_blocking(move || {
+        self.running = Some(trimaran_runtime::spawn_blocking(move || {
             for deleted in due {
                 if let Err(error) = deleted.remove() {
                     tracing::warn!(

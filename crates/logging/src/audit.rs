@@ -16,6 +16,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
+use trimaran_runtime::wall_clock;
 
 /// The most memory that lines may occupy while they wait for the writer.
 const QUEUED_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -120,7 +121,7 @@ impl AuditLog {
         let Some((sender, shared)) = &self.queue else {
             return;
         };
-        let line = format_line(SystemTime::now(), &shared.node, event, fields);
+        let line = format_line(wall_clock(), &shared.node, event, fields);
         let bytes = line.len();
         let queued = shared.queued_bytes.fetch_add(bytes, Ordering::Relaxed);
         let queued_max = match event {
@@ -199,7 +200,7 @@ fn write_lines(mut sink: Sink, messages: &Receiver<Message>, shared: &Shared) {
         let dropped = shared.dropped.load(Ordering::Relaxed);
         if dropped > reported {
             let fields = json!({ "count": dropped - reported });
-            line = format_line(SystemTime::now(), &shared.node, "events_dropped", fields) + &line;
+            line = format_line(wall_clock(), &shared.node, "events_dropped", fields) + &line;
         }
         match sink.write(&line) {
             Ok(()) => reported = dropped,

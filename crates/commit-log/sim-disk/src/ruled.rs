@@ -150,6 +150,10 @@ impl<R: Rule> Disk for RuledDisk<R> {
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>> {
         RealDisk.lock(path)
     }
+
+    fn space(&self, path: &Path) -> Option<(u64, u64)> {
+        RealDisk.space(path)
+    }
 }
 
 impl<R: Rule> DiskDir for Opened<Box<dyn DiskDir>, R> {

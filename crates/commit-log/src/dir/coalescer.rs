@@ -3,7 +3,8 @@
 //! A plain mutex is not enough: a new caller can take the lock ahead of sleeping callers and repeat
 //! the work, while they only need to learn that theirs is already done.
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
+use trimaran_runtime::Condvar;
 
 /// Coalesces concurrent runs of one operation.
 #[derive(Debug, Default)]

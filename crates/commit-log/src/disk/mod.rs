@@ -29,7 +29,7 @@ use trimaran_types::Timestamp;
 pub use dir_health::{DirFailed, DirHealth};
 pub(crate) use io_errors::{ignore_not_found, is_full, is_out_of_descriptors};
 pub use io_errors::{is_exhausted, is_unreadable};
-pub use non_blocking::{check_blocking_allowed, without_blocking};
+pub use non_blocking::{check_blocking_allowed, is_cache_only, without_blocking};
 pub use real::RealDisk;
 pub use remover::{RemovalSteps, Remover};
 pub use reserve::{RESERVE_BYTES_DEFAULT, Reserve};
@@ -60,6 +60,11 @@ pub enum OpenMode {
 pub trait Disk: Debug + Send + Sync {
     /// Opens a file for positioned reads and writes.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
+
+    /// Creates a file for writing that only its owner may read. No file may exist at `path`.
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path, OpenMode::Empty)
+    }
 
     /// Creates a directory and its parents. Succeeds if it already exists.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
@@ -95,6 +100,12 @@ pub trait Disk: Debug + Send + Sync {
     /// Takes an exclusive lock, which is released when the guard is dropped or the process exits.
     /// Returns `None` if the lock is already held.
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>>;
+
+    /// Returns the total and the available bytes of the file system that holds `path`, or `None` if
+    /// they are unknown.
+    fn space(&self, _path: &Path) -> Option<(u64, u64)> {
+        None
+    }
 }
 
 /// An open directory.

@@ -57,7 +57,7 @@ pub fn check_blocking_allowed() -> io::Result<()> {
 /// # Errors
 /// Returns `WouldBlock` after an earlier cache miss, because the result of the lookup will be
 /// discarded anyway.
-pub(super) fn is_cache_only() -> io::Result<bool> {
+pub fn is_cache_only() -> io::Result<bool> {
     match BLOCKING_MODE.get() {
         BlockingMode::Allowed => Ok(false),
         BlockingMode::Forbidden => Ok(true),

@@ -5,7 +5,7 @@ use std::io::{self, IoSliceMut};
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::fd::{AsFd as _, BorrowedFd};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -47,6 +47,13 @@ impl Disk for RealDisk {
                 options.create(true).truncate(true);
             }
         }
+        Ok(Arc::new(RealFile(options.open(path)?)))
+    }
+
+    /// May use the reserved descriptors, because the file is not part of a log.
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let mut options = OpenOptions::new();
+        options.write(true).create_new(true).mode(0o600);
         Ok(Arc::new(RealFile(options.open(path)?)))
     }
 
@@ -99,6 +106,12 @@ impl Disk for RealDisk {
             Err(Errno::WOULDBLOCK) => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+
+    fn space(&self, path: &Path) -> Option<(u64, u64)> {
+        let stats = rustix::fs::statvfs(path).ok()?;
+        let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
+        Some((bytes(stats.f_blocks), bytes(stats.f_bavail)))
     }
 }
 

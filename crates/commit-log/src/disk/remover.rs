@@ -104,7 +104,7 @@ impl Remover {
 
     /// Truncates one step and returns whether the file shrank.
     fn shrink_once(&self, file: &dyn DiskFile) -> io::Result<bool> {
-        let _guard = self.truncate_lock.lock();
+        let mut guard = self.truncate_lock.lock();
         let bytes = file.bytes()?;
         if !self.is_large(bytes) {
             return Ok(false);
@@ -112,7 +112,7 @@ impl Remover {
         // Truncating inside a page would zero the rest of it, which a socket may still be sending.
         let step_bytes = self.steps.step_bytes;
         file.truncate((bytes - 1) / step_bytes * step_bytes)?;
-        std::thread::sleep(self.steps.pause);
+        trimaran_runtime::sleep_holding(&mut guard, self.steps.pause);
         Ok(true)
     }
 

@@ -14,11 +14,11 @@ mod worker;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 use trimaran_commit_log::CleanReport;
+use trimaran_runtime::{Condvar, Thread, spawn_thread};
 
 use crate::config::LogCleanerConfig;
 use crate::rate_limit::RateLimit;
@@ -29,7 +29,7 @@ use queue::Queue;
 #[derive(Debug)]
 pub struct LogCleaner {
     shared: Arc<Shared>,
-    threads: Mutex<Vec<JoinHandle<()>>>,
+    threads: Mutex<Vec<Thread>>,
 }
 
 #[derive(Debug)]
@@ -60,8 +60,8 @@ impl LogCleaner {
         };
         let threads = (0..count).map(|number| {
             let shared = Arc::clone(&shared);
-            let thread = std::thread::Builder::new().name(format!("log-cleaner-{number}"));
-            thread.spawn(move || shared.run_worker())
+            let name = format!("log-cleaner-{number}");
+            spawn_thread(&name, move || shared.run_worker())
         });
         let threads = threads.collect::<io::Result<Vec<_>>>()?;
         Ok(Arc::new(Self {

@@ -1,6 +1,5 @@
 //! The main loop of a log cleaner thread, and the settings that it reads from the metadata.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use trimaran_commit_log::{
@@ -8,6 +7,7 @@ use trimaran_commit_log::{
     CompactionSettings, LogConfig, ReplaceError, ReplacedFiles, filthiest,
 };
 use trimaran_metadata::MetadataImage;
+use trimaran_runtime::catch_panic;
 use trimaran_types::{BrokerId, Offset, TopicName};
 
 use super::Shared;
@@ -116,7 +116,7 @@ impl Shared {
         };
         let start = Instant::now();
         let partition = candidate.handle.topic();
-        let cleaned = catch_unwind(AssertUnwindSafe(|| self.run_pass(cleaner, candidate, plan)));
+        let cleaned = catch_panic(|| self.run_pass(cleaner, candidate, plan));
         let (failures, id) = (&self.replicas.context().failures, candidate.handle.id());
         let reason = match cleaned {
             Ok(Ok(report)) => {

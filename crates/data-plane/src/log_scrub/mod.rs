@@ -15,10 +15,10 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
+use trimaran_runtime::{Condvar, Thread, spawn_thread};
 use trimaran_types::TopicIdPartition;
 
 use crate::config::LogScrubConfig;
@@ -29,7 +29,7 @@ use crate::replicas::Replicas;
 #[derive(Debug)]
 pub struct LogScrub {
     shared: Arc<Shared>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    thread: Mutex<Option<Thread>>,
 }
 
 #[derive(Debug)]
@@ -67,8 +67,7 @@ impl LogScrub {
         });
         let spawn = || {
             let shared = Arc::clone(&shared);
-            let thread = std::thread::Builder::new().name("log-scrub".to_owned());
-            thread.spawn(move || shared.run_worker())
+            spawn_thread("log-scrub", move || shared.run_worker())
         };
         let thread = is_enabled.then(spawn).transpose()?;
         Ok(Arc::new(Self {

@@ -1,7 +1,6 @@
 //! The main loop of the scrub thread.
 
 use std::collections::HashSet;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use trimaran_commit_log::{ReadError, ScrubProgress};
@@ -46,7 +45,7 @@ impl Shared {
                 Some(round) => {
                     // A panic must not stop the scrub. The log is retried in the next cycle.
                     let result =
-                        catch_unwind(AssertUnwindSafe(|| self.run_round(round, &mut read_rate)));
+                        trimaran_runtime::catch_panic(|| self.run_round(round, &mut read_rate));
                     let outcome = result.unwrap_or_else(|_| {
                         tracing::error!(
                             partition = ?round.id(),

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -97,7 +97,7 @@ impl Clock {
 
     /// Returns the wall-clock time, for record timestamps and segment ages.
     pub fn wall() -> Timestamp {
-        let since = SystemTime::now()
+        let since = trimaran_runtime::wall_clock()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
         Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))

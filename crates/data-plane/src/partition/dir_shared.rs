@@ -64,7 +64,7 @@ impl LogStartWriter {
         queue.waiting.push(reply);
         if !std::mem::replace(&mut queue.is_writing, true) {
             let inner = Arc::clone(&self.0);
-            tokio::task::spawn_blocking(move || inner.drain_queue());
+            trimaran_runtime::spawn_blocking(move || inner.drain_queue());
         }
         written
     }

@@ -467,7 +467,8 @@ impl PartitionHandle {
         {
             unscanned.start = base.next();
             let reader = self.reader().clone();
-            let scanned = tokio::task::spawn_blocking(move || reader.scan_for_retention()).await;
+            let scanned =
+                trimaran_runtime::spawn_blocking(move || reader.scan_for_retention()).await;
             if let Err(error) = scanned.unwrap_or_else(|error| Err(io::Error::other(error))) {
                 tracing::warn!(
                     partition = %self.name(), %base, %error,
@@ -512,9 +513,7 @@ impl PartitionHandle {
         if !self.send_blocking(event) {
             return Err(ReplaceError::Changed);
         }
-        receiver
-            .blocking_recv()
-            .unwrap_or(Err(ReplaceError::Changed))
+        trimaran_runtime::receive(receiver).unwrap_or(Err(ReplaceError::Changed))
     }
 
     /// Returns each producer's last position, or `None` if the owner has stopped. Blocks, so do not
@@ -522,7 +521,7 @@ impl PartitionHandle {
     pub(crate) fn producer_ends_blocking(&self) -> Option<Vec<ProducerPosition>> {
         let (reply, receiver) = oneshot::channel();
         self.send_blocking(Event::ProducerEnds(reply))
-            .then(|| receiver.blocking_recv().ok())
+            .then(|| trimaran_runtime::receive(receiver))
             .flatten()
     }
 
@@ -532,7 +531,7 @@ impl PartitionHandle {
         let (reply, limit) = oneshot::channel();
         self.send_blocking(Event::PurgeLimit(reply));
         // If the owner has stopped, the limit is irrelevant because the segment swap will fail.
-        limit.blocking_recv().ok().flatten()
+        trimaran_runtime::receive(limit).flatten()
     }
 
     /// Returns whether the log can be cleaned, which requires that the replica has neither failed

@@ -59,7 +59,7 @@ impl Replicas {
                 self.advance_recovery_points(id, &mut idle_logs).await;
             }
             let replicas = Arc::clone(&self);
-            let written = tokio::task::spawn_blocking(move || {
+            let written = trimaran_runtime::spawn_blocking(move || {
                 if let Some(dir) = replicas.dirs.get(id) {
                     replicas.checkpoint_dir_now(dir, includes_recovery_points);
                 }
@@ -145,7 +145,7 @@ impl Replicas {
                 continue;
             }
             let replicas = Arc::clone(&self);
-            let synced = tokio::task::spawn_blocking(move || {
+            let synced = trimaran_runtime::spawn_blocking(move || {
                 let synced = replicas.dirs.get(id).map(|dir| dir.dir.sync_flushed_ends());
                 if let Some(Err(error)) = synced {
                     tracing::error!(%error, "cannot sync the checkpoint of flushed end offsets");

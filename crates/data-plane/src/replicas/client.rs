@@ -214,7 +214,7 @@ impl Replicas {
         let log_start = handle.delete_records(before, timeout).await?;
         let replicas = Arc::clone(self);
         let id = handle.directory_id();
-        let written = tokio::task::spawn_blocking(move || match replicas.dirs.get(id) {
+        let written = trimaran_runtime::spawn_blocking(move || match replicas.dirs.get(id) {
             Some(dir) => dir.dir.write_log_starts(),
             None => Ok(()),
         });

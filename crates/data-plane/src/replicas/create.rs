@@ -169,7 +169,7 @@ impl Replicas {
             TopicSettings::from_image(image, &topic.topic, state, &self.context.log_defaults);
         let replicas = Arc::clone(self);
         let (name, is_damaged) = (topic.clone(), damage.is_some());
-        let opened = tokio::task::spawn_blocking(move || {
+        let opened = trimaran_runtime::spawn_blocking(move || {
             let offline = || CreateError::DirectoryOffline {
                 partition: name.clone(),
             };

@@ -34,9 +34,9 @@ struct OwnerThreads(Option<Runtime>);
 
 impl OwnerThreads {
     /// Starts as many threads as the current runtime has, or none if this is the broker's only log
-    /// directory.
+    /// directory or the broker is simulated.
     fn start(has_siblings: bool) -> std::io::Result<Self> {
-        if !has_siblings {
+        if !has_siblings || trimaran_runtime::is_simulated() {
             return Ok(Self(None));
         }
         let threads = Handle::try_current()

@@ -52,7 +52,7 @@ impl Replicas {
         futures_util::future::join_all(renames).await;
         if has_damaged {
             let replicas = Arc::clone(self);
-            let counted = tokio::task::spawn_blocking(move || replicas.dirs.count_strays());
+            let counted = trimaran_runtime::spawn_blocking(move || replicas.dirs.count_strays());
             // A failed count is corrected by the next one.
             drop(counted.await);
         }
@@ -69,7 +69,7 @@ impl Replicas {
             return;
         }
         let replicas = Arc::clone(self);
-        let renamed = tokio::task::spawn_blocking(move || -> Result<(), LogDirError> {
+        let renamed = trimaran_runtime::spawn_blocking(move || -> Result<(), LogDirError> {
             let Some(dir) = replicas.dirs.get(log_dir).filter(|dir| !dir.has_failed()) else {
                 return Ok(());
             };
@@ -107,7 +107,7 @@ impl Replicas {
     /// delay the others.
     fn remove_deleted_in(self: &Arc<Self>, log_dir: DirectoryId) {
         let replicas = Arc::clone(self);
-        tokio::task::spawn_blocking(move || {
+        trimaran_runtime::spawn_blocking(move || {
             let Some(dir) = replicas.dirs.get(log_dir).filter(|dir| !dir.has_failed()) else {
                 return;
             };

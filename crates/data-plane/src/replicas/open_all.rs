@@ -274,7 +274,7 @@ impl Replicas {
     ) -> Result<OpenOutcome, CreateError> {
         let (topic, id, origin) = (to_open.topic.clone(), to_open.id, to_open.origin);
         let replicas = Arc::clone(self);
-        let opening = tokio::task::spawn_blocking(move || {
+        let opening = trimaran_runtime::spawn_blocking(move || {
             Some(replicas.open_blocking(replicas.dirs.get(log_dir)?, to_open))
         });
         let panicked = |_| CreateError::Panicked {

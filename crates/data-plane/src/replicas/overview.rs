@@ -1,6 +1,6 @@
 //! The status of replicas and log directories, for operators and metrics.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use trimaran_types::{DirectoryId, TopicIdPartition};
@@ -205,7 +205,7 @@ impl Replicas {
             LogDirContent {
                 path: path.to_owned(),
                 has_failed: dir.has_failed(),
-                space: file_system_space(path),
+                space: dir.dir.context().disk.space(path),
                 replicas: dir_replicas.map(describe_replica).collect(),
             }
         });
@@ -225,10 +225,4 @@ fn describe_replica(replica: &PartitionHandle) -> ReplicaInDir {
         bytes: size.bytes,
         lag: status.lag,
     }
-}
-
-fn file_system_space(path: &Path) -> Option<(u64, u64)> {
-    let stats = rustix::fs::statvfs(path).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
-    Some((bytes(stats.f_blocks), bytes(stats.f_bavail)))
 }

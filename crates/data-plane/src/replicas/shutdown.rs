@@ -76,7 +76,7 @@ impl Replicas {
             are_closed &= failed.is_none();
         }
         let replicas = Arc::clone(self);
-        let marking = tokio::task::spawn_blocking(move || replicas.mark_clean(id, are_closed));
+        let marking = trimaran_runtime::spawn_blocking(move || replicas.mark_clean(id, are_closed));
         marking.await.unwrap_or(false)
     }
 

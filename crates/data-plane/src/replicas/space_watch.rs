@@ -101,7 +101,7 @@ impl Replicas {
         let ids: BTreeSet<DirectoryId> =
             lacking.iter().map(PartitionHandle::directory_id).collect();
         let replicas = Arc::clone(self);
-        let probe = tokio::task::spawn_blocking(move || {
+        let probe = trimaran_runtime::spawn_blocking(move || {
             let mut with_space = ids;
             with_space.retain(|id| replicas.has_free_space(*id));
             with_space

@@ -14,13 +14,12 @@ mod queue;
 mod request;
 
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread::JoinHandle;
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
+use trimaran_runtime::{Condvar, Thread, catch_panic, spawn_thread};
 
 use crate::dir::journal::{Journal, PendingEntry, file_id};
 use crate::disk::{DirFailed, DirHealth, DiskDir, DiskFile};
@@ -72,7 +71,7 @@ struct Inner {
 /// The flusher of one log directory. Dropping it completes all pending requests.
 pub struct Flusher {
     inner: Arc<Inner>,
-    threads: Vec<JoinHandle<()>>,
+    threads: Vec<Thread>,
 }
 
 impl std::fmt::Debug for Flusher {
@@ -90,10 +89,8 @@ impl Flusher {
         let mut flusher = Self::without_threads(health);
         for number in 0..threads.max(1) {
             let inner = Arc::clone(&flusher.inner);
-            let thread = std::thread::Builder::new().name(format!("flush-{number}"));
-            flusher
-                .threads
-                .push(thread.spawn(move || inner.run_worker())?);
+            let thread = spawn_thread(&format!("flush-{number}"), move || inner.run_worker())?;
+            flusher.threads.push(thread);
         }
         Ok(flusher)
     }
@@ -177,12 +174,7 @@ impl Drop for Flusher {
         if self.threads.is_empty() {
             self.run_pending();
         }
-        let current_thread = std::thread::current().id();
-        for thread in self
-            .threads
-            .drain(..)
-            .filter(|thread| thread.thread().id() != current_thread)
-        {
+        for thread in self.threads.drain(..) {
             if thread.join().is_err() {
                 tracing::error!("a flush thread has panicked, please report it");
             }
@@ -246,7 +238,7 @@ impl Inner {
         self.wake(wakeups);
         for (on_done, result) in outcomes {
             // A panicking callback must not kill the flusher thread.
-            if catch_unwind(AssertUnwindSafe(|| on_done(result))).is_err() {
+            if catch_panic(|| on_done(result)).is_err() {
                 tracing::error!("a task that waited for a flush has panicked, please report it");
             }
         }

@@ -7,8 +7,10 @@
 //! are no longer needed.
 
 use std::collections::{HashMap, HashSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+use trimaran_runtime::is_simulated;
 
 use super::entry::PendingEntry;
 use crate::disk::DiskFile;
@@ -21,6 +23,13 @@ pub(crate) struct DirtyFile {
     pub(crate) log_dir: PathBuf,
     /// The write sequence number of the file's last entry, counted from 1.
     last_write_seq: u64,
+}
+
+impl DirtyFile {
+    /// Returns a sort key that is the same in every run of a simulation, unlike [`file_id`].
+    fn stable_order(&self) -> (u64, &Path) {
+        (self.last_write_seq, self.log_dir.as_path())
+    }
 }
 
 /// The logs and files that have data in the journal.
@@ -108,11 +117,20 @@ impl UnsyncedFiles {
 
     /// Returns a file that must be synced before the inactive half can be overwritten.
     pub(super) fn next_to_reclaim(&self) -> Option<&DirtyFile> {
-        self.dirty[1 - self.current].values().next()
+        let mut files = self.dirty[1 - self.current].values();
+        if is_simulated() {
+            files.min_by_key(|&file| file.stable_order())
+        } else {
+            files.next()
+        }
     }
 
     /// Returns the unsynced files of a half.
     pub(super) fn dirty(&self, half: usize) -> Vec<DirtyFile> {
-        self.dirty[half].values().cloned().collect()
+        let mut files: Vec<DirtyFile> = self.dirty[half].values().cloned().collect();
+        if is_simulated() {
+            files.sort_by(|a, b| a.stable_order().cmp(&b.stable_order()));
+        }
+        files
     }
 }

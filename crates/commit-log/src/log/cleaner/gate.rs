@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
+use trimaran_runtime::Condvar;
 
 use crate::log::reader::LogReader;
 
@@ -84,9 +85,7 @@ impl CleaningGate {
         let mut gate = self.gate.lock();
         gate.is_closed = true;
         self.changed.notify_all();
-        while gate.is_running {
-            self.changed.wait(&mut gate);
-        }
+        self.changed.wait_while(&mut gate, |gate| gate.is_running);
     }
 }
 

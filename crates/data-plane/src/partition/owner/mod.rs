@@ -174,7 +174,7 @@ impl Owner {
             return Some((self, closing));
         }
         let mut events = std::mem::take(events);
-        let task = tokio::task::spawn_blocking(move || {
+        let task = trimaran_runtime::spawn_blocking(move || {
             let closing = self.handle_events(&mut events);
             (self, closing)
         });
@@ -372,7 +372,7 @@ async fn sleep_until(deadline: Option<tokio::time::Instant>) {
 
 /// Closes or discards the log on a blocking thread, because syncing may block.
 async fn close(log: Log, closing: CloseMode) -> Result<(), String> {
-    let close_task = tokio::task::spawn_blocking(move || match closing {
+    let close_task = trimaran_runtime::spawn_blocking(move || match closing {
         CloseMode::Clean => log.close().map(drop).map_err(|error| error.to_string()),
         CloseMode::Discard => {
             log.discard();
