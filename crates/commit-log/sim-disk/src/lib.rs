@@ -1,5 +1,6 @@
 //! Disk implementations for tests. [`SimDisk`] is an in-memory disk that can simulate a power cut
 //! at any point. [`RuledDisk`] wraps the real file system and can fail, delay or count each call.
+//! [`NodeDisk`] is an in-memory disk for long simulations of a whole cluster.
 //! [`logs`] has helpers that open and flush logs in tests and benchmarks.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -9,11 +10,13 @@
 )]
 
 pub mod logs;
+mod node_disk;
 mod power_cut;
 mod ruled;
 mod seeded;
 mod sim_disk;
 
+pub use node_disk::{FailingCalls, NodeDisk};
 pub use power_cut::{Coverage, CrashOutcome, Limits, PowerCut, Subsets};
 pub use ruled::{Call, CallAction, Rule, RuledDisk, errno};
 pub use seeded::Seeded;
