@@ -39,6 +39,11 @@ const RULES: &[Rule] = &[
         ]),
     },
     Rule {
+        name: "runtime",
+        internal: &[],
+        external: ExternalCrates::Only(&["parking_lot", "tokio"]),
+    },
+    Rule {
         name: "records",
         internal: &["types"],
         external: ExternalCrates::Only(&[
@@ -97,19 +102,26 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "commit-log",
-        internal: &["types", "records"],
+        internal: &["types", "runtime", "records"],
         external: ExternalCrates::AnyExcept(&[
             "openraft", "rocksdb", "tokio", "axum", "reqwest", "hyper",
         ]),
     },
     Rule {
         name: "sim-disk",
-        internal: &["types", "commit-log"],
-        external: ExternalCrates::Only(&[]),
+        internal: &["types", "runtime", "commit-log"],
+        external: ExternalCrates::Only(&["parking_lot", "rustix"]),
     },
     Rule {
         name: "data-plane",
-        internal: &["types", "records", "metadata", "replication", "commit-log"],
+        internal: &[
+            "types",
+            "runtime",
+            "records",
+            "metadata",
+            "replication",
+            "commit-log",
+        ],
         external: ExternalCrates::AnyExcept(&[
             "openraft", "rocksdb", "axum", "reqwest", "hyper", "http",
         ]),
@@ -121,7 +133,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "raft-store",
-        internal: &[],
+        internal: &["runtime"],
         external: ExternalCrates::AnyExcept(&["axum", "reqwest", "hyper"]),
     },
     Rule {
@@ -163,7 +175,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "config",
-        internal: &[],
+        internal: &["runtime"],
         external: ExternalCrates::Only(&[
             "toml",
             "thiserror",
@@ -181,12 +193,12 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "transport",
-        internal: &["certificates", "config"],
+        internal: &["runtime", "certificates", "config"],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
         name: "logging",
-        internal: &[],
+        internal: &["runtime"],
         external: ExternalCrates::Only(&[
             "humantime",
             "parking_lot",
@@ -199,6 +211,7 @@ const RULES: &[Rule] = &[
         name: "controller",
         internal: &[
             "types",
+            "runtime",
             "security",
             "certificates",
             "metadata",
@@ -214,6 +227,7 @@ const RULES: &[Rule] = &[
         name: "broker",
         internal: &[
             "types",
+            "runtime",
             "security",
             "certificates",
             "records",
@@ -274,6 +288,26 @@ const RULES: &[Rule] = &[
             "broker",
         ],
         external: ExternalCrates::AnyExcept(&[]),
+    },
+    Rule {
+        name: "simulation",
+        internal: &[
+            "types",
+            "runtime",
+            "records",
+            "kafka-wire",
+            "metadata",
+            "commit-log",
+            "sim-disk",
+            "api",
+            "diagnosis",
+            "config",
+            "transport",
+            "controller",
+            "broker",
+            "tests",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
 ];
 

@@ -1,6 +1,6 @@
 //! Checks that every crate inherits the workspace lints and sets `publish = false`.
 
-use super::workspace::metadata;
+use super::workspace::{metadata, short_name};
 
 #[test]
 fn every_crate_inherits_workspace_lints_and_is_unpublished() {
@@ -11,8 +11,10 @@ fn every_crate_inherits_workspace_lints_and_is_unpublished() {
         let opted = lines
             .windows(2)
             .any(|pair| pair == ["[lints]", "workspace = true"]);
+        // The simulator replaces system calls and switches stacks, but the workspace forbids unsafe code.
+        let has_own_lints = short_name(package) == "simulation";
         assert!(
-            opted,
+            opted || has_own_lints,
             "{} does not inherit the workspace lints",
             package.name
         );

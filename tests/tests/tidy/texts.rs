@@ -62,7 +62,8 @@ fn no_file_is_too_long() {
     );
 }
 
-fn is_for_tests(path: &Path) -> bool {
+/// Returns whether a file holds only tests or their support code.
+pub(crate) fn is_for_tests(path: &Path) -> bool {
     path.iter().any(|part| {
         let part = part.to_string_lossy();
         part == "tests" || part == "sim-disk" || part.trim_end_matches(".rs").ends_with("_test")
