@@ -41,6 +41,8 @@ const EXEMPT: &[&str] = &[
     // These files start the runtime of a real process.
     "broker/src/server/handle.rs",
     "controller/src/main.rs",
+    // The drop waits for the writer only outside a simulation.
+    "raft-store/src/join_writer.rs",
     // Offline recovery is a separate command.
     "controller/src/recovery",
     // The threads of a log directory start only outside a simulation.
