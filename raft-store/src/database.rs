@@ -1,28 +1,38 @@
-//! Opens the RocksDB database and reads its column families.
+//! [`Database`]: the ordered key-value store that holds the log, the vote and the snapshots.
 //!
-//! [`crate::verified_open`] decides how to handle write-ahead log corruption, because a silently
-//! shortened log could lose acknowledged entries.
+//! It is RocksDB in production and a [`crate::MemoryDisk`] in simulation. All code above this
+//! module is the same for both.
 
-use std::path::Path;
+use std::io;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
-    DBRecoveryMode, Direction, ErrorKind, IteratorMode, Options, ReadOptions,
-};
+use rocksdb::WriteBatch;
 
+use crate::batch::Batch;
 use crate::format;
+use crate::memory_disk::MemoryDatabase;
 use crate::open_error::OpenError;
+use crate::rocks_database::RocksDatabase;
 
-const META: &str = "meta";
-const LOG: &str = "log";
-const SNAPSHOT: &str = "snapshot";
+/// An error from the database.
+#[derive(Debug, thiserror::Error)]
+pub enum DatabaseError {
+    /// RocksDB returned an error.
+    #[error(transparent)]
+    Rocks(#[from] rocksdb::Error),
+    /// A [`crate::MemoryDisk`] has failed or lost power.
+    #[error(transparent)]
+    Memory(#[from] io::Error),
+}
 
-/// Limit on the total write-ahead log size. Without it, rarely flushed small column families would
-/// pin log files forever.
-const WAL_BYTES_MAX: u64 = 64 * 1024 * 1024;
-const BLOCK_CACHE_BYTES: usize = 4 * 1024 * 1024;
+/// A column family. `format::keys` defines the keys of each one.
+#[derive(Clone, Copy)]
+pub(crate) enum Family {
+    Meta,
+    Log,
+    Snapshot,
+}
 
 /// Stored entries as `(index, value)`.
 pub(crate) struct LogChunk {
@@ -33,73 +43,55 @@ pub(crate) struct LogChunk {
     pub(crate) hit_byte_limit: bool,
 }
 
-/// The open database with its three column families.
-pub(crate) struct Database {
-    db: DB,
+/// The open database.
+pub(crate) enum Database {
+    Rocks(RocksDatabase),
+    Memory(MemoryDatabase),
 }
 
 impl Database {
-    /// Creates an empty database. Returns `None` and changes nothing if one already exists.
-    pub(crate) fn create(path: &Path) -> Result<Option<Self>, rocksdb::Error> {
-        let mut options = database_options()?;
-        options.set_error_if_exists(true);
-        match Self::open_as(path, &mut options) {
-            // RocksDB reports this after acquiring the lock, so no other process has the database
-            // open.
-            Err(error) if error.kind() == ErrorKind::InvalidArgument => Ok(None),
-            result => result.map(Some),
+    /// Returns an empty batch of changes to this database.
+    pub(crate) fn batch(&self) -> Batch<'_> {
+        match self {
+            Self::Rocks(database) => Batch::Rocks(database, WriteBatch::default()),
+            Self::Memory(database) => Batch::Memory(database, Vec::new()),
         }
     }
 
-    /// Opens the database. `mode` selects how write-ahead log corruption is handled.
-    pub(crate) fn open(path: &Path, mode: DBRecoveryMode) -> Result<Self, rocksdb::Error> {
-        let mut options = database_options()?;
-        options.set_wal_recovery_mode(mode);
-        Self::open_as(path, &mut options)
+    /// Makes all written batches durable, and returns the sequence number of the last change.
+    pub(crate) fn sync(&self) -> Result<u64, DatabaseError> {
+        match self {
+            Self::Rocks(database) => {
+                database.db().flush_wal(true)?;
+                Ok(database.db().latest_sequence_number())
+            }
+            // Sequence numbers are used only to detect torn writes, which cannot occur in memory.
+            Self::Memory(database) => Ok(database.sync().map(|()| 0)?),
+        }
     }
 
-    fn open_as(path: &Path, options: &mut Options) -> Result<Self, rocksdb::Error> {
-        options.create_if_missing(true);
-        options.create_missing_column_families(true);
-        let db = DB::open_cf_descriptors(options, path, families())?;
-        Ok(Self { db })
+    pub(crate) fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, DatabaseError> {
+        match self {
+            Self::Rocks(database) => Ok(database.db().get_cf(database.family(family), key)?),
+            Self::Memory(database) => Ok(database.get(family, key)?),
+        }
     }
 
-    /// Opens the database without modifying anything on disk.
-    pub(crate) fn open_read_only(
-        path: &Path,
-        mode: DBRecoveryMode,
-    ) -> Result<Self, rocksdb::Error> {
-        let mut options = database_options()?;
-        options.set_wal_recovery_mode(mode);
-        let db = DB::open_cf_descriptors_read_only(&options, path, families(), false)?;
-        Ok(Self { db })
+    fn walk(
+        &self,
+        family: Family,
+        start: &[u8],
+        end: Option<&[u8]>,
+        visit: impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), DatabaseError> {
+        match self {
+            Self::Rocks(database) => Ok(database.walk(family, start, end, visit)?),
+            Self::Memory(database) => Ok(database.walk(family, start, end, visit)?),
+        }
     }
 
-    pub(crate) fn db(&self) -> &DB {
-        &self.db
-    }
-
-    fn family(&self, name: &'static str) -> &ColumnFamily {
-        self.db
-            .cf_handle(name)
-            .expect("every family is created when the database is opened")
-    }
-
-    pub(crate) fn meta(&self) -> &ColumnFamily {
-        self.family(META)
-    }
-
-    pub(crate) fn log(&self) -> &ColumnFamily {
-        self.family(LOG)
-    }
-
-    pub(crate) fn snapshot(&self) -> &ColumnFamily {
-        self.family(SNAPSHOT)
-    }
-
-    pub(crate) fn meta_value(&self, key: &[u8]) -> Result<Option<Vec<u8>>, rocksdb::Error> {
-        self.db.get_cf(self.meta(), key)
+    pub(crate) fn meta_value(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DatabaseError> {
+        self.get(Family::Meta, key)
     }
 
     /// Reads the entries in `[start, end)`, up to `bytes_max` bytes. The first entry is returned
@@ -109,7 +101,7 @@ impl Database {
         start: u64,
         end: u64,
         bytes_max: usize,
-    ) -> Result<LogChunk, rocksdb::Error> {
+    ) -> Result<LogChunk, DatabaseError> {
         let mut chunk = LogChunk {
             entries: Vec::new(),
             bytes: 0,
@@ -135,22 +127,12 @@ impl Database {
         start: u64,
         end: Option<u64>,
         mut visit: impl FnMut(u64, &[u8]) -> bool,
-    ) -> Result<(), rocksdb::Error> {
-        let mut read = ReadOptions::default();
-        read.set_iterate_lower_bound(format::log_key(start).to_vec());
-        if let Some(end) = end {
-            read.set_iterate_upper_bound(format::log_key(end).to_vec());
-        }
-        let first = format::log_key(start);
-        let mode = IteratorMode::From(&first, Direction::Forward);
-        for item in self.db.iterator_cf_opt(self.log(), read, mode) {
-            let (key, value) = item?;
-            let index = format::parse_log_key(&key).unwrap_or(u64::MAX);
-            if !visit(index, &value) {
-                break;
-            }
-        }
-        Ok(())
+    ) -> Result<(), DatabaseError> {
+        let (start, end) = (format::log_key(start), end.map(format::log_key));
+        let end = end.as_ref().map(|key| key.as_slice());
+        self.walk(Family::Log, &start, end, |key, value| {
+            visit(format::parse_log_key(key).unwrap_or(u64::MAX), value)
+        })
     }
 
     /// Returns the sequence numbers of the snapshots that have at least one stored chunk.
@@ -158,15 +140,14 @@ impl Database {
         let mut sequences = Vec::new();
         let mut next = 0_u64;
         loop {
-            let mut read = ReadOptions::default();
-            read.set_iterate_lower_bound(format::snapshot_first_key(next).to_vec());
-            let mut iterator = self
-                .db
-                .iterator_cf_opt(self.snapshot(), read, IteratorMode::Start);
-            let Some(item) = iterator.next() else { break };
-            let (key, _) = item?;
-            let sequence = format::parse_snapshot_sequence(&key)
-                .map_err(OpenError::format("a snapshot key"))?;
+            let start = format::snapshot_first_key(next);
+            let mut parsed = None;
+            self.walk(Family::Snapshot, &start, None, |key, _| {
+                parsed = Some(format::parse_snapshot_sequence(key));
+                false
+            })?;
+            let Some(parsed) = parsed else { break };
+            let sequence = parsed.map_err(OpenError::format("a snapshot key"))?;
             sequences.push(sequence);
             let Some(after) = sequence.checked_add(1) else {
                 break;
@@ -175,50 +156,6 @@ impl Database {
         }
         Ok(sequences)
     }
-}
-
-fn families() -> [ColumnFamilyDescriptor; 4] {
-    let cache = Cache::new_lru_cache(BLOCK_CACHE_BYTES);
-    [
-        (rocksdb::DEFAULT_COLUMN_FAMILY_NAME, 64 * 1024),
-        (META, 1024 * 1024),
-        (LOG, 8 * 1024 * 1024),
-        (SNAPSHOT, 4 * 1024 * 1024),
-    ]
-    .map(|(name, write_buffer_bytes)| {
-        ColumnFamilyDescriptor::new(name, family_options(&cache, write_buffer_bytes))
-    })
-}
-
-fn database_options() -> Result<Options, rocksdb::Error> {
-    // The Rust binding has no setter for this option. RocksDB must not resume automatically after a
-    // failed sync, because the first failure is permanent.
-    let mut options = Options::default().get_options_from_string("max_bgerror_resume_count=0")?;
-    options.set_track_and_verify_wals_in_manifest(true);
-    options.set_paranoid_checks(true);
-    options.set_max_total_wal_size(WAL_BYTES_MAX);
-    options.set_recycle_log_file_num(0);
-    options.set_max_background_jobs(2);
-    options.set_max_open_files(128);
-    // The default starts 15 threads for each column family whenever the database is opened.
-    options.set_max_file_opening_threads(1);
-    options.set_keep_log_file_num(3);
-    options.set_max_log_file_size(1024 * 1024);
-    options.set_stats_dump_period_sec(0);
-    options.set_bytes_per_sync(1024 * 1024);
-    options.set_manifest_preallocation_size(64 * 1024);
-    Ok(options)
-}
-
-fn family_options(cache: &Cache, write_buffer_bytes: usize) -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    let mut options = Options::default();
-    options.set_block_based_table_factory(&table);
-    options.set_write_buffer_size(write_buffer_bytes);
-    options.set_max_write_buffer_number(2);
-    options.set_compression_type(DBCompressionType::None);
-    options
 }
 
 /// A shared handle to the database, which yields `None` once the store is closed.

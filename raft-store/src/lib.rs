@@ -2,7 +2,8 @@
 //! `RaftStore`.
 //!
 //! The store supports any openraft type config with numeric node ids and terms. It does not
-//! interpret entries: an [`AppCodec`] encodes and decodes application data and nodes.
+//! interpret entries: an [`AppCodec`] encodes and decodes application data and nodes. In
+//! simulation, a [`MemoryDisk`] replaces RocksDB and the file system.
 //!
 //! Guarantees, and the modules that implement them:
 //! - A single thread performs all writes in call order (`writer`), so an entry never reaches the
@@ -20,6 +21,7 @@
 //!   serde encoding, so upgrading openraft never requires a data migration.
 
 mod app_codec;
+mod batch;
 mod database;
 mod fault;
 mod format;
@@ -27,9 +29,11 @@ mod join_writer;
 mod log_reader;
 mod log_store;
 mod log_view;
+mod memory_disk;
 mod open_error;
 mod options;
 mod range;
+mod rocks_database;
 mod shared;
 mod snapshot_body;
 mod snapshot_store;
@@ -43,10 +47,12 @@ mod write_op;
 mod writer;
 
 pub use app_codec::{AppCodec, CodecError};
+pub use database::DatabaseError;
 pub use fault::{StoreFault, WriteError};
 pub use format::FormatError;
 pub use log_reader::LogReader;
 pub use log_store::LogStore;
+pub use memory_disk::MemoryDisk;
 pub use open_error::OpenError;
 pub use options::{StoreOptions, WriterStep};
 pub use range::{INDEX_MAX, TERM_MAX};

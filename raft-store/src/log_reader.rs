@@ -151,7 +151,7 @@ impl<C: StoredTypes, K: AppCodec<C>> LogReader<C, K> {
         bytes_max: usize,
     ) -> Result<(Vec<StoredEntry<C>>, usize), io::Error> {
         let database = self.shared.database.get().ok_or(WriteError::Closed)?;
-        tokio::task::spawn_blocking(move || {
+        trimaran_runtime::spawn_blocking(move || {
             let chunk = database
                 .read_log(from, to, bytes_max)
                 .map_err(|error| io::Error::other(format!("cannot read the log: {error}")))?;

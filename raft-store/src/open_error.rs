@@ -1,13 +1,14 @@
 //! [`OpenError`]: why a store could not be opened.
 
+use crate::database::DatabaseError;
 use crate::format::FormatError;
 
 /// Why a store could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// RocksDB returned an error.
+    /// The database returned an error.
     #[error("cannot open the metadata log: {0}")]
-    Database(#[from] rocksdb::Error),
+    Database(#[from] DatabaseError),
     /// A stored value is corrupt or was written by a newer release.
     #[error("the metadata log is damaged: {what}: {cause}")]
     Format {
@@ -75,6 +76,12 @@ pub enum OpenError {
     /// The writer thread could not be started.
     #[error("cannot start the thread that writes the metadata log: {0}")]
     Thread(std::io::Error),
+}
+
+impl From<rocksdb::Error> for OpenError {
+    fn from(error: rocksdb::Error) -> Self {
+        Self::Database(error.into())
+    }
 }
 
 impl OpenError {

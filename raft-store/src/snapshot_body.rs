@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::database::DatabaseHandle;
+use crate::database::{DatabaseError, DatabaseHandle, Family};
 use crate::format::{self, FormatError, SnapshotPointer};
 
 /// Why a snapshot could not be read.
@@ -14,9 +14,9 @@ pub enum SnapshotReadError {
     /// The store was closed.
     #[error("the metadata log is closed")]
     Closed,
-    /// RocksDB returned an error.
+    /// The database returned an error.
     #[error("cannot read a snapshot: {0}")]
-    Database(#[from] rocksdb::Error),
+    Database(#[from] DatabaseError),
     /// A chunk is missing because the snapshot was superseded or the store is corrupt.
     #[error("chunk {number} of snapshot {sequence} is missing")]
     ChunkMissing {
@@ -109,7 +109,7 @@ impl SnapshotBody {
     /// Fails if the chunk is missing or corrupt, or the store is closed.
     pub async fn chunk(&self, number: u32) -> Result<Vec<u8>, SnapshotReadError> {
         let body = self.clone();
-        tokio::task::spawn_blocking(move || body.chunk_blocking(number))
+        trimaran_runtime::spawn_blocking(move || body.chunk_blocking(number))
             .await
             .unwrap_or(Err(SnapshotReadError::Interrupted))
     }
@@ -123,10 +123,7 @@ impl SnapshotBody {
         }
         let database = self.database.get().ok_or(SnapshotReadError::Closed)?;
         let key = format::snapshot_chunk_key(sequence, number);
-        let value = database
-            .db()
-            .get_cf(database.snapshot(), key)?
-            .ok_or(missing)?;
+        let value = database.get(Family::Snapshot, &key)?.ok_or(missing)?;
         match format::open(&key, &value) {
             Ok(bytes) => Ok(bytes.to_vec()),
             Err(cause) => Err(SnapshotReadError::Damaged {
@@ -161,7 +158,7 @@ impl SnapshotBody {
     /// Runs [`Self::read_all_blocking`] on a blocking thread.
     pub async fn read_all(&self) -> Result<Vec<u8>, SnapshotReadError> {
         let body = self.clone();
-        tokio::task::spawn_blocking(move || body.read_all_blocking())
+        trimaran_runtime::spawn_blocking(move || body.read_all_blocking())
             .await
             .unwrap_or(Err(SnapshotReadError::Interrupted))
     }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::app_codec::AppCodec;
-use crate::database::{Database, DatabaseHandle};
+use crate::database::{Database, DatabaseError, DatabaseHandle, Family};
 use crate::fault::{StoreFault, WriteError};
 use crate::format::{
     self, META_COMMITTED, META_FORMAT, META_LAST_PURGED, META_SNAPSHOT, META_VOTE, SnapshotPointer,
@@ -17,6 +17,7 @@ use crate::format::{
 use crate::join_writer::JoinWriter;
 use crate::log_store::{LogStore, budget_units};
 use crate::log_view::LogView;
+use crate::memory_disk::MemoryDisk;
 use crate::open_error::OpenError;
 use crate::options::StoreOptions;
 use crate::range::{INDEX_MAX, TERM_MAX};
@@ -59,6 +60,29 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
         let database = verified_open::open(path, |database| {
             Ok(synced_end(&recover_log::<C>(database, &options)?))
         })?;
+        Self::start(Database::Rocks(database), options, |recovered| {
+            SyncedEndFile::open(path, recovered)
+        })
+    }
+
+    /// Opens or creates the store on a disk in memory, and disconnects any store that was opened
+    /// on it before. Blocks the calling thread.
+    ///
+    /// # Errors
+    /// Fails if the disk is failing, or if the store is corrupt or missing synced data.
+    pub fn open_in_memory(disk: &MemoryDisk, options: StoreOptions) -> Result<Self, OpenError> {
+        let database = disk.open_database().map_err(DatabaseError::Memory)?;
+        Self::start(Database::Memory(database.clone()), options, |recovered| {
+            SyncedEndFile::open_in_memory(database, recovered)
+        })
+    }
+
+    /// Recovers the state of `database` and starts the writer.
+    fn start(
+        database: Database,
+        options: StoreOptions,
+        open_synced_end_file: impl FnOnce(SyncedEnd) -> Result<SyncedEndFile, OpenError>,
+    ) -> Result<Self, OpenError> {
         ensure_format_marker(&database)?;
         let log = recover_log::<C>(&database, &options)?;
         let pointer = match database.meta_value(META_SNAPSHOT)? {
@@ -71,7 +95,7 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
         let current = pointer.as_ref().map(|(pointer, _)| pointer.sequence);
         let next_snapshot = remove_stale_snapshot_chunks(&database, current)?;
         let recovered_end = synced_end(&log);
-        let synced_end_file = SyncedEndFile::open(path, recovered_end)?;
+        let synced_end_file = open_synced_end_file(recovered_end)?;
 
         let handle = DatabaseHandle::new(database);
         let progress = Arc::new(Progress::new());
@@ -89,14 +113,7 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
             synced_sequence: 0,
             synced_end_file,
         };
-        let (exit_sender, exit_receiver) = JoinWriter::channel();
-        let thread = std::thread::Builder::new()
-            .name("raft-store".to_owned())
-            .spawn(move || {
-                writer.run();
-                drop(exit_sender);
-            })
-            .map_err(OpenError::Thread)?;
+        let join_writer = JoinWriter::spawn(writer).map_err(OpenError::Thread)?;
         let snapshot = pointer.map(|(pointer, meta)| {
             let body = SnapshotBody {
                 pointer,
@@ -115,7 +132,7 @@ impl<C: StoredTypes, K: AppCodec<C>> RaftStore<C, K> {
             log: Mutex::new(log),
             snapshot: Mutex::new(snapshot),
             next_snapshot: AtomicU64::new(next_snapshot),
-            _join_writer: JoinWriter::new(thread.thread().id(), exit_receiver),
+            _join_writer: join_writer,
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -175,12 +192,10 @@ fn ensure_format_marker(database: &Database) -> Result<(), OpenError> {
     if !is_empty || database.meta_value(META_VOTE)?.is_some() {
         return Err(OpenError::Unmarked);
     }
-    let mut options = rocksdb::WriteOptions::default();
-    options.set_sync(true);
-    let value = format::seal(META_FORMAT, &[]);
-    database
-        .db()
-        .put_cf_opt(database.meta(), META_FORMAT, value, &options)?;
+    let mut batch = database.batch();
+    batch.put(Family::Meta, META_FORMAT, &format::seal(META_FORMAT, &[]));
+    batch.write()?;
+    database.sync()?;
     Ok(())
 }
 
@@ -294,18 +309,14 @@ fn remove_stale_snapshot_chunks(
     current: Option<u64>,
 ) -> Result<u64, OpenError> {
     let sequences = database.snapshot_sequences()?;
-    let mut batch = rocksdb::WriteBatch::default();
+    let mut batch = database.batch();
     for sequence in sequences
         .iter()
         .filter(|sequence| Some(**sequence) != current)
     {
-        batch.delete_range_cf(
-            database.snapshot(),
-            format::snapshot_first_key(*sequence),
-            format::snapshot_first_key(sequence.saturating_add(1)),
-        );
+        batch.delete_snapshot(*sequence);
     }
-    database.db().write(batch)?;
+    batch.write()?;
     let highest = sequences.into_iter().chain(current).max();
     Ok(highest.map_or(1, |highest| highest.saturating_add(1)))
 }

@@ -15,15 +15,22 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use crate::database::DatabaseError;
 use crate::format::{self, SyncedEnd};
+use crate::memory_disk::MemoryDatabase;
 use crate::open_error::OpenError;
 
 const KEY: &[u8] = b"synced-end";
 const SUFFIX: &str = ".synced-end";
 
 pub(crate) struct SyncedEndFile {
-    file: File,
+    location: Location,
     recorded: SyncedEnd,
+}
+
+enum Location {
+    File(File),
+    Memory(MemoryDatabase),
 }
 
 impl SyncedEndFile {
@@ -34,19 +41,26 @@ impl SyncedEndFile {
         let Some(recorded) = Self::read(path)? else {
             let file = create(&file_path, recovered).map_err(io_error(&file_path))?;
             return Ok(Self {
-                file,
+                location: Location::File(file),
                 recorded: recovered,
             });
         };
-        if recovered.is_behind(&recorded) {
-            return Err(OpenError::LostTail {
-                recorded: recorded.to_string(),
-                found: recovered.to_string(),
-            });
-        }
+        check_not_behind(recovered, recorded)?;
         let file = File::options().write(true).open(&file_path);
         let file = file.map_err(io_error(&file_path))?;
-        Ok(Self { file, recorded })
+        let location = Location::File(file);
+        Ok(Self { location, recorded })
+    }
+
+    /// Opens the file of a database in memory and checks that `recovered` is not behind it.
+    pub(crate) fn open_in_memory(
+        database: MemoryDatabase,
+        recovered: SyncedEnd,
+    ) -> Result<Self, OpenError> {
+        let recorded = database.synced_end().map_err(DatabaseError::Memory)?;
+        check_not_behind(recovered, recorded)?;
+        let location = Location::Memory(database);
+        Ok(Self { location, recorded })
     }
 
     /// Creates the file before a new database, so that recovery can identify torn initial records
@@ -95,17 +109,32 @@ impl SyncedEndFile {
 
     /// Syncs the file.
     pub(crate) fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        match &self.location {
+            Location::File(file) => file.sync_data(),
+            Location::Memory(_) => Ok(()),
+        }
     }
 
     /// Overwrites the value in place. This is atomic because the value has a fixed length and fits
     /// in one sector.
     fn write(&mut self, end: SyncedEnd) -> io::Result<()> {
-        self.file
-            .write_all_at(&format::seal(KEY, &end.encode()), 0)?;
+        match &self.location {
+            Location::File(file) => file.write_all_at(&format::seal(KEY, &end.encode()), 0)?,
+            Location::Memory(database) => database.set_synced_end(end)?,
+        }
         self.recorded = end;
         Ok(())
     }
+}
+
+fn check_not_behind(recovered: SyncedEnd, recorded: SyncedEnd) -> Result<(), OpenError> {
+    if recovered.is_behind(&recorded) {
+        return Err(OpenError::LostTail {
+            recorded: recorded.to_string(),
+            found: recovered.to_string(),
+        });
+    }
+    Ok(())
 }
 
 fn io_error(file_path: &Path) -> impl FnOnce(io::Error) -> OpenError {

@@ -17,6 +17,7 @@ use rocksdb::{DBRecoveryMode, ErrorKind};
 use crate::database::Database;
 use crate::format::SyncedEnd;
 use crate::open_error::OpenError;
+use crate::rocks_database::RocksDatabase;
 use crate::synced_end_file::SyncedEndFile;
 use crate::synced_mark;
 
@@ -27,7 +28,7 @@ use crate::synced_mark;
 pub(crate) fn open(
     path: &Path,
     read_end: impl Fn(&Database) -> Result<SyncedEnd, OpenError>,
-) -> Result<Database, OpenError> {
+) -> Result<RocksDatabase, OpenError> {
     let database = open_or_create(path, read_end)?;
     // This fails if another user owns the directory, which must not prevent a start.
     if let Err(error) = fs::set_permissions(path, Permissions::from_mode(0o700)) {
@@ -44,29 +45,29 @@ pub(crate) fn open(
 fn open_or_create(
     path: &Path,
     read_end: impl Fn(&Database) -> Result<SyncedEnd, OpenError>,
-) -> Result<Database, OpenError> {
+) -> Result<RocksDatabase, OpenError> {
     SyncedEndFile::create_if_new(path)?;
-    if let Some(database) = Database::create(path)? {
+    if let Some(database) = RocksDatabase::create(path)? {
         return Ok(database);
     }
     let Some(recorded) = SyncedEndFile::read(path)? else {
         // Without a synced-end file, only the position of the corruption distinguishes a torn tail
         // from data loss.
         let mode = DBRecoveryMode::TolerateCorruptedTailRecords;
-        return Ok(Database::open(path, mode)?);
+        return Ok(RocksDatabase::open(path, mode)?);
     };
     let (read_only, damage) =
-        match Database::open_read_only(path, DBRecoveryMode::AbsoluteConsistency) {
+        match RocksDatabase::open_read_only(path, DBRecoveryMode::AbsoluteConsistency) {
             Err(damage) if damage.kind() == ErrorKind::Corruption => (
-                Database::open_read_only(path, DBRecoveryMode::PointInTime),
+                RocksDatabase::open_read_only(path, DBRecoveryMode::PointInTime),
                 Some(damage),
             ),
             read_only => (read_only, None),
         };
     match read_only {
         Ok(read_only) => {
-            let found = read_end(&read_only)?;
             let sequence = read_only.db().latest_sequence_number();
+            let found = read_end(&Database::Rocks(read_only))?;
             check_no_synced_data_lost(path, (found, sequence), &recorded)?;
             if let Some(damage) = damage {
                 tracing::warn!(
@@ -82,7 +83,7 @@ fn open_or_create(
         Err(_) if recorded == SyncedEnd::default() => {}
         Err(error) => return Err(error.into()),
     }
-    Ok(Database::open(path, DBRecoveryMode::PointInTime)?)
+    Ok(RocksDatabase::open(path, DBRecoveryMode::PointInTime)?)
 }
 
 /// Fails if more was synced than the database contains. The database ends at `found`, with RocksDB

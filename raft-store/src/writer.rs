@@ -12,18 +12,17 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rocksdb::{WriteBatch, WriteOptions};
 use tokio::sync::mpsc;
 
-use crate::database::{Database, DatabaseHandle};
+use crate::batch::Batch;
+use crate::database::{Database, DatabaseHandle, Family};
 use crate::fault::{StoreFault, WriteError};
 use crate::format::SyncedEnd;
-use crate::format::{self, META_COMMITTED, META_LAST_PURGED, META_SNAPSHOT, META_VOTE, log_key};
+use crate::format::{META_COMMITTED, META_LAST_PURGED, META_SNAPSHOT, META_VOTE, log_key};
 use crate::options::{StoreOptions, WriterStep};
 use crate::shared::Progress;
 use crate::stored_types::StoredLogId;
 use crate::synced_end_file::SyncedEndFile;
-use crate::synced_mark;
 use crate::write_op::WriteOp;
 
 /// Maximum size of a write group, so that a vote is not delayed by a long write.
@@ -58,7 +57,7 @@ pub(crate) struct Writer {
 impl Writer {
     /// Runs until the store is closed or every handle is dropped.
     pub(crate) fn run(mut self) {
-        while let Some(first) = self.ops.blocking_recv() {
+        while let Some(first) = trimaran_runtime::receive_next(&mut self.ops) {
             let mut bytes = first.bytes();
             let mut group = vec![first];
             while bytes < GROUP_BYTES_MAX
@@ -160,19 +159,18 @@ impl Writer {
         {
             self.sync(database)?;
         }
-        let mut batch = WriteBatch::default();
-        batch.put_log_data(synced_mark::encode(self.synced_sequence));
+        let mut batch = database.batch();
+        batch.mark_synced(self.synced_sequence);
         let mut written = 0;
         for op in group {
-            add_to_batch(database, &mut batch, op);
+            add_to_batch(&mut batch, op);
             if let WriteOp::Append { write, .. } = op {
                 written = *write;
             }
         }
         if !batch.is_empty() {
-            database
-                .db()
-                .write_opt(batch, &WriteOptions::default())
+            batch
+                .write()
                 .map_err(|error| StoreFault::new("write", error))?;
         }
         self.progress.set_written(written);
@@ -190,12 +188,11 @@ impl Writer {
 
     fn sync(&mut self, database: &Database) -> Result<(), StoreFault> {
         let start = Instant::now();
-        let synced = database.db().flush_wal(true);
-        synced.map_err(|error| StoreFault::new("sync", error))?;
+        let synced = database.sync();
+        self.synced_sequence = synced.map_err(|error| StoreFault::new("sync", error))?;
         if let Some(on_sync) = &self.options.on_sync {
             on_sync(start.elapsed());
         }
-        self.synced_sequence = database.db().latest_sequence_number();
         Ok(())
     }
 
@@ -205,17 +202,12 @@ impl Writer {
         let Some(database) = self.database.get() else {
             return;
         };
-        let mut batch = WriteBatch::default();
+        let mut batch = database.batch();
         for sequence in self.superseded.drain(..) {
-            batch.delete_range_cf(
-                database.snapshot(),
-                format::snapshot_first_key(sequence),
-                format::snapshot_first_key(sequence.saturating_add(1)),
-            );
+            batch.delete_snapshot(sequence);
         }
-        let swept = database
-            .db()
-            .write_opt(batch, &WriteOptions::default())
+        let swept = batch
+            .write()
             .map_err(|error| StoreFault::new("remove an old snapshot", error))
             .and_then(|()| self.run_step_hook(WriterStep::Swept));
         if let Err(fault) = swept {
@@ -237,7 +229,7 @@ impl Writer {
         let mut result = self.progress.check();
         if let Some(database) = self.database.take() {
             if result.is_ok() {
-                let synced = database.db().flush_wal(true);
+                let synced = database.sync().map(drop);
                 let recorded = synced
                     .map_err(|error| StoreFault::new("sync", error))
                     .and_then(|()| {
@@ -257,39 +249,39 @@ impl Writer {
     }
 }
 
-fn add_to_batch(database: &Database, batch: &mut WriteBatch, op: &WriteOp) {
+fn add_to_batch(batch: &mut Batch<'_>, op: &WriteOp) {
     match op {
-        WriteOp::Vote { value, .. } => batch.put_cf(database.meta(), META_VOTE, value),
+        WriteOp::Vote { value, .. } => batch.put(Family::Meta, META_VOTE, value),
         WriteOp::Append { entries, .. } => {
             for (index, value) in entries {
-                batch.put_cf(database.log(), log_key(*index), value);
+                batch.put(Family::Log, &log_key(*index), value);
             }
         }
-        WriteOp::Truncate { from, end, .. } => delete_entries(database, batch, *from, *end),
+        WriteOp::Truncate { from, end, .. } => delete_entries(batch, *from, *end),
         WriteOp::Purge {
             last_purged,
             from,
             end,
             ..
         } => {
-            batch.put_cf(database.meta(), META_LAST_PURGED, last_purged);
-            delete_entries(database, batch, *from, *end);
+            batch.put(Family::Meta, META_LAST_PURGED, last_purged);
+            delete_entries(batch, *from, *end);
         }
-        WriteOp::Committed { value } => batch.put_cf(database.meta(), META_COMMITTED, value),
-        WriteOp::SnapshotChunk { key, value, .. } => batch.put_cf(database.snapshot(), key, value),
+        WriteOp::Committed { value } => batch.put(Family::Meta, META_COMMITTED, value),
+        WriteOp::SnapshotChunk { key, value, .. } => batch.put(Family::Snapshot, key, value),
         WriteOp::SnapshotSwitch { value, .. } => {
-            batch.put_cf(database.meta(), META_SNAPSHOT, value);
+            batch.put(Family::Meta, META_SNAPSHOT, value);
         }
         WriteOp::SnapshotDiscard { .. } | WriteOp::Close { .. } => {}
     }
 }
 
-fn delete_entries(database: &Database, batch: &mut WriteBatch, from: u64, end: u64) {
+fn delete_entries(batch: &mut Batch<'_>, from: u64, end: u64) {
     if end.saturating_sub(from) > POINT_DELETES_MAX {
-        batch.delete_range_cf(database.log(), log_key(from), log_key(end));
+        batch.delete_range(Family::Log, &log_key(from), &log_key(end));
     } else {
         for index in from..end {
-            batch.delete_cf(database.log(), log_key(index));
+            batch.delete(Family::Log, &log_key(index));
         }
     }
 }
@@ -300,7 +292,7 @@ fn wait_for_readers(database: &Arc<Database>) {
     let mut waited = Duration::ZERO;
     let pause = Duration::from_millis(1);
     while Arc::strong_count(database) > 1 && waited < CLOSE_WAIT {
-        std::thread::sleep(pause);
+        trimaran_runtime::sleep(pause);
         waited += pause;
     }
 }

@@ -8,15 +8,28 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, S
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt;
 use openraft::{OptionalSend, StorageError};
-use trimaran_raft_store::{SnapshotBody, SnapshotStore, StoredLogId, StoredMembership, StoredMeta};
+use trimaran_raft_store::{
+    MemoryDisk, SnapshotBody, SnapshotStore, StoreOptions, StoredLogId, StoredMembership,
+    StoredMeta,
+};
 
-use crate::support::{C, Directory, Log, Text, directory, open};
+use crate::support::{C, Directory, Log, Store, Text, directory, open};
 
 #[derive(Clone)]
 struct StateMachine {
     applied: Option<StoredLogId>,
     membership: StoredMembership<C>,
     snapshots: SnapshotStore<C, Text>,
+}
+
+impl StateMachine {
+    fn new(store: &Store) -> Self {
+        Self {
+            applied: None,
+            membership: StoredMembership::<C>::default(),
+            snapshots: store.snapshots(),
+        }
+    }
 }
 
 type BodySnapshot = Snapshot<
@@ -98,13 +111,29 @@ impl StoreBuilder<C, Log, StateMachine, Directory> for Builder {
     async fn build(&self) -> Result<(Directory, Log, StateMachine), StorageError<C>> {
         let directory = directory();
         let store = open(directory.path());
-        let machine = StateMachine {
-            applied: None,
-            membership: StoredMembership::<C>::default(),
-            snapshots: store.snapshots(),
-        };
-        Ok((directory, store.log(), machine))
+        Ok((directory, store.log(), StateMachine::new(&store)))
     }
+}
+
+struct MemoryBuilder;
+
+impl StoreBuilder<C, Log, StateMachine, ()> for MemoryBuilder {
+    async fn build(&self) -> Result<((), Log, StateMachine), StorageError<C>> {
+        // Without the cache of recent entries, reads of written entries reach the database.
+        let options = StoreOptions {
+            recent_entries_bytes_max: 0,
+            ..StoreOptions::default()
+        };
+        let store = Store::open_in_memory(&MemoryDisk::default(), options).unwrap();
+        Ok(((), store.log(), StateMachine::new(&store)))
+    }
+}
+
+#[test]
+fn openraft_storage_suite_passes_in_memory() {
+    C::run(async {
+        Suite::test_all(MemoryBuilder).await.unwrap();
+    });
 }
 
 #[test]

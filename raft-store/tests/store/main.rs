@@ -1,5 +1,5 @@
-//! Integration tests of the store on a real directory. They share one binary, because each test
-//! binary has to link RocksDB.
+//! Integration tests of the store on a real directory and in memory. They share one binary, because
+//! each test binary has to link RocksDB.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -7,6 +7,7 @@ mod conformance;
 mod first_fault;
 mod kill;
 mod lost_data;
+mod memory_disk;
 mod reopen;
 mod snapshot_switch;
 mod support;
