@@ -30,10 +30,11 @@ mod recovery;
 mod server;
 mod sessions;
 
-pub use bootstrap::DirectoryError;
+pub use bootstrap::{DirectoryError, Storage};
 pub use config::{ControllerConfig, InvalidVoterAddress, SecurityConfig, VoterAddress};
 pub use recovery::{RecoverArguments, RecoveryError, recover};
 pub use server::{
-    Controller, EXIT_NEEDS_OPERATOR, Fatal, ReadinessProbe, StartError, check_certificates,
-    check_directory, run,
+    Controller, EXIT_NEEDS_OPERATOR, Environment, Fatal, ReadinessProbe, ServeError, StartError,
+    check_certificates, check_directory, run, serve_embedded,
 };
+pub use trimaran_raft_store::MemoryDisk;

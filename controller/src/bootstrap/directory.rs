@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use trimaran_config::{DirectoryRole, UnusableDirectory, check_data_directory, directory_advice};
+use trimaran_raft_store::MemoryDisk;
 use trimaran_types::{ClusterId, ControllerId};
 
 use super::meta_properties::{InvalidMetaProperties, MetaProperties};
@@ -112,13 +113,24 @@ impl DirectoryError {
     }
 }
 
+/// Where a controller keeps `meta.properties` and the metadata log.
+#[derive(Debug, Clone)]
+pub enum Storage {
+    /// The directory `metadata.log.dir`.
+    FileSystem,
+    /// A disk in memory, for simulation. `metadata.log.dir` is then used only in messages.
+    Memory(MemoryDisk),
+}
+
 /// A locked metadata directory and its identity.
 #[derive(Debug)]
 pub(crate) struct MetadataDirectory {
     path: PathBuf,
     properties: MetaProperties,
-    /// The directory lock, held for as long as the process may access the directory.
-    _lock: File,
+    storage: Storage,
+    /// The directory lock, held for as long as the process may access the directory. A disk in
+    /// memory has none.
+    _lock: Option<File>,
 }
 
 impl MetadataDirectory {
@@ -136,7 +148,10 @@ impl MetadataDirectory {
             Err(DirectoryError::Io { cause, .. }) if cause.kind() == io::ErrorKind::NotFound => {
                 Ok(())
             }
-            properties => check_identity(path, &properties?, node_id, cluster_id),
+            properties => {
+                let has_log = path.join(RAFT).exists();
+                check_identity(path, &properties?, has_log, node_id, cluster_id)
+            }
         }
     }
 
@@ -162,11 +177,41 @@ impl MetadataDirectory {
             properties => properties?,
         };
         // Another process may have changed the directory before it was locked.
-        check_identity(path, &properties, node_id, cluster_id)?;
+        let has_log = path.join(RAFT).exists();
+        check_identity(path, &properties, has_log, node_id, cluster_id)?;
         Ok(Self {
             path: path.to_owned(),
             properties,
-            _lock: lock,
+            storage: Storage::FileSystem,
+            _lock: Some(lock),
+        })
+    }
+
+    /// Reads the identity of a disk in memory. An empty disk gets a new directory id. `path` is
+    /// used only in messages.
+    ///
+    /// # Errors
+    /// Fails if this node of this cluster cannot use the disk.
+    pub(crate) fn open_in_memory(
+        disk: MemoryDisk,
+        path: &Path,
+        node_id: ControllerId,
+        cluster_id: Option<ClusterId>,
+    ) -> Result<Self, DirectoryError> {
+        let properties = match disk.read_file(META_PROPERTIES) {
+            Some(text) => parse_properties(&text, &path.join(META_PROPERTIES))?,
+            None => {
+                let generated = MetaProperties::generated(node_id);
+                replace_properties_in_memory(&disk, path, &generated)?;
+                generated
+            }
+        };
+        check_identity(path, &properties, disk.has_store(), node_id, cluster_id)?;
+        Ok(Self {
+            path: path.to_owned(),
+            properties,
+            storage: Storage::Memory(disk),
+            _lock: None,
         })
     }
 
@@ -185,6 +230,10 @@ impl MetadataDirectory {
         &self.properties
     }
 
+    pub(crate) fn storage(&self) -> &Storage {
+        &self.storage
+    }
+
     /// Returns the path of the Raft store.
     pub(crate) fn raft_path(&self) -> PathBuf {
         self.path.join(RAFT)
@@ -195,7 +244,10 @@ impl MetadataDirectory {
     /// # Errors
     /// Fails on an I/O error, in which case the old identity remains.
     pub(crate) fn store(&mut self, properties: MetaProperties) -> Result<(), DirectoryError> {
-        replace_properties(&self.path, &properties)?;
+        match &self.storage {
+            Storage::FileSystem => replace_properties(&self.path, &properties)?,
+            Storage::Memory(disk) => replace_properties_in_memory(disk, &self.path, &properties)?,
+        }
         self.properties = properties;
         Ok(())
     }
@@ -204,6 +256,7 @@ impl MetadataDirectory {
 fn check_identity(
     directory: &Path,
     properties: &MetaProperties,
+    has_log: bool,
     node_id: ControllerId,
     cluster_id: Option<ClusterId>,
 ) -> Result<(), DirectoryError> {
@@ -226,7 +279,7 @@ fn check_identity(
             expected,
         });
     }
-    if properties.is_raft_initialized && !directory.join(RAFT).exists() {
+    if properties.is_raft_initialized && !has_log {
         return Err(DirectoryError::LogMissing {
             path,
             node: node_id,
@@ -262,7 +315,11 @@ fn lock(directory: &Path) -> Result<File, DirectoryError> {
 fn read_properties(directory: &Path) -> Result<MetaProperties, DirectoryError> {
     let file = directory.join(META_PROPERTIES);
     let text = fs::read_to_string(&file).map_err(io_error("read", &file))?;
-    MetaProperties::parse(&text).map_err(|cause| DirectoryError::Damaged {
+    parse_properties(&text, &file)
+}
+
+fn parse_properties(text: &str, file: &Path) -> Result<MetaProperties, DirectoryError> {
+    MetaProperties::parse(text).map_err(|cause| DirectoryError::Damaged {
         path: file.display().to_string(),
         cause,
     })
@@ -280,6 +337,16 @@ fn replace_properties(directory: &Path, properties: &MetaProperties) -> Result<(
     directory_file
         .sync_all()
         .map_err(io_error("sync", directory))
+}
+
+fn replace_properties_in_memory(
+    disk: &MemoryDisk,
+    directory: &Path,
+    properties: &MetaProperties,
+) -> Result<(), DirectoryError> {
+    let file = directory.join(META_PROPERTIES);
+    disk.replace_file(META_PROPERTIES, properties.to_string())
+        .map_err(io_error("write", &file))
 }
 
 fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DirectoryError {
@@ -316,6 +383,24 @@ mod tests {
         assert!(
             other.to_string().contains("belongs to controller 1"),
             "{other}"
+        );
+    }
+
+    #[test]
+    fn disk_in_memory_keeps_its_identity_and_rejects_a_missing_log() {
+        let disk = MemoryDisk::default();
+        let open =
+            |node| MetadataDirectory::open_in_memory(disk.clone(), Path::new("data"), node, None);
+        let mut properties = open(NODE).unwrap().properties().clone();
+        assert_eq!(*open(NODE).unwrap().properties(), properties);
+        let error = open(ControllerId(2)).unwrap_err();
+        assert!(matches!(error, DirectoryError::OtherNode { .. }), "{error}");
+        properties.is_raft_initialized = true;
+        open(NODE).unwrap().store(properties).unwrap();
+        let error = open(NODE).unwrap_err();
+        assert!(
+            matches!(error, DirectoryError::LogMissing { .. }),
+            "{error}"
         );
     }
 

@@ -13,7 +13,7 @@ mod discovery;
 mod meta_properties;
 mod state;
 
-pub use directory::DirectoryError;
 pub(crate) use directory::MetadataDirectory;
+pub use directory::{DirectoryError, Storage};
 pub(crate) use discovery::{BootstrapError, bootstrap_cluster};
 pub(crate) use state::{AdoptError, BootstrapState};

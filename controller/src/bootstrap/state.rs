@@ -10,7 +10,7 @@ use trimaran_api::controller::{BootstrapRequest, BootstrapStatus, BootstrapVoter
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ClusterId, ControllerId, DirectoryId, KafkaError};
 
-use super::directory::{DirectoryError, MetadataDirectory};
+use super::directory::{DirectoryError, MetadataDirectory, Storage};
 use super::meta_properties::MetaProperties;
 use crate::config::ControllerConfig;
 
@@ -127,6 +127,10 @@ impl BootstrapState {
         self.status.subscribe()
     }
 
+    pub(crate) fn storage(&self) -> Storage {
+        self.directory.lock().storage().clone()
+    }
+
     /// Returns the path of the Raft store.
     pub(crate) fn raft_path(&self) -> std::path::PathBuf {
         self.directory.lock().raft_path()
@@ -205,7 +209,7 @@ impl BootstrapState {
         + 'static,
     ) -> Result<(), AdoptError> {
         let directory = Arc::clone(&self.directory);
-        let status = tokio::task::spawn_blocking(move || {
+        let status = trimaran_runtime::spawn_blocking(move || {
             let mut directory = directory.lock();
             let mut properties = directory.properties().clone();
             change(&directory_status(&directory), &mut properties)?;

@@ -78,7 +78,7 @@ pub(super) async fn snapshot(
         return Ok(stream_snapshot(cluster_id, image, credentials));
     }
     // Encoding a large image is slow, so keep it off the threads that serve heartbeats.
-    tokio::task::spawn_blocking(move || {
+    trimaran_runtime::spawn_blocking(move || {
         let snapshot = MetadataSnapshot {
             cluster_id,
             snapshot: take_snapshot(&image, credentials),
@@ -125,18 +125,19 @@ fn stream_snapshot(
             SNAPSHOT_PART_BYTES,
         )
     };
-    let frames = stream::once(tokio::task::spawn_blocking(create_frames)).flat_map(|created| {
-        stream::unfold(created.ok(), |frames| async {
-            let mut frames = frames?;
-            // Keep encoding off the threads that serve heartbeats.
-            let next = tokio::task::spawn_blocking(move || (frames.next(), frames));
-            match next.await {
-                Ok((frame, frames)) => frame.map(|frame| (frame, Some(frames))),
-                // End the stream early. The client detects that the snapshot is truncated.
-                Err(_) => None,
-            }
-        })
-    });
+    let frames =
+        stream::once(trimaran_runtime::spawn_blocking(create_frames)).flat_map(|created| {
+            stream::unfold(created.ok(), |frames| async {
+                let mut frames = frames?;
+                // Keep encoding off the threads that serve heartbeats.
+                let next = trimaran_runtime::spawn_blocking(move || (frames.next(), frames));
+                match next.await {
+                    Ok((frame, frames)) => frame.map(|frame| (frame, Some(frames))),
+                    // End the stream early. The client detects that the snapshot is truncated.
+                    Err(_) => None,
+                }
+            })
+        });
     let mut response = Response::new(Body::from_stream(frames));
     let content_type = HeaderValue::from_static(SNAPSHOT_STREAM);
     response
@@ -157,7 +158,7 @@ pub(super) async fn subtree(
     headers: HeaderMap,
 ) -> HandlerResult {
     let image = app.node()?.raft.published().image();
-    tokio::task::spawn_blocking(move || {
+    trimaran_runtime::spawn_blocking(move || {
         let tree = serde_json::to_value(image.as_ref())
             .map_err(|error| ApiError::new(500, error.to_string()))?;
         let value =

@@ -161,8 +161,9 @@ pub(super) async fn plan(State(app): State<Arc<App>>, request: Request) -> Handl
         // Planning iterates over all partitions many times, which takes seconds for 100,000
         // partitions, so it runs on a blocking thread.
         let full_replicas = call.node.sessions.lock().full_replicas();
-        let planned =
-            tokio::task::spawn_blocking(move || rebalance::plan(&image, &full_replicas, &request));
+        let planned = trimaran_runtime::spawn_blocking(move || {
+            rebalance::plan(&image, &full_replicas, &request)
+        });
         let planned = planned
             .await
             .map_err(|error| ApiError::new(500, format!("the planning task failed: {error}")))?;

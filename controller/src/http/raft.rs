@@ -72,7 +72,7 @@ async fn decode_request<T: DeserializeOwned + Send + 'static>(
     let decoded = if bytes.len() <= INLINE_DECODE_BYTES_MAX {
         body::from_msgpack(&bytes)
     } else {
-        let decode_task = tokio::task::spawn_blocking(move || body::from_msgpack(&bytes));
+        let decode_task = trimaran_runtime::spawn_blocking(move || body::from_msgpack(&bytes));
         decode_task.await.map_err(raft_stopped_error)?
     };
     decoded.map_err(|error| {

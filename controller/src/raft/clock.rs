@@ -1,6 +1,6 @@
 //! [`Clock`]: the only source of time in this crate.
 
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, UNIX_EPOCH};
 
 use trimaran_types::{MonotonicTime, Timestamp};
 
@@ -25,7 +25,7 @@ impl Clock {
 
     /// Returns the wall-clock time, clamped to the Unix epoch if it is earlier.
     pub(crate) fn wall(self) -> Timestamp {
-        let since_epoch = SystemTime::now()
+        let since_epoch = trimaran_runtime::wall_clock()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
         Timestamp(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))

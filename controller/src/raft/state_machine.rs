@@ -249,7 +249,7 @@ fn current_snapshot(
 /// support.
 pub(crate) async fn read_image(body: &SnapshotBody) -> Result<MetadataImage, io::Error> {
     let body = body.clone();
-    tokio::task::spawn_blocking(move || {
+    trimaran_runtime::spawn_blocking(move || {
         let bytes = body.read_all_blocking().map_err(io::Error::other)?;
         Snapshot::decode(&bytes)
             .and_then(|snapshot| snapshot.image())
@@ -271,7 +271,7 @@ impl RaftSnapshotBuilder<TypeConfig> for ImageSnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<ImageRaftSnapshot, io::Error> {
         let image = self.image.clone();
-        let bytes = tokio::task::spawn_blocking(move || Snapshot::from_image(&image).encode())
+        let bytes = trimaran_runtime::spawn_blocking(move || Snapshot::from_image(&image).encode())
             .await
             .map_err(io::Error::other)?
             .map_err(io::Error::other)?;

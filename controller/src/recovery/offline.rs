@@ -60,7 +60,7 @@ impl Recovery {
     /// Inspects the directory `path` of a stopped controller, and the broker images in the log
     /// directories `images`, without changing them.
     pub(super) async fn open(path: PathBuf, images: &[PathBuf]) -> Result<Self, RecoveryError> {
-        let opening = tokio::task::spawn_blocking(move || {
+        let opening = trimaran_runtime::spawn_blocking(move || {
             let directory = MetadataDirectory::open_existing(&path)?;
             let properties = directory.properties();
             let Some(cluster_id) = properties
@@ -160,7 +160,7 @@ impl Recovery {
             address: self.node.address.clone(),
             directory_id: self.node.directory_id,
         }];
-        let storing = tokio::task::spawn_blocking(move || self.directory.store(properties));
+        let storing = trimaran_runtime::spawn_blocking(move || self.directory.store(properties));
         storing.await.map_err(|_| RecoveryError::Interrupted)??;
         Ok(())
     }

@@ -6,6 +6,33 @@ use trimaran_transport::{BindError, TlsError};
 use crate::bootstrap::{AdoptError, BootstrapError, DirectoryError};
 use crate::raft::RaftStartError;
 
+/// The exit status for a configuration or directory that an operator must fix; clap uses it for
+/// usage errors too. A service manager must not restart the process on it
+/// (`RestartPreventExitStatus=` in deploy/systemd).
+pub const EXIT_NEEDS_OPERATOR: u8 = 2;
+
+/// Why a controller exited with an error.
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    /// The controller did not start.
+    #[error("cannot start: {0}")]
+    Start(#[from] StartError),
+    /// The controller failed after it had started.
+    #[error("the controller is exiting: {0}")]
+    Fatal(#[from] Fatal),
+}
+
+impl ServeError {
+    /// Returns the exit status, which is [`EXIT_NEEDS_OPERATOR`] unless a restart may help.
+    pub fn exit_status(&self) -> u8 {
+        match self {
+            Self::Start(error) if error.needs_operator() => EXIT_NEEDS_OPERATOR,
+            Self::Start(_) => 1,
+            Self::Fatal(fatal) => fatal.exit_status(),
+        }
+    }
+}
+
 /// Why a controller did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {

@@ -17,7 +17,7 @@ use trimaran_transport::{
 
 use super::error::{Fatal, StartError};
 use super::running::{RunningNode, open_store};
-use crate::bootstrap::{BootstrapState, MetadataDirectory, bootstrap_cluster};
+use crate::bootstrap::{BootstrapState, MetadataDirectory, Storage, bootstrap_cluster};
 use crate::config::{ControllerConfig, controller_name};
 use crate::http::{AccessControl, App, readiness_reasons, router};
 use crate::raft::SyncTimes;
@@ -60,10 +60,8 @@ impl Controller {
     /// # Errors
     /// Fails if the directory, the listener, the certificates or the audit log cannot be opened.
     pub async fn start(config: ControllerConfig) -> Result<Self, StartError> {
-        let allow_open = config.allow_insecure || config.security.requires_tls();
-        let listener =
-            trimaran_transport::bind(&config.listen_address.to_string(), allow_open).await?;
-        Self::start_on(config, listener).await
+        let listener = bind_listener(&config).await?;
+        Self::start_with_storage(config, listener, Storage::FileSystem).await
     }
 
     /// Starts a controller on a listener that is already bound.
@@ -74,15 +72,25 @@ impl Controller {
         config: ControllerConfig,
         listener: impl Into<Listener>,
     ) -> Result<Self, StartError> {
-        let listener = listener.into();
+        Self::start_with_storage(config, listener.into(), Storage::FileSystem).await
+    }
+
+    pub(super) async fn start_with_storage(
+        config: ControllerConfig,
+        listener: Listener,
+        storage: Storage,
+    ) -> Result<Self, StartError> {
         let access = open_access_control(&config)?;
         let (path, node_id, cluster_id) = (
             config.metadata_directory.clone(),
             config.node_id,
             config.cluster_id,
         );
-        let directory = tokio::task::spawn_blocking(move || {
-            MetadataDirectory::open(&path, node_id, cluster_id)
+        let directory = trimaran_runtime::spawn_blocking(move || match storage {
+            Storage::FileSystem => MetadataDirectory::open(&path, node_id, cluster_id),
+            Storage::Memory(disk) => {
+                MetadataDirectory::open_in_memory(disk, &path, node_id, cluster_id)
+            }
         })
         .await
         .map_err(|_| StartError::Interrupted)??;
@@ -174,6 +182,12 @@ pub fn check_certificates(config: &ControllerConfig) -> Result<(), StartError> {
     load_tls(config).map(drop)
 }
 
+pub(super) async fn bind_listener(config: &ControllerConfig) -> Result<Listener, StartError> {
+    let allow_open = config.allow_insecure || config.security.requires_tls();
+    let address = config.listen_address.to_string();
+    Ok(trimaran_transport::bind(&address, allow_open).await?)
+}
+
 fn load_tls(config: &ControllerConfig) -> Result<Option<Tls>, StartError> {
     let load = |settings| Tls::load_for_node(settings, controller_name(config.node_id.0));
     Ok(config.security.tls.as_ref().map(load).transpose()?)
@@ -208,7 +222,7 @@ async fn serve(listener: Listener, app: Arc<App>, limits: Limits, stop: Cancella
         reloading.abort();
     }
     // This fails only if the runtime is shutting down.
-    drop(tokio::task::spawn_blocking(move || app.access().audit_log().flush()).await);
+    drop(trimaran_runtime::spawn_blocking(move || app.access().audit_log().flush()).await);
 }
 
 /// Browsers may use the controller's own names and those in `http.allowed.hosts`, but no foreign origin.

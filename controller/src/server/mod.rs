@@ -1,13 +1,16 @@
 //! Starts and stops a controller, and connects its layers.
 //!
-//! `process` handles signals and the exit status, `lifecycle` opens the listener and bootstraps the
-//! directory, and `running` starts and stops Raft and the background tasks.
+//! `process` handles signals and the exit status, `embedded` runs a controller until it is stopped,
+//! `lifecycle` opens the listener and bootstraps the directory, and `running` starts and stops Raft
+//! and the background tasks.
 
+mod embedded;
 mod error;
 mod lifecycle;
 mod process;
 mod running;
 
-pub use error::{Fatal, StartError};
+pub use embedded::{Environment, serve_embedded};
+pub use error::{EXIT_NEEDS_OPERATOR, Fatal, ServeError, StartError};
 pub use lifecycle::{Controller, ReadinessProbe, check_certificates, check_directory};
-pub use process::{EXIT_NEEDS_OPERATOR, run};
+pub use process::run;

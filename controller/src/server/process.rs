@@ -4,14 +4,11 @@ use std::process::ExitCode;
 
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
 
-use super::lifecycle::Controller;
+use super::embedded::{Environment, serve_embedded};
+use crate::bootstrap::Storage;
 use crate::config::ControllerConfig;
-
-/// The exit status for a configuration or directory that an operator must fix; clap uses it for
-/// usage errors too. A service manager must not restart the process on it
-/// (`RestartPreventExitStatus=` in deploy/systemd).
-pub const EXIT_NEEDS_OPERATOR: u8 = 2;
 
 /// Runs a controller until it receives a termination signal or fails.
 ///
@@ -27,31 +24,28 @@ async fn serve(config: ControllerConfig) -> ExitCode {
         signal(SignalKind::interrupt()),
     ) {
         (Ok(terminate), Ok(interrupt)) => (terminate, interrupt),
-        (Err(error), _) | (_, Err(error)) => return report_start_failure(&error, false),
-    };
-    let mut controller = match Controller::start(config).await {
-        Ok(controller) => controller,
-        Err(error) => return report_start_failure(&error, error.needs_operator()),
-    };
-    let result = tokio::select! {
-        result = controller.wait_for_exit() => result,
-        _ = terminate.recv() => controller.stop().await,
-        _ = interrupt.recv() => controller.stop().await,
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(fatal) => {
-            tracing::error!("the controller is exiting: {fatal}");
-            ExitCode::from(fatal.exit_status())
+        (Err(error), _) | (_, Err(error)) => {
+            tracing::error!("cannot start: {error}");
+            return ExitCode::FAILURE;
         }
-    }
-}
-
-fn report_start_failure(error: &dyn std::error::Error, needs_operator: bool) -> ExitCode {
-    tracing::error!("cannot start: {error}");
-    if needs_operator {
-        ExitCode::from(EXIT_NEEDS_OPERATOR)
-    } else {
-        ExitCode::FAILURE
+    };
+    let stop = CancellationToken::new();
+    let environment = Environment {
+        storage: Storage::FileSystem,
+        stop: stop.clone(),
+    };
+    tokio::spawn(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        stop.cancel();
+    });
+    match serve_embedded(config, environment).await {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            tracing::error!("{error}");
+            ExitCode::from(error.exit_status())
+        }
     }
 }

@@ -13,7 +13,7 @@ use trimaran_api::controller::BootstrapStatus;
 use trimaran_api::rpc::Connector;
 
 use super::error::Fatal;
-use crate::bootstrap::{BootstrapState, DirectoryError};
+use crate::bootstrap::{BootstrapState, DirectoryError, Storage};
 use crate::config::ControllerConfig;
 use crate::http::Node;
 use crate::proposer::{ProposerTask, UncleanElections};
@@ -207,10 +207,13 @@ pub(super) fn open_store(
     let opening = tokio::spawn(async move {
         let path = bootstrap.raft_path();
         let display_path = path.display().to_string();
-        let store =
-            tokio::task::spawn_blocking(move || Store::open(&path, sync_times.store_options()))
-                .await
-                .map_err(|error| Fatal::TaskFailed(error.to_string()))??;
+        let (storage, options) = (bootstrap.storage(), sync_times.store_options());
+        let store = trimaran_runtime::spawn_blocking(move || match storage {
+            Storage::FileSystem => Store::open(&path, options),
+            Storage::Memory(disk) => Store::open_in_memory(&disk, options),
+        })
+        .await
+        .map_err(|error| Fatal::TaskFailed(error.to_string()))??;
         let mut reader = store.log().reader();
         let vote = reader
             .read_vote()

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod brokers;
+mod embedded;
 mod failover;
 mod feed;
 mod first_start;
