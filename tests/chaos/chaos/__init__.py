@@ -1,0 +1,6 @@
+"""The chaos test: real processes in network namespaces, real clients and seeded faults.
+
+`__main__` starts one `trial` for each seed, in namespaces of its own. A trial builds a `network`, starts a `cluster` on it, and
+runs the `workloads` while it injects `faults`. The clients write a `history`, which the program `check-history` judges. The
+trial then writes a `verdict` and a `plot`.
+"""

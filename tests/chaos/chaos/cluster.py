@@ -1,0 +1,229 @@
+"""Controllers and brokers as real processes, each on a host of its own."""
+
+import os
+import random
+import shutil
+import signal
+import subprocess
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from chaos import network, rest
+from chaos.waiting import Unavailable, Violation, retry
+
+CONTROLLERS = 3
+# One more than the replication factor, so that a reassignment always has a broker to add.
+BROKERS = 4
+REPLICATION_FACTOR = 3
+INTERNAL_PARTITIONS = 3
+HTTP_PORT, INTER_NODE_PORT, KAFKA_PORT, CONTROLLER_PORT = 8082, 8083, 9092, 9093
+# The limit for a start, a clean shutdown or a recovery while no fault is active.
+RECOVERY_SECONDS = 90
+COMMAND_SECONDS = 10
+SLOW_DISK_SOURCE = Path(__file__).resolve().parents[2] / "src/cluster/slow-disk.c"
+
+
+def program(name: str) -> str:
+    """Returns the path of a program under test."""
+    return str(Path(os.environ["TRIMARAN_BIN_DIR"]) / name)
+
+
+class Node:
+    """A controller or a broker. Its data, configuration and log are in `directory`."""
+
+    def __init__(self, role: str, node_id: int, directory: Path) -> None:
+        self.role = role
+        self.id = node_id
+        self.name = f"{role}-{node_id}"
+        is_broker = role == "broker"
+        self.host = network.add_host(self.name, node_id + (20 if is_broker else 10))
+        self.http_address = f"{self.host.address}:{HTTP_PORT if is_broker else CONTROLLER_PORT}"
+        self.data = directory / "data" / self.name
+        self.config = directory / "config" / f"{self.name}.properties"
+        self.log = directory / "logs" / f"{self.name}.log"
+        self._slow_disk_library = directory / "slow-disk.so"
+        self._sync_delay = directory / "config" / f"{self.name}.sync-delay"
+        self._process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def is_started(self) -> bool:
+        """Whether the process should exist. A paused node counts as started."""
+        return self._process is not None
+
+    def configure(self, settings: Mapping[str, object]) -> None:
+        """Writes the configuration file."""
+        self.config.write_text("".join(f"{key}={value}\n" for key, value in {"node.id": self.id, **settings}.items()))
+
+    def start(self) -> None:
+        """Starts the process without waiting for it to become ready."""
+        slow_disk = [f"LD_PRELOAD={self._slow_disk_library}", f"SLOW_DISK={self._sync_delay}"]
+        command = self.host.command("env", *slow_disk, program(f"trimaran-{self.role}"), "--config", str(self.config))
+        with self.log.open("ab") as log:
+            self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def check_alive(self) -> None:
+        """Raises `Violation` if the process has exited by itself."""
+        if self._process and self._process.poll() is not None:
+            raise Violation(f"{self.name} exited by itself with status {self._process.returncode}; see {self.log}")
+
+    def send_signal(self, number: signal.Signals) -> None:
+        """Signals the process, if the node is started."""
+        self.check_alive()
+        if self._process:
+            self._process.send_signal(number)
+
+    def kill(self) -> None:
+        """Ends the process with SIGKILL."""
+        self._stop(signal.SIGKILL)
+
+    def terminate(self) -> None:
+        """Shuts the node down with SIGTERM. Raises `Violation` unless the shutdown is clean."""
+        if status := self._stop(signal.SIGTERM):
+            raise Violation(f"{self.name} exited with status {status} after SIGTERM; see {self.log}")
+
+    def wipe(self) -> None:
+        """Deletes all data of a stopped node."""
+        shutil.rmtree(self.data)
+
+    def set_sync_delay(self, milliseconds: int) -> None:
+        """Adds a delay to every later fsync and fdatasync."""
+        # The rename keeps the node from reading a partial number.
+        temporary = self._sync_delay.with_suffix(".new")
+        temporary.write_text(str(milliseconds * 1000))
+        temporary.replace(self._sync_delay)
+
+    def wait_until_ready(self) -> None:
+        """Waits until the node serves requests and has caught up, as a rolling update does."""
+
+        def probe() -> None:
+            self.check_alive()
+            rest.request(self.http_address, "GET", "/readyz?probe=rollout").success()
+
+        retry(f"{self.name} to be ready", RECOVERY_SECONDS, probe)
+
+    def _stop(self, number: signal.Signals) -> int:
+        assert self._process, f"{self.name} is not started"
+        self.send_signal(number)
+        try:
+            status = self._process.wait(RECOVERY_SECONDS)
+        except subprocess.TimeoutExpired as error:
+            raise Violation(f"{self.name} still runs {RECOVERY_SECONDS} s after {number.name}; see {self.log}") from error
+        self._process = None
+        return status
+
+
+class Cluster:
+    """The nodes of one trial. `rng` draws their timeouts and sizes."""
+
+    def __init__(self, directory: Path, rng: random.Random) -> None:
+        for name in ("config", "data"):
+            (directory / name).mkdir()
+        subprocess.run(
+            ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "slow-disk.so", SLOW_DISK_SOURCE, "-ldl"], check=True
+        )
+        self.controllers = [Node("controller", number + 1, directory) for number in range(CONTROLLERS)]
+        self.brokers = [Node("broker", number + 1, directory) for number in range(BROKERS)]
+        self.nodes = self.controllers + self.brokers
+        self.http_servers = [broker.http_address for broker in self.brokers]
+        self.bootstrap_servers = ",".join(f"{broker.host.address}:{KAFKA_PORT}" for broker in self.brokers)
+        shared = {"allow_insecure": "true", "broker.session.timeout.ms": rng.choice([2000, 4000, 9000])}
+        self._configure_controllers(shared, rng)
+        self._configure_brokers(shared, rng)
+
+    def start(self) -> None:
+        """Starts all nodes and waits until they are ready."""
+        for node in self.nodes:
+            node.start()
+        for node in self.nodes:
+            node.wait_until_ready()
+
+    def check_alive(self) -> None:
+        """Raises `Violation` if a process has exited by itself."""
+        for node in self.nodes:
+            node.check_alive()
+
+    def run(self, *arguments: str, through: Node | None = None) -> None:
+        """Runs the `trimaran` command. Raises `Unavailable` if it fails."""
+        servers = [through.http_address] if through else self.http_servers
+        command = [program("trimaran"), "--server", ",".join(f"http://{server}" for server in servers), *arguments]
+        try:
+            # The empty environment keeps the developer's profile, credentials and proxies away from this cluster.
+            result = subprocess.run(command, env={}, capture_output=True, text=True, timeout=COMMAND_SECONDS)
+        except subprocess.TimeoutExpired as error:
+            raise Unavailable(f"`trimaran {' '.join(arguments)}` did not finish within {COMMAND_SECONDS} s") from error
+        if result.returncode != 0:
+            raise Unavailable(f"`trimaran {' '.join(arguments)}` failed: {(result.stdout + result.stderr).strip()}")
+
+    def get(self, path: str) -> Any:
+        """Returns the response of the first broker that succeeds. Raises `Unavailable` if none does."""
+        errors = []
+        for server in self.http_servers:
+            try:
+                return rest.request(server, "GET", path).success()
+            except Unavailable as error:
+                errors.append(str(error))
+        raise Unavailable(f"GET {path}: {'; '.join(errors)}")
+
+    def active_controller(self) -> Node:
+        """Returns the leader of the quorum. Raises `Unavailable` if there is none."""
+        leader = self.get("/v1/quorum")["leader_id"]
+        if leader is None:
+            raise Unavailable("no controller is active")
+        return self.controllers[int(leader) - 1]
+
+    def partition(self, topic: str, partition: int) -> Any:
+        """Returns the leader, replicas and ISR of a partition. Raises `Unavailable` if no broker responds."""
+        return self.get(f"/v1/topics/{topic}")["partitions"][partition]
+
+    def stable_replicas(self, topic: str, partition: int) -> list[int]:
+        """Returns the replicas of a partition. Raises `Unavailable` unless all are in sync and none is being added."""
+        status = self.partition(topic, partition)
+        if status.get("adding_replicas") or set(status["isr"]) != set(status["replicas"]):
+            raise Unavailable(f"{topic}-{partition} is {status}")
+        return list(status["replicas"])
+
+    def wait_until_healthy(self) -> None:
+        """Waits until `trimaran health` reports no problem, which includes that every replica is in sync."""
+
+        def probe() -> None:
+            self.check_alive()
+            self.run("health")
+
+        retry("a healthy cluster", RECOVERY_SECONDS, probe)
+
+    def _configure_controllers(self, shared: Mapping[str, object], rng: random.Random) -> None:
+        entries = rng.choice([50, 20000])
+        settings = {
+            **shared,
+            "controller.quorum.voters": ",".join(f"{node.id}@{node.http_address}" for node in self.controllers),
+            "controller.quorum.election.timeout.ms": rng.choice([500, 1000]),
+            "leader.imbalance.check.interval.seconds": 5,
+            "metadata.log.entries.between.snapshots": entries,
+            "metadata.log.entries.kept": entries,
+        }
+        for node in self.controllers:
+            node.configure({**settings, "metadata.log.dir": node.data})
+
+    def _configure_brokers(self, shared: Mapping[str, object], rng: random.Random) -> None:
+        settings = {
+            **shared,
+            "controller.quorum.bootstrap.servers": ",".join(node.http_address for node in self.controllers),
+            "auto.create.topics.enable": "false",
+            "replica.lag.time.max.ms": rng.choice([3000, 6000]),
+            "offsets.topic.num.partitions": INTERNAL_PARTITIONS,
+            "transaction.state.log.num.partitions": INTERNAL_PARTITIONS,
+            "group.consumer.session.timeout.ms": 6000,
+            "group.consumer.heartbeat.interval.ms": 1000,
+            "log.cleaner.backoff.ms": 1000,
+            "log.initial.task.delay.ms": 1000,
+            "log.journal.bytes": rng.choice(["0", "1MiB"]),
+            "log.scrub.interval.ms": 3000,
+        }
+        for node in self.brokers:
+            listeners = {
+                "listeners.client": node.http_address,
+                "listeners.kafka": f"{node.host.address}:{KAFKA_PORT}",
+                "listeners.inter_node": f"{node.host.address}:{INTER_NODE_PORT}",
+            }
+            node.configure({**settings, **listeners, "log.dirs": node.data})

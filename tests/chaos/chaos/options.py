@@ -1,0 +1,74 @@
+"""The command line of `tests/chaos/run`."""
+
+import argparse
+import random
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from chaos.faults import FAULTS
+
+DESCRIPTION = """
+Injects faults into three controllers and four brokers while Kafka and HTTP clients use them, and checks what the clients
+observed. The programs, including check-history, come from TRIMARAN_BIN_DIR. A seed determines the settings and the schedule of
+faults, but not the timing of the processes, so a failure may need several attempts to recur.
+"""
+EPILOG = """
+Each run writes verdict.json, plot.svg, history.jsonl and logs/ to DIR/seed-N, and keeps data/ unless it passes.
+Exit status: 0 if every run passed, 1 if a run failed or did too little, 2 for a usage error, 3 if the test cannot run here.
+"""
+
+
+@dataclass(frozen=True)
+class Options:
+    """The parsed arguments."""
+
+    seed: int
+    seconds: int
+    runs: int
+    output: Path
+    faults: list[str]
+    fault_seconds: int
+
+    @property
+    def directory(self) -> Path:
+        """The directory of the run with `seed`."""
+        return self.output / f"seed-{self.seed}"
+
+    def replay_arguments(self) -> list[str]:
+        """Returns the arguments that repeat the run with `seed`."""
+        arguments = [f"--seed={self.seed}", f"--seconds={self.seconds}", f"--fault-seconds={self.fault_seconds}"]
+        return arguments if self.faults == list(FAULTS) else [*arguments, "--faults", *self.faults]
+
+
+def positive(text: str) -> int:
+    """Parses a positive integer."""
+    if not text.isdecimal() or int(text) == 0:
+        raise argparse.ArgumentTypeError(f"expected a positive integer, not {text!r}")
+    return int(text)
+
+
+def parse(arguments: Sequence[str]) -> Options:
+    """Parses the arguments, or exits with status 2."""
+    parser = argparse.ArgumentParser("tests/chaos/run", description=DESCRIPTION, epilog=EPILOG)
+    add = parser.add_argument
+    add("--seed", type=int, default=random.randrange(10**9), metavar="N", help="the seed of the first run (default: random)")
+    add("--seconds", type=positive, default=120, metavar="N", help="how long each run injects faults (default: %(default)s)")
+    add(
+        "--runs",
+        type=positive,
+        default=1,
+        metavar="N",
+        help="the number of runs, with consecutive seeds (default: %(default)s)",
+    )
+    output = Path(__file__).resolve().parents[3] / "target/chaos"
+    add("--output", type=lambda it: Path(it).resolve(), default=output, metavar="DIR", help="default: target/chaos")
+    add("--faults", nargs="+", choices=FAULTS, default=list(FAULTS), metavar="KIND", help="only some of: %(choices)s")
+    add(
+        "--fault-seconds",
+        type=positive,
+        default=10,
+        metavar="N",
+        help="the longest time to hold a fault (default: %(default)s)",
+    )
+    return Options(**vars(parser.parse_args(arguments)))

@@ -1,0 +1,31 @@
+"""The topics and groups of a trial."""
+
+import random
+from functools import partial
+
+from chaos.cluster import RECOVERY_SECONDS, REPLICATION_FACTOR, Cluster
+from chaos.history import History
+from chaos.waiting import retry
+
+PARTITIONS = 3
+# Kafka and HTTP producers write this topic, and every group reads it.
+EVENTS = "events"
+# Transactions copy each record of `EVENTS` to this topic.
+COPIES = "copies"
+COMPACTED = "compacted"
+TOPICS = [EVENTS, COPIES, COMPACTED]
+INTERNAL_TOPICS = ["__consumer_offsets", "__transaction_state"]
+
+CLASSIC_GROUP, CONSUMER_GROUP, HTTP_GROUP, COPY_GROUP = GROUPS = ["classic-group", "consumer-group", "http-group", "copy-group"]
+
+
+def create(cluster: Cluster, history: History, rng: random.Random) -> None:
+    """Creates the topics with segments that roll every few seconds, so that the cleaner and the scrub have work."""
+    for topic in TOPICS:
+        settings = [f"segment.ms={rng.choice([2000, 5000])}", f"segment.bytes={rng.choice([16384, 1048576])}"]
+        if topic == COMPACTED:
+            settings += ["cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=3000"]
+        options = [f"--partitions={PARTITIONS}", f"--replication-factor={REPLICATION_FACTOR}"]
+        options += [f"--config={setting}" for setting in settings]
+        retry(f"the creation of {topic}", RECOVERY_SECONDS, partial(cluster.run, "topic", "create", topic, *options))
+        history.record("topic", topic=topic, compacted=topic == COMPACTED)

@@ -1,0 +1,29 @@
+"""Waiting for a condition with a deadline."""
+
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+Result = TypeVar("Result")
+
+RETRY_SECONDS = 0.2
+
+
+class Unavailable(Exception):
+    """A request to the cluster failed, and may succeed later."""
+
+
+class Violation(Exception):
+    """The cluster did something that a correct one never does."""
+
+
+def retry(goal: str, seconds: float, attempt: Callable[[], Result]) -> Result:
+    """Calls `attempt` until it does not raise `Unavailable`. Raises `Violation` if that takes longer than `seconds`."""
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            return attempt()
+        except Unavailable as error:
+            if time.monotonic() > deadline:
+                raise Violation(f"timed out after {seconds:.0f} s waiting for {goal}: {error}") from error
+        time.sleep(RETRY_SECONDS)
