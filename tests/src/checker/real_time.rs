@@ -1,83 +1,64 @@
-//! P-ORDER in real time: a write that starts after another was acknowledged must get a higher
-//! offset.
+//! P-ORDER: offsets follow real time, and the order in which an idempotent producer sends.
 //!
 //! Only acknowledged writes are compared, because a write with an unknown outcome may be appended
 //! late. A retried value counts from its first attempt, because the final response may refer to
 //! that attempt's record.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::HashMap;
 
-use trimaran_types::{Offset, PartitionIndex};
+use trimaran_types::Offset;
 
-use super::Anomaly;
-use crate::history::{Attempt, AttemptOutcome, History, ValueId};
+use super::Check;
+use super::log::Log;
+use super::report::Report;
+use super::timeline::Timeline;
+use crate::history::{Attempt, Idempotence};
 
-struct Acked {
-    invoked: Duration,
-    completed: Duration,
-    offset: Offset,
-    value: ValueId,
-}
-
-pub(super) fn out_of_order(history: &History) -> Vec<Anomaly> {
-    let mut by_partition: BTreeMap<PartitionIndex, Vec<Acked>> = BTreeMap::new();
-    let mut first_invoked: BTreeMap<ValueId, Duration> = BTreeMap::new();
-    let maybe_written = |it: &&Attempt| !matches!(it.outcome, AttemptOutcome::Rejected(_));
-    for attempt in history.attempts.iter().filter(maybe_written) {
-        let first = first_invoked
-            .entry(attempt.value)
-            .or_insert(attempt.invoked);
-        *first = attempt.invoked.min(*first);
-    }
-    for attempt in &history.attempts {
-        if let Some(acked) = acked(attempt, &first_invoked) {
-            by_partition
-                .entry(attempt.partition)
-                .or_default()
-                .push(acked);
-        }
-    }
-    by_partition
-        .into_iter()
-        .flat_map(|(partition, acked)| sweep(partition, &acked))
-        .collect()
-}
-
-fn acked(attempt: &Attempt, first_invoked: &BTreeMap<ValueId, Duration>) -> Option<Acked> {
-    Some(Acked {
-        invoked: *first_invoked.get(&attempt.value)?,
-        completed: attempt.completed,
-        offset: attempt.acked_offset()?,
-        value: attempt.value,
-    })
-}
-
-/// Scans the writes in order of start time, and compares each with the highest offset acknowledged
-/// before it started.
-fn sweep(partition: PartitionIndex, acked: &[Acked]) -> Vec<Anomaly> {
-    let mut by_start: Vec<&Acked> = acked.iter().collect();
-    by_start.sort_by_key(|it| it.invoked);
-    let mut by_end: Vec<&Acked> = acked.iter().collect();
-    by_end.sort_by_key(|it| it.completed);
-    let mut ended = by_end.into_iter().peekable();
-    let mut highest: Option<&Acked> = None;
-    let mut anomalies = Vec::new();
-    for write in by_start {
-        while let Some(earlier) = ended.next_if(|it| it.completed < write.invoked) {
-            if highest.is_none_or(|current| current.offset < earlier.offset) {
-                highest = Some(earlier);
-            }
-        }
-        if let Some(earlier) = highest
-            && earlier.offset >= write.offset
+/// Compares each write with the highest offset that was acknowledged before it started.
+pub(super) fn out_of_order(log: &Log<'_>, report: &mut Report) {
+    let acks: Timeline<Offset, &Attempt> = log
+        .records
+        .iter()
+        .filter_map(|record| record.ack.map(|ack| (ack.completed, record.offset, ack)))
+        .collect();
+    for record in &log.records {
+        if let (Some(ack), Some(write)) = (record.ack, record.write)
+            && let Some((highest, earlier)) = acks.highest_before(write.first.invoked)
+            && highest >= record.offset
         {
-            anomalies.push(Anomaly::OutOfOrder {
-                partition,
-                earlier: (earlier.value, earlier.offset),
-                later: (write.value, write.offset),
-            });
+            report.add(
+                Check::OutOfOrder,
+                log,
+                format_args!(
+                    "value {} was sent after {} was acknowledged at {highest}, but was written \
+                     at {}",
+                    ack.value, earlier.value, record.offset
+                ),
+                &[&earlier, &ack],
+            );
         }
     }
-    anomalies
+}
+
+/// Finds records that overtook an earlier record of their producer. Deletion can remove a
+/// producer's state, so deleted records are not compared.
+pub(super) fn overtaken(log: &Log<'_>, report: &mut Report) {
+    let mut previous: HashMap<u32, &Attempt> = HashMap::new();
+    for record in log.range(log.retained_from(), Offset(i64::MAX)) {
+        if let (Some(ack), Some(write)) = (record.ack, record.write)
+            && write.idempotence == Idempotence::Sequenced
+            && let Some(before) = previous.insert(ack.value.producer, ack)
+            && before.value.sequence > ack.value.sequence
+        {
+            report.add(
+                Check::ProducerOrder,
+                log,
+                format_args!(
+                    "value {} is stored before value {}",
+                    before.value, ack.value
+                ),
+                &[&before, &ack],
+            );
+        }
+    }
 }

@@ -1,38 +1,40 @@
-//! Detects values that no producer sent, or that the cluster rejected on every attempt.
+//! Detects records that no producer sent, or that the cluster rejected on every attempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Anomaly;
-use crate::history::{AttemptOutcome, History, ObservedRecord};
+use super::Check;
+use super::log::Log;
+use super::record::Content;
+use super::report::Report;
+use crate::history::AttemptOutcome;
 
-pub(super) fn never_written(history: &History) -> Vec<Anomaly> {
-    let mut may_be_there: BTreeMap<_, bool> = BTreeMap::new();
-    for attempt in &history.attempts {
-        let may = !matches!(attempt.outcome, AttemptOutcome::Rejected(_));
-        *may_be_there
-            .entry((attempt.partition, attempt.value))
-            .or_default() |= may;
-    }
-    let reads = history
-        .reads
-        .iter()
-        .map(|read| (read.partition, &read.records));
-    let finals = history
-        .final_reads
-        .iter()
-        .map(|read| (read.partition, &read.records));
-    let mut strangers = BTreeSet::new();
-    for (partition, records) in reads.chain(finals) {
-        for ObservedRecord { offset, value } in records {
-            let known = value.and_then(|value| may_be_there.get(&(partition, value)));
-            if known != Some(&true) {
-                strangers.insert(Anomaly::NeverWritten {
-                    partition,
-                    offset: *offset,
-                    value: *value,
-                });
-            }
+pub(super) fn never_written(log: &Log<'_>, report: &mut Report) {
+    let mut rejected = BTreeMap::new();
+    let mut tombstones = BTreeSet::new();
+    for &attempt in &log.attempts {
+        if matches!(attempt.outcome, AttemptOutcome::Rejected(_)) {
+            rejected.insert(Content::sent(attempt), attempt);
+        } else if attempt.tombstone {
+            tombstones.insert(Content::sent(attempt));
         }
     }
-    strangers.into_iter().collect()
+    for record in &log.records {
+        if record.write.is_some() || tombstones.contains(&record.content) {
+            continue;
+        }
+        let rejection = rejected.get(&record.content);
+        let (check, reason) = match rejection {
+            Some(_) => (Check::RejectedWriteStored, "the cluster rejected"),
+            None => (Check::NeverWritten, "no producer sent"),
+        };
+        report.add(
+            check,
+            log,
+            format_args!(
+                "offset {} holds {}, which {reason}",
+                record.offset, record.content
+            ),
+            &[&rejection, &record.first],
+        );
+    }
 }

@@ -1,8 +1,13 @@
 //! [`Verdict`]: the anomalies of a run and counts of its outcomes.
 
-use anyhow::{Result, bail};
+use std::collections::BTreeSet;
 
-use super::{Anomaly, final_log};
+use anyhow::{Result, bail};
+use serde_json::{Value, json};
+
+use super::Anomaly;
+use super::log::{Log, Logs};
+use super::record::Content;
 use crate::history::{AttemptOutcome, History};
 
 /// Maximum number of anomalies listed in an error message.
@@ -11,7 +16,7 @@ const ANOMALIES_REPORTED_MAX: usize = 10;
 /// The result of checking a history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// Every violated guarantee.
+    /// The violated guarantees, with at most 100 anomalies for each check.
     pub anomalies: Vec<Anomaly>,
     /// Attempts that were acknowledged.
     pub acked: usize,
@@ -25,37 +30,51 @@ pub struct Verdict {
     pub duplicates_allowed: usize,
     /// Records that consumers saw during the run.
     pub read: usize,
+    /// Entries of all kinds in the history.
+    pub operations: usize,
 }
 
 impl Verdict {
     pub(super) fn new(
         history: &History,
+        logs: &Logs<'_>,
         anomalies: Vec<Anomaly>,
         duplicates_allowed: usize,
     ) -> Self {
-        let offsets = final_log::offsets_by_value(history);
-        let is_stored = |partition, value| offsets.contains_key(&(partition, value));
         let mut verdict = Self {
             anomalies,
             acked: 0,
             rejected: 0,
             unknown: 0,
-            unknown_and_stored: 0,
+            unknown_and_stored: logs.values().map(unknown_and_stored).sum(),
             duplicates_allowed,
             read: history.reads.iter().map(|read| read.records.len()).sum(),
+            operations: history.event_count(),
         };
         for attempt in &history.attempts {
             match attempt.outcome {
                 AttemptOutcome::Acked(_) => verdict.acked += 1,
                 AttemptOutcome::Rejected(_) => verdict.rejected += 1,
-                AttemptOutcome::Unknown(_) => {
-                    verdict.unknown += 1;
-                    let stored = is_stored(attempt.partition, attempt.value);
-                    verdict.unknown_and_stored += usize::from(stored);
-                }
+                AttemptOutcome::Unknown(_) => verdict.unknown += 1,
             }
         }
         verdict
+    }
+
+    /// Returns the verdict as a JSON object.
+    pub fn to_json(&self) -> Value {
+        let anomalies: Vec<Value> = self.anomalies.iter().map(Anomaly::to_json).collect();
+        json!({
+            "passed": self.anomalies.is_empty(),
+            "anomalies": anomalies,
+            "acked": self.acked,
+            "rejected": self.rejected,
+            "unknown": self.unknown,
+            "unknown_and_stored": self.unknown_and_stored,
+            "duplicates_allowed": self.duplicates_allowed,
+            "read": self.read,
+            "operations": self.operations,
+        })
     }
 
     /// Returns an error if the run has any anomaly.
@@ -75,6 +94,16 @@ impl Verdict {
             lines.join("\n")
         )
     }
+}
+
+fn unknown_and_stored(log: &Log<'_>) -> usize {
+    let read = log.records.iter().filter(|record| record.is_read);
+    let stored: BTreeSet<Content> = read.map(|record| record.content).collect();
+    log.attempts
+        .iter()
+        .filter(|attempt| matches!(attempt.outcome, AttemptOutcome::Unknown(_)))
+        .filter(|attempt| stored.contains(&Content::sent(attempt)))
+        .count()
 }
 
 impl std::fmt::Display for Verdict {

@@ -80,16 +80,19 @@ impl Consumer {
                 ReadOutcome::Records(records) => {
                     let from = position;
                     position = records.last().map_or(from, |record| record.offset.next());
-                    self.recorder.read(Read {
+                    self.recorder.record(Read {
+                        topic: self.plan.topic.clone(),
                         consumer: self.plan.consumer,
                         partition,
                         from,
                         completed: self.recorder.now(),
                         records,
+                        ..Read::default()
                     });
                 }
                 ReadOutcome::OutOfRange(message) => {
-                    self.recorder.record_rejected_position(RejectedPosition {
+                    self.recorder.record(RejectedPosition {
+                        topic: self.plan.topic.clone(),
                         consumer: self.plan.consumer,
                         partition,
                         position,
@@ -153,6 +156,7 @@ fn parse_records(reply: &JsonResponse) -> Result<Vec<ObservedRecord>> {
         Some(ObservedRecord {
             offset: Offset(offset?),
             value: record.get("value").and_then(ValueId::from_json),
+            ..ObservedRecord::default()
         })
     };
     let parsed: Option<Vec<ObservedRecord>> = records.iter().map(parse_record).collect();

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use trimaran_types::PartitionIndex;
 
 use super::{ProduceRequest, RecordOutcome, Rest};
-use crate::history::{Attempt, AttemptOutcome, Recorder, ValueId};
+use crate::history::{Attempt, AttemptOutcome, Idempotence, Recorder, ValueId};
 
 /// Delay before a retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
@@ -165,15 +165,22 @@ impl Producer {
         let invoked = self.recorder.now();
         let outcomes = request.send(&self.rest).await;
         let completed = self.recorder.now();
+        let idempotence = match self.plan.on_unknown {
+            OnUnknown::RetryWithKey => Idempotence::Keyed,
+            OnUnknown::Skip | OnUnknown::Retry => Idempotence::None,
+        };
         let attempts = values
             .iter()
             .zip(&outcomes)
             .map(|(value, record_outcome)| Attempt {
+                topic: self.plan.topic.clone(),
                 value: *value,
                 partition,
                 invoked,
                 completed,
                 outcome: to_attempt_outcome(record_outcome),
+                idempotence,
+                ..Attempt::default()
             });
         self.recorder.attempts(attempts);
         outcomes

@@ -69,10 +69,12 @@ pub async fn read_whole(
     // Drop records appended after the end offset was fetched.
     records.retain(|record| record.offset < offsets.end_offset);
     Ok(FinalRead {
+        topic: topic.to_owned(),
         through: broker.to_owned(),
         partition,
         start: offsets.beginning_offset,
         end: offsets.end_offset,
         records,
+        ..FinalRead::default()
     })
 }

@@ -56,6 +56,7 @@ mod tests {
             invoked: Duration::ZERO,
             completed: Duration::from_millis(completed_ms),
             outcome: AttemptOutcome::Acked(Offset(0)),
+            ..Attempt::default()
         }
     }
 

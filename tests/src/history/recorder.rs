@@ -5,20 +5,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::{Attempt, FinalRead, Read, RejectedPosition};
-
-/// The produce attempts and reads of all clients of one topic.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct History {
-    /// Every produce attempt.
-    pub attempts: Vec<Attempt>,
-    /// Every successful read.
-    pub reads: Vec<Read>,
-    /// Positions reached by reading and later rejected.
-    pub rejected_positions: Vec<RejectedPosition>,
-    /// The full reads at the end of the run, at least one per partition.
-    pub final_reads: Vec<FinalRead>,
-}
+use super::{Attempt, Event, History};
 
 /// A shared handle for recording a history against a common clock.
 #[derive(Debug, Clone)]
@@ -47,19 +34,9 @@ impl Recorder {
         self.with_history(|history| history.attempts.extend(attempts));
     }
 
-    /// Records a read.
-    pub fn read(&self, read: Read) {
-        self.with_history(|history| history.reads.push(read));
-    }
-
-    /// Records a rejected position.
-    pub fn record_rejected_position(&self, position: RejectedPosition) {
-        self.with_history(|history| history.rejected_positions.push(position));
-    }
-
-    /// Records a final read.
-    pub fn final_read(&self, read: FinalRead) {
-        self.with_history(|history| history.final_reads.push(read));
+    /// Records an entry of any kind.
+    pub fn record(&self, event: impl Into<Event>) {
+        self.with_history(|history| history.push(event));
     }
 
     /// Returns a copy of the history recorded so far.

@@ -1,9 +1,12 @@
 //! [`ValueId`]: uniquely identifies each value produced in a run.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// A producer id and a sequence number, unique within a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct ValueId {
     /// The producer's id.
     pub producer: u32,

@@ -14,7 +14,7 @@ use super::WorkloadPlan;
 use crate::checker::{Verdict, check};
 use crate::client::{Admin, Consumer, ConsumerPlan, Producer, ProducerPlan, Rest, read_whole};
 use crate::cluster::Cluster;
-use crate::history::{AttemptOutcome, History, Recorder};
+use crate::history::{AttemptOutcome, FinalRead, History, Recorder};
 
 /// Maximum wait for progress, allowing for a heavily loaded machine.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -172,7 +172,11 @@ impl Workload {
             let end_min = self.end_min(partition);
             for broker in self.rest.brokers().iter().take(2) {
                 let read = read_whole(&self.rest, broker, &self.plan.topic, partition, end_min);
-                self.recorder.final_read(read.await?);
+                let read = read.await?;
+                self.recorder.record(FinalRead {
+                    completed: self.recorder.now(),
+                    ..read
+                });
             }
         }
         let history = self.recorder.history();
