@@ -74,7 +74,8 @@ impl ProduceRequest<'_> {
         }
     }
 
-    fn body(&self) -> Value {
+    /// Returns the request's JSON body.
+    pub fn body(&self) -> Value {
         let record = |value: &ValueId| {
             let key = format!("producer-{}", value.producer);
             json!({ "key": key, "value": value.to_json(self.padding_bytes) })
@@ -82,7 +83,8 @@ impl ProduceRequest<'_> {
         json!({ "records": self.values.iter().map(record).collect::<Vec<_>>() })
     }
 
-    fn outcomes(&self, reply: &JsonResponse) -> Vec<RecordOutcome> {
+    /// Returns the outcome of each value, in order, according to `reply`.
+    pub fn outcomes(&self, reply: &JsonResponse) -> Vec<RecordOutcome> {
         if !reply.is_success() {
             return self.outcome_for_all_values(&classify_error_response(reply));
         }
