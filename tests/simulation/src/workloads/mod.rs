@@ -1,0 +1,259 @@
+//! The clients of a simulated cluster.
+//!
+//! Each [`Workload`] is a few tasks that behave and retry like Kafka's Java client, and record every
+//! request in the history. They judge nothing themselves, except that a response which no correct
+//! cluster gives ends the run. Request rates are low, because every request costs processor time.
+
+mod administration;
+mod client;
+mod compaction;
+mod copying;
+mod groups;
+mod producers;
+mod read_back;
+mod readers;
+mod schemas;
+mod topics;
+mod transactions;
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use tokio::task::JoinSet;
+use trimaran_tests::history::Recorder;
+
+use client::Client;
+pub(crate) use topics::{HTTP_TOPIC, KAFKA_TOPIC, PARTITIONS};
+
+/// A kind of client, which can be switched off without affecting the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+pub(crate) enum Workload {
+    /// Idempotent producers over the Kafka protocol, one of them on a topic with short retention.
+    KafkaProducers,
+    /// HTTP producers with idempotency keys.
+    HttpProducers,
+    /// Consumers without a group, which read every topic through both front ends.
+    Readers,
+    /// A group with the classic protocol.
+    ClassicGroup,
+    /// A group with the protocol of KIP-848.
+    ConsumerGroup,
+    /// A group of HTTP consumers with manual commits.
+    HttpConsumers,
+    /// Transactional copying with KIP-890.
+    Transactions,
+    /// Transactional copying without KIP-890.
+    LegacyTransactions,
+    /// Values, tombstones and transactions in a compacted topic.
+    Compaction,
+    /// Concurrent schema registrations.
+    Schemas,
+    /// Changes to topics, settings and partitions, and deletion of records.
+    Administration,
+}
+
+impl Workload {
+    /// All workloads.
+    pub(crate) const ALL: [Self; 11] = [
+        Self::KafkaProducers,
+        Self::HttpProducers,
+        Self::Readers,
+        Self::ClassicGroup,
+        Self::ConsumerGroup,
+        Self::HttpConsumers,
+        Self::Transactions,
+        Self::LegacyTransactions,
+        Self::Compaction,
+        Self::Schemas,
+        Self::Administration,
+    ];
+}
+
+impl std::fmt::Display for Workload {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let value = clap::ValueEnum::to_possible_value(self).ok_or(std::fmt::Error)?;
+        f.pad(value.get_name())
+    }
+}
+
+/// The listeners of one broker, each as `host:port`.
+#[derive(Debug, Clone)]
+pub(crate) struct BrokerAddress {
+    /// The listener for the Kafka protocol.
+    pub(crate) kafka: String,
+    /// The listener for HTTP.
+    pub(crate) http: String,
+}
+
+/// The configuration of all workloads.
+#[derive(Debug, Clone)]
+pub(crate) struct Plan {
+    /// The seed of every choice that a client makes.
+    pub(crate) seed: u64,
+    /// The brokers that clients bootstrap from. There must be at least one.
+    pub(crate) brokers: Vec<BrokerAddress>,
+    /// The replication factor of every topic.
+    pub(crate) replication_factor: i16,
+    /// Settings for every topic. They must not enable retention or compaction, and a segment must
+    /// have room for a batch of 1 KiB.
+    pub(crate) topic_settings: Vec<(String, String)>,
+    /// The workloads that run.
+    pub(crate) enabled: BTreeSet<Workload>,
+}
+
+/// What the clients have achieved so far. Times are on the recorder's clock.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Progress {
+    /// The number of requests, successful or not.
+    pub(crate) operations: u64,
+    /// The number of successful operations of each workload.
+    pub(crate) successes: BTreeMap<Workload, u64>,
+    /// The time of each workload's last successful operation.
+    pub(crate) last_success: BTreeMap<Workload, Duration>,
+    /// The time of the last acknowledged write to each topic and partition.
+    pub(crate) last_write: BTreeMap<(String, u32), Duration>,
+}
+
+/// The state that all clients share.
+#[derive(Debug)]
+struct Shared {
+    plan: Plan,
+    recorder: Recorder,
+    progress: RefCell<Progress>,
+    is_stopping: Cell<bool>,
+    last_id: Cell<u32>,
+    /// The number of topics that the administrator has tried to create.
+    scratch_topics: Cell<u32>,
+    /// The number of attempts to register a schema.
+    registrations: Cell<u32>,
+}
+
+/// A client that runs until the workloads stop.
+type Task = Pin<Box<dyn Future<Output = Result<()>>>>;
+
+/// The clients of one run. The asynchronous methods must run on a client machine.
+#[derive(Debug, Clone)]
+pub(crate) struct Workloads {
+    shared: Rc<Shared>,
+}
+
+impl Workloads {
+    /// Creates the workloads without starting them.
+    pub(crate) fn new(plan: Plan, recorder: Recorder) -> Self {
+        let shared = Rc::new(Shared {
+            plan,
+            recorder,
+            progress: RefCell::default(),
+            is_stopping: Cell::new(false),
+            last_id: Cell::new(0),
+            scratch_topics: Cell::new(0),
+            registrations: Cell::new(0),
+        });
+        Self { shared }
+    }
+
+    /// Creates the topics of the enabled workloads, and waits until they have leaders.
+    pub(crate) async fn create_topics(&self) -> Result<()> {
+        Box::pin(topics::create_all(&mut Client::new(&self.shared, None))).await
+    }
+
+    /// Runs the clients until [`Self::stop`], and then until their requests have ended.
+    ///
+    /// # Errors
+    /// Fails at once if a client receives a response that a correct cluster never gives.
+    pub(crate) async fn run(&self) -> Result<()> {
+        let mut tasks = JoinSet::new();
+        if topics::needs_input(&self.shared.plan) {
+            let task = producers::write_input(Client::new(&self.shared, None));
+            tasks.spawn_local(async { Box::pin(task).await.context("the input producer failed") });
+        }
+        for &workload in &self.shared.plan.enabled {
+            for task in self.tasks(workload) {
+                let describe = move || format!("the workload {workload} failed");
+                tasks.spawn_local(async move { task.await.with_context(describe) });
+            }
+        }
+        while let Some(result) = tasks.join_next().await {
+            result.context("a client panicked")??;
+        }
+        Ok(())
+    }
+
+    fn tasks(&self, workload: Workload) -> Vec<Task> {
+        let client = || Client::new(&self.shared, Some(workload));
+        let mut tasks: Vec<Task> = Vec::new();
+        match workload {
+            Workload::KafkaProducers => {
+                for index in 0..PARTITIONS {
+                    tasks.push(Box::pin(producers::write_over_kafka(client(), index)));
+                }
+                tasks.push(Box::pin(producers::write_expiring(client())));
+            }
+            Workload::HttpProducers => {
+                for index in 0..PARTITIONS {
+                    tasks.push(Box::pin(producers::write_over_http(client(), index)));
+                }
+            }
+            Workload::Readers => {
+                for topic in topics::enabled(&self.shared.plan) {
+                    tasks.push(Box::pin(readers::read(client(), topic)));
+                }
+            }
+            Workload::ClassicGroup => {
+                tasks.push(Box::pin(groups::classic::consume(client())));
+                tasks.push(Box::pin(groups::classic::consume(client())));
+            }
+            Workload::ConsumerGroup => {
+                tasks.push(Box::pin(groups::consumer::consume(client())));
+                tasks.push(Box::pin(groups::consumer::consume(client())));
+            }
+            Workload::HttpConsumers => {
+                tasks.push(Box::pin(groups::http::consume(client())));
+                tasks.push(Box::pin(groups::http::consume(client())));
+            }
+            Workload::Transactions => {
+                tasks.push(Box::pin(copying::copy(client(), copying::CURRENT)));
+            }
+            Workload::LegacyTransactions => {
+                tasks.push(Box::pin(copying::copy(client(), copying::LEGACY)));
+            }
+            Workload::Compaction => {
+                tasks.push(Box::pin(compaction::write(client())));
+                tasks.push(Box::pin(compaction::write_transactions(client())));
+            }
+            Workload::Schemas => {
+                tasks.push(Box::pin(schemas::register(client())));
+                tasks.push(Box::pin(schemas::register(client())));
+            }
+            Workload::Administration => {
+                tasks.push(Box::pin(administration::change_topics(client())));
+                tasks.push(Box::pin(administration::delete_records(client())));
+            }
+        }
+        tasks
+    }
+
+    /// Makes every client stop after its current operation.
+    pub(crate) fn stop(&self) {
+        self.shared.is_stopping.set(true);
+    }
+
+    /// Records the final state of everything that the clients wrote. Call it after [`Self::run`]
+    /// has returned and the faults have healed.
+    ///
+    /// # Errors
+    /// Fails if something stays unavailable for five minutes.
+    pub(crate) async fn read_back(&self) -> Result<()> {
+        self.shared.is_stopping.set(false);
+        Box::pin(read_back::read_all(&mut Client::new(&self.shared, None))).await
+    }
+
+    /// Returns a snapshot of the clients' progress.
+    pub(crate) fn progress(&self) -> Progress {
+        self.shared.progress.borrow().clone()
+    }
+}
