@@ -1,0 +1,145 @@
+//! Reads the brokers' segment files, and compares the replicas of each partition byte for byte.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use trimaran_records::BatchHeader;
+use trimaran_sim_disk::NodeDisk;
+use trimaran_types::LeaderEpoch;
+
+use crate::cluster::{Cluster, LOG_DIR};
+use crate::runtime::Violation;
+
+/// Whether the replicas may differ at their ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Writes {
+    /// A follower may lag, or may not have truncated a former leader's batches yet.
+    Ongoing,
+    Finished,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Batch {
+    leader_epoch: Option<LeaderEpoch>,
+    bytes: Vec<u8>,
+}
+
+/// The batches of one replica by their base offsets.
+type Batches = BTreeMap<i64, Batch>;
+
+/// Returns the segment files of a partition in the order of their offsets.
+pub(crate) fn segments(disk: &NodeDisk, partition: &str) -> Vec<PathBuf> {
+    let directory = Path::new(LOG_DIR).join("logs").join(partition);
+    let mut paths: Vec<PathBuf> = disk.files().into_iter().map(|(path, _)| path).collect();
+    paths.retain(|path| {
+        path.parent() == Some(directory.as_path()) && path.extension().is_some_and(|it| it == "log")
+    });
+    paths.sort();
+    paths
+}
+
+/// Compares the in-sync replicas of all partitions, and returns the number of batches compared.
+/// It skips compacted topics, because each replica compacts at its own pace.
+pub(crate) fn compare(cluster: &Cluster, writes: Writes) -> Result<usize, Violation> {
+    let image = cluster.metadata.image();
+    let mut compared = 0;
+    for partition in image.partitions() {
+        let topic = &partition.topic.name;
+        let policy = image.effective_config(topic, "cleanup.policy");
+        if policy.is_some_and(|policy| policy.contains("compact")) {
+            continue;
+        }
+        let name = format!("{topic}-{}", partition.partition.0);
+        let brokers = cluster.brokers.iter();
+        let replicas: Vec<(&str, Batches)> = brokers
+            .filter(|broker| partition.state.isr.iter().any(|id| id.0 == broker.id))
+            .filter_map(|broker| Some((broker.name(), read_batches(broker.log_disk()?, &name))))
+            .collect();
+        for ((first, ours), (second, theirs)) in replicas.iter().zip(replicas.iter().skip(1)) {
+            compared += compare_pair(ours, theirs, writes).map_err(|offset| {
+                let detail = format!("{name} differs at offset {offset} on {first} and {second}");
+                Violation::new("P-ACKED equal-replicas", detail)
+            })?;
+        }
+    }
+    Ok(compared)
+}
+
+fn read_batches(disk: &NodeDisk, partition: &str) -> Batches {
+    let mut batches = Batches::new();
+    for path in segments(disk, partition) {
+        let file = disk.read(&path).unwrap_or_default();
+        let mut rest = file.as_slice();
+        // The batches end at the end of the file or at its preallocated zeros.
+        while let Ok(header) = BatchHeader::parse(rest)
+            && let Some((bytes, after)) = rest.split_at_checked(header.total_bytes())
+        {
+            let batch = Batch {
+                leader_epoch: header.leader_epoch,
+                bytes: bytes.to_vec(),
+            };
+            batches.insert(header.base_offset.0, batch);
+            rest = after;
+        }
+    }
+    batches
+}
+
+/// Returns the number of equal batches, or the offset of the first difference. Retention may have
+/// deleted more of one replica than of the other.
+fn compare_pair(ours: &Batches, theirs: &Batches, writes: Writes) -> Result<usize, i64> {
+    let (Some(our_start), Some(their_start)) = (ours.keys().next(), theirs.keys().next()) else {
+        return Ok(0);
+    };
+    // Logs that have a batch of the same leader at one offset are equal up to that batch.
+    let has_same_epoch = |(offset, batch): &(&i64, &Batch)| {
+        let other = theirs.get(*offset);
+        other.is_some_and(|other| other.leader_epoch == batch.leader_epoch)
+    };
+    let end = match writes {
+        Writes::Ongoing => ours.iter().rfind(has_same_epoch).map_or(-1, |last| *last.0),
+        Writes::Finished => i64::MAX,
+    };
+    let range = *our_start.max(their_start)..=end;
+    let offsets = ours.keys().chain(theirs.keys()).copied();
+    let differences = offsets.filter(|at| range.contains(at) && ours.get(at) != theirs.get(at));
+    match differences.min() {
+        Some(offset) => Err(offset),
+        None => Ok(ours.keys().filter(|at| range.contains(*at)).count()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Builds a log from the offset, the leader epoch and the only byte of each batch.
+    fn log(batches: &[(i64, i32, u8)]) -> Batches {
+        let batch = |&(offset, epoch, byte): &(i64, i32, u8)| {
+            let (leader_epoch, bytes) = (Some(LeaderEpoch(epoch)), vec![byte]);
+            (
+                offset,
+                Batch {
+                    leader_epoch,
+                    bytes,
+                },
+            )
+        };
+        batches.iter().map(batch).collect()
+    }
+
+    #[test]
+    fn divergent_tail_is_allowed_only_while_writes_continue() {
+        let leader = log(&[(0, 1, 7), (1, 1, 8), (2, 2, 9)]);
+        let follower = log(&[(1, 1, 8), (2, 1, 5)]);
+        assert_eq!(compare_pair(&leader, &follower, Writes::Ongoing), Ok(1));
+        assert_eq!(compare_pair(&leader, &follower, Writes::Finished), Err(2));
+    }
+
+    #[test]
+    fn difference_before_a_common_batch_is_always_reported() {
+        let leader = log(&[(0, 2, 7), (1, 2, 8)]);
+        let follower = log(&[(0, 1, 6), (1, 2, 8)]);
+        assert_eq!(compare_pair(&leader, &follower, Writes::Ongoing), Err(0));
+    }
+}

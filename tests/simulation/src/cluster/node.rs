@@ -1,0 +1,212 @@
+//! [`Node`]: a controller or a broker with its machine and its disk, and the service manager that
+//! restarts it.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::Result;
+use tokio_util::sync::CancellationToken;
+use trimaran_broker::server::RecurringLogs;
+use trimaran_broker::server::config::BrokerConfig;
+use trimaran_controller::{ControllerConfig, MemoryDisk, Storage};
+use trimaran_sim_disk::NodeDisk;
+
+use super::{CONTROLLER_PORT, HTTP_PORT, Settings};
+use crate::checks::wait_for;
+use crate::runtime::{Machine, Violation, random, violation};
+
+/// The time in which a node must exit after SIGTERM: the longest controlled shutdown and a minute.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(90);
+
+/// The storage of a node, which outlives the node's processes.
+#[derive(Debug)]
+pub(crate) enum Disk {
+    Controller(MemoryDisk),
+    Broker(NodeDisk),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Stopped,
+    Running,
+    /// The process exited by itself, and the service manager will restart it.
+    Failed,
+}
+
+#[derive(Debug)]
+pub(crate) struct Node {
+    /// The `node.id`.
+    pub(crate) id: u32,
+    pub(crate) machine: &'static Machine,
+    pub(crate) disk: Disk,
+    /// Whether a fault allows the process to exit by itself. Otherwise an exit fails the run.
+    pub(crate) may_exit: Cell<bool>,
+    config_file: String,
+    healthy_disk_latency: Duration,
+    state: Cell<State>,
+    stop: RefCell<CancellationToken>,
+}
+
+impl Node {
+    pub(super) fn controller(id: u32, settings: &Settings) -> Rc<Self> {
+        let disk = Disk::Controller(MemoryDisk::default());
+        let file = settings.controller_file(id);
+        Self::create(format!("controller-{id}"), id, disk, file, settings)
+    }
+
+    pub(super) fn broker(id: u32, settings: &Settings) -> Rc<Self> {
+        let disk = Disk::Broker(NodeDisk::new(random::next()));
+        let file = settings.broker_file(id);
+        Self::create(format!("broker-{id}"), id, disk, file, settings)
+    }
+
+    fn create(name: String, id: u32, disk: Disk, file: String, settings: &Settings) -> Rc<Self> {
+        let node = Self {
+            id,
+            machine: Machine::create(name),
+            disk,
+            may_exit: Cell::new(false),
+            config_file: file,
+            healthy_disk_latency: settings.disk_latency_max,
+            state: Cell::new(State::Stopped),
+            stop: RefCell::default(),
+        };
+        node.slow_down_disk(Duration::ZERO);
+        Rc::new(node)
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        &self.machine.name
+    }
+
+    pub(crate) const fn is_broker(&self) -> bool {
+        matches!(self.disk, Disk::Broker(_))
+    }
+
+    /// Returns the disk if the node is a broker.
+    pub(crate) const fn log_disk(&self) -> Option<&NodeDisk> {
+        match &self.disk {
+            Disk::Broker(disk) => Some(disk),
+            Disk::Controller(_) => None,
+        }
+    }
+
+    /// Returns the address at which the node serves operators and HTTP clients.
+    pub(crate) fn http_address(&self) -> String {
+        match self.disk {
+            Disk::Controller(_) => format!("{}:{CONTROLLER_PORT}", self.name()),
+            Disk::Broker(_) => format!("{}:{HTTP_PORT}", self.name()),
+        }
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.state.get() == State::Running
+    }
+
+    /// Starts the node's process, unless it is running.
+    pub(crate) fn start(self: &Rc<Self>) {
+        if self.state.replace(State::Running) == State::Running {
+            return;
+        }
+        let stop = CancellationToken::new();
+        self.stop.replace(stop.clone());
+        let node = Rc::clone(self);
+        self.machine.start(async move {
+            tracing::info!(target: "simulation", "process started");
+            let result = Box::pin(node.serve(stop.clone())).await;
+            let outcome = result.map_or_else(|error| format!("{error:#}"), |()| "no error".into());
+            tracing::info!(target: "simulation", outcome, "process exited");
+            node.kill();
+            if stop.is_cancelled() {
+                return;
+            }
+            node.state.set(State::Failed);
+            if !node.may_exit.get() {
+                let detail = format!("{} exited with a healthy disk: {outcome}", node.name());
+                violation("no-unexpected-exit", detail);
+            }
+        });
+    }
+
+    async fn serve(&self, stop: CancellationToken) -> Result<()> {
+        let settings = trimaran_config::Settings::parse(&self.config_file, &[])?;
+        match &self.disk {
+            Disk::Controller(disk) => {
+                let config = ControllerConfig::from_settings(settings)?;
+                let storage = Storage::Memory(disk.clone());
+                let environment = trimaran_controller::Environment { storage, stop };
+                Box::pin(trimaran_controller::serve_embedded(config, environment)).await?;
+            }
+            Disk::Broker(disk) => {
+                let config = BrokerConfig::from_settings(settings)?;
+                let environment = trimaran_broker::server::Environment {
+                    disk: disk.mount(),
+                    stop,
+                    recurring_logs: RecurringLogs::default(),
+                };
+                trimaran_broker::server::serve_embedded(config, environment).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Restarts the process if it has exited by itself.
+    pub(super) fn restart_if_failed(self: &Rc<Self>) {
+        if self.state.get() == State::Failed {
+            self.start();
+        }
+    }
+
+    /// Sends SIGKILL. Unsynced data stays in the page cache.
+    pub(crate) fn kill(&self) {
+        self.state.set(State::Stopped);
+        self.machine.kill();
+        if let Disk::Broker(disk) = &self.disk {
+            disk.kill();
+        }
+    }
+
+    /// Cuts the power, which loses a random part of the unsynced data.
+    pub(crate) fn cut_power(&self) {
+        self.state.set(State::Stopped);
+        self.machine.cut_power();
+        match &self.disk {
+            Disk::Controller(disk) => {
+                disk.lose_power(random::between(0, disk.unsynced_writes() as u64) as usize);
+            }
+            Disk::Broker(disk) => disk.cut_power(),
+        }
+    }
+
+    /// Cuts the power, and replaces the disk with an empty one.
+    pub(crate) fn wipe(&self) {
+        self.cut_power();
+        match &self.disk {
+            Disk::Controller(disk) => disk.wipe(),
+            Disk::Broker(disk) => disk.wipe(),
+        }
+        self.slow_down_disk(Duration::ZERO);
+    }
+
+    /// Sends SIGTERM, and waits for the process to exit.
+    pub(crate) async fn shut_down(&self) -> Result<(), Violation> {
+        self.stop.borrow().cancel();
+        wait_for("shutdown-ends", SHUTDOWN_LIMIT, async || {
+            if self.is_running() {
+                return Err(format!("{} still runs after SIGTERM", self.name()));
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Adds `extra` to the latency of the healthy disk.
+    pub(crate) fn slow_down_disk(&self, extra: Duration) {
+        let latency = self.healthy_disk_latency + extra;
+        match &self.disk {
+            Disk::Controller(disk) => disk.set_sync_latency(latency),
+            Disk::Broker(_) => self.machine.set_disk_latency_max(latency),
+        }
+    }
+}

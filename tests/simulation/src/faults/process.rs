@@ -1,0 +1,85 @@
+//! Faults of processes, power and clocks.
+
+use tokio::time::sleep;
+
+use super::{FaultKind, Injector, Mode, Outcome, Role};
+use crate::runtime::random;
+
+/// The largest jump of a wall clock. It is below `message.timestamp.after.max.ms`, beyond which a
+/// broker is right to reject the clients' records.
+const CLOCK_JUMP_MAX_MS: u64 = 30 * 60 * 1_000;
+
+impl Injector {
+    pub(super) async fn stop_node(&self, kind: FaultKind, role: Role, mode: Mode) -> Outcome {
+        let Some(target) = self.choose(role) else {
+            return Ok(());
+        };
+        let node = &target.node;
+        match kind {
+            FaultKind::Crash => node.kill(),
+            FaultKind::LongAbsence if random::one_in(2) => node.shut_down().await?,
+            _ => node.cut_power(),
+        }
+        self.hold(kind, node.name(), mode).await?;
+        // A broker without replicas is not missed.
+        let image = self.cluster.metadata.image();
+        let mut replicas = image.partitions().flat_map(|it| it.state.replicas.iter());
+        if mode == Mode::Lasting && (!node.is_broker() || replicas.any(|id| id.0 == node.id)) {
+            self.probe.expect_unhealthy().await?;
+        }
+        node.start();
+        Ok(())
+    }
+
+    /// Cuts the power of all nodes that no other fault has reserved, and restarts them one by one.
+    pub(super) async fn cut_all_power(&self) -> Outcome {
+        let nodes = self.candidates(Role::Any);
+        let targets: Vec<_> = nodes.iter().filter_map(|it| self.reserve(it)).collect();
+        for target in &targets {
+            target.node.cut_power();
+        }
+        let subject = format!("{} nodes", targets.len());
+        self.record(FaultKind::TotalPowerCut, &subject);
+        for target in targets {
+            sleep(random::seconds(0, 3)).await;
+            target.node.start();
+        }
+        Ok(())
+    }
+
+    pub(super) async fn pause(&self, role: Role, mode: Mode) -> Outcome {
+        let Some(target) = self.choose(role) else {
+            return Ok(());
+        };
+        target.node.machine.set_paused(true);
+        self.hold(FaultKind::Pause, target.node.name(), mode)
+            .await?;
+        target.node.machine.set_paused(false);
+        Ok(())
+    }
+
+    pub(super) async fn restart_all(&self) -> Outcome {
+        self.record(FaultKind::RollingRestart, "all nodes");
+        for node in self.candidates(Role::Any) {
+            let Some(_target) = self.reserve(&node) else {
+                continue;
+            };
+            node.shut_down().await?;
+            sleep(random::seconds(0, 2)).await;
+            node.start();
+            sleep(random::seconds(0, 5)).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn jump_clock(&self, mode: Mode) -> Outcome {
+        let node = random::pick(&self.candidates(Role::Any));
+        let jump_max = random::pick(&[1_000, 60_000, CLOCK_JUMP_MAX_MS]);
+        let offset_ms = random::between(1, jump_max).cast_signed() * random::pick(&[-1, 1]);
+        node.machine.set_clock_offset_ms(offset_ms);
+        let subject = format!("{} by {offset_ms} ms", node.name());
+        self.hold(FaultKind::ClockJump, &subject, mode).await?;
+        node.machine.set_clock_offset_ms(0);
+        Ok(())
+    }
+}
