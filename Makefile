@@ -7,6 +7,8 @@
 # test-console   lint and type-check the web console, and drive it in a browser; ARGS go to Playwright
 # test-deploy    test the image, Compose files, Helm chart, monitoring and workflows, as root; ARGS go to pytest
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
+# sim            simulate SEEDS=1 clusters with faults, each from its seed; ARGS=--help lists the options
+# chaos          inject faults into real processes in network namespaces, as root; ARGS go to tests/chaos/run
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
 # image          build the container image with docker, podman or buildah; deploy/image/build lists its variables
@@ -30,19 +32,20 @@ endif
 # A fixed seed makes property tests reproducible. Override it to try other cases.
 export PROPTEST_RNG_SEED ?= 3141592653
 
-.PHONY: run test test-clients test-console test-deploy conformance verify fix bench package image fuzz clean tools build
+.PHONY: run test test-clients test-console test-deploy conformance sim chaos verify fix bench package image fuzz clean tools build
 
 tools:
 	@.ci/build-tools
 	@$(ROCKSDB)
 	@.ci/claim-build-folder "$(CARGO_TARGET_DIR)"
 
+# The simulator enables tokio's test clock, which the released programs must not contain.
 build: tools
-	cargo build $(CARGO_FLAGS) --workspace --bins
+	cargo build $(CARGO_FLAGS) --workspace --exclude trimaran-simulation --bins
 
 # The demo checks durability, not speed, so it uses the dev profile, which compiles in a third of the time.
 run: tools
-	cargo build --locked --workspace --bins
+	cargo build --locked --workspace --exclude trimaran-simulation --bins
 	$(CARGO_TARGET_DIR)/debug/trimaran demo --data tests/data/flights.ndjson --dir $(DEMO_DIR) $(ARGS)
 
 # The programs are built together with the tests. The tests enable more features of some dependencies, so a separate
@@ -62,6 +65,14 @@ test-deploy: build
 
 conformance: build
 	TRIMARAN_BIN_DIR=$(BIN) tests/conformance/check $(ARGS)
+
+# Naming a test enables the same features as `make test`, so that both share one build.
+sim: tools
+	cargo build $(CARGO_FLAGS) --workspace $(WITH_BENCH) --bin simulate --test seeds
+	$(BIN)/simulate $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
+
+chaos: build
+	TRIMARAN_BIN_DIR=$(BIN) tests/chaos/run $(ARGS)
 
 verify: tools
 	cargo fmt --all --check

@@ -1,0 +1,153 @@
+//! The command line.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Parser};
+use tracing_subscriber::filter::Targets;
+
+use crate::faults::FaultKind;
+use crate::workloads::Workload;
+
+const DURATION_DEFAULT: u64 = 300;
+const TICK_MS_DEFAULT: u64 = 5;
+
+/// Runs Trimaran's controllers and brokers on a simulated clock, network and disk, with faults.
+#[derive(Debug, Parser)]
+#[command(name = "simulate")]
+pub(crate) struct Options {
+    /// The first seed.
+    #[arg(long, default_value_t = 1)]
+    pub(crate) seed: u64,
+    /// The number of consecutive seeds to run.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) seeds: u64,
+    /// The number of seeds that run at once. The default is the number of processors.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) jobs: Option<u64>,
+    /// Starts no further seed after this many real seconds.
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) time_limit: Option<u64>,
+    /// Starts no further seed after a failure.
+    #[arg(long)]
+    pub(crate) fail_fast: bool,
+    /// Runs each seed twice, and fails it if the traces differ.
+    #[arg(long)]
+    pub(crate) check_determinism: bool,
+    /// Writes the summary to this file as JSON.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) json: Option<PathBuf>,
+    /// Prints the log events that match a filter such as `info` or `simulation=info,warn`.
+    #[arg(long, value_name = "FILTER", value_parser = parse_filter, conflicts_with = "seeds")]
+    pub(crate) log: Option<String>,
+    /// Writes the clients' history to this file as JSON lines.
+    #[arg(long, value_name = "FILE", conflicts_with = "seeds")]
+    pub(crate) history: Option<PathBuf>,
+    /// Fails a seed whose simulated time stands still for this many real seconds. The default is
+    /// 60, and 3,600 with `--partitions`.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) stall_limit: Option<u64>,
+    /// Runs the seed in this process, and prints its report as JSON.
+    #[arg(long, hide = true)]
+    pub(crate) in_process: bool,
+    #[command(flatten)]
+    pub(crate) scenario: Scenario,
+}
+
+/// The options that determine a run together with its seed.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Scenario {
+    /// The simulated time in which rounds of faults start.
+    #[arg(long, value_name = "SECONDS", default_value_t = DURATION_DEFAULT)]
+    pub(crate) duration: u64,
+    /// The step of the simulated time, and the least latency of a packet. Longer ticks run faster.
+    #[arg(long, default_value_t = TICK_MS_DEFAULT, value_parser = clap::value_parser!(u64).range(1..=50))]
+    pub(crate) tick_ms: u64,
+    /// The faults to inject instead of those that the seed selects. Without a value, none.
+    #[arg(long, value_delimiter = ',', num_args = 0..)]
+    pub(crate) faults: Option<Vec<FaultKind>>,
+    /// The workloads to run instead of those that the seed selects. Without a value, none.
+    #[arg(long, value_delimiter = ',', num_args = 0..)]
+    pub(crate) workloads: Option<Vec<Workload>>,
+    /// The number of brokers instead of the number that the seed selects.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(3..=1_000))]
+    pub(crate) brokers: Option<u32>,
+    /// Measures the controllers' load and the failover times of a cluster with this many
+    /// partitions, instead of running workloads and faults.
+    #[arg(long, requires = "brokers", conflicts_with_all = ["faults", "workloads", "history"])]
+    pub(crate) partitions: Option<u32>,
+}
+
+impl Options {
+    /// Returns the filter of `--log`, which selects nothing by default.
+    pub(crate) fn log_filter(&self) -> Targets {
+        let filter = self.log.as_deref();
+        filter.and_then(|it| it.parse().ok()).unwrap_or_default()
+    }
+
+    /// Returns the arguments of the process that runs `seed`.
+    pub(crate) fn child_arguments(&self, seed: u64) -> Vec<String> {
+        let mut arguments = self.scenario.arguments(seed);
+        arguments.push("--in-process".to_owned());
+        arguments.extend(self.log.iter().map(|filter| format!("--log={filter}")));
+        let history = self.history.iter();
+        arguments.extend(history.map(|path| format!("--history={}", path.display())));
+        arguments.extend(self.stall_limit.map(|it| format!("--stall-limit={it}")));
+        arguments
+    }
+}
+
+impl Scenario {
+    pub(crate) const fn tick(&self) -> Duration {
+        Duration::from_millis(self.tick_ms)
+    }
+
+    /// Returns the arguments that repeat the run of `seed`.
+    pub(crate) fn arguments(&self, seed: u64) -> Vec<String> {
+        let mut arguments = vec![format!("--seed={seed}")];
+        if self.duration != DURATION_DEFAULT {
+            arguments.push(format!("--duration={}", self.duration));
+        }
+        if self.tick_ms != TICK_MS_DEFAULT {
+            arguments.push(format!("--tick-ms={}", self.tick_ms));
+        }
+        arguments.extend(self.faults.as_deref().map(|it| list("--faults", it)));
+        arguments.extend(self.workloads.as_deref().map(|it| list("--workloads", it)));
+        arguments.extend(self.brokers.map(|count| format!("--brokers={count}")));
+        arguments.extend(self.partitions.map(|count| format!("--partitions={count}")));
+        arguments
+    }
+}
+
+fn list(option: &str, values: &[impl ToString]) -> String {
+    if values.is_empty() {
+        return option.to_owned();
+    }
+    let values: Vec<String> = values.iter().map(ToString::to_string).collect();
+    format!("{option}={}", values.join(","))
+}
+
+fn parse_filter(text: &str) -> Result<String, String> {
+    match text.parse::<Targets>() {
+        Ok(_) => Ok(text.to_owned()),
+        Err(error) => Err(format!(
+            "{error}; use LEVEL or TARGET=LEVEL, separated by commas"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replay_arguments_repeat_the_scenario_and_omit_the_runner_options() {
+        let line =
+            "simulate --seeds 9 --tick-ms 2 --faults crash,full-disk --workloads --brokers 4";
+        let options = Options::try_parse_from(line.split(' ')).unwrap();
+        assert_eq!(
+            options.scenario.arguments(7).join(" "),
+            "--seed=7 --tick-ms=2 --faults=crash,full-disk --workloads --brokers=4"
+        );
+    }
+}

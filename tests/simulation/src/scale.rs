@@ -1,0 +1,161 @@
+//! The scale mode: measures what a cluster with default settings costs its controllers while it
+//! starts, idles and fails over.
+//!
+//! Computation takes no simulated time. A phase's simulated time therefore counts only timeouts,
+//! round trips and syncs, and its CPU time shows what a real controller would add.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+use trimaran_types::BrokerId;
+
+use crate::checks::{PROBE_TOPIC, Probe, check_in_sync, wait_for};
+use crate::cluster::{Cluster, Node, Settings};
+use crate::report::Phase;
+use crate::runtime::{Violation, elapsed, network};
+use crate::seed::Results;
+
+const PARTITIONS_PER_TOPIC: u32 = 1_000;
+const PHASE_LIMIT: Duration = Duration::from_secs(900);
+const IDLE_PERIOD: Duration = Duration::from_secs(30);
+const CHECK: &str = "cluster-recovers";
+
+/// Runs the measurements on the operator's machine.
+pub(crate) async fn run(brokers: u32, partitions: u32, results: &Results) -> Result<(), Violation> {
+    let cluster = &Cluster::start(Settings::defaults(brokers));
+    for controller in &cluster.controllers {
+        controller.machine.measure_cpu();
+    }
+    let mut meter = Meter::new(cluster, results);
+    wait_for_sync(cluster).await?;
+    meter.end_phase("start");
+
+    let probe = Probe::create(cluster).await?;
+    for first in (0..partitions).step_by(PARTITIONS_PER_TOPIC as usize) {
+        let count = PARTITIONS_PER_TOPIC.min(partitions - first);
+        cluster
+            .create_topic(&format!("scale-{first}"), count)
+            .await?;
+    }
+    meter.end_phase("create topics");
+    sleep(IDLE_PERIOD).await;
+    wait_for_sync(cluster).await?;
+    meter.end_phase("open logs");
+    sleep(IDLE_PERIOD).await;
+    meter.end_phase("idle");
+
+    let failures: [(&str, fn(&Node)); 2] = [("crash", Node::kill), ("power cut", Node::cut_power)];
+    for (name, fail) in failures {
+        let broker = fail_over(cluster, &probe, fail).await?;
+        meter.end_phase(&format!("failover after a broker's {name}"));
+        broker.start();
+        wait_for_sync(cluster).await?;
+        meter.end_phase(&format!("rejoin after a broker's {name}"));
+    }
+
+    let active = wait_for(CHECK, PHASE_LIMIT, async || {
+        cluster.active_controller().await
+    });
+    active.await?.0.kill();
+    wait_for(CHECK, PHASE_LIMIT, async || cluster.commit_metadata().await).await?;
+    meter.end_phase("failover after a controller's crash");
+    Ok(())
+}
+
+async fn wait_for_sync(cluster: &Cluster) -> Result<(), Violation> {
+    wait_for(CHECK, PHASE_LIMIT, async || check_in_sync(cluster)).await
+}
+
+/// Fails the leader of the probe's first partition. Returns that broker when it leads no partition
+/// and the probe's partition accepts writes again.
+async fn fail_over(
+    cluster: &Cluster,
+    probe: &Probe,
+    fail: fn(&Node),
+) -> Result<Rc<Node>, Violation> {
+    let image = cluster.metadata.image();
+    let topic = image
+        .topics
+        .iter()
+        .find(|it| it.name.as_str() == PROBE_TOPIC);
+    let leader = topic.and_then(|topic| topic.partitions().next()?.1.leader);
+    let leader: BrokerId = leader.expect("every partition of a cluster in sync has a leader");
+    let position = leader.0 as usize - 1;
+    let failed = Rc::clone(&cluster.brokers[position]);
+    let survivor = &cluster.brokers[(position + 1) % cluster.brokers.len()];
+    fail(&failed);
+    wait_for(CHECK, PHASE_LIMIT, async || {
+        let led = cluster.metadata.image().partitions_led_by(leader).count();
+        if led > 0 {
+            return Err(format!("{} still leads {led} partitions", failed.name()));
+        }
+        probe.write(survivor, 0).await
+    })
+    .await?;
+    Ok(failed)
+}
+
+/// The totals since the start of the run.
+struct Totals {
+    time: Duration,
+    controller_cpu: Vec<Duration>,
+    bytes_to_brokers: u64,
+    bytes_from_brokers: u64,
+}
+
+impl Totals {
+    fn of(cluster: &Cluster) -> Self {
+        let controllers = cluster.controllers.iter();
+        Self {
+            time: elapsed(),
+            controller_cpu: controllers.map(|it| it.machine.usage().cpu).collect(),
+            bytes_to_brokers: bytes_sent(&cluster.controllers, &cluster.brokers),
+            bytes_from_brokers: bytes_sent(&cluster.brokers, &cluster.controllers),
+        }
+    }
+}
+
+fn bytes_sent(senders: &[Rc<Node>], receivers: &[Rc<Node>]) -> u64 {
+    let mut bytes = 0;
+    for from in senders {
+        for to in receivers {
+            let (from, to) = (from.machine.index, to.machine.index);
+            bytes += network::with(|network| network.traffic(from, to)).bytes;
+        }
+    }
+    bytes
+}
+
+/// Divides the run into consecutive phases.
+struct Meter<'a> {
+    cluster: &'a Cluster,
+    results: &'a Results,
+    phase_start: Totals,
+}
+
+impl<'a> Meter<'a> {
+    fn new(cluster: &'a Cluster, results: &'a Results) -> Self {
+        Self {
+            cluster,
+            results,
+            phase_start: Totals::of(cluster),
+        }
+    }
+
+    fn end_phase(&mut self, name: &str) {
+        let start = std::mem::replace(&mut self.phase_start, Totals::of(self.cluster));
+        let end = &self.phase_start;
+        let cpu = end.controller_cpu.iter().zip(start.controller_cpu);
+        let busiest = cpu.map(|(end, start)| *end - start).max();
+        let phase = Phase {
+            name: name.to_owned(),
+            simulated_seconds: (end.time - start.time).as_secs_f64(),
+            controller_cpu_seconds: busiest.unwrap_or_default().as_secs_f64(),
+            bytes_to_brokers: end.bytes_to_brokers - start.bytes_to_brokers,
+            bytes_from_brokers: end.bytes_from_brokers - start.bytes_from_brokers,
+        };
+        tracing::info!(target: "simulation", ?phase, "phase ended");
+        self.results.phases.borrow_mut().push(phase);
+    }
+}

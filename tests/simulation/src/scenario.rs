@@ -1,0 +1,164 @@
+//! The run of an ordinary seed: start a cluster and its workloads, inject faults, let the cluster
+//! recover, and check the clients' history and the nodes' state.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use clap::ValueEnum as _;
+use tokio::sync::oneshot;
+use tokio::task::spawn_local;
+use tokio::time::sleep;
+use trimaran_tests::checker;
+
+use crate::checks::replicas::{self, Writes};
+use crate::checks::{MetadataModel, Probe, WRITE_LIMIT, check_in_sync, hygiene, wait_for};
+use crate::cluster::{Cluster, KAFKA_PORT, Settings};
+use crate::faults::{FaultKind, Injector};
+use crate::options::Scenario;
+use crate::runtime::{Violation, elapsed, random, violation};
+use crate::seed::Results;
+use crate::workloads::{BrokerAddress, Plan, Workload, Workloads};
+
+const START_LIMIT: Duration = Duration::from_secs(60);
+/// The time after the last request in which sessions, transactions and long polls expire.
+const QUIET_PERIOD: Duration = Duration::from_secs(30);
+
+/// Runs the scenario on the operator's machine.
+pub(crate) async fn run(
+    seed: u64,
+    scenario: &Scenario,
+    results: &Results,
+) -> Result<(), Violation> {
+    let mut settings = Settings::draw();
+    settings.brokers = scenario.brokers.unwrap_or(settings.brokers);
+    // The seed's subsets are drawn even if options replace them, so that later draws stay the same.
+    let faults = scenario
+        .faults
+        .clone()
+        .unwrap_or(draw_subset(FaultKind::value_variants()));
+    let enabled = scenario
+        .workloads
+        .clone()
+        .unwrap_or(draw_subset(&Workload::ALL));
+    tracing::info!(target: "simulation", ?faults, workloads = ?enabled, ?settings, "seed {seed}");
+
+    let cluster = Cluster::start(settings);
+    spawn_local(hygiene::watch(Rc::clone(&cluster)));
+    wait_for("cluster-starts", START_LIMIT, async || {
+        check_in_sync(&cluster)
+    })
+    .await?;
+    let probe = Probe::create(&cluster).await?;
+    probe.start();
+    let workloads = Workloads::new(plan(seed, &cluster, enabled), results.recorder.clone());
+    results.workloads.replace(Some(workloads.clone()));
+    let (has_topics, has_read_back) = start_clients(&cluster, workloads.clone());
+    wait_for_clients(has_topics).await?;
+
+    let injector = Injector::new(
+        Rc::clone(&cluster),
+        Rc::clone(&probe),
+        workloads.clone(),
+        faults,
+        Rc::clone(&results.faults),
+    );
+    injector.run(Duration::from_secs(scenario.duration)).await?;
+    expect_progress(&workloads).await?;
+
+    let successes = workloads.progress().successes;
+    tracing::info!(target: "simulation", ?successes, "stopping the workloads");
+    workloads.stop();
+    probe.stop();
+    wait_for_clients(has_read_back).await?;
+    cluster.clients.kill();
+    check_history(results)?;
+    sleep(QUIET_PERIOD).await;
+    hygiene::check_idle(&cluster, scenario.tick()).await?;
+    MetadataModel::compare_images(&cluster).await?;
+    if replicas::compare(&cluster, Writes::Finished)? == 0 {
+        let detail = "the brokers' disks have no batches to compare".to_owned();
+        return Err(Violation::new("P-ACKED equal-replicas", detail));
+    }
+    Ok(())
+}
+
+/// Draws at least one of the values. Each seed has its own density, because a few kinds interact
+/// more often when the others are absent.
+fn draw_subset<T: Clone>(all: &[T]) -> Vec<T> {
+    let (percent, certain) = (
+        random::pick(&[20, 50, 90]),
+        random::between(1, all.len() as u64),
+    );
+    let numbered = (1..).zip(all);
+    let drawn =
+        numbered.filter(|(number, _)| random::between(1, 100) <= percent || *number == certain);
+    drawn.map(|(_, value)| value.clone()).collect()
+}
+
+fn plan(seed: u64, cluster: &Cluster, enabled: Vec<Workload>) -> Plan {
+    let brokers = cluster.brokers.iter().map(|broker| BrokerAddress {
+        kafka: format!("{}:{KAFKA_PORT}", broker.name()),
+        http: broker.http_address(),
+    });
+    Plan {
+        seed,
+        brokers: brokers.collect(),
+        replication_factor: 3,
+        topic_settings: cluster.settings.topic.clone(),
+        enabled: enabled.into_iter().collect(),
+    }
+}
+
+/// Signals that the clients have completed a stage, or why they have not.
+type Stage = oneshot::Receiver<Result<(), Violation>>;
+
+/// Starts the clients' process. Its stages are the creation of the topics and the final reads.
+fn start_clients(cluster: &Cluster, workloads: Workloads) -> (Stage, Stage) {
+    let (topics_created, has_topics) = oneshot::channel();
+    let (read_back, has_read_back) = oneshot::channel();
+    let failure = |check: &str, error: anyhow::Error| Violation::new(check, format!("{error:#}"));
+    cluster.clients.start(async move {
+        let created = Box::pin(workloads.create_topics()).await;
+        let _ = topics_created.send(created.map_err(|error| failure("cluster-starts", error)));
+        if let Err(error) = Box::pin(workloads.run()).await {
+            violation("valid-responses", format!("{error:#}"));
+        }
+        let read = Box::pin(workloads.read_back()).await;
+        let _ = read_back.send(read.map_err(|error| failure("cluster-recovers", error)));
+    });
+    (has_topics, has_read_back)
+}
+
+async fn wait_for_clients(stage: Stage) -> Result<(), Violation> {
+    let panicked = |_| {
+        Err(Violation::new(
+            "no-panic",
+            "the clients panicked".to_owned(),
+        ))
+    };
+    stage.await.unwrap_or_else(panicked)
+}
+
+/// Waits until every workload that has ever succeeded succeeds again.
+async fn expect_progress(workloads: &Workloads) -> Result<(), Violation> {
+    let since = elapsed();
+    wait_for("cluster-recovers", WRITE_LIMIT, async || {
+        let mut last_successes = workloads.progress().last_success.into_iter();
+        match last_successes.find(|(_, time)| *time < since) {
+            Some((workload, time)) => Err(format!("{workload} last succeeded at {time:?}")),
+            None => Ok(()),
+        }
+    })
+    .await
+}
+
+fn check_history(results: &Results) -> Result<(), Violation> {
+    let verdict = checker::check(&results.recorder.history());
+    match verdict.anomalies.first() {
+        None => Ok(()),
+        Some(first) => {
+            let check = format!("{} {}", first.check.promise(), first.check.name());
+            Err(Violation::new(&check, verdict.to_string()))
+        }
+    }
+}
