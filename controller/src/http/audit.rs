@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use axum::middleware::Next;
 use serde_json::{Map, Value, json};
 use trimaran_api::headers;
+use trimaran_security::LiteralJson;
 use trimaran_transport::Peer;
 
 use super::access::{AccessControl, LISTENER_NAME};
@@ -69,7 +70,7 @@ pub(super) async fn run_change(
     let body = read_body(body).await?;
     let mut fields = caller_fields(access, peer, parts.uri.path());
     fields["method"] = json!(parts.method.as_str());
-    if let Ok(body) = decode_body(&parts.headers, &body) {
+    if let Ok(LiteralJson(Value::Object(body))) = decode_body(&parts.headers, &body) {
         fields["details"] = details(body);
     }
     let mut event = PendingEvent {

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 use trimaran_types::Timestamp;
 
+use crate::LiteralJson;
 use crate::jwt_keys::Algorithm;
 pub use crate::jwt_keys::{KeySet, KeySetError};
 use crate::sasl::quoted;
@@ -191,7 +192,10 @@ fn decode(part: &str) -> Result<Vec<u8>, TokenError> {
 }
 
 fn decode_object(part: &str) -> Result<JsonObject, TokenError> {
-    serde_json::from_slice(&decode(part)?).map_err(|_| TokenError::Malformed)
+    match serde_json::from_slice::<LiteralJson>(&decode(part)?) {
+        Ok(LiteralJson(Value::Object(object))) => Ok(object),
+        _ => Err(TokenError::Malformed),
+    }
 }
 
 fn text_claim<'a>(claims: &'a JsonObject, name: &str) -> Result<&'a str, TokenError> {

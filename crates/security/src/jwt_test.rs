@@ -207,3 +207,11 @@ fn document_without_usable_keys_is_rejected() {
     let many = json!({"keys": vec![vectors()["keys"][3].clone(); 101]});
     assert_eq!(key_set(&many), Err(KeySetError::TooManyKeys(101)));
 }
+
+#[test]
+fn strings_in_the_header_are_not_parsed_as_json() {
+    let algorithm = json!({"$serde_json::private::RawValue": "\"EdDSA\""});
+    let token = sign(&json!({"alg": algorithm}), &json!({}));
+    let result = rules().verify(&token, &own_keys(), NOW);
+    assert_eq!(result, Err(TokenError::Malformed));
+}

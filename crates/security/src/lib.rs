@@ -7,10 +7,12 @@
 //!   the owner of a certificate.
 //! - [`acl`] decides what a principal may do, with Kafka's semantics.
 //! - [`quota`] finds the limits of a client, and measures its rates against them.
+//! - [`LiteralJson`] deserialises untrusted JSON of any shape.
 
 pub mod acl;
 pub mod jwt;
 mod jwt_keys;
+mod literal_json;
 mod principal;
 mod principal_mapping;
 mod protocol;
@@ -20,6 +22,7 @@ pub mod scram;
 mod secret;
 pub mod users;
 
+pub use literal_json::LiteralJson;
 pub use principal::{InvalidPrincipal, Principal};
 pub use principal_mapping::{MappingError, PrincipalMapping};
 pub use protocol::SecurityProtocol;

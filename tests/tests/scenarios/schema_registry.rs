@@ -347,3 +347,14 @@ fn serialized_and_normalised_forms_identify_the_same_schema() {
         Ok(())
     });
 }
+
+#[test]
+fn raw_value_key_of_serde_json_is_an_ordinary_key_in_metadata() {
+    run(async |registry| {
+        let mut body = order("int");
+        body["metadata"] = json!({});
+        registry.register("a", &body, 1, 1).await?;
+        body["metadata"] = json!({ "$serde_json::private::RawValue": "{}" });
+        registry.register("a", &body, 2, 2).await.map(drop)
+    });
+}

@@ -7,10 +7,10 @@ use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
 use axum::middleware::Next;
 use axum::response::Response;
-use serde_json::Value;
 use trimaran_api::accepted_media_types;
 use trimaran_api::rest::schemas::{MEDIA_TYPE, ReferenceData, SchemaData};
 use trimaran_metadata::StoredSchema;
+use trimaran_security::LiteralJson;
 
 use crate::ops::schemas::SubjectSchema;
 use crate::ops::{OpResult, Ops};
@@ -31,7 +31,7 @@ pub(super) async fn set_media_type(request: Request, next: Next) -> Response {
 /// Describes a schema with its canonical text, and without a subject.
 pub(super) fn schema_data(stored: &StoredSchema) -> SchemaData {
     let definition = &stored.definition;
-    let json = |text: Option<&str>| serde_json::from_str::<Value>(text?).ok();
+    let json = |text: Option<&str>| Some(serde_json::from_str::<LiteralJson>(text?).ok()?.0);
     let references = definition.references.iter().map(|it| ReferenceData {
         name: it.name.clone(),
         subject: it.subject.to_string(),

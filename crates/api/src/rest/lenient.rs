@@ -5,7 +5,15 @@
 use std::fmt;
 
 use serde::de::{self, Deserialize, Deserializer, Visitor};
+use trimaran_security::LiteralJson;
 use trimaran_types::{Offset, PartitionIndex};
+
+/// Deserialises any JSON value as it was written, and null as `None`.
+pub(super) fn optional_json<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<serde_json::Value>, D::Error> {
+    Ok(Option::<LiteralJson>::deserialize(deserializer)?.map(|json| json.0))
+}
 
 /// Deserialises an optional integer from a number or a string.
 pub(super) fn optional_integer<'de, D: Deserializer<'de>>(

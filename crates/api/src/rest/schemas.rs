@@ -75,9 +75,11 @@ pub struct SchemaBody {
     pub guid: Option<String>,
     /// Tags and properties, which are stored as given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "super::lenient::optional_json")]
     pub metadata: Option<Value>,
     /// Rules for clients to execute, which are stored as given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "super::lenient::optional_json")]
     pub rule_set: Option<Value>,
 }
 
@@ -105,9 +107,11 @@ pub struct SchemaData {
     pub references: Vec<ReferenceData>,
     /// The tags and properties with which it was registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "super::lenient::optional_json")]
     pub metadata: Option<Value>,
     /// The rules with which it was registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "super::lenient::optional_json")]
     pub rule_set: Option<Value>,
     /// The canonical text, or with `format=serialized` a Protobuf schema's base64 descriptor.
     pub schema: String,

@@ -208,7 +208,7 @@ fn invalid_json(cause: impl fmt::Display) -> DataError {
 /// Deserialising a `Value` is not equivalent: `serde_json` replaces an object that begins with the
 /// key `$serde_json::private::RawValue` by the JSON in that key's string, which no depth limit has
 /// checked and which is not the value that consumers read.
-fn to_value(json: OrderedJson<'_>) -> Result<Value, String> {
+pub(crate) fn to_value(json: OrderedJson<'_>) -> Result<Value, String> {
     Ok(match json {
         OrderedJson::Null => Value::Null,
         OrderedJson::Bool(value) => Value::Bool(value),

@@ -6,7 +6,12 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Se
 use serde_json::Value as Json;
 
 use crate::DataError;
+use crate::json::to_value;
+use crate::json_text::OrderedJson;
 use crate::limits::DECODED_BYTES_MAX;
+
+/// The nesting depth that `serde_json` accepts in [`read`].
+const JSON_DEPTH_MAX: usize = 127;
 
 /// Parses `json`. Unknown fields are rejected.
 pub(super) fn read(
@@ -109,7 +114,8 @@ fn parse_bool(value: &Json) -> Option<Json> {
 }
 
 fn parse(json: &str) -> Result<Json, DataError> {
-    serde_json::from_str(json).map_err(|error| DataError::new(format!("invalid JSON: {error}")))
+    to_value(OrderedJson::parse_data(json, JSON_DEPTH_MAX)?)
+        .map_err(|error| DataError::new(format!("invalid JSON: {error}")))
 }
 
 fn find_field(descriptor: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {

@@ -550,3 +550,12 @@ fn hostile_payloads_are_rejected() {
             .is_err()
     );
 }
+
+#[test]
+fn raw_value_key_of_serde_json_is_an_ordinary_key() {
+    let schema = parse(&proto(3, "message M { map<string, string> m = 1; }"));
+    let json = r#"{"m":{"$serde_json::private::RawValue":"{}"}}"#;
+    let mut out = Vec::new();
+    schema.encode_plain(&[], json, &mut out).unwrap();
+    assert_eq!(out, encode(&schema, json));
+}
