@@ -70,8 +70,15 @@ impl Compiler {
             Err(_) => (read_source(name, text)?, None),
         };
         descriptor_check::check(&file, &mut self.extension_numbers)?;
-        if text.contains("confluent.") && self.lacks_meta_import(&file) {
-            file.dependency.push(META_FILE.to_owned());
+        if text.contains("confluent.") {
+            let mut message = file.transcode_to_dynamic();
+            if qualify_meta_options(&mut message) {
+                file = (message.transcode_to::<FileDescriptorProto>())
+                    .map_err(|error| error.to_string())?;
+                if self.lacks_meta_import(&file) {
+                    file.dependency.push(META_FILE.to_owned());
+                }
+            }
         }
         self.insert(file, encoded.as_deref())
     }
@@ -83,7 +90,6 @@ impl Compiler {
         file.package() != "confluent"
             && !file.dependency.iter().any(|import| import == META_FILE)
             && meta.is_none_or(|meta| meta.parent_file().name() == META_FILE)
-            && has_meta_option(&file.transcode_to_dynamic())
     }
 
     /// Adds `file` to the pool. `encoded` is the same file with its custom options, which
@@ -158,18 +164,30 @@ fn read_descriptor(name: &str, bytes: &[u8]) -> Result<(FileDescriptorProto, Vec
     Ok((file, encoded))
 }
 
-fn has_meta_option(message: &DynamicMessage) -> bool {
-    message.fields().any(|(field, value)| match value {
-        Value::String(name) if field.name() == "name_part" => {
-            name.trim_start_matches('.').starts_with("confluent.") && name.ends_with("_meta")
+/// Makes the names of options such as `(confluent.field_meta)` absolute, and returns whether there
+/// are any. In a package such as `io.confluent.connect` they would resolve to `io.confluent`, but
+/// Confluent's registry recognises them by name.
+fn qualify_meta_options(message: &mut DynamicMessage) -> bool {
+    let mut has_option = false;
+    for (field, value) in message.fields_mut() {
+        match value {
+            Value::String(name) if field.name() == "name_part" => {
+                let relative = name.trim_start_matches('.');
+                if relative.starts_with("confluent.") && relative.ends_with("_meta") {
+                    *name = format!(".{relative}");
+                    has_option = true;
+                }
+            }
+            Value::Message(nested) => has_option |= qualify_meta_options(nested),
+            Value::List(values) => {
+                for nested in values.iter_mut().filter_map(Value::as_message_mut) {
+                    has_option |= qualify_meta_options(nested);
+                }
+            }
+            _ => {}
         }
-        Value::Message(message) => has_meta_option(message),
-        Value::List(values) => values
-            .iter()
-            .filter_map(Value::as_message)
-            .any(has_meta_option),
-        _ => false,
-    })
+    }
+    has_option
 }
 
 /// An uninterpreted option holds source text, which would bypass the checks on source.

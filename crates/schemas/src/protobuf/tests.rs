@@ -232,6 +232,17 @@ fn confluent_options_need_no_import() {
 }
 
 #[test]
+fn package_does_not_shadow_confluent_options() {
+    for import in ["", "import 'confluent/meta.proto';"] {
+        let message = "message M { int32 a = 1 [(confluent.field_meta) = { doc: 'years' }]; }";
+        let body = format!("package io.confluent.connect; {import} {message}");
+        let schema = parse(&proto(3, &body));
+        assert!(schema.canonical_text().contains("years"));
+        assert_round_trips(&schema);
+    }
+}
+
+#[test]
 fn explicit_map_entries_of_generated_java_classes_are_maps() {
     let explicit = "message M {
         repeated .M.TagsEntry tags = 1;
