@@ -7,7 +7,6 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::limits::SCHEMA_DEPTH_MAX;
 use crate::{DataError, SchemaError};
 
 /// A JSON value that borrows from its text. `Display` prints it without whitespace.
@@ -27,14 +26,14 @@ pub(crate) type Member<'a> = (Cow<'a, str>, OrderedJson<'a>);
 
 impl<'a> OrderedJson<'a> {
     /// Parses the text of a schema. A repeated key has its first position and its last value.
-    pub(crate) fn parse_schema(text: &'a str) -> Result<Self, SchemaError> {
-        if exceeds_depth(text.as_bytes(), SCHEMA_DEPTH_MAX) {
+    pub(crate) fn parse_schema(text: &'a str, depth_max: usize) -> Result<Self, SchemaError> {
+        if exceeds_depth(text.as_bytes(), depth_max) {
             return Err(SchemaError::TooLarge(format!(
-                "the schema is nested more than {SCHEMA_DEPTH_MAX} levels deep; define nested \
+                "the schema is nested more than {depth_max} levels deep; define nested \
                  types separately and refer to them by name"
             )));
         }
-        let mut value = Self::parse_data(text, SCHEMA_DEPTH_MAX)
+        let mut value = Self::parse_data(text, depth_max)
             .map_err(|error| SchemaError::Invalid(error.message))?;
         value.visit_objects(merge_repeated_keys);
         Ok(value)
@@ -335,7 +334,7 @@ mod tests {
     #[test]
     fn printing_preserves_key_order_and_numbers() {
         let text = r#" {"b": 0, "a": [true, null, "\u00e9\n", {"z": 1, "y": 2}], "b": -1.50e+3} "#;
-        let mut value = OrderedJson::parse_schema(text).unwrap();
+        let mut value = OrderedJson::parse_schema(text, 3).unwrap();
         let printed = r#"{"b":-1.50e+3,"a":[true,null,"é\n",{"z":1,"y":2}]}"#;
         assert_eq!(value.to_string(), printed);
         value.sort_keys();

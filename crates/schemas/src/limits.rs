@@ -3,8 +3,12 @@
 /// Maximum size of a schema's text, in bytes.
 pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
 
-/// Maximum nesting depth of a schema's text.
+/// Maximum nesting depth of the text of a Protobuf schema or a JSON Schema.
 pub const SCHEMA_DEPTH_MAX: usize = 64;
+
+/// Maximum nesting depth of an Avro schema's text, in which a nullable record takes four levels.
+/// `apache-avro` parses at most 127.
+pub const AVRO_DEPTH_MAX: usize = 120;
 
 /// Maximum number of schemas that one schema references, directly or indirectly.
 pub const DEPENDENCIES_MAX: usize = 256;

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::nodes::{Annotations, Enum, Field, Kind, Name, Node, NodeId, Record, Table, primitive};
 use super::{describe, excerpt};
 use crate::json_text::{Member, OrderedJson};
+use crate::limits::AVRO_DEPTH_MAX;
 use crate::{Dependency, SchemaError};
 
 /// Limits full names and field names, because every use of a name copies or compares it.
@@ -44,7 +45,7 @@ pub(super) fn compile(text: &str, dependencies: &[Dependency<'_>]) -> Result<Tab
 
 impl Table {
     fn add_document(&mut self, text: &str) -> Result<NodeId, SchemaError> {
-        self.add_type(&OrderedJson::parse_schema(text)?, "")
+        self.add_type(&OrderedJson::parse_schema(text, AVRO_DEPTH_MAX)?, "")
     }
 
     fn add_type(&mut self, json: &OrderedJson<'_>, namespace: &str) -> Result<NodeId, SchemaError> {

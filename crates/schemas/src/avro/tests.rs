@@ -171,8 +171,18 @@ fn schema_depth_is_limited() {
         let open = r#"{"type":"array","items":"#.repeat(depth);
         AvroSchema::parse(&format!("{open}\"int\"{}", "}".repeat(depth)), &[])
     };
-    assert!(nested(64).is_ok());
-    assert!(matches!(nested(65), Err(SchemaError::TooLarge(_))));
+    assert!(nested(120).is_ok());
+    assert!(matches!(nested(121), Err(SchemaError::TooLarge(_))));
+}
+
+#[test]
+fn thirty_nullable_records_can_be_nested() {
+    let text = (0..30).fold(r#""int""#.to_owned(), |inner, level| {
+        let field = format!(r#"{{"name":"f","type":["null",{inner}]}}"#);
+        format!(r#"{{"type":"record","name":"R{level}","fields":[{field}]}}"#)
+    });
+    assert_eq!(parse(&text).canonical_text(), text);
+    assert!(findings(&text, &text).is_empty());
 }
 
 #[test]

@@ -20,7 +20,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::json_text::{OrderedJson, exceeds_depth};
-use crate::limits::{DATA_DEPTH_MAX, DECODED_BYTES_MAX};
+use crate::limits::{DATA_DEPTH_MAX, DECODED_BYTES_MAX, SCHEMA_DEPTH_MAX};
 use crate::{DataError, Dependency, Incompatibility, SchemaError};
 use cost::Cost;
 use graph::Graph;
@@ -76,7 +76,7 @@ impl JsonSchema {
 
     /// Returns the canonical text with sorted keys.
     pub(crate) fn normalized_text(&self) -> String {
-        let mut document = OrderedJson::parse_schema(&self.canonical_text)
+        let mut document = OrderedJson::parse_schema(&self.canonical_text, SCHEMA_DEPTH_MAX)
             .expect("the canonical text was printed from a parsed schema");
         document.sort_keys();
         document.to_string()
@@ -152,7 +152,7 @@ impl fmt::Debug for JsonSchema {
 
 /// Returns the canonical text and the value of a schema document.
 fn parse_document(text: &str) -> Result<(String, Value), SchemaError> {
-    let document = OrderedJson::parse_schema(text)?;
+    let document = OrderedJson::parse_schema(text, SCHEMA_DEPTH_MAX)?;
     let canonical_text = document.to_string();
     let value = to_value(document)
         .map_err(|error| SchemaError::Invalid(format!("invalid JSON Schema: {error}")))?;
