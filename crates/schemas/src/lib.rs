@@ -96,6 +96,15 @@ impl Schema {
         }
     }
 
+    /// Returns the normalised text of an Avro schema with its referenced types inlined, for
+    /// comparisons. Returns `None` for other schema types, and if the result is nested too deeply.
+    pub fn inlined_text(&self) -> Option<String> {
+        match &self.0 {
+            Format::Avro(schema) => schema.inlined_text(),
+            Format::Protobuf(_) | Format::Json(_) => None,
+        }
+    }
+
     /// Returns a Protobuf schema as a base64 `FileDescriptorProto`, for `format=serialized`.
     pub fn serialized_text(&self) -> Option<String> {
         match &self.0 {

@@ -358,3 +358,31 @@ fn raw_value_key_of_serde_json_is_an_ordinary_key_in_metadata() {
         registry.register("a", &body, 2, 2).await.map(drop)
     });
 }
+
+#[test]
+fn avro_schema_with_inlined_types_matches_the_version_with_references() {
+    run(async |registry| {
+        let invoice = |order: Value| record("Invoice", json!([{ "name": "order", "type": order }]));
+        let inlined = |amount_type: &str| {
+            let fields = json!([{ "name": "amount", "type": amount_type }]);
+            invoice(json!({ "type": "record", "name": "Order", "fields": fields }))
+        };
+        let mut referring = invoice(json!("Order"));
+        referring["references"] = json!([{ "name": "Order", "subject": "order", "version": 1 }]);
+        registry.register("order", &order("int"), 1, 1).await?;
+        let registered = registry.register("a", &referring, 2, 1).await?;
+        let found = registry
+            .succeed("POST /subjects/a", &inlined("int"))
+            .await?;
+        ensure!(found == registered, "{found}");
+        registry.register("a", &inlined("int"), 2, 1).await?;
+        registry.register("a", &inlined("long"), 3, 2).await?;
+        registry
+            .succeed("DELETE /subjects/a/versions/1", NO_BODY)
+            .await?;
+        registry
+            .reject("POST /subjects/a", &inlined("int"), 40403)
+            .await
+            .map(drop)
+    });
+}

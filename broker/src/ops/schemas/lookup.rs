@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::{SchemasImage, StoredSchema, SubjectImage, VersionEntry};
+use trimaran_schemas::Schema;
 use trimaran_security::acl::Operation;
 use trimaran_types::schemas::{SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion, SubjectName};
 
+use super::parsing::SchemaCache;
 use super::{
-    SchemaSubmission, SubjectSchema, registry_error, schema_not_found, subject_not_found,
-    subject_resource,
+    SchemaSubmission, SubjectSchema, registry_error, schema_not_found, stored_schema,
+    subject_not_found, subject_resource,
 };
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
@@ -166,7 +168,8 @@ impl Ops {
             .await
     }
 
-    /// Returns the version of a subject that has the submitted schema, or else its normalised form.
+    /// Returns the version of a subject that has the submitted schema, or else its normalised form,
+    /// or else references to the types that it defines inline.
     ///
     /// # Errors
     /// Fails without Read on the subject, if the schema is invalid, or if no version has it.
@@ -180,7 +183,7 @@ impl Ops {
         self.authorize_submission(context, Operation::Read, subject, &submission)?;
         let caught_up = self.catch_up_with_registry().await;
         let subject = subject.clone();
-        let result = self.run_schema_work(move |schemas, _| {
+        let result = self.run_schema_work(move |schemas, cache| {
             find_subject(schemas, &subject, include_deleted)?;
             let find = |definition: &SchemaDefinition| {
                 let entry = schemas.find_version(subject.as_str(), definition);
@@ -193,6 +196,16 @@ impl Ops {
                 definition.references.sort_unstable();
                 find(&definition)
             });
+            let entry = entry.or_else(|| {
+                find_inlined(
+                    schemas,
+                    cache,
+                    &subject,
+                    &schema,
+                    &definition,
+                    include_deleted,
+                )
+            });
             let Some(entry) = entry else {
                 let message = format!("subject '{subject}' has no version with this schema");
                 return Err(registry_error(error_codes::SCHEMA_NOT_FOUND, message));
@@ -201,6 +214,35 @@ impl Ops {
         });
         (result.await).map_err(|error| caught_up.err().unwrap_or(error))
     }
+}
+
+/// Returns the highest version that equals an Avro schema without references once its own references
+/// are inlined. Classes that Avro's Java library generates send their schema in that form.
+pub(super) fn find_inlined(
+    schemas: &SchemasImage,
+    cache: &SchemaCache,
+    subject: &SubjectName,
+    schema: &Schema,
+    definition: &SchemaDefinition,
+    include_deleted: bool,
+) -> Option<VersionEntry> {
+    if !definition.references.is_empty() {
+        return None;
+    }
+    let versions = schemas.subject(subject.as_str())?.versions();
+    let text = schema.inlined_text()?;
+    let is_match = |stored: &Arc<StoredSchema>| {
+        let other = &stored.definition;
+        !other.references.is_empty()
+            && other.schema_type == definition.schema_type
+            && other.metadata == definition.metadata
+            && other.rule_set == definition.rule_set
+            && (cache.get_or_parse(schemas, stored))
+                .is_ok_and(|parsed| parsed.inlined_text().as_ref() == Some(&text))
+    };
+    versions.into_iter().rfind(|entry| {
+        (include_deleted || !entry.deleted) && stored_schema(schemas, entry.id).is_ok_and(is_match)
+    })
 }
 
 pub(super) fn unregistered_id(subject: &SubjectName, id: SchemaId) -> OpError {

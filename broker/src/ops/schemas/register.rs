@@ -15,6 +15,7 @@ use trimaran_types::schemas::{SchemaDefinition, SchemaGuid, SchemaId, SchemaVers
 
 use super::compatibility::violations;
 use super::controllers::{rejection_error, unexpected_outcome};
+use super::lookup::find_inlined;
 use super::parsing::SchemaCache;
 use super::{SchemaSubmission, SubjectSchema, registry_error, subject_resource};
 use crate::ops::{OpResult, Ops, RequestContext};
@@ -53,7 +54,9 @@ impl Registration {
         let (subject, identity) = (&self.subject, self.identity);
         let (schema, definition) = self.submission.parse(schemas)?;
         let existing = schemas.find_version(subject.as_str(), &definition);
-        if let Some(entry) = existing.filter(|entry| !entry.deleted)
+        let existing = (existing.filter(|entry| !entry.deleted))
+            .or_else(|| find_inlined(schemas, cache, subject, &schema, &definition, false));
+        if let Some(entry) = existing
             && identity.id.is_none_or(|id| id == entry.id)
             && identity.version.is_none_or(|it| it == entry.version)
         {

@@ -51,6 +51,10 @@ impl AvroSchema {
         print::print(&self.table, Style::Normalized)
     }
 
+    pub(crate) fn inlined_text(&self) -> Option<String> {
+        print::print_inlined(&self.table)
+    }
+
     pub(crate) fn record_name(&self) -> Option<String> {
         let name = self.table.nodes[self.table.root].name.as_ref()?;
         Some(name.full.clone())

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::nodes::{Annotations, Field, Kind, Name, Node, NodeId, Table, primitive};
 use crate::json_text::{Member, OrderedJson};
+use crate::limits::AVRO_DEPTH_MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
@@ -12,6 +13,8 @@ pub(super) enum Style {
     Canonical,
     /// The canonical style with sorted properties and aliases.
     Normalized,
+    /// The normalised style, with each type of a dependency defined at its first use.
+    Inlined,
     /// A self-contained schema for validation: it has no annotations or field defaults, and
     /// placeholders stand for the types of dependencies. Characters that the specification forbids
     /// but Avro's Java library has long accepted are escaped: any character in a namespace, and
@@ -20,12 +23,14 @@ pub(super) enum Style {
 }
 
 pub(super) fn print(table: &Table, style: Style) -> String {
-    let mut printer = Printer {
-        table,
-        style,
-        defined: BTreeSet::new(),
-    };
-    printer.node(table.root, "").to_string()
+    Printer::new(table, style).node(table.root, "").to_string()
+}
+
+/// Prints [`Style::Inlined`]. Returns `None` if the types are nested too deeply for a schema.
+pub(super) fn print_inlined(table: &Table) -> Option<String> {
+    let mut printer = Printer::new(table, Style::Inlined);
+    let json = printer.node(table.root, "");
+    (!printer.is_truncated).then(|| json.to_string())
 }
 
 struct Printer<'a> {
@@ -33,10 +38,39 @@ struct Printer<'a> {
     style: Style,
     /// The named types whose definitions have been printed.
     defined: BTreeSet<NodeId>,
+    /// The number of types that enclose the current one.
+    depth: usize,
+    /// Whether a type was omitted because of its depth, which only inlining can cause.
+    is_truncated: bool,
 }
 
 impl<'a> Printer<'a> {
+    fn new(table: &'a Table, style: Style) -> Self {
+        Self {
+            table,
+            style,
+            defined: BTreeSet::new(),
+            depth: 0,
+            is_truncated: false,
+        }
+    }
+
+    fn sorts(&self) -> bool {
+        matches!(self.style, Style::Normalized | Style::Inlined)
+    }
+
     fn node(&mut self, id: NodeId, namespace: &str) -> OrderedJson<'a> {
+        if self.depth > AVRO_DEPTH_MAX {
+            self.is_truncated = true;
+            return OrderedJson::Null;
+        }
+        self.depth += 1;
+        let json = self.node_content(id, namespace);
+        self.depth -= 1;
+        json
+    }
+
+    fn node_content(&mut self, id: NodeId, namespace: &str) -> OrderedJson<'a> {
         let table = self.table;
         let node = &table.nodes[id];
         if let Some(name) = &node.name {
@@ -72,7 +106,7 @@ impl<'a> Printer<'a> {
 
     fn named(&mut self, id: NodeId, name: &'a Name, namespace: &str) -> OrderedJson<'a> {
         let table = self.table;
-        let is_own = id >= table.first_own;
+        let is_own = id >= table.first_own || self.style == Style::Inlined;
         let needs_definition = is_own || self.style == Style::Structure;
         if !needs_definition || !self.defined.insert(id) {
             let reference = self.reference(name, namespace);
@@ -195,7 +229,7 @@ impl<'a> Printer<'a> {
             return None;
         }
         let mut aliases: Vec<&'a str> = annotations.aliases.iter().map(String::as_str).collect();
-        if self.style == Style::Normalized {
+        if self.sorts() {
             aliases.sort_unstable();
         }
         let aliases = aliases.into_iter().map(string).collect();
@@ -207,7 +241,7 @@ impl<'a> Printer<'a> {
             return Vec::new();
         }
         let mut properties = annotations.properties.clone();
-        if self.style == Style::Normalized {
+        if self.sorts() {
             properties.sort_by(|a, b| a.0.cmp(&b.0));
             for (_, value) in &mut properties {
                 value.sort_keys();

@@ -415,3 +415,35 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn inlined_text_defines_a_referenced_type_at_its_first_use() {
+    let twice = |first: &str| {
+        record(&format!(
+            r#"{{"name":"a","type":{first}}},{{"name":"b","type":"shop.Order"}}"#
+        ))
+    };
+    let dependency = Dependency {
+        name: "shop.Order",
+        text: ORDER,
+    };
+    let schema = AvroSchema::parse(&twice(r#""shop.Order""#), &[dependency]).unwrap();
+    let expected = parse(&twice(ORDER)).normalized_text();
+    assert_eq!(schema.inlined_text(), Some(expected));
+}
+
+#[test]
+fn inlining_stops_at_the_depth_limit() {
+    let text = chain(2000, 1);
+    let dependency = Dependency {
+        name: "R",
+        text: &text,
+    };
+    let inlined = |root: &str| {
+        AvroSchema::parse(root, &[dependency])
+            .unwrap()
+            .inlined_text()
+    };
+    assert!(inlined(r#"["null","T30"]"#).is_some());
+    assert_eq!(inlined(r#"["null","T1999"]"#), None);
+}
