@@ -112,6 +112,12 @@ impl QueryArgs {
         (!value.is_empty()).then_some(value.as_str())
     }
 
+    /// Returns all values of a repeated parameter in their order, including empty ones.
+    pub(super) fn all(&self, name: &str) -> Vec<String> {
+        let matching = self.0.iter().filter(|(key, _)| key == name);
+        matching.map(|(_, value)| value.clone()).collect()
+    }
+
     /// Parses the parameter as a non-negative integer, if it is present.
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
         let Some(text) = self.text(name) else {

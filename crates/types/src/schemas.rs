@@ -301,7 +301,7 @@ pub struct SchemaDefinition {
     pub text: Arc<str>,
     /// The direct references, in the order in which they were registered.
     pub references: Vec<SchemaReference>,
-    /// Confluent's `metadata` as compact JSON. The registry stores it without interpreting it.
+    /// Confluent's `metadata` as compact JSON. The registry reads only its `properties`, for lookups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Arc<str>>,
     /// Confluent's `ruleSet` as compact JSON. The registry stores it without interpreting it.

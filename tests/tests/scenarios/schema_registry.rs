@@ -386,3 +386,30 @@ fn avro_schema_with_inlined_types_matches_the_version_with_references() {
             .map(drop)
     });
 }
+
+#[test]
+fn latest_version_with_metadata_has_all_requested_properties() {
+    run(async |registry| {
+        for (number, major, owner) in [(1, "1", "x"), (2, "1", "y"), (3, "2", "x")] {
+            let mut body = order("int");
+            body["metadata"] = json!({ "properties": { "major": major, "owner": owner } });
+            registry.register("a", &body, number, number).await?;
+        }
+        registry
+            .succeed("DELETE /subjects/a/versions/3", NO_BODY)
+            .await?;
+        let line = |query: &str| format!("GET /subjects/a/metadata?{query}");
+        for (query, version) in [
+            ("key=major&value=1", 2),
+            ("key=major&value=1&key=owner&value=x", 1),
+            ("key=major&key=owner&value=2&value=x&deleted=true", 3),
+        ] {
+            let found = registry.succeed(&line(query), NO_BODY).await?;
+            ensure!(found["version"] == version, "{query}: {found}");
+        }
+        for (query, code) in [("key=major&value=2", 40403), ("key=major", 40002)] {
+            registry.reject(&line(query), NO_BODY, code).await?;
+        }
+        Ok(())
+    });
+}

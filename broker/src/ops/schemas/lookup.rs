@@ -1,4 +1,4 @@
-//! Finds a schema by id, by GUID, by subject and version, or by content.
+//! Finds a schema by id, by GUID, by subject and version, by content, or by its metadata.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::{SchemasImage, StoredSchema, SubjectImage, VersionEntry};
 use trimaran_schemas::Schema;
+use trimaran_security::LiteralJson;
 use trimaran_security::acl::Operation;
 use trimaran_types::schemas::{SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion, SubjectName};
 
@@ -214,6 +215,45 @@ impl Ops {
         });
         (result.await).map_err(|error| caught_up.err().unwrap_or(error))
     }
+
+    /// Returns the highest version of a subject whose `metadata.properties` include `properties`.
+    ///
+    /// # Errors
+    /// Fails without Read on the subject, or if no version has these properties.
+    pub(crate) async fn latest_with_metadata(
+        &self,
+        context: &RequestContext,
+        subject: &SubjectName,
+        properties: Vec<(String, String)>,
+        include_deleted: bool,
+    ) -> OpResult<SubjectSchema> {
+        let resource = subject_resource(subject);
+        self.access(context).require(Operation::Read, resource)?;
+        let caught_up = self.catch_up_with_registry().await;
+        let subject = subject.clone();
+        let result = self.run_schema_work(move |schemas, _| {
+            let versions = find_subject(schemas, &subject, include_deleted)?.versions();
+            let entry = versions.into_iter().rfind(|entry| {
+                (include_deleted || !entry.deleted)
+                    && stored_schema(schemas, entry.id)
+                        .is_ok_and(|stored| has_properties(&stored.definition, &properties))
+            });
+            let Some(entry) = entry else {
+                let message = format!("subject '{subject}' has no version with this metadata");
+                return Err(registry_error(error_codes::SCHEMA_NOT_FOUND, message));
+            };
+            SubjectSchema::new(schemas, &subject, entry)
+        });
+        (result.await).map_err(|error| caught_up.err().unwrap_or(error))
+    }
+}
+
+fn has_properties(definition: &SchemaDefinition, properties: &[(String, String)]) -> bool {
+    let text = definition.metadata.as_deref().unwrap_or("null");
+    serde_json::from_str::<LiteralJson>(text).is_ok_and(|LiteralJson(metadata)| {
+        let actual = &metadata["properties"];
+        actual.is_object() && (properties.iter()).all(|(key, value)| actual[key] == *value)
+    })
 }
 
 /// Returns the highest version that equals an Avro schema without references once its own references

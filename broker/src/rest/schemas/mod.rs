@@ -37,6 +37,10 @@ pub(super) fn routes() -> Routes {
             get(subjects::versions).post(subjects::register),
         )
         .route(
+            "/subjects/{subject}/metadata",
+            get(subjects::latest_with_metadata),
+        )
+        .route(
             &version(""),
             get(subjects::version).delete(subjects::delete_version),
         )

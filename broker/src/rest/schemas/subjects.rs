@@ -9,7 +9,7 @@ use super::request::{self, Page, RegistryBody, deleted_versions, flag, subject_p
 use super::response::formatted_version;
 use crate::ops::schemas::ImportedIdentity;
 use crate::rest::cluster_changes::json_response;
-use crate::rest::params::{PathParams, QueryArgs};
+use crate::rest::params::{PathParams, QueryArgs, bad_request};
 use crate::rest::{Caller, HttpError, HttpResult};
 
 /// Lists the subjects.
@@ -69,6 +69,24 @@ pub(super) async fn look_up(
     let subject = request::subject(path.at(0))?;
     let submission = request::submission(body, &query)?;
     let version = ops.look_up_schema(&context, &subject, submission, flag(&query, "deleted"));
+    let version = version.await?;
+    json_response(&formatted_version(&version, &ops, &query).await?)
+}
+
+/// Returns the latest version whose metadata has the properties in the query.
+pub(super) async fn latest_with_metadata(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+) -> HttpResult {
+    let subject = request::subject(path.at(0))?;
+    let (keys, values) = (query.all("key"), query.all("value"));
+    if keys.len() != values.len() {
+        let message = "the query must have one 'value' for each 'key'";
+        return Err(bad_request(message.to_owned()).into());
+    }
+    let properties = keys.into_iter().zip(values).collect();
+    let version = ops.latest_with_metadata(&context, &subject, properties, flag(&query, "deleted"));
     let version = version.await?;
     json_response(&formatted_version(&version, &ops, &query).await?)
 }

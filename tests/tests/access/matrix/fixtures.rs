@@ -26,8 +26,8 @@ use crate::tokens::TokenIssuer;
 const LONG_MS: i32 = 600_000;
 
 /// The body that registers the schema of [`Fixture::Schema`].
-pub(super) const SCHEMA: &str =
-    r#"{"schema": "{\"type\": \"fixed\", \"name\": \"F{number}\", \"size\": 1}"}"#;
+pub(super) const SCHEMA: &str = r#"{"schema": "{\"type\": \"fixed\", \"name\": \"F{number}\", \"size\": 1}",
+    "metadata": {"properties": {"a": "b"}}}"#;
 
 /// Something that exists before a case's request. Fixtures are created in the order of the row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

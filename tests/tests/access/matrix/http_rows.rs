@@ -283,6 +283,7 @@ fn schemas() -> Vec<Row> {
         read("GET /subjects/{subject}/versions/{version}"),
         read("GET /subjects/{subject}/versions/{version}/schema"),
         read("GET /subjects/{subject}/versions/{version}/referencedby"),
+        read("GET /subjects/{subject}/metadata?key=a&value=b"),
         read("GET /schemas/ids/{id}"),
         read("GET /schemas/ids/{id}/schema"),
         read("GET /schemas/ids/{id}/subjects"),

@@ -127,6 +127,19 @@ fn subject_reads() -> Vec<Operation> {
         ))
         .text(NEEDS_READ)
         .response::<Vec<i32>>(200),
+        formatted(get(
+            "/subjects/{subject}/metadata",
+            "The latest version that has the given metadata properties",
+        ))
+        .text(NEEDS_READ)
+        .query(
+            "key",
+            string(),
+            "The name of a property. It may be repeated.",
+        )
+        .query("value", string(), "The value of the corresponding `key`.")
+        .query("deleted", boolean(), DELETED)
+        .response::<SchemaData>(200),
         formatted(post_schema(
             "/subjects/{subject}",
             "Find the version that has a schema",
