@@ -57,6 +57,8 @@ const THROTTLE_NOTICE_DELAY: Duration = Duration::from_secs(3);
 pub(crate) struct Connection {
     servers: Servers,
     target: Target,
+    /// The name and value of a header that is added to reads.
+    read_header: Option<(&'static str, &'static str)>,
 }
 
 impl Connection {
@@ -66,7 +68,14 @@ impl Connection {
         Ok(Self {
             servers: Servers::new(http_client(target)?, target.servers.clone()),
             target: target.clone(),
+            read_header: None,
         })
+    }
+
+    /// Adds a header to the requests of [`Connection::read_with_headers`] and of its callers.
+    pub(crate) fn with_read_header(mut self, name: &'static str, value: &'static str) -> Self {
+        self.read_header = Some((name, value));
+        self
     }
 
     /// Creates a plaintext connection to one or more `host:port` addresses.
@@ -108,6 +117,7 @@ impl Connection {
         Self {
             servers: self.servers.with_addresses(addresses),
             target: self.target.clone(),
+            read_header: self.read_header,
         }
     }
 
@@ -208,6 +218,9 @@ impl Connection {
                 .timeout(CALL_TIMEOUT.saturating_add(wait));
             if let Some(accept) = accept {
                 request = request.header(reqwest::header::ACCEPT, accept);
+            }
+            if let Some((name, value)) = self.read_header {
+                request = request.header(name, value);
             }
             request
         };
@@ -566,6 +579,14 @@ mod tests {
             );
             assert!(!server.await.unwrap().concat().contains("authorization"));
         }
+    }
+
+    #[tokio::test]
+    async fn read_header_is_sent() {
+        let (address, server) = server(&[OK]).await;
+        let connection = connect_as_alice(&address).with_read_header("X-Extra", "true");
+        assert_eq!(connection.get("x", &[]).await, Ok(7_u8));
+        assert!(server.await.unwrap()[0].contains("x-extra: true"));
     }
 
     #[tokio::test]

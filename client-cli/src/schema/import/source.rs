@@ -78,7 +78,9 @@ impl SourceOptions {
         for warning in warnings {
             notice(&format!("warning: {warning}"));
         }
-        Connection::to_target(&target)
+        let connection = Connection::to_target(&target)?;
+        // Without this header, Confluent's registry may omit newer fields, such as `guid`.
+        Ok(connection.with_read_header("Confluent-Accept-Unknown-Properties", "true"))
     }
 }
 
