@@ -184,7 +184,8 @@ fn stored_bytes(embedded: &str, format: EmbeddedFormat) -> Result<Vec<u8>, Strin
 }
 
 impl RecordEncoder {
-    /// Passes the encoded record to `on_record`. A null key or value stays null.
+    /// Passes the encoded record to `on_record`. A null key or value stays null. An encoded one
+    /// loses its schema header, which would override the id in its prefix.
     pub(super) fn emit(
         &self,
         line: u64,
@@ -201,10 +202,16 @@ impl RecordEncoder {
         let key = self.key_bytes(record).map_err(|it| bad_line("key", it))?;
         let value = (self.value_bytes(record)).map_err(|it| bad_line("value", it))?;
         let encoded = ProduceRecord::new(key.map(Datum::Bytes), value.map(Datum::Bytes));
+        let mut headers = record.headers.to_vec();
+        headers.retain(|header| match header.name() {
+            wire::KEY_HEADER => self.key.is_none(),
+            wire::VALUE_HEADER => self.value.is_none(),
+            _ => true,
+        });
         let encoded = RecordRef {
             partition: record.partition,
             timestamp: record.timestamp,
-            headers: record.headers,
+            headers: &headers,
             ..encoded.borrowed()
         };
         on_record(line, encoded)
@@ -292,6 +299,18 @@ mod tests {
         let (key, value) = (None, avro(2, "\"int\""));
         let record = ProduceRecord::new(json(r#"{ "a": 1 }"#), json("3"));
         let expected = ProduceRecord::new(bytes(br#"{"a":1}"#), bytes(&[0, 0, 0, 0, 2, 6]));
+        let emitted = emit(&RecordEncoder { key, value }, &record);
+        assert_eq!(emitted, Ok(expected.borrowed().to_json()));
+    }
+
+    #[test]
+    fn only_the_schema_header_of_an_encoded_field_is_dropped() {
+        let header = |name: &str| crate::produce::Header::new(name.to_owned(), None);
+        let (key, value) = (None, avro(2, "\"int\""));
+        let record = ProduceRecord::new(None, json("3"))
+            .with_headers([wire::KEY_HEADER, wire::VALUE_HEADER, "a"].map(header));
+        let expected = ProduceRecord::new(None, bytes(&[0, 0, 0, 0, 2, 6]))
+            .with_headers([wire::KEY_HEADER, "a"].map(header));
         let emitted = emit(&RecordEncoder { key, value }, &record);
         assert_eq!(emitted, Ok(expected.borrowed().to_json()));
     }

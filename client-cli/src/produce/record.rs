@@ -92,6 +92,10 @@ impl Header {
         }
     }
 
+    pub(super) fn name(&self) -> &str {
+        &self.key
+    }
+
     /// Returns the length of the name and the encoded value.
     pub(super) fn text_bytes(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, String::len)
