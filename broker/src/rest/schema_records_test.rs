@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 use trimaran_metadata::record::{Config, ConfigResourceType, FeatureLevel, Schema, SubjectVersion};
 use trimaran_metadata::{MetadataRecord, MetadataVersion, schema_fingerprint};
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::schemas::{SchemaDefinition, SchemaId, SchemaType, SchemaVersion, SubjectName};
+use trimaran_types::schemas::{
+    SchemaDefinition, SchemaId, SchemaReference, SchemaType, SchemaVersion, SubjectName,
+};
 
 use super::test_client::{TestBroker, TestResponse, cluster_id};
 
@@ -131,4 +133,45 @@ async fn request_with_an_idempotency_key_writes_nothing_if_a_schema_is_uncertain
     assert_eq!(response.status.as_u16(), 503, "{response:?}");
     let response = produce_avro(&broker, "value_schema_id", json!(1)).await;
     assert_eq!(response.json()["offsets"][0]["offset"], 0, "{response:?}");
+}
+
+#[tokio::test]
+async fn schema_text_with_inlined_types_selects_the_version_with_references() {
+    const ENUM: &str = r#"{"type":"enum","name":"E","symbols":["A"]}"#;
+    let broker = with_schema(TestBroker::enforcing());
+    broker.allow("ANONYMOUS", Operation::All, Resource::topic("t"));
+    broker.allow("ANONYMOUS", Operation::Read, Resource::subject("t-value"));
+    let reference = SchemaReference {
+        name: "E".to_owned(),
+        subject: SubjectName::new("t-value").unwrap(),
+        version: SchemaVersion(2),
+    };
+    for (number, text, references) in [
+        (2, ENUM, Vec::new()),
+        (3, r#"["null","E"]"#, vec![reference]),
+    ] {
+        let definition = SchemaDefinition {
+            schema_type: SchemaType::Avro,
+            text: text.into(),
+            references,
+            metadata: None,
+            rule_set: None,
+        };
+        let schema = Schema {
+            id: SchemaId(number),
+            guid: schema_fingerprint(&definition),
+            definition,
+        };
+        let version = SubjectVersion {
+            subject: SubjectName::new("t-value").unwrap(),
+            version: SchemaVersion(number),
+            id: SchemaId(number),
+            deleted: false,
+        };
+        replay(&broker, &[schema.into(), version.into()]);
+    }
+    let inlined = format!(r#"["null",{ENUM}]"#);
+    let body = json!({ "value_schema": inlined, "records": [{ "value": { "E": "A" } }] });
+    let response = broker.post(PARTITION, AVRO, &body.to_string()).await;
+    assert_eq!(response.json()["value_schema_id"], 3);
 }

@@ -16,7 +16,7 @@ use trimaran_types::TopicName;
 use trimaran_types::schemas::{SchemaId, SchemaType, SubjectName};
 
 use super::controllers::possibly_stale;
-use super::lookup::{select_version, unregistered_id};
+use super::lookup::{find_inlined, select_version, unregistered_id};
 use super::records::{Field, Permission, RecordSchemas};
 use super::{
     ImportedIdentity, SchemaKey, SchemaSubmission, SubjectSchema, VersionSelector, registry_error,
@@ -256,6 +256,15 @@ impl RecordSchemas {
             let version = SubjectSchema::new(schemas, &subject, entry)?;
             texts.insert(digest, &version.schema);
             return Ok(version);
+        }
+        // This match is not cached, because another subject may have the text itself.
+        if schema_type == SchemaType::Avro {
+            let (parsed, _) = submission(schema_type, text).parse(schemas)?;
+            let cache = &self.ops.registry.cache;
+            if let Some(entry) = find_inlined(schemas, cache, &subject, &parsed, &definition, false)
+            {
+                return SubjectSchema::new(schemas, &subject, entry);
+            }
         }
         let registration = (subject, schema_type, Arc::clone(text));
         if let Some(error) = self.registrations.attempted.get(&registration) {
