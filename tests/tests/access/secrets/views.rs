@@ -42,7 +42,8 @@ pub(super) async fn read_everything(cluster: &Cluster, run: &mut Run) -> Result<
         targets.extend(node_paths.map(|path| (&node, cluster.url(address, &path))));
     }
     for (http, url) in targets {
-        let is_metadata = url.contains("/v1/metadata/");
+        // `/v1/metadata/id` belongs to the schema registry, which controllers do not serve.
+        let is_metadata = url.contains("/v1/metadata/") && !url.ends_with("/v1/metadata/id");
         let status = run
             .send(http.get(&url).header(headers::CLUSTER_ID, &id))
             .await?;
