@@ -126,11 +126,11 @@ impl Search<'_> {
                 tokio::time::sleep(FOLLOW_INTERVAL).await;
                 remaining = progress.ranges_after_end();
             }
-            let wanted = u32::try_from(sink.remaining).unwrap_or(u32::MAX);
+            let count = u32::try_from(sink.remaining).unwrap_or(u32::MAX);
             let request = SearchRequest {
                 ranges: Some(remaining),
                 filters: self.arguments.filters.clone(),
-                limit: Some(wanted.min(PAGE_RECORDS_MAX)),
+                limit: Some(count.min(PAGE_RECORDS_MAX)),
                 max_scan_ms: Some(SCAN_MS),
                 isolation_level: self.arguments.isolation.into(),
                 decode: self.arguments.decode,
@@ -163,7 +163,7 @@ impl Search<'_> {
             let response = self.connection.read_with_body(&path, request).await;
             let response: SearchResponse = response.map_err(|error| match &error.cause {
                 // An unknown topic or partition has a more specific code.
-                CallError::Refused(refusal) if refusal.body.error_code == 404 => Failure::failed(
+                CallError::Refused(response) if response.body.error_code == 404 => Failure::failed(
                     "the server has no search route, which --filter needs; it is a broker of an \
                      earlier release, or not a broker",
                 )
