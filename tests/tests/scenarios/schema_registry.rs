@@ -347,3 +347,69 @@ fn serialized_and_normalised_forms_identify_the_same_schema() {
         Ok(())
     });
 }
+
+#[test]
+fn raw_value_key_of_serde_json_is_an_ordinary_key_in_metadata() {
+    run(async |registry| {
+        let mut body = order("int");
+        body["metadata"] = json!({});
+        registry.register("a", &body, 1, 1).await?;
+        body["metadata"] = json!({ "$serde_json::private::RawValue": "{}" });
+        registry.register("a", &body, 2, 2).await.map(drop)
+    });
+}
+
+#[test]
+fn avro_schema_with_inlined_types_matches_the_version_with_references() {
+    run(async |registry| {
+        let invoice = |order: Value| record("Invoice", json!([{ "name": "order", "type": order }]));
+        let inlined = |amount_type: &str| {
+            let fields = json!([{ "name": "amount", "type": amount_type }]);
+            invoice(json!({ "type": "record", "name": "Order", "fields": fields }))
+        };
+        let mut referring = invoice(json!("Order"));
+        referring["references"] = json!([{ "name": "Order", "subject": "order", "version": 1 }]);
+        registry.register("order", &order("int"), 1, 1).await?;
+        let registered = registry.register("a", &referring, 2, 1).await?;
+        let found = registry
+            .succeed("POST /subjects/a", &inlined("int"))
+            .await?;
+        ensure!(found == registered, "{found}");
+        registry.register("a", &inlined("int"), 2, 1).await?;
+        registry.register("a", &inlined("long"), 3, 2).await?;
+        registry
+            .succeed("DELETE /subjects/a/versions/1", NO_BODY)
+            .await?;
+        registry
+            .reject("POST /subjects/a", &inlined("int"), 40403)
+            .await
+            .map(drop)
+    });
+}
+
+#[test]
+fn latest_version_with_metadata_has_all_requested_properties() {
+    run(async |registry| {
+        for (number, major, owner) in [(1, "1", "x"), (2, "1", "y"), (3, "2", "x")] {
+            let mut body = order("int");
+            body["metadata"] = json!({ "properties": { "major": major, "owner": owner } });
+            registry.register("a", &body, number, number).await?;
+        }
+        registry
+            .succeed("DELETE /subjects/a/versions/3", NO_BODY)
+            .await?;
+        let line = |query: &str| format!("GET /subjects/a/metadata?{query}");
+        for (query, version) in [
+            ("key=major&value=1", 2),
+            ("key=major&value=1&key=owner&value=x", 1),
+            ("key=major&key=owner&value=2&value=x&deleted=true", 3),
+        ] {
+            let found = registry.succeed(&line(query), NO_BODY).await?;
+            ensure!(found["version"] == version, "{query}: {found}");
+        }
+        for (query, code) in [("key=major&value=2", 40403), ("key=major", 40002)] {
+            registry.reject(&line(query), NO_BODY, code).await?;
+        }
+        Ok(())
+    });
+}

@@ -171,8 +171,18 @@ fn schema_depth_is_limited() {
         let open = r#"{"type":"array","items":"#.repeat(depth);
         AvroSchema::parse(&format!("{open}\"int\"{}", "}".repeat(depth)), &[])
     };
-    assert!(nested(64).is_ok());
-    assert!(matches!(nested(65), Err(SchemaError::TooLarge(_))));
+    assert!(nested(120).is_ok());
+    assert!(matches!(nested(121), Err(SchemaError::TooLarge(_))));
+}
+
+#[test]
+fn thirty_nullable_records_can_be_nested() {
+    let text = (0..30).fold(r#""int""#.to_owned(), |inner, level| {
+        let field = format!(r#"{{"name":"f","type":["null",{inner}]}}"#);
+        format!(r#"{{"type":"record","name":"R{level}","fields":[{field}]}}"#)
+    });
+    assert_eq!(parse(&text).canonical_text(), text);
+    assert!(findings(&text, &text).is_empty());
 }
 
 #[test]
@@ -404,4 +414,36 @@ proptest! {
             prop_assert_eq!(to_json(&schema, &encoded).unwrap(), json);
         }
     }
+}
+
+#[test]
+fn inlined_text_defines_a_referenced_type_at_its_first_use() {
+    let twice = |first: &str| {
+        record(&format!(
+            r#"{{"name":"a","type":{first}}},{{"name":"b","type":"shop.Order"}}"#
+        ))
+    };
+    let dependency = Dependency {
+        name: "shop.Order",
+        text: ORDER,
+    };
+    let schema = AvroSchema::parse(&twice(r#""shop.Order""#), &[dependency]).unwrap();
+    let expected = parse(&twice(ORDER)).normalized_text();
+    assert_eq!(schema.inlined_text(), Some(expected));
+}
+
+#[test]
+fn inlining_stops_at_the_depth_limit() {
+    let text = chain(2000, 1);
+    let dependency = Dependency {
+        name: "R",
+        text: &text,
+    };
+    let inlined = |root: &str| {
+        AvroSchema::parse(root, &[dependency])
+            .unwrap()
+            .inlined_text()
+    };
+    assert!(inlined(r#"["null","T30"]"#).is_some());
+    assert_eq!(inlined(r#"["null","T1999"]"#), None);
 }

@@ -232,6 +232,17 @@ fn confluent_options_need_no_import() {
 }
 
 #[test]
+fn package_does_not_shadow_confluent_options() {
+    for import in ["", "import 'confluent/meta.proto';"] {
+        let message = "message M { int32 a = 1 [(confluent.field_meta) = { doc: 'years' }]; }";
+        let body = format!("package io.confluent.connect; {import} {message}");
+        let schema = parse(&proto(3, &body));
+        assert!(schema.canonical_text().contains("years"));
+        assert_round_trips(&schema);
+    }
+}
+
+#[test]
 fn explicit_map_entries_of_generated_java_classes_are_maps() {
     let explicit = "message M {
         repeated .M.TagsEntry tags = 1;
@@ -549,4 +560,13 @@ fn hostile_payloads_are_rejected() {
             .encode(&[], &r#"{"m":["#.repeat(10_000), &mut Vec::new())
             .is_err()
     );
+}
+
+#[test]
+fn raw_value_key_of_serde_json_is_an_ordinary_key() {
+    let schema = parse(&proto(3, "message M { map<string, string> m = 1; }"));
+    let json = r#"{"m":{"$serde_json::private::RawValue":"{}"}}"#;
+    let mut out = Vec::new();
+    schema.encode_plain(&[], json, &mut out).unwrap();
+    assert_eq!(out, encode(&schema, json));
 }
