@@ -67,13 +67,13 @@ pub(super) fn serve_on(
 ) -> Result<(), Fatal> {
     super::check_log_directories(&config)?;
     let guards = ListenerGuards::load(&config)?;
-    let authorizer = security::open_authorizer(&config)?;
-    let audit = authorizer.audit.clone();
     let host = Host {
         disk: Arc::new(RealDisk),
         signals: runtime.block_on(async { StopSignals::listen() })?,
         recurring_logs: logging::RECURRING_LOGS.clone(),
     };
+    let authorizer = security::open_authorizer(&config)?;
+    let audit = authorizer.audit.clone();
     process::log_resources(config.resources);
     process::raise_open_file_limit(config.listeners.connections_max, guards.clients.len());
     let result = runtime.block_on(serve(config, host, guards, authorizer, probe.readiness()));

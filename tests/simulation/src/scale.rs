@@ -45,8 +45,8 @@ pub(crate) async fn run(brokers: u32, partitions: u32, results: &Results) -> Res
     sleep(IDLE_PERIOD).await;
     meter.end_phase("idle");
 
-    let failures: [(&str, fn(&Node)); 2] = [("crash", Node::kill), ("power cut", Node::cut_power)];
-    for (name, fail) in failures {
+    let failures: [fn(&Node); 2] = [Node::kill, Node::cut_power];
+    for (name, fail) in ["crash", "power cut"].into_iter().zip(failures) {
         let broker = fail_over(cluster, &probe, fail).await?;
         meter.end_phase(&format!("failover after a broker's {name}"));
         broker.start();

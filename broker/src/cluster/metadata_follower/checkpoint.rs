@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use trimaran_commit_log::{Disk, OpenMode};
+use trimaran_commit_log::Disk;
 use trimaran_metadata::{ImageFile, MetadataImage, SnapshotError};
 use trimaran_types::ClusterId;
 
@@ -96,7 +96,7 @@ impl Checkpoint {
 
     /// Returns the file's content, or `None` if it exceeds [`FILE_BYTES_MAX`].
     fn read(&self) -> io::Result<Option<Vec<u8>>> {
-        let file = self.disk.open(&self.file(), OpenMode::Existing)?;
+        let file = self.disk.open_read_only(&self.file())?;
         let length = file.bytes()?;
         if length > FILE_BYTES_MAX {
             return Ok(None);

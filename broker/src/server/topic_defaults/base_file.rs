@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use trimaran_commit_log::{Disk, OpenMode};
+use trimaran_commit_log::Disk;
 
 use super::merge::Values;
 
@@ -43,12 +43,12 @@ impl BaseFile {
     }
 
     fn exists(&self) -> bool {
-        let entries = self.disk.list(&self.directory).unwrap_or_default();
-        entries.iter().any(|entry| entry.name == FILE_NAME)
+        let opened = self.disk.open_read_only(&self.path());
+        !opened.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
     }
 
     fn read(&self) -> io::Result<Vec<u8>> {
-        let file = self.disk.open(&self.path(), OpenMode::Existing)?;
+        let file = self.disk.open_read_only(&self.path())?;
         let length = usize::try_from(file.bytes()?).map_err(io::Error::other)?;
         let mut bytes = Vec::new();
         file.read_at(0, length, &mut bytes)?;
@@ -79,7 +79,11 @@ impl BaseFile {
                 values,
             };
             let temp_path = self.path().with_extension("tmp");
-            let file = self.disk.open(&temp_path, OpenMode::Empty)?;
+            match self.disk.remove_file(&temp_path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+            let file = self.disk.create_private(&temp_path)?;
             file.write_all_at(0, &serde_json::to_vec_pretty(&content)?)?;
             file.sync_data()?;
             self.disk.rename(&temp_path, &self.path())?;

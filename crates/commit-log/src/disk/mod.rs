@@ -61,6 +61,11 @@ pub trait Disk: Debug + Send + Sync {
     /// Opens a file for positioned reads and writes.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
 
+    /// Opens an existing file that is not part of a log. The file need not be writable.
+    fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path, OpenMode::Existing)
+    }
+
     /// Creates a file for writing that only its owner may read. No file may exist at `path`.
     fn create_private(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.open(path, OpenMode::Empty)

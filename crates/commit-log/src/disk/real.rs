@@ -51,6 +51,11 @@ impl Disk for RealDisk {
     }
 
     /// May use the reserved descriptors, because the file is not part of a log.
+    fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(RealFile(File::open(path)?)))
+    }
+
+    /// May use the reserved descriptors, because the file is not part of a log.
     fn create_private(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let mut options = OpenOptions::new();
         options.write(true).create_new(true).mode(0o600);
