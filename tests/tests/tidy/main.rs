@@ -11,6 +11,7 @@ mod function_lengths;
 mod hazards;
 mod layers;
 mod manifests;
+mod planted_bugs;
 mod simulation_seams;
 mod sources;
 mod texts;
