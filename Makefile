@@ -8,6 +8,7 @@
 # test-deploy    test the image, Compose files, Helm chart, monitoring and workflows, as root; ARGS go to pytest
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
 # sim            simulate SEEDS=1 clusters with faults, each from its seed; ARGS=--help lists the options
+# sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs
 # chaos          inject faults into real processes in network namespaces, as root; ARGS go to tests/chaos/run
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
@@ -32,7 +33,7 @@ endif
 # A fixed seed makes property tests reproducible. Override it to try other cases.
 export PROPTEST_RNG_SEED ?= 3141592653
 
-.PHONY: run test test-clients test-console test-deploy conformance sim chaos verify fix bench package image fuzz clean tools build
+.PHONY: run test test-clients test-console test-deploy conformance sim sim-bugs chaos verify fix bench package image fuzz clean tools build
 
 tools:
 	@.ci/build-tools
@@ -67,9 +68,13 @@ conformance: build
 	TRIMARAN_BIN_DIR=$(BIN) tests/conformance/check $(ARGS)
 
 # Naming a test enables the same features as `make test`, so that both share one build.
+SIM_FLAGS = $(CARGO_FLAGS) --workspace $(WITH_BENCH) --test seeds
 sim: tools
-	cargo build $(CARGO_FLAGS) --workspace $(WITH_BENCH) --bin simulate --test seeds
+	cargo build $(SIM_FLAGS) --bin simulate
 	$(BIN)/simulate $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
+
+sim-bugs: tools
+	SIM_FLAGS="$(SIM_FLAGS)" tests/simulation/sim-bugs $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
 
 chaos: build
 	TRIMARAN_BIN_DIR=$(BIN) tests/chaos/run $(ARGS)
