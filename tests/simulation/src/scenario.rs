@@ -154,11 +154,13 @@ async fn expect_progress(workloads: &Workloads) -> Result<(), Violation> {
 
 fn check_history(results: &Results) -> Result<(), Violation> {
     let verdict = checker::check(&results.recorder.history());
-    match verdict.anomalies.first() {
-        None => Ok(()),
-        Some(first) => {
-            let check = format!("{} {}", first.check.promise(), first.check.name());
-            Err(Violation::new(&check, verdict.to_string()))
-        }
-    }
+    let Some(first) = verdict.anomalies.first() else {
+        return Ok(());
+    };
+    let check = format!("{} {}", first.check.promise(), first.check.name());
+    let detail = format!(
+        "{} anomalies; the first is {first}",
+        verdict.anomalies.len()
+    );
+    Err(Violation::new(&check, detail))
 }

@@ -76,13 +76,17 @@ impl Probe {
         Ok(())
     }
 
-    /// Waits until every partition and the metadata log have accepted a new write.
+    /// Waits until every partition and the metadata log have accepted a new write, and the brokers
+    /// have applied the new metadata.
     pub(crate) async fn expect_writes(&self, check: &str) -> Result<(), Violation> {
-        let since = elapsed();
+        let (since, commits) = (elapsed(), self.cluster.metadata_commits());
         wait_for(check, WRITE_LIMIT, async || {
             match self.stalled_partition(since) {
                 Some(partition) => Err(format!("{PROBE_TOPIC}-{partition} accepts no write")),
-                None => self.cluster.commit_metadata().await,
+                None => {
+                    self.cluster.commit_metadata().await?;
+                    self.cluster.check_brokers_follow(commits).await
+                }
             }
         })
         .await

@@ -145,4 +145,28 @@ impl Cluster {
         let changed = self.change(&path, &json!({ "configs": [setting] })).await;
         changed.map(drop)
     }
+
+    /// Returns the number of calls of [`Self::commit_metadata`] so far.
+    pub(crate) fn metadata_commits(&self) -> u64 {
+        self.admin.commits.get()
+    }
+
+    /// Succeeds if all brokers but one have applied a change of [`Self::commit_metadata`] that came
+    /// after its first `earlier_commits` calls.
+    pub(crate) async fn check_brokers_follow(&self, earlier_commits: u64) -> Result<(), String> {
+        let path = format!("/topics/{PROBE_TOPIC}");
+        let mut stale = Vec::new();
+        for broker in &self.brokers {
+            let topic: Value = self.admin.get(broker, &path).await.unwrap_or_default();
+            let setting = topic["configs"]["delete.retention.ms"].as_str();
+            let applied = setting.and_then(|it| it.parse::<u64>().ok());
+            if applied.is_none_or(|applied| applied <= earlier_commits) {
+                stale.push(broker.name());
+            }
+        }
+        if stale.len() > 1 {
+            return Err(format!("{} apply no new metadata", stale.join(", ")));
+        }
+        Ok(())
+    }
 }

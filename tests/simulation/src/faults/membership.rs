@@ -28,7 +28,12 @@ impl Injector {
                 .map(|(index, _)| json!({ "topic": topic.name, "partition": index, "to": to }));
             json!({ "reassignments": moves.collect::<Vec<_>>() })
         };
-        let brokers = self.candidates(Role::Broker);
+        let mut brokers = self.candidates(Role::Broker);
+        // A cancellation risks most if the targets are new and the original replicas are out of sync.
+        let isolates_originals = kind == FaultKind::CancelledReassignment && random::one_in(3);
+        if isolates_originals && let Some((_, state)) = topic.partitions().next() {
+            brokers.sort_by_key(|broker| state.replicas.iter().any(|id| id.0 == broker.id));
+        }
         let targets: Vec<u32> = brokers.iter().take(3).map(|broker| broker.id).collect();
         // A move of a small topic ends at once, unless one of its targets cannot copy the data.
         let _blocked = (kind == FaultKind::CancelledReassignment).then(|| {
@@ -51,6 +56,15 @@ impl Injector {
             return Ok(());
         }
         tokio::time::sleep(random::seconds(0, random::pick(&[2, 30]))).await;
+        let _isolated = isolates_originals.then(|| {
+            let originals: Vec<_> = brokers.iter().skip(3).map(|it| it.machine).collect();
+            let others = self.cluster.nodes().map(|node| node.machine);
+            let others = others.filter(|it| originals.iter().all(|cut| cut.index != it.index));
+            BlockedLinks::new(both_ways(&originals, &others.collect::<Vec<_>>()))
+        });
+        if isolates_originals {
+            tokio::time::sleep(random::seconds(5, 20)).await;
+        }
         // One request would fail as a whole if any of its partitions had finished moving.
         let mut is_cancelled = false;
         for (index, _) in topic.partitions() {

@@ -165,6 +165,9 @@ fn record_commit(
         offset: Offset(offset),
         invoked,
         completed: client.now(),
+        // The commit also succeeds if a rebalance has revoked the partition and its new owner has
+        // committed the delivered records, or more.
+        at_least: outcome == Outcome::Acked,
         outcome,
         ..OffsetCommit::default()
     });
