@@ -1,11 +1,11 @@
 //! P-COMMIT over HTTP: a commit without a body covers the delivered records, also after a seek and after the
-//! group's coordinator was killed, and the next member starts there.
+//! group's coordinator was killed, and the next member starts there. A delayed poll skips no records.
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use trimaran_tests::client::{GroupConsumer, Rest};
+use trimaran_tests::client::{GroupConsumer, Rest, hang_up_after};
 use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 
@@ -51,6 +51,43 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let start = read_to_end(&mut second).await?;
     ensure!(start == 4, "the next member starts at {start}");
     Ok(())
+}
+
+#[test]
+fn delayed_poll_that_its_client_has_given_up_takes_no_records() {
+    let spec = ClusterSpec::new(1, 3).broker_setting("offsets.topic.num.partitions", 1);
+    scenario(&spec, async |cluster| {
+        let (rest, admin) = cluster.clients()?;
+        admin.create_topic("t", 1, 3, &[]).await?;
+        let mut consumer = GroupConsumer::create(&rest, "g", "t", "first", SESSION).await?;
+        consumer.subscribe().await?;
+        until("the first poll", TIMEOUT, async || {
+            consumer.read(Duration::ZERO).await.map(Some)
+        })
+        .await?;
+        let mut polls = 1;
+        for offset in 0..20 {
+            let record = json!({ "records": [{ "value": "MQ==" }] });
+            rest.post("/topics/t", &record).await?.success::<Value>()?;
+            // Alternate between the numbers of the first and of the latest successful poll.
+            let number = if offset % 2 == 0 { 1 } else { polls };
+            for broker in rest.brokers() {
+                let poll =
+                    format!("GET {FIRST}/records?read={number} HTTP/1.1\r\nHost: {broker}\r\n\r\n");
+                hang_up_after(broker, &[poll.as_bytes()]).await?;
+            }
+            // This gives the abandoned polls a head start.
+            rest.get(&format!("{FIRST}/offsets")).await?;
+            let received = until("the next record", TIMEOUT, async || {
+                let records = consumer.read(Duration::from_millis(500)).await?;
+                polls += 1;
+                Ok(records.first().map(|record| record.offset))
+            });
+            let received = received.await?;
+            ensure!(received == offset, "received {received}, not {offset}");
+        }
+        Ok(())
+    });
 }
 
 /// Reads until the last record has arrived, and returns the first offset received.

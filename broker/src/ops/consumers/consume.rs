@@ -20,7 +20,7 @@ use super::poll::ConsumerPoll;
 use super::stream::RecordStream;
 use super::{ConsumerName, LocalConsumer, RecordFormat};
 use crate::coordinators::groups::CoordinatorHandle;
-use crate::coordinators::groups::http_consumers::requests::PlanRead;
+use crate::coordinators::groups::http_consumers::requests::{PlanRead, StartNewPoll};
 use crate::ops::forwarding::{RESPONSE_TIMEOUT, STREAM_TIMEOUT, forwarded_request, may_forward};
 use crate::ops::records::json::{EmbeddedFormat, JsonEncoder};
 use crate::ops::security::Access;
@@ -30,6 +30,9 @@ use crate::response_body::budgeted_body;
 /// A client that closes its write half this soon after its request still waits for the response, as
 /// `nc -N` does. One that closes it later has given up. TCP cannot distinguish the two.
 const HALF_CLOSE_WINDOW: Duration = Duration::from_millis(100);
+/// How long a poll with a used number waits for its connection to close. It covers one
+/// retransmission of the last packet.
+const REPEATED_POLL_DELAY: Duration = Duration::from_millis(500);
 
 /// A request for a consumer's next records.
 #[derive(Debug, Serialize, Deserialize)]
@@ -116,8 +119,11 @@ impl Ops {
     ) -> OpResult<ConsumeOutcome> {
         self.reject_unidentified_relay()?;
         request.authorize(&self.access(context))?;
+        // A client that numbers its polls retries them, and a delayed attempt that it has given up
+        // arrives together with the end of its connection.
+        let may_half_close = !matches!(&request.mode, ConsumeMode::Poll(it) if it.number.is_some());
         let read = self.consume_at_coordinator(context, app, request);
-        cancel_on_disconnect(&context.connection, Box::pin(read)).await
+        cancel_on_disconnect(&context.connection, may_half_close, Box::pin(read)).await
     }
 
     async fn consume_at_coordinator(
@@ -174,13 +180,14 @@ impl Ops {
 /// later. Dropping a forwarded request cancels it at the coordinator too.
 async fn cancel_on_disconnect(
     client: &Peer,
+    may_half_close: bool,
     mut read: impl Future<Output = OpResult<ConsumeOutcome>> + Unpin,
 ) -> OpResult<ConsumeOutcome> {
     let started = Instant::now();
     let result = client.while_open(&mut read).await;
     match result {
         Some(result) => result,
-        None if started.elapsed() < HALF_CLOSE_WINDOW => read.await,
+        None if may_half_close && started.elapsed() < HALF_CLOSE_WINDOW => read.await,
         None => {
             let message = "the client closed its connection during the poll; keep it open until the response arrives";
             Err(OpError::new(KafkaError::NetworkException, message))
@@ -210,8 +217,15 @@ async fn start_read(
         let stream = RecordStream::local(app, consumer, plan);
         return Ok(ConsumeOutcome::Stream(stream));
     };
-    let (started, number) = (Instant::now(), options.number);
-    let plan = consumer.send(PlanRead::StartPoll { number }).await?;
+    let number = options.number;
+    let plan = if let Some(plan) = consumer.send(StartNewPoll { number }).await? {
+        plan
+    } else {
+        // This is a retry, or an abandoned attempt that the network has delayed. The latter would
+        // take records that nobody receives, so its closed connection must cancel it first.
+        tokio::time::sleep(REPEATED_POLL_DELAY).await;
+        consumer.send(PlanRead::StartPoll { number }).await?
+    };
     let format = plan.settings.format;
     if !options.accepted_formats.contains(&format) {
         let rejection = ConsumeRejection::FormatNotAccepted(format);
@@ -231,7 +245,7 @@ async fn start_read(
         isolation: plan.settings.isolation,
         bytes_max: bytes_max.map_or(READ_BYTES_MAX, |bytes| bytes.clamp(1, READ_BYTES_MAX)),
         bytes_min: plan.settings.fetch_min_bytes.unwrap_or(1).max(1),
-        deadline: started + Duration::from_millis(wait_ms.min(LONG_POLL_MS_MAX)),
+        deadline: Instant::now() + Duration::from_millis(wait_ms.min(LONG_POLL_MS_MAX)),
     };
     let (json, share) = poll.next_records(plan).await?;
     Ok(ConsumeOutcome::Records {

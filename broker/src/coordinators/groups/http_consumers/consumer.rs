@@ -7,6 +7,7 @@ use tokio::sync::{Mutex, watch};
 use trimaran_coordinator::{MemberEpoch, Subscription, TopicPattern};
 use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 
+use super::poll_numbers::PollNumbers;
 use super::position::HeldPosition;
 use super::settings::ConsumerSettings;
 use crate::coordinators::groups::ClientIdentity;
@@ -105,8 +106,7 @@ pub(super) struct HttpConsumer {
     pub(super) poll_lock: Arc<Mutex<()>>,
     /// The current reader; `None` between a load and the first read after it.
     pub(super) reader: Option<ReaderId>,
-    /// The sequence number of the last poll, if the client numbers its polls.
-    pub(super) last_poll_number: Option<u64>,
+    pub(super) poll_numbers: PollNumbers,
     /// Incremented when the assignment or the positions change, to notify a poll in progress.
     pub(super) changes: watch::Sender<u64>,
 }
@@ -132,7 +132,7 @@ impl HttpConsumer {
             persisted_at: now,
             poll_lock: Arc::default(),
             reader: Some(ReaderId::new(ReaderKind::Polls)),
-            last_poll_number: None,
+            poll_numbers: PollNumbers::default(),
             changes: watch::Sender::new(0),
         }
     }

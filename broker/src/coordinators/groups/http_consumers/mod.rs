@@ -21,6 +21,7 @@ mod membership;
 mod model_test;
 mod offsets;
 mod owner;
+mod poll_numbers;
 mod position;
 mod reading;
 pub(crate) mod requests;

@@ -73,6 +73,23 @@ impl Shard {
         self.plan(name)
     }
 
+    /// Starts a poll like [`Self::plan_read`], unless an earlier poll may have had its number. It then
+    /// changes nothing and returns `None`.
+    ///
+    /// # Errors
+    /// The errors of [`Self::plan_read`].
+    pub(crate) fn plan_new_read(
+        &mut self,
+        name: &ConsumerName,
+        poll_number: Option<u64>,
+    ) -> Result<Option<ReadPlan>, CoordinationError> {
+        let numbers = &self.touch_consumer(name)?.poll_numbers;
+        if poll_number.is_some_and(|number| numbers.may_have_used(number)) {
+            return Ok(None);
+        }
+        self.plan_read(name, poll_number).map(Some)
+    }
+
     /// Starts a stream, which supersedes the previous reader.
     ///
     /// # Errors
@@ -131,8 +148,7 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        let is_retry = poll_number.is_some() && poll_number == consumer.last_poll_number;
-        consumer.last_poll_number = poll_number;
+        let is_retry = consumer.poll_numbers.start(poll_number);
         if consumer.reader_kind() == Some(ReaderKind::Polls) && !is_retry {
             consumer
                 .positions

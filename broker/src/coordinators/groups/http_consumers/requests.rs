@@ -152,6 +152,20 @@ impl ConsumerAction for PlanRead {
     }
 }
 
+/// [`Shard::plan_new_read`].
+#[derive(Debug)]
+pub(crate) struct StartNewPoll {
+    pub(crate) number: Option<u64>,
+}
+
+impl ConsumerAction for StartNewPoll {
+    type Response = Option<ReadPlan>;
+
+    fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Option<ReadPlan>> {
+        shard.plan_new_read(name, self.number)
+    }
+}
+
 /// [`Shard::advance`]. It is skipped once its caller is gone, because the records would not be sent.
 #[derive(Debug)]
 pub(crate) struct Advance {

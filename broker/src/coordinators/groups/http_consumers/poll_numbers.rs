@@ -1,0 +1,85 @@
+//! [`PollNumbers`]: the numbers of a consumer's recent polls, which reveal retries and delayed
+//! requests.
+
+use std::collections::VecDeque;
+
+/// How many numbers are remembered, for clients and brokers that choose them at random.
+const RECENT_MAX: usize = 64;
+/// How far below the latest number a client that counts its polls may have been.
+const COUNTED_DISTANCE_MAX: u64 = 1 << 24;
+
+/// The numbers that a consumer's polls have used since the coordinator loaded it.
+#[derive(Debug, Default)]
+pub(super) struct PollNumbers {
+    /// The number of the latest read, if it had one.
+    latest: Option<u64>,
+    /// Oldest first.
+    recent: VecDeque<u64>,
+}
+
+impl PollNumbers {
+    /// Records the start of a read, and returns whether it repeats the number of the previous one.
+    pub(super) fn start(&mut self, number: Option<u64>) -> bool {
+        let is_retry = number.is_some() && number == self.latest;
+        self.latest = number;
+        let Some(number) = number.filter(|_| !is_retry) else {
+            return is_retry;
+        };
+        if self.may_have_used(number) {
+            // The client has started to count again.
+            self.recent.clear();
+        }
+        if self.recent.len() == RECENT_MAX {
+            self.recent.pop_front();
+        }
+        self.recent.push_back(number);
+        false
+    }
+
+    /// Returns whether an earlier poll may have had this number.
+    pub(super) fn may_have_used(&self, number: u64) -> bool {
+        let distance = self.recent.back().and_then(|last| last.checked_sub(number));
+        distance.is_some_and(|it| it <= COUNTED_DISTANCE_MAX) || self.recent.contains(&number)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(polls: impl IntoIterator<Item = u64>) -> PollNumbers {
+        let mut numbers = PollNumbers::default();
+        for number in polls {
+            assert!(!numbers.start(Some(number)));
+        }
+        numbers
+    }
+
+    #[test]
+    fn only_the_number_of_the_previous_read_is_a_retry() {
+        let mut numbers = after([1, 2]);
+        assert!(numbers.start(Some(2)));
+        assert!(!numbers.start(None));
+        assert!(!numbers.start(None));
+        assert!(!numbers.start(Some(2)));
+    }
+
+    #[test]
+    fn counting_client_may_have_used_every_lower_number() {
+        let numbers = after(500..=1_000);
+        let used = [1, 999, 1_000, 1_001].map(|number| numbers.may_have_used(number));
+        assert_eq!(used, [true, true, true, false]);
+    }
+
+    #[test]
+    fn random_numbers_count_as_used_only_if_they_occurred() {
+        let numbers = after([7 << 40, 3 << 40, 5 << 40]);
+        let used = [7 << 40, 3 << 40, 4 << 40].map(|number| numbers.may_have_used(number));
+        assert_eq!(used, [true, true, false]);
+    }
+
+    #[test]
+    fn client_can_start_to_count_again() {
+        assert!(!after([1, 2, 3, 1]).may_have_used(2));
+    }
+}
