@@ -33,7 +33,7 @@ endif
 # A fixed seed makes property tests reproducible. Override it to try other cases.
 export PROPTEST_RNG_SEED ?= 3141592653
 
-.PHONY: run test test-clients test-console test-deploy conformance sim sim-bugs chaos verify fix bench package image fuzz clean tools build
+.PHONY: run test test-clients test-console test-deploy conformance sim sim-bugs chaos verify fix bench package image fuzz clean tools build build-tests
 
 tools:
 	@.ci/build-tools
@@ -51,8 +51,10 @@ run: tools
 
 # The programs are built together with the tests. The tests enable more features of some dependencies, so a separate
 # build would compile the workspace twice.
-test: tools
+build-tests: tools
 	cargo build $(CARGO_FLAGS) --workspace $(WITH_BENCH) --bins --tests
+
+test: build-tests
 	TRIMARAN_BIN_DIR=$(BIN) cargo test $(CARGO_FLAGS) --workspace $(WITH_BENCH) --no-fail-fast
 
 test-clients: build
@@ -83,7 +85,7 @@ verify: tools
 	cargo fmt --all --check
 	cargo clippy $(CARGO_FLAGS) --workspace --all-targets $(WITH_BENCH) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items
-	cargo test $(CARGO_FLAGS) --package trimaran-tests --test tidy
+	cargo test $(CARGO_FLAGS) --workspace $(WITH_BENCH) --test tidy
 
 fix:
 	cargo clippy --release --workspace --all-targets --fix --allow-dirty --allow-staged
