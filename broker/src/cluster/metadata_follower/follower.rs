@@ -13,7 +13,9 @@ use trimaran_api::rpc::CallError;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
-use super::replay::{Fork, ReplayOutcome, VerifiedController, next_index, replay_page};
+use super::replay::{
+    Fork, ReplayOutcome, VerifiedController, next_index, replay_page, shorter_fork,
+};
 use super::{Checkpoint, RemovedTopics, feed};
 use crate::cluster::ControllerClient;
 
@@ -324,7 +326,7 @@ impl MetadataFollower {
     /// lagging controller cannot. This happens after the quorum is recovered from a controller that
     /// was missing entries.
     async fn detect_shorter_fork(&self, address: &str, applied_end: u64) -> Option<Fork> {
-        let (last_index, local_term) = (applied_end.checked_sub(1)?, self.current().position.term);
+        let last_index = applied_end.checked_sub(1)?;
         let fetch = feed::fetch_page(
             &self.start.controllers,
             self.cluster_id(),
@@ -335,14 +337,7 @@ impl MetadataFollower {
             .await
             .ok()
             .filter(|fetched| fetched.address == address)?;
-        let snapshot_end = page.snapshot.map(|pointer| (pointer.index, pointer.term));
-        let entry = page.entries.last().map(|entry| (entry.index, entry.term));
-        let (index, controller_term) = entry.or(snapshot_end)?;
-        (controller_term > local_term).then_some(Fork::Term {
-            index,
-            controller_term,
-            local_term,
-        })
+        shorter_fork(self.current().position, &page)
     }
 
     /// Handles a controller whose history has diverged. If the quorum has adopted that history, a

@@ -144,6 +144,19 @@ fn term_fork(position: ImagePosition, controller_term: u64) -> Option<Fork> {
     })
 }
 
+/// Returns a fork if `page` ends at or before `position`, but in a later term. A page that ends
+/// after `position` is no evidence: the controller has caught up, and may have a new leader.
+pub(super) fn shorter_fork(position: ImagePosition, page: &MetadataLogPage) -> Option<Fork> {
+    let snapshot_end = page.snapshot.as_ref().map(|it| (it.index, it.term));
+    let entry = page.entries.last().map(|entry| (entry.index, entry.term));
+    let (index, controller_term) = entry.or(snapshot_end)?;
+    (index <= position.index && controller_term > position.term).then_some(Fork::Term {
+        index,
+        controller_term,
+        local_term: position.term,
+    })
+}
+
 fn replay_entry(image: &MetadataImage, entry: &FeedEntry) -> Result<MetadataImage, Fork> {
     let proposal_fields = (entry.timestamp, entry.base_offset, entry.decided_in_term);
     let (Some(timestamp), Some(base_offset), Some(term)) = proposal_fields else {
@@ -288,6 +301,25 @@ mod tests {
             panic!("expected a fork, got {replayed:?}");
         };
         assert!(fork.is_controller_history_newer());
+    }
+
+    #[test]
+    fn later_term_is_a_fork_only_up_to_the_last_replayed_entry() {
+        let position = MetadataImage::default().advance(3, 1).position;
+        let ending_with = |index, term| {
+            let mut last = blank(index);
+            last.term = term;
+            shorter_fork(position, &page(vec![last], index + 1))
+        };
+        let fork = Fork::Term {
+            index: 2,
+            controller_term: 2,
+            local_term: 1,
+        };
+        assert_eq!(ending_with(2, 2), Some(fork));
+        assert_eq!(ending_with(2, 1), None);
+        // The lagging controller has caught up and won an election since its previous response.
+        assert_eq!(ending_with(4, 2), None);
     }
 
     #[test]
