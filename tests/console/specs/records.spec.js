@@ -149,7 +149,8 @@ test("a record is produced, shown in each format, and resent with its other byte
 test("markup stays text, and downloads are whole and contain no formulas", async ({ page }) => {
   const markup = '<img src=x onerror="alert(1)"><script>alert(2)</script>';
   const long = "x".repeat(5000);
-  await cluster.createTopic("untrusted");
+  // Retention would delete these records, whose timestamps are in 1970.
+  await cluster.createTopic("untrusted", 1, { settings: { "retention.ms": "-1" } });
   await cluster.produce("untrusted", [
     { timestamp: 1, key: markup, value: markup, headers: { [markup]: markup } },
     { timestamp: 2, key: "=1+1", value: ' @SUM(A1),"x";-1+1' },
