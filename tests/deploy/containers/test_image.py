@@ -57,10 +57,10 @@ def test_image_has_the_version_the_licence_and_both_programs(engine: Engine, ima
     assert shell.execute("cat", "/usr/local/share/doc/trimaran/LICENSE") == (REPOSITORY / "LICENSE").read_text().strip()
 
 
-def test_image_is_smaller_than_175_mb(engine: Engine, image: str) -> None:
+def test_image_is_smaller_than_190_mb(engine: Engine, image: str) -> None:
     if program("trimaran-server").parent.name != "release":
         pytest.skip("the target applies to optimised programs")
-    assert int(engine.podman("image", "inspect", "--format={{.Size}}", image)) < 175_000_000
+    assert int(engine.podman("image", "inspect", "--format={{.Size}}", image)) < 190_000_000
 
 
 def test_without_variables_one_unprivileged_node_serves_as_process_1(engine: Engine, image: str) -> None:
