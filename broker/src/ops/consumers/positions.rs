@@ -11,6 +11,7 @@ use super::{
     CommittedPosition, ConsumerName, GroupId, LocalConsumer, OffsetReset, PositionToCommit,
 };
 use crate::coordinators::groups::CoordinatorHandle;
+use crate::coordinators::groups::http_consumers::CommitId;
 use crate::coordinators::groups::http_consumers::requests::{
     GetCommitted, GetPartitionsWithoutStart, GetSettings, Update,
 };
@@ -74,7 +75,8 @@ impl Ops {
         name: ConsumerName,
         offsets: OffsetsToCommit,
     ) -> OpResult<()> {
-        let operation = CommitConsumer { name, offsets };
+        let id = Some(CommitId(rand::random()));
+        let operation = CommitConsumer { name, offsets, id };
         self.run_at_coordinator(context, &operation).await
     }
 
@@ -160,6 +162,9 @@ async fn resolve_target(
 pub(crate) struct CommitConsumer {
     name: ConsumerName,
     offsets: OffsetsToCommit,
+    /// Lets the coordinator recognise a retry. Brokers of earlier releases omit it.
+    #[serde(default)]
+    id: Option<CommitId>,
 }
 
 impl GroupOperation for CommitConsumer {
@@ -190,7 +195,7 @@ impl GroupOperation for CommitConsumer {
         let commit = match &self.offsets {
             OffsetsToCommit::Delivered => {
                 require_on_topics(&ops.access(context), Operation::Read, &topics)?;
-                Update::CommitDelivered
+                Update::CommitDelivered(self.id)
             }
             OffsetsToCommit::Positions(positions) => Update::CommitPositions(positions.clone()),
         };

@@ -7,6 +7,7 @@ use tokio::sync::{Mutex, watch};
 use trimaran_coordinator::{MemberEpoch, Subscription, TopicPattern};
 use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 
+use super::offsets::ReportedRevocation;
 use super::poll_numbers::PollNumbers;
 use super::position::HeldPosition;
 use super::settings::ConsumerSettings;
@@ -92,6 +93,8 @@ pub(super) struct HttpConsumer {
     /// Partitions that a rebalance revoked while they had delivered but uncommitted records, each with the
     /// end offset of those records. The next commit without a body reports these partitions.
     pub(super) revoked: BTreeMap<TopicIdPartition, Offset>,
+    /// The last commit that failed for a revoked partition. A broker's retry of it fails too.
+    pub(super) reported: Option<ReportedRevocation>,
     /// The checkpoint from which the first assignment after a load restores the positions.
     pub(super) restored: Option<Checkpoint>,
     /// Whether the client commits by itself: automatic commits are off, or it has sent a commit without a body.
@@ -126,6 +129,7 @@ impl HttpConsumer {
             is_settled: true,
             positions: BTreeMap::new(),
             revoked: BTreeMap::new(),
+            reported: None,
             restored: None,
             used_at: now,
             last_heartbeat_at: now,

@@ -41,7 +41,7 @@ use crate::coordinators::runtime::CoordinationError;
 pub(crate) use consumer::{ConsumerSubscription, ReaderId};
 pub(crate) use lifecycle::AssignmentStatus;
 pub(crate) use membership::HTTP_HOST;
-pub(crate) use offsets::{CommittedPosition, PositionToCommit};
+pub(crate) use offsets::{CommitId, CommittedPosition, PositionToCommit};
 pub(crate) use owner::ConsumerScope;
 pub(crate) use reading::{PositionAdvance, ReadPlan, ReadPosition};
 pub(crate) use settings::{ConsumerSettings, OffsetReset, RecordFormat};

@@ -14,8 +14,8 @@ use trimaran_coordinator::{EncodedRecord, GroupId, Subscription};
 use trimaran_types::{KafkaError, MonotonicTime, Offset, Timestamp, TopicIdPartition, TopicName};
 
 use super::{
-    ConsumerName, ConsumerSettings, OffsetReset, PositionAdvance, PositionToCommit, ReadPlan,
-    ReaderId, RecordFormat,
+    CommitId, ConsumerName, ConsumerSettings, OffsetReset, PositionAdvance, PositionToCommit,
+    ReadPlan, ReaderId, RecordFormat,
 };
 use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::groups::{GroupsConfig, Shard};
@@ -500,7 +500,8 @@ impl World {
     }
 
     fn commit_all(&mut self, consumer: usize) {
-        let result = self.shard.commit_delivered(&name(consumer));
+        let id = Some(CommitId(self.rng.random()));
+        let result = self.shard.commit_delivered(&name(consumer), id);
         let actual = self.group_offsets();
         let client = self.client(consumer);
         client.has_committed_all |= !client.may_lose_deliveries;
@@ -536,6 +537,19 @@ impl World {
             }
         }
         self.committed.extend(committed);
+        if result.is_err() {
+            self.retry_failed_commit(consumer, id);
+        }
+    }
+
+    /// Repeats a commit as a broker does that has not received the coordinator's error.
+    fn retry_failed_commit(&mut self, consumer: usize, id: Option<CommitId>) {
+        self.check_committed_offsets();
+        if self.rng.random_bool(0.5) {
+            self.failover();
+        }
+        let result = self.shard.commit_delivered(&name(consumer), id);
+        assert!(result.is_err(), "the retry of a failed commit succeeded");
     }
 
     /// Lets time pass in steps of at most one expiry, so that the model sees every rebalance.

@@ -15,9 +15,22 @@ use crate::coordinators::groups::shard::Shard;
 use crate::coordinators::runtime::CoordinationError;
 
 /// Why a commit without a body cannot cover a partition after a failover.
-const POSITION_UNCERTAIN: &str = "the group's coordinator changed, and the new one does not know     which records were delivered; read again before you commit, or name the offsets in the body";
+const POSITION_UNCERTAIN: &str = "the group's coordinator changed, and the new one does not know \
+    which records were delivered; read again before you commit, or name the offsets in the body";
 /// Why a commit without a body cannot cover a partition after a rebalance.
-const PARTITION_REVOKED: &str = "a rebalance revoked the partition, so its uncommitted records will     be delivered again; the offsets of the assigned partitions were committed";
+const PARTITION_REVOKED: &str = "a rebalance revoked the partition, so its uncommitted records will \
+    be delivered again; the offsets of the assigned partitions were committed";
+
+/// A random number that identifies a client's commit without a body.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CommitId(pub u64);
+
+/// A revoked partition for which a commit has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ReportedRevocation {
+    pub(super) commit: CommitId,
+    pub(super) partition: TopicIdPartition,
+}
 
 /// An offset that a client requests to commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +56,7 @@ pub(crate) struct CommittedPosition {
 
 impl Shard {
     /// Commits the position of every assigned partition, and so all records that were delivered.
+    /// All attempts at one client request have the same `id`.
     ///
     /// # Errors
     /// The consumer does not exist, the group rejects the commit, or the commit cannot cover all delivered
@@ -50,6 +64,7 @@ impl Shard {
     pub(crate) fn commit_delivered(
         &mut self,
         name: &ConsumerName,
+        id: Option<CommitId>,
     ) -> Result<(), CoordinationError> {
         let consumer = self.touch_consumer(name)?;
         consumer.commits_manually = true;
@@ -75,26 +90,37 @@ impl Shard {
         });
         let positions: Vec<_> = positions.collect();
         let result = self.commit(name, &positions);
-        let result = result.and_then(|()| self.report_revoked(name));
+        let result = result.and_then(|()| self.report_revoked(name, id));
         self.checkpoint(name);
         result
     }
 
-    /// Fails if the group has not committed the delivered records of a revoked partition. Clears the list
-    /// of revoked partitions, so the error is reported only once.
-    fn report_revoked(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        let revoked = std::mem::take(&mut self.touch_consumer(name)?.revoked);
-        if revoked.is_empty() {
+    /// Fails if the group has not committed the delivered records of a revoked partition. Only one
+    /// client request gets the error, but all its attempts do, because a response can be lost.
+    fn report_revoked(
+        &mut self,
+        name: &ConsumerName,
+        id: Option<CommitId>,
+    ) -> Result<(), CoordinationError> {
+        let consumer = self.touch_consumer(name)?;
+        let revoked = std::mem::take(&mut consumer.revoked);
+        let repeated = consumer.reported.filter(|it| Some(it.commit) == id);
+        if revoked.is_empty() && repeated.is_none() {
             return Ok(());
         }
         let committed = self.committed_by_id(&name.group);
-        let mut uncommitted = revoked
+        let uncommitted = revoked
             .into_iter()
-            .filter(|(id, end)| committed.get(id).map_or(Offset::ZERO, |it| it.next_offset) < *end);
-        match uncommitted.find_map(|(id, _)| self.resolve_partition(id)) {
-            Some(partition) => Err(incomplete_commit(partition, PARTITION_REVOKED)),
-            None => Ok(()),
-        }
+            .filter(|(id, end)| committed.get(id).map_or(Offset::ZERO, |it| it.next_offset) < *end)
+            .map(|(id, _)| id);
+        let mut lost = uncommitted.chain(repeated.map(|it| it.partition));
+        let Some((partition, topic)) = lost.find_map(|it| Some((it, self.resolve_partition(it)?)))
+        else {
+            return Ok(());
+        };
+        let reported = id.map(|commit| ReportedRevocation { commit, partition });
+        self.touch_consumer(name)?.reported = reported;
+        Err(incomplete_commit(topic, PARTITION_REVOKED))
     }
 
     /// Commits the given offsets.

@@ -8,7 +8,7 @@ use trimaran_coordinator::Subscription;
 use trimaran_types::{Offset, TopicIdPartition, TopicPartition};
 
 use super::{
-    AssignmentStatus, CommittedPosition, ConsumerName, ConsumerScope, ConsumerSettings,
+    AssignmentStatus, CommitId, CommittedPosition, ConsumerName, ConsumerScope, ConsumerSettings,
     ConsumerSubscription, PositionAdvance, PositionToCommit, ReadPlan, ReaderId,
 };
 use crate::coordinators::groups::ClientIdentity;
@@ -75,7 +75,7 @@ pub(crate) enum Update {
     /// [`Shard::reset_out_of_range_position`].
     ResetPosition(TopicIdPartition, Offset),
     /// [`Shard::commit_delivered`].
-    CommitDelivered,
+    CommitDelivered(Option<CommitId>),
     /// [`Shard::commit_positions`].
     CommitPositions(Vec<PositionToCommit>),
     /// [`Shard::abandon_read`].
@@ -101,7 +101,7 @@ impl ConsumerAction for Update {
             Self::Seek(positions) => shard.seek(name, &positions),
             Self::SetStartOffsets(starts) => shard.set_start_offsets(name, &starts),
             Self::ResetPosition(id, offset) => shard.reset_out_of_range_position(name, id, offset),
-            Self::CommitDelivered => shard.commit_delivered(name),
+            Self::CommitDelivered(id) => shard.commit_delivered(name, id),
             Self::CommitPositions(positions) => shard.commit_positions(name, &positions),
             Self::AbandonRead(reader) => shard.abandon_read(name, &reader),
             Self::KeepAlive => shard.keep_alive(name),

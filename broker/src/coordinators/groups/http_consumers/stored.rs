@@ -13,6 +13,7 @@ use trimaran_types::{
 };
 
 use super::consumer::{Checkpoint, ConsumerSubscription, HttpConsumer};
+use super::offsets::{CommitId, ReportedRevocation};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, HttpConsumers};
 use crate::coordinators::groups::ClientIdentity;
@@ -50,6 +51,9 @@ struct Value {
     /// See [`HttpConsumer::revoked`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     revoked: StoredOffsets,
+    /// The last commit that failed for a revoked partition, and that partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reported: Option<(CommitId, TopicId, PartitionIndex)>,
     /// The principal that created the consumer. An anonymous one is not stored.
     #[serde(default, skip_serializing_if = "Principal::is_anonymous")]
     owner: Principal,
@@ -130,6 +134,9 @@ pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRec
         delivered: are_deliveries_known
             .then(|| encode_offsets(held().map(|(id, held)| (id, held.uncommitted_end())))),
         revoked: encode_offsets(consumer.revoked.iter().map(|(id, end)| (id, Some(*end)))),
+        reported: consumer
+            .reported
+            .map(|it| (it.commit, it.partition.topic_id, it.partition.partition)),
         owner: owner.principal.clone(),
         owner_address: owner.address.filter(|_| !owner.principal.is_anonymous()),
     };
@@ -199,6 +206,10 @@ impl Value {
         consumer.reader = None;
         consumer.commits_manually |= self.delivered.is_some();
         consumer.revoked = decode_offsets(self.revoked);
+        consumer.reported = self.reported.map(|(commit, topic_id, index)| {
+            let partition = id((topic_id, index));
+            ReportedRevocation { commit, partition }
+        });
         consumer.restored = Some(Checkpoint {
             written_at,
             processed: decode_offsets(self.positions),
