@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use trimaran_commit_log::{LogDirError, RetireReason};
-use trimaran_types::{DirectoryId, TopicIdPartition, TopicPartition};
+use trimaran_types::{DirectoryId, TopicId, TopicIdPartition, TopicPartition};
 
 use super::Replicas;
 use super::table::Replica;
 use crate::partition::CloseMode;
+
+/// The name and the topic id of a log whose creation has failed.
+type UnfinishedLog = (TopicPartition, TopicId);
 
 impl Replicas {
     /// Stops replicas and renames their logs, which frees the names for a new topic. The files are
@@ -16,7 +19,11 @@ impl Replicas {
     pub async fn delete(self: &Arc<Self>, partitions: &[TopicIdPartition]) {
         let (mut handles, mut damaged) = (Vec::new(), Vec::new());
         let mut deleted: BTreeMap<DirectoryId, Vec<TopicPartition>> = BTreeMap::new();
-        for replica in partitions.iter().filter_map(|id| self.table.remove(*id)) {
+        let mut unfinished: BTreeMap<DirectoryId, Vec<UnfinishedLog>> = BTreeMap::new();
+        for id in partitions {
+            let Some(replica) = self.table.remove(*id) else {
+                continue;
+            };
             match replica {
                 Replica::Open { handle, .. } => {
                     let topics = deleted.entry(handle.directory_id()).or_default();
@@ -26,11 +33,18 @@ impl Replicas {
                 Replica::Opening { failure, on_disk } => {
                     if let Some((log_dir, _)) = on_disk {
                         deleted.entry(log_dir).or_default().push(failure.name);
+                    } else if let Some(log_dir) = failure.log_dir {
+                        let logs = unfinished.entry(log_dir).or_default();
+                        logs.push((failure.name, id.topic_id));
                     }
                 }
                 // Corrupt logs are preserved for inspection.
                 Replica::Damaged { damage, .. } => damaged.push(damage.name),
             }
+        }
+        for (log_dir, logs) in unfinished {
+            let remains = self.find_remains(log_dir, logs).await;
+            deleted.entry(log_dir).or_default().extend(remains);
         }
         if deleted.is_empty() && damaged.is_empty() {
             return;
@@ -56,6 +70,29 @@ impl Replicas {
             // A failed count is corrected by the next one.
             drop(counted.await);
         }
+    }
+
+    /// Returns those of `unfinished` whose failed creation has left a directory. A directory with
+    /// the segments of another topic is not among them. After an error, the next start finds them.
+    async fn find_remains(
+        self: &Arc<Self>,
+        log_dir: DirectoryId,
+        unfinished: Vec<UnfinishedLog>,
+    ) -> Vec<TopicPartition> {
+        let replicas = Arc::clone(self);
+        let found = trimaran_runtime::spawn_blocking(move || {
+            let dir = replicas.dirs.get(log_dir).filter(|dir| !dir.has_failed())?;
+            let unfinished: BTreeMap<_, _> = unfinished.into_iter().collect();
+            let mut logs = dir.dir.partitions().ok()?;
+            logs.retain(|log| {
+                unfinished.get(&log.partition).is_some_and(|topic_id| {
+                    log.topic_id == Some(*topic_id)
+                        || matches!(dir.dir.has_segments(&log.partition), Ok(false))
+                })
+            });
+            Some(logs.into_iter().map(|log| log.partition).collect())
+        });
+        found.await.ok().flatten().unwrap_or_default()
     }
 
     /// Renames the logs of deleted and corrupt replicas that exist in one log directory.

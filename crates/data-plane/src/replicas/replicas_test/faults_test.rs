@@ -477,3 +477,23 @@ async fn corrupt_log_is_quarantined_once_despite_failed_recreation() {
     disk.repair();
     pair.until_isr(id, &[TWO, ONE]).await;
 }
+
+#[tokio::test]
+async fn deletion_removes_the_directory_of_a_failed_creation() {
+    let disk = BadDisk::default();
+    let (mut pair, _) = start_with_records(&disk).await;
+    assert!(pair.stop(ONE).await);
+    pair.restart(ONE).await;
+    disk.fail_opens("orders-0/partition.metadata.tmp", ENOSPC);
+    let id = pair.create_without_waiting("orders", &[ONE]);
+    pair.until_out_of_service(ONE, &["orders-0"]).await;
+    let directory = pair.log_dir(ONE, "orders-0");
+    assert!(directory.exists());
+    pair.delete(id);
+    let removed = async {
+        while directory.exists() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    };
+    tokio::time::timeout(LONG, removed).await.unwrap();
+}
