@@ -106,7 +106,7 @@ pub(super) async fn probe_and_fence(
                 && !sessions.connections.is_connected((broker, epoch))
                 && started_at.elapsed() < PROCESS_EXIT_TIMEOUT
             {
-                tokio::time::sleep(RETRY_DELAY).await;
+                tokio::time::sleep(probe_delay(started_at.elapsed())).await;
                 continue;
             }
             tracing::debug!(%broker, "broker has no session connection but is still listening");
@@ -130,6 +130,12 @@ pub(super) async fn probe_and_fence(
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
+}
+
+/// Returns the delay before the next probe of a broker that still listens. It adds at most a tenth
+/// to the failover of a process that exits slowly, and spares a live broker most connections.
+fn probe_delay(since_first_probe: Duration) -> Duration {
+    RETRY_DELAY.max(since_first_probe / 10)
 }
 
 /// Why a broker is to be fenced.
@@ -250,4 +256,17 @@ fn is_stale_registration(rejection: &DecisionError) -> bool {
         rejection.error,
         KafkaError::BrokerIdNotRegistered | KafkaError::StaleBrokerEpoch
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn probes_of_a_live_broker_back_off() {
+        let times = std::iter::successors(Some(Duration::ZERO), |at| Some(*at + probe_delay(*at)));
+        let probes_within = |limit| times.clone().take_while(|at| *at < limit).count();
+        assert_eq!(probes_within(Duration::from_millis(100)), 10);
+        assert_eq!(probes_within(PROCESS_EXIT_TIMEOUT), 42);
+    }
 }
