@@ -9,6 +9,7 @@ use trimaran_api::ApiError;
 use trimaran_api::rpc::Connector;
 
 use super::access::AccessControl;
+use super::page_cache::PageCache;
 use super::rollout::CatchUp;
 use crate::bootstrap::BootstrapState;
 use crate::config::ControllerConfig;
@@ -29,6 +30,7 @@ pub(crate) struct App {
     node: OnceLock<Arc<Node>>,
     started: Notify,
     catch_up: Arc<CatchUp>,
+    feed_pages: PageCache,
 }
 
 impl App {
@@ -42,6 +44,7 @@ impl App {
             node: OnceLock::new(),
             started: Notify::new(),
             catch_up: Arc::default(),
+            feed_pages: PageCache::default(),
         }
     }
 
@@ -61,6 +64,10 @@ impl App {
 
     pub(super) fn catch_up(&self) -> &CatchUp {
         &self.catch_up
+    }
+
+    pub(super) const fn feed_pages(&self) -> &PageCache {
+        &self.feed_pages
     }
 
     /// Makes the started node available to handlers, wakes those waiting for it, and watches it

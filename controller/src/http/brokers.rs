@@ -1,6 +1,7 @@
 //! `/v1/brokers`, `/v1/broker-configs` and `/v1/producer-ids`: registration, removal, heartbeats,
 //! session connections, status, dynamic settings and blocks of producer ids.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use trimaran_api::controller::{
     RemoveBrokerResponse, SessionLease,
 };
 use trimaran_metadata::{BrokerRegistration, MetadataImage};
-use trimaran_types::{BrokerEpoch, KafkaError};
+use trimaran_types::{BrokerEpoch, BrokerId, KafkaError};
 
 use super::app::{App, Node};
 use super::codec::{HandlerResult, encode_response};
@@ -252,17 +253,47 @@ pub(super) async fn list(State(app): State<Arc<App>>, request: Request) -> Handl
     .await
 }
 
-fn list_brokers(node: &Node) -> BrokersResponse {
-    let image = node.raft.published().image();
-    let brokers = image
-        .brokers
-        .iter()
-        .map(|broker| broker_status(node, &image, broker))
-        .collect();
-    BrokersResponse { brokers }
+/// The numbers of partitions in which a broker has each role.
+#[derive(Debug, Clone, Copy, Default)]
+struct PartitionCounts {
+    leaders: usize,
+    replicas: usize,
+    in_sync: usize,
 }
 
-fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration) -> BrokerStatus {
+/// Counts for all brokers in one pass over the partitions.
+fn count_partitions(image: &MetadataImage) -> BTreeMap<BrokerId, PartitionCounts> {
+    let mut counts: BTreeMap<BrokerId, PartitionCounts> = BTreeMap::new();
+    for partition in image.partitions() {
+        let state = partition.state;
+        for broker in &state.replicas {
+            let counts = counts.entry(*broker).or_default();
+            counts.leaders += usize::from(state.leader == Some(*broker));
+            counts.replicas += 1;
+            counts.in_sync += usize::from(state.isr.contains(broker));
+        }
+    }
+    counts
+}
+
+fn list_brokers(node: &Node) -> BrokersResponse {
+    let image = node.raft.published().image();
+    let counts = count_partitions(&image);
+    let brokers = image.brokers.iter().map(|broker| {
+        let counts = counts.get(&broker.broker_id).copied().unwrap_or_default();
+        broker_status(node, &image, broker, counts)
+    });
+    BrokersResponse {
+        brokers: brokers.collect(),
+    }
+}
+
+fn broker_status(
+    node: &Node,
+    image: &MetadataImage,
+    broker: &BrokerRegistration,
+    counts: PartitionCounts,
+) -> BrokerStatus {
     let id = broker.broker_id;
     let contact = node.proposer.active_term().and_then(|_| {
         node.sessions
@@ -276,7 +307,6 @@ fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration
     } else {
         BrokerState::Active
     };
-    let replicas = image.partitions_hosted_on(id).count();
     let cordoned = image.is_cordoned(id);
     BrokerStatus {
         broker_id: id,
@@ -288,10 +318,10 @@ fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration
         kafka_address: broker.kafka_address.clone(),
         rack: broker.rack.clone(),
         cordoned,
-        drained: cordoned && replicas == 0,
-        leaders: image.partitions_led_by(id).count(),
-        replicas,
-        in_sync: image.partitions_in_sync_on(id).count(),
+        drained: cordoned && counts.replicas == 0,
+        leaders: counts.leaders,
+        replicas: counts.replicas,
+        in_sync: counts.in_sync,
         last_contact_ms: contact.as_ref().map(|contact| contact.ms),
         metadata_end: contact.as_ref().and_then(|contact| contact.metadata_end),
         metadata_lag_ms: contact.as_ref().and_then(|contact| contact.metadata_lag_ms),
@@ -300,8 +330,8 @@ fn broker_status(node: &Node, image: &MetadataImage, broker: &BrokerRegistration
 }
 
 /// Parses a broker id from a path segment.
-fn parse_broker_id(text: &str) -> Result<trimaran_types::BrokerId, ApiError> {
-    text.parse().map(trimaran_types::BrokerId).map_err(|_| {
+fn parse_broker_id(text: &str) -> Result<BrokerId, ApiError> {
+    text.parse().map(BrokerId).map_err(|_| {
         ApiError::kafka(
             KafkaError::InvalidRequest,
             format!("'{text}' is not a broker id"),

@@ -30,7 +30,7 @@ impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let ApiError { status, body } = self.0;
         match serde_json::to_vec(&body) {
-            Ok(bytes) => response(status, "application/json", bytes),
+            Ok(bytes) => response(status, "application/json", bytes.into()),
             Err(error) => {
                 tracing::error!(%error, "cannot encode a response; please report this as a bug");
                 status.into_response()
@@ -39,7 +39,7 @@ impl IntoResponse for HttpError {
     }
 }
 
-fn response(status: StatusCode, content_type: &'static str, bytes: Vec<u8>) -> Response {
+fn response(status: StatusCode, content_type: &'static str, bytes: Bytes) -> Response {
     let mut response = Response::new(Body::from(bytes));
     *response.status_mut() = status;
     response
@@ -48,10 +48,50 @@ fn response(status: StatusCode, content_type: &'static str, bytes: Vec<u8>) -> R
     response
 }
 
+/// The encoding of a success response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    Json,
+    MessagePack,
+}
+
+impl Format {
+    /// Returns the format that the caller accepts.
+    pub(super) fn accepted(request_headers: &HeaderMap) -> Self {
+        let accepts_msgpack = request_headers
+            .get_all(header::ACCEPT)
+            .iter()
+            .filter_map(|value| value.to_str().ok())
+            .any(|value| value.contains(headers::MSGPACK));
+        if accepts_msgpack {
+            Self::MessagePack
+        } else {
+            Self::Json
+        }
+    }
+
+    pub(super) fn encode<T: Serialize>(self, value: &T) -> Result<Bytes, HttpError> {
+        let bytes = match self {
+            Self::Json => serde_json::to_vec(value).map_err(|error| encoding_error(&error)),
+            Self::MessagePack => body::to_msgpack(value).map_err(|error| encoding_error(&error)),
+        };
+        bytes.map(Bytes::from)
+    }
+
+    /// Builds a success response from a body in this format.
+    pub(super) fn response(self, body: Bytes) -> Response {
+        let content_type = match self {
+            Self::Json => "application/json",
+            Self::MessagePack => headers::MSGPACK,
+        };
+        response(StatusCode::OK, content_type, body)
+    }
+}
+
 /// Builds a MessagePack success response.
 pub(super) fn msgpack_response<T: Serialize>(value: &T) -> HandlerResult {
-    let bytes = body::to_msgpack(value).map_err(|error| encoding_error(&error))?;
-    Ok(response(StatusCode::OK, headers::MSGPACK, bytes))
+    let format = Format::MessagePack;
+    Ok(format.response(format.encode(value)?))
 }
 
 /// Builds a success response in the format that the caller accepts.
@@ -59,16 +99,8 @@ pub(super) fn encode_response<T: Serialize>(
     request_headers: &HeaderMap,
     value: &T,
 ) -> HandlerResult {
-    let accepts_msgpack = request_headers
-        .get_all(header::ACCEPT)
-        .iter()
-        .filter_map(|value| value.to_str().ok())
-        .any(|value| value.contains(headers::MSGPACK));
-    if accepts_msgpack {
-        return msgpack_response(value);
-    }
-    let bytes = serde_json::to_vec(value).map_err(|error| encoding_error(&error))?;
-    Ok(response(StatusCode::OK, "application/json", bytes))
+    let format = Format::accepted(request_headers);
+    Ok(format.response(format.encode(value)?))
 }
 
 fn encoding_error(error: &dyn std::error::Error) -> HttpError {

@@ -21,12 +21,13 @@ use trimaran_transport::Peer;
 use trimaran_types::{ClusterId, KafkaError};
 
 use super::app::App;
-use super::codec::{HandlerResult, encode_response};
+use super::codec::{Format, HandlerResult, encode_response};
+use super::page_cache::PageKey;
 use crate::raft::{image_at, read_page};
 
 /// Whether a response includes the salts and keys of the users' credentials.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Credentials {
+pub(super) enum Credentials {
     Included,
     Blank,
 }
@@ -50,12 +51,27 @@ pub(super) async fn log(
 ) -> HandlerResult {
     let node = app.node()?;
     let Query(query) = query.map_err(|error| bad_query(&error))?;
-    let mut page = read_page(&node.raft, &query).await?;
-    if Credentials::for_request(&app, &peer, &headers) == Credentials::Blank {
-        let records = page.entries.iter_mut().flat_map(|entry| &mut entry.records);
-        records.for_each(MetadataRecord::blank_credential);
-    }
-    encode_response(&headers, &page)
+    let page = read_page(&node.raft, &query).await?;
+    let Some(entries) = page.indexes() else {
+        return encode_response(&headers, &page.into_message());
+    };
+    let format = Format::accepted(&headers);
+    let credentials = Credentials::for_request(&app, &peer, &headers);
+    let key = PageKey {
+        entries,
+        applied_end: page.applied_end(),
+        format,
+        credentials,
+    };
+    let body = app.feed_pages().get_or_encode(key, || {
+        let mut page = page.into_message();
+        if credentials == Credentials::Blank {
+            let records = page.entries.iter_mut().flat_map(|entry| &mut entry.records);
+            records.for_each(MetadataRecord::blank_credential);
+        }
+        format.encode(&page)
+    })?;
+    Ok(format.response(body))
 }
 
 /// Returns a snapshot of the applied image, or of the image at an earlier index. The snapshot is

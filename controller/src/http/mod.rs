@@ -13,6 +13,7 @@ mod features;
 mod forward;
 mod identity;
 mod metadata;
+mod page_cache;
 mod partitions;
 mod quorum;
 mod raft;

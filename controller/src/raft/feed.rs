@@ -5,6 +5,7 @@
 //! because its position is valid and this controller is merely lagging.
 
 use std::io;
+use std::ops::Range;
 use std::time::Duration;
 
 use openraft::EntryPayload;
@@ -26,15 +27,39 @@ const PAGE_BYTES_DEFAULT: usize = 1024 * 1024;
 /// The largest size limit that a query may specify.
 const PAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
+/// A page whose entries still share their records with the log.
+pub(crate) struct Page {
+    /// The response without its entries.
+    header: MetadataLogPage,
+    entries: Vec<AppliedEntry>,
+}
+
+impl Page {
+    /// Returns the indexes of the entries, or `None` if the page has none.
+    pub(crate) fn indexes(&self) -> Option<Range<u64>> {
+        Some(self.entries.first()?.index..self.header.next)
+    }
+
+    /// Returns the first index that this controller had not applied.
+    pub(crate) const fn applied_end(&self) -> u64 {
+        self.header.applied_end
+    }
+
+    /// Copies the records into the response.
+    pub(crate) fn into_message(self) -> MetadataLogPage {
+        MetadataLogPage {
+            entries: self.entries.into_iter().map(feed_entry).collect(),
+            ..self.header
+        }
+    }
+}
+
 /// Returns the page that `query` requests, long-polling if there are no new entries.
 ///
 /// # Errors
 /// Fails if the Raft store cannot be read, or if this controller is stopping and has no new
 /// entries.
-pub(crate) async fn read_page(
-    node: &RaftNode,
-    query: &MetadataLogQuery,
-) -> Result<MetadataLogPage, ApiError> {
+pub(crate) async fn read_page(node: &RaftNode, query: &MetadataLogQuery) -> Result<Page, ApiError> {
     let bytes_max = query
         .max_bytes
         .unwrap_or(PAGE_BYTES_DEFAULT)
@@ -52,12 +77,16 @@ pub(crate) async fn read_page(
     }
     let applied_end = node.published().applied_end();
     let readable_start = node.published().readable_log_start();
-    let mut page = MetadataLogPage {
+    let header = MetadataLogPage {
         cluster_id: node.identity().cluster_id,
         entries: Vec::new(),
         next: from,
         applied_end,
         snapshot: None,
+    };
+    let mut page = Page {
+        header,
+        entries: Vec::new(),
     };
     if from >= applied_end {
         // Returning an empty page immediately would make the reader poll in a busy loop.
@@ -74,16 +103,16 @@ pub(crate) async fn read_page(
     };
     match entries.first() {
         Some(first) if first.index == from => {
-            page.next = entries
+            page.header.next = entries
                 .last()
                 .map_or(from, |last| last.index.saturating_add(1));
-            page.entries = entries.into_iter().map(feed_entry).collect();
+            page.entries = entries;
         }
         // The entry was purged, before or during the read, or was replaced by a snapshot.
         _ => {
             let position = node.published().image().position;
-            page.next = position.index.saturating_add(1);
-            page.snapshot = Some(SnapshotPointer {
+            page.header.next = position.index.saturating_add(1);
+            page.header.snapshot = Some(SnapshotPointer {
                 index: position.index,
                 term: position.term,
                 path: paths::METADATA_SNAPSHOT.to_owned(),
