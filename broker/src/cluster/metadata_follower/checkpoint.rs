@@ -9,7 +9,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
+use tokio::time::Instant;
 use trimaran_commit_log::Disk;
 use trimaran_metadata::{ImageFile, MetadataImage, SnapshotError};
 use trimaran_types::ClusterId;
@@ -17,6 +19,41 @@ use trimaran_types::ClusterId;
 /// Maximum file size, enough for about ten million partitions. Trimaran cannot have written a
 /// larger file.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
+
+/// The bounds of the time from a change to its checkpoint. A restart replays the entries after the
+/// last checkpoint.
+const DELAY_MIN: Duration = Duration::from_secs(5);
+const DELAY_MAX: Duration = Duration::from_secs(300);
+
+/// Decides when the next checkpoint is written. A checkpoint rewrites the whole image, so it waits
+/// 1 ms for each partition and schema. Its share of the broker's time is then independent of the
+/// cluster's size.
+#[derive(Debug)]
+pub(super) struct Schedule {
+    changed_at: Instant,
+    /// The delay when the image was last measured, which takes a pass over the topics.
+    delay: Duration,
+}
+
+impl Schedule {
+    /// Starts the delay at the first change after a checkpoint.
+    pub(super) const fn after_change(changed_at: Instant) -> Self {
+        Self {
+            changed_at,
+            delay: DELAY_MIN,
+        }
+    }
+
+    /// Returns whether `image` should be checkpointed now.
+    pub(super) fn is_due(&mut self, now: Instant, image: &MetadataImage) -> bool {
+        if now >= self.changed_at + self.delay {
+            let partitions: usize = image.topics.iter().map(|it| it.partition_count()).sum();
+            let items = partitions + image.schemas.schema_count();
+            self.delay = Duration::from_millis(items as u64).clamp(DELAY_MIN, DELAY_MAX);
+        }
+        now >= self.changed_at + self.delay
+    }
+}
 
 /// The location of the metadata checkpoint.
 #[derive(Debug, Clone)]
@@ -175,6 +212,18 @@ mod tests {
             records: vec![topic.into()],
         };
         MetadataImage::default().apply(9, 2, &entry).0
+    }
+
+    #[test]
+    fn checkpoint_waits_longer_if_the_image_has_grown() {
+        let (small, changed_at) = (image(), Instant::now());
+        let large = crate::peer::routing::fake::image("large", &[Some(1); 8_000]);
+        let is_due = |seconds, image| {
+            let now = changed_at + Duration::from_secs(seconds);
+            Schedule::after_change(changed_at).is_due(now, image)
+        };
+        assert_eq!([is_due(4, &small), is_due(5, &small)], [false, true]);
+        assert_eq!([is_due(7, &large), is_due(8, &large)], [false, true]);
     }
 
     #[test]

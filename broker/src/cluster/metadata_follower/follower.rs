@@ -13,6 +13,7 @@ use trimaran_api::rpc::CallError;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
+use super::checkpoint::Schedule;
 use super::replay::{
     Fork, ReplayOutcome, VerifiedController, next_index, replay_page, shorter_fork,
 };
@@ -33,8 +34,6 @@ const LAGGING_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The number of consecutive responses from lagging controllers after which an error is logged. One
 /// controller may still be starting, but some controller must have every committed entry.
 const LAGGING_RESPONSES_MAX: usize = 60;
-/// Minimum interval between checkpoints. A restart replays the entries after the last one.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The inputs of a metadata follower.
 #[derive(Debug)]
@@ -66,7 +65,7 @@ pub(crate) struct MetadataFollower {
     /// The last fork that was logged, so that it is logged only once.
     logged_fork: Option<Fork>,
     checkpointed_index: u64,
-    next_checkpoint_at: Instant,
+    checkpoint_schedule: Schedule,
     checkpoint_task: Option<JoinHandle<()>>,
     removed: RemovedTopics,
 }
@@ -95,7 +94,7 @@ impl MetadataFollower {
             verified: VerifiedController::default(),
             logged_fork: None,
             checkpointed_index,
-            next_checkpoint_at: Instant::now() + CHECKPOINT_INTERVAL,
+            checkpoint_schedule: Schedule::after_change(Instant::now()),
             checkpoint_task: None,
             removed: RemovedTopics::default(),
         }
@@ -238,7 +237,7 @@ impl MetadataFollower {
             if previous.position.index == self.checkpointed_index {
                 // Delay the checkpoint, because a change such as a broker failure causes enough
                 // work already.
-                self.next_checkpoint_at = Instant::now() + CHECKPOINT_INTERVAL;
+                self.checkpoint_schedule = Schedule::after_change(Instant::now());
             }
         }
         if self.failures >= self.start.controllers.addresses().len() {
@@ -418,7 +417,11 @@ impl MetadataFollower {
         {
             self.checkpoint_task = None;
         }
-        if self.checkpoint_task.is_none() && Instant::now() >= self.next_checkpoint_at {
+        let image = self.current();
+        if self.checkpoint_task.is_none()
+            && image.position.index != self.checkpointed_index
+            && self.checkpoint_schedule.is_due(Instant::now(), &image)
+        {
             self.checkpoint_task = self.start_checkpoint();
         }
     }
