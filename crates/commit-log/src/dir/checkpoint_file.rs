@@ -21,14 +21,11 @@ const CHECKSUM_TOPIC: &str = "#crc32c";
 /// Formats a checkpoint file.
 pub(super) fn format(offsets: &BTreeMap<TopicPartition, Offset>) -> String {
     let mut text = format!("0\n{}\n", offsets.len() + 1);
+    // Writing to a string cannot fail.
     for (partition, offset) in offsets {
-        text.push_str(&format!(
-            "{} {} {offset}\n",
-            partition.topic, partition.partition
-        ));
+        let _ = writeln!(text, "{} {} {offset}", partition.topic, partition.partition);
     }
     let checksum = crc32c::crc32c(text.as_bytes());
-    // Writing to a string cannot fail.
     let _ = writeln!(text, "{CHECKSUM_TOPIC} 0 {checksum}");
     text
 }

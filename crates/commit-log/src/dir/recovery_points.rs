@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use trimaran_types::{Offset, TopicId, TopicPartition};
@@ -172,7 +173,12 @@ impl RecoveryPoints {
         drop(in_memory);
         let has_all = |points: &Points| partitions.iter().all(|p| points.contains_key(p));
         let is_registered = |on_disk: &Option<Points>| on_disk.as_ref().is_some_and(has_all);
-        if self.on_disk.try_lock().is_some_and(|it| is_registered(&it)) {
+        let is_on_disk = || self.on_disk.try_lock().is_some_and(|it| is_registered(&it));
+        if trimaran_runtime::is_simulated() && !is_on_disk() {
+            // A simulated write takes no time, so no other call could arrive during it.
+            trimaran_runtime::sleep(Duration::from_millis(5));
+        }
+        if is_on_disk() {
             return Ok(());
         }
         self.registrations.run(|| self.write())
