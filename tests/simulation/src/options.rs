@@ -6,11 +6,11 @@ use std::time::Duration;
 use clap::{Args, Parser};
 use tracing_subscriber::filter::Targets;
 
+use crate::cluster::Settings;
 use crate::faults::FaultKind;
 use crate::workloads::Workload;
 
 const DURATION_DEFAULT: u64 = 300;
-const TICK_MS_DEFAULT: u64 = 5;
 
 /// Runs Trimaran's controllers and brokers on a simulated clock, network and disk, with faults.
 #[derive(Debug, Parser)]
@@ -60,9 +60,10 @@ pub(crate) struct Scenario {
     /// The simulated time in which rounds of faults start.
     #[arg(long, value_name = "SECONDS", default_value_t = DURATION_DEFAULT)]
     pub(crate) duration: u64,
-    /// The step of the simulated time, and the least latency of a packet. Longer ticks run faster.
-    #[arg(long, default_value_t = TICK_MS_DEFAULT, value_parser = clap::value_parser!(u64).range(1..=50))]
-    pub(crate) tick_ms: u64,
+    /// The step of the simulated time instead of the one that the seed selects. It is also the
+    /// least latency of a packet. Longer ticks run faster.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=50))]
+    pub(crate) tick_ms: Option<u64>,
     /// The faults to inject instead of those that the seed selects. Without a value, none.
     #[arg(long, value_delimiter = ',', num_args = 0..)]
     pub(crate) faults: Option<Vec<FaultKind>>,
@@ -98,8 +99,15 @@ impl Options {
 }
 
 impl Scenario {
-    pub(crate) const fn tick(&self) -> Duration {
-        Duration::from_millis(self.tick_ms)
+    /// Returns the cluster's settings: the defaults in the scale mode, and drawn ones otherwise.
+    pub(crate) fn settings(&self) -> Settings {
+        let mut settings = match self.partitions {
+            Some(_) => Settings::defaults(),
+            None => Settings::draw(),
+        };
+        settings.brokers = self.brokers.unwrap_or(settings.brokers);
+        settings.tick = self.tick_ms.map_or(settings.tick, Duration::from_millis);
+        settings
     }
 
     /// Returns the arguments that repeat the run of `seed`.
@@ -108,9 +116,7 @@ impl Scenario {
         if self.duration != DURATION_DEFAULT {
             arguments.push(format!("--duration={}", self.duration));
         }
-        if self.tick_ms != TICK_MS_DEFAULT {
-            arguments.push(format!("--tick-ms={}", self.tick_ms));
-        }
+        arguments.extend(self.tick_ms.map(|tick| format!("--tick-ms={tick}")));
         arguments.extend(self.faults.as_deref().map(|it| list("--faults", it)));
         arguments.extend(self.workloads.as_deref().map(|it| list("--workloads", it)));
         arguments.extend(self.brokers.map(|count| format!("--brokers={count}")));

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::options::Options;
 use crate::report::{SeedReport, Summary};
-use crate::runtime::{Violation, interposition};
+use crate::runtime::{Violation, heap, interposition};
 
 struct Runner<'a> {
     options: &'a Options,
@@ -104,6 +104,7 @@ impl Runner<'_> {
         // This path still names the running program after a build has replaced its file.
         let mut command = Command::new("/proc/self/exe");
         command.args(self.options.child_arguments(seed));
+        command.env("GLIBC_TUNABLES", heap::GLIBC_TUNABLES);
         if self.options.log.is_some() {
             command.stderr(Stdio::inherit());
         }

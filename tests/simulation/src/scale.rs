@@ -18,12 +18,16 @@ use crate::seed::Results;
 
 const PARTITIONS_PER_TOPIC: u32 = 1_000;
 const PHASE_LIMIT: Duration = Duration::from_secs(900);
-const IDLE_PERIOD: Duration = Duration::from_secs(30);
+const IDLE_PERIOD: Duration = Duration::from_secs(10);
 const CHECK: &str = "cluster-recovers";
 
 /// Runs the measurements on the operator's machine.
-pub(crate) async fn run(brokers: u32, partitions: u32, results: &Results) -> Result<(), Violation> {
-    let cluster = &Cluster::start(Settings::defaults(brokers));
+pub(crate) async fn run(
+    settings: Settings,
+    partitions: u32,
+    results: &Results,
+) -> Result<(), Violation> {
+    let cluster = &Cluster::start(settings);
     for controller in &cluster.controllers {
         controller.machine.measure_cpu();
     }
@@ -39,8 +43,12 @@ pub(crate) async fn run(brokers: u32, partitions: u32, results: &Results) -> Res
             .await?;
     }
     meter.end_phase("create topics");
-    sleep(IDLE_PERIOD).await;
-    wait_for_sync(cluster).await?;
+    wait_for(CHECK, PHASE_LIMIT, async || {
+        // Listing the disks is expensive.
+        sleep(Duration::from_secs(5)).await;
+        check_logs_exist(cluster)
+    })
+    .await?;
     meter.end_phase("open logs");
     sleep(IDLE_PERIOD).await;
     meter.end_phase("idle");
@@ -67,8 +75,21 @@ async fn wait_for_sync(cluster: &Cluster) -> Result<(), Violation> {
     wait_for(CHECK, PHASE_LIMIT, async || check_in_sync(cluster)).await
 }
 
-/// Fails the leader of the probe's first partition. Returns that broker when it leads no partition
-/// and the probe's partition accepts writes again.
+/// Succeeds if every replica has a log. The ISR does not show that, because it starts complete.
+fn check_logs_exist(cluster: &Cluster) -> Result<(), String> {
+    let image = cluster.metadata.image();
+    let replicas: usize = image.partitions().map(|it| it.state.replicas.len()).sum();
+    let disks = cluster.brokers.iter().filter_map(|it| it.log_disk());
+    let files = disks.flat_map(|disk| disk.files());
+    let logs = files.filter(|(path, _)| path.ends_with("partition.metadata"));
+    match logs.count() {
+        logs if logs < replicas => Err(format!("only {logs} of {replicas} replicas have a log")),
+        _ => Ok(()),
+    }
+}
+
+/// Fails the leader of the probe's first partition. Returns that broker when it is fenced, and the
+/// probe's partition accepts writes again.
 async fn fail_over(
     cluster: &Cluster,
     probe: &Probe,
@@ -86,9 +107,9 @@ async fn fail_over(
     let survivor = &cluster.brokers[(position + 1) % cluster.brokers.len()];
     fail(&failed);
     wait_for(CHECK, PHASE_LIMIT, async || {
-        let led = cluster.metadata.image().partitions_led_by(leader).count();
-        if led > 0 {
-            return Err(format!("{} still leads {led} partitions", failed.name()));
+        let image = cluster.metadata.image();
+        if image.brokers.is_active(leader) || image.partitions_led_by(leader).next().is_some() {
+            return Err(format!("{} is still in service", failed.name()));
         }
         probe.write(survivor, 0).await
     })

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use trimaran_tests::checker;
 
 use crate::checks::replicas::{self, Writes};
-use crate::checks::{MetadataModel, Probe, WRITE_LIMIT, check_in_sync, hygiene, wait_for};
+use crate::checks::{MetadataModel, Probe, WRITE_LIMIT, check_in_sync, growth, hygiene, wait_for};
 use crate::cluster::{Cluster, KAFKA_PORT, Settings};
 use crate::faults::{FaultKind, Injector};
 use crate::options::Scenario;
@@ -27,10 +27,9 @@ const QUIET_PERIOD: Duration = Duration::from_secs(30);
 pub(crate) async fn run(
     seed: u64,
     scenario: &Scenario,
+    settings: Settings,
     results: &Results,
 ) -> Result<(), Violation> {
-    let mut settings = Settings::draw();
-    settings.brokers = scenario.brokers.unwrap_or(settings.brokers);
     // The seed's subsets are drawn even if options replace them, so that later draws stay the same.
     let faults = scenario
         .faults
@@ -73,7 +72,8 @@ pub(crate) async fn run(
     cluster.clients.kill();
     check_history(results)?;
     sleep(QUIET_PERIOD).await;
-    hygiene::check_idle(&cluster, scenario.tick()).await?;
+    hygiene::check_idle(&cluster).await?;
+    growth::check(&cluster).await?;
     MetadataModel::compare_images(&cluster).await?;
     if replicas::compare(&cluster, Writes::Finished)? == 0 {
         let detail = "the brokers' disks have no batches to compare".to_owned();

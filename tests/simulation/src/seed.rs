@@ -100,14 +100,13 @@ fn simulate(seed: u64, scenario: Scenario, log_filter: Targets) -> (SeedReport, 
         return Default::default();
     }
     let results = Rc::new(Results::default());
-    let mut scheduler = Scheduler::new(scenario.tick());
+    let settings = scenario.settings();
+    let mut scheduler = Scheduler::new(settings.tick);
     let shared = Rc::clone(&results);
     Machine::create("operator".to_owned()).start(async move {
-        let outcome = match (scenario.brokers, scenario.partitions) {
-            (Some(brokers), Some(partitions)) => {
-                Box::pin(scale::run(brokers, partitions, &shared)).await
-            }
-            _ => Box::pin(scenario::run(seed, &scenario, &shared)).await,
+        let outcome = match scenario.partitions {
+            Some(partitions) => Box::pin(scale::run(settings, partitions, &shared)).await,
+            None => Box::pin(scenario::run(seed, &scenario, settings, &shared)).await,
         };
         outcome.unwrap_or_else(Violation::report);
         shared.is_finished.set(true);

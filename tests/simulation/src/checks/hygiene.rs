@@ -93,8 +93,8 @@ async fn check_window(cluster: &Cluster) -> Result<(), Violation> {
 
 /// Checks a cluster without clients and faults: its nodes must be quiet, and must have released
 /// the tasks and connections of the past requests.
-pub(crate) async fn check_idle(cluster: &Cluster, tick: Duration) -> Result<(), Violation> {
-    let ticks = (WINDOW.as_millis() / tick.as_millis()) as u64;
+pub(crate) async fn check_idle(cluster: &Cluster) -> Result<(), Violation> {
+    let ticks = (WINDOW.as_millis() / cluster.settings.tick.as_millis()) as u64;
     let nodes = cluster.nodes().count() as u64;
     let partitions = cluster.metadata.image().partitions().count() as u64;
     for (node, before, after) in measure(cluster).await {

@@ -1,4 +1,4 @@
-//! [`Probe`]: writes to every partition of its own topic once a second, and checks that the writes
+//! [`Probe`]: writes to every partition of its own topic every few seconds, and checks that the writes
 //! succeed when they should and that `/v1/health` agrees with their results.
 
 use std::cell::Cell;
@@ -53,7 +53,7 @@ impl Probe {
                     if probe.write(&broker, partition).await.is_ok() {
                         probe.last_writes[partition].set(sent);
                     }
-                    sleep(Duration::from_secs(1)).await;
+                    sleep(random::seconds(1, 5)).await;
                 }
             });
         }

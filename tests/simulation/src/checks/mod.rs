@@ -13,9 +13,10 @@
 //! | `writes-during-fault` | A fault of a minority stops writes only for a bounded time. |
 //! | `health-agrees` | `/v1/health` agrees with what the clients experience. |
 //! | `shutdown-ends`, `quorum-changes` | These operations end in a bounded time. |
-//! | `no-busy-loop`, `no-log-flood`, `no-leak` | The nodes' use of resources is bounded. |
+//! | `no-busy-loop`, `no-log-flood`, `no-leak`, `no-growth` | The nodes' use of resources is bounded. |
 //! | `no-panic`, `no-unexpected-exit` | A node ends only when a fault gives it a reason. |
 
+pub(crate) mod growth;
 pub(crate) mod hygiene;
 mod liveness;
 mod metadata;
@@ -27,7 +28,7 @@ use crate::runtime::{Violation, elapsed};
 pub(crate) use liveness::{PROBE_TOPIC, Probe, WRITE_LIMIT, check_in_sync};
 pub(crate) use metadata::MetadataModel;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Waits until `condition` succeeds.
 ///

@@ -30,10 +30,9 @@ type Batches = BTreeMap<i64, Batch>;
 /// Returns the segment files of a partition in the order of their offsets.
 pub(crate) fn segments(disk: &NodeDisk, partition: &str) -> Vec<PathBuf> {
     let directory = Path::new(LOG_DIR).join("logs").join(partition);
-    let mut paths: Vec<PathBuf> = disk.files().into_iter().map(|(path, _)| path).collect();
-    paths.retain(|path| {
-        path.parent() == Some(directory.as_path()) && path.extension().is_some_and(|it| it == "log")
-    });
+    let entries = disk.mount().list(&directory).unwrap_or_default();
+    let segments = entries.iter().filter(|entry| entry.name.ends_with(".log"));
+    let mut paths: Vec<PathBuf> = segments.map(|entry| directory.join(&entry.name)).collect();
     paths.sort();
     paths
 }

@@ -5,18 +5,54 @@ use std::time::Duration;
 use super::{CONTROLLER_PORT, CONTROLLERS, HTTP_PORT, INTER_NODE_PORT, KAFKA_PORT, LOG_DIR};
 use crate::runtime::random;
 
-/// The values from which a seed chooses each broker setting.
-const BROKER_CHOICES: &[(&str, &[u64])] = &[
-    ("broker.heartbeat.interval.ms", &[100, 250, 500]),
-    ("replica.lag.time.max.ms", &[2_000, 5_000, 20_000]),
-    ("replica.fetch.wait.max.ms", &[200, 500]),
+/// Settings, each with the values from which a seed chooses.
+type Choices = &'static [(&'static str, &'static [u64])];
+
+/// The intervals and timeouts that depend on each other.
+#[derive(Debug)]
+struct Timing {
+    tick_ms: &'static [u64],
+    session_timeout_ms: &'static [u64],
+    broker: Choices,
+    controller: Choices,
+}
+
+/// The product's defaults and closer timeouts, which a delay easily exceeds.
+const CLOSE_TIMING: Timing = Timing {
+    tick_ms: &[5],
+    session_timeout_ms: &[2_000, 4_000, 9_000],
+    broker: &[
+        ("broker.heartbeat.interval.ms", &[100, 250, 500]),
+        ("replica.lag.time.max.ms", &[2_000, 5_000, 20_000]),
+        ("replica.fetch.wait.max.ms", &[200, 500]),
+    ],
+    controller: &[("controller.quorum.election.timeout.ms", &[400, 1_000])],
+};
+
+/// Few heartbeats and long ticks. Heartbeats cause most of a run's cost, so these seeds inject more
+/// faults in the same CPU time.
+const RELAXED_TIMING: Timing = Timing {
+    tick_ms: &[10, 25, 25, 50],
+    session_timeout_ms: &[6_000, 9_000],
+    broker: &[
+        ("broker.heartbeat.interval.ms", &[1_000, 2_000, 2_000]),
+        ("replica.lag.time.max.ms", &[10_000, 20_000]),
+        ("replica.fetch.wait.max.ms", &[2_000, 4_000]),
+    ],
+    controller: &[
+        ("controller.quorum.election.timeout.ms", &[2_000, 3_000]),
+        ("controller.quorum.heartbeat.interval.ms", &[650]),
+    ],
+};
+
+const BROKER_CHOICES: Choices = &[
     ("request.timeout.ms", &[3_000, 10_000, 30_000]),
     ("controlled.shutdown.timeout.ms", &[1_000, 10_000, 30_000]),
     ("num.recovery.threads.per.data.dir", &[1, 8]),
     ("log.journal.bytes", &[0, 1 << 20, 1 << 20]),
     ("log.initial.task.delay.ms", &[0, 5_000]),
-    ("log.retention.check.interval.ms", &[1_000, 10_000]),
-    ("log.cleaner.backoff.ms", &[500, 5_000]),
+    ("log.retention.check.interval.ms", &[1_000, 10_000, 20_000]),
+    ("log.cleaner.backoff.ms", &[500, 5_000, 15_000]),
     ("log.cleaner.threads", &[1, 2]),
     ("log.cleaner.dedupe.buffer.size", &[2 << 20]),
     ("log.scrub.interval.ms", &[20_000, 60_000]),
@@ -26,9 +62,7 @@ const BROKER_CHOICES: &[(&str, &[u64])] = &[
     ("group.consumer.heartbeat.interval.ms", &[1_000, 2_000]),
 ];
 
-/// The values from which a seed chooses each controller setting.
-const CONTROLLER_CHOICES: &[(&str, &[u64])] = &[
-    ("controller.quorum.election.timeout.ms", &[400, 1_000]),
+const CONTROLLER_CHOICES: Choices = &[
     ("controller.request.timeout.ms", &[3_000, 30_000]),
     ("leader.imbalance.check.interval.seconds", &[5, 30, 300]),
     ("metadata.log.entries.between.snapshots", &[10, 50, 20_000]),
@@ -36,8 +70,7 @@ const CONTROLLER_CHOICES: &[(&str, &[u64])] = &[
     ("metadata.feed.cache.bytes", &[64 << 10, 32 << 20]),
 ];
 
-/// The values from which a seed chooses each topic setting.
-const TOPIC_CHOICES: &[(&str, &[u64])] = &[
+const TOPIC_CHOICES: Choices = &[
     ("min.insync.replicas", &[2]),
     ("segment.bytes", &[2 << 10, 8 << 10, 1 << 20]),
     ("segment.ms", &[10_000, 60_000, 604_800_000]),
@@ -52,6 +85,8 @@ type Properties = Vec<(String, String)>;
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) brokers: u32,
+    /// The step of the simulated time, and the least latency of a packet.
+    pub(crate) tick: Duration,
     /// The longest delay of a packet on a healthy link.
     pub(crate) network_latency_max: Duration,
     pub(crate) socket_buffer_bytes: usize,
@@ -66,24 +101,31 @@ pub(crate) struct Settings {
 impl Settings {
     /// Draws all settings.
     pub(crate) fn draw() -> Self {
-        let session = draw(&[("broker.session.timeout.ms", &[2_000, 4_000, 9_000])]);
+        let timing = if random::one_in(10) {
+            CLOSE_TIMING
+        } else {
+            RELAXED_TIMING
+        };
+        let session = draw(&[("broker.session.timeout.ms", timing.session_timeout_ms)]);
         let mut topic = draw(TOPIC_CHOICES);
         topic.push(("preallocate".to_owned(), random::one_in(2).to_string()));
         Self {
             brokers: random::pick(&[3, 3, 4, 4, 5, 6]),
+            tick: Duration::from_millis(random::pick(timing.tick_ms)),
             network_latency_max: Duration::from_millis(random::pick(&[0, 10, 30])),
             socket_buffer_bytes: random::pick(&[2 << 10, 64 << 10, 256 << 10]),
             disk_latency_max: Duration::from_millis(random::pick(&[2, 8, 25])),
             topic,
-            broker: [draw(BROKER_CHOICES), session.clone()].concat(),
-            controller: [draw(CONTROLLER_CHOICES), session].concat(),
+            broker: [draw(BROKER_CHOICES), draw(timing.broker), session.clone()].concat(),
+            controller: [draw(CONTROLLER_CHOICES), draw(timing.controller), session].concat(),
         }
     }
 
     /// Returns the product's defaults, with a fast network and fast disks.
-    pub(crate) const fn defaults(brokers: u32) -> Self {
+    pub(crate) const fn defaults() -> Self {
         Self {
-            brokers,
+            brokers: 3,
+            tick: Duration::from_millis(5),
             network_latency_max: Duration::ZERO,
             socket_buffer_bytes: 4 << 20,
             disk_latency_max: Duration::from_millis(1),
@@ -91,6 +133,17 @@ impl Settings {
             broker: Vec::new(),
             controller: Vec::new(),
         }
+    }
+
+    /// Returns how many entries a controller's log may hold: those since the last snapshot, those
+    /// kept before it, and a batch that awaits its purge.
+    pub(crate) fn metadata_entries_max(&self) -> u64 {
+        let drawn = |key: &str| {
+            let setting = self.controller.iter().find(|(name, _)| name == key);
+            let value = setting.and_then(|(_, value)| value.parse::<u64>().ok());
+            value.expect("every seed draws this setting")
+        };
+        2 * drawn("metadata.log.entries.between.snapshots") + drawn("metadata.log.entries.kept")
     }
 
     /// Returns the configuration file of a controller.

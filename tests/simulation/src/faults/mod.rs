@@ -110,7 +110,8 @@ impl Injector {
                 }
                 self.expect_recovery().await?;
             }
-            sleep(random::seconds(0, 5)).await;
+            // In a longer pause, sessions expire, segments roll and leaders move back.
+            sleep(random::seconds(0, random::pick(&[5, 5, 90]))).await;
         }
         self.expect_recovery().await
     }

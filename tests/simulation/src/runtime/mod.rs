@@ -6,6 +6,7 @@
 //! is, but a packet takes at least until the next tick.
 
 mod coroutines;
+pub(crate) mod heap;
 pub(crate) mod interposition;
 mod logging;
 mod machine;

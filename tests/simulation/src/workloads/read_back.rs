@@ -8,7 +8,7 @@ use trimaran_tests::history::{FinalRead, ObservedRecord};
 use trimaran_types::{KafkaError, Offset};
 
 use super::client::{Bound, CallError, CallResult, Client, Partition, Replica, tolerate};
-use super::topics::{self, COMPACTED_TOPIC, EXPIRING_TOPIC, INPUT_TOPIC};
+use super::topics::{self, COMPACTED_TOPIC, EXPIRING_TOPIC, INPUT_TOPIC, TRIMMED_TOPIC};
 use super::transactions::TransactionalProducer;
 use super::{PARTITIONS, Workload, administration, compaction, copying, groups, schemas};
 
@@ -100,8 +100,9 @@ async fn read_replicas(client: &mut Client, partition: &Partition) -> CallResult
         .await?
         .min(end);
     let mut replicas = client.in_sync_replicas(partition).await?;
-    if partition.topic == EXPIRING_TOPIC {
-        // Each replica applies retention by itself, so only the leader is sure to have the range.
+    if [EXPIRING_TOPIC, TRIMMED_TOPIC].contains(&partition.topic.as_str()) {
+        // Only the leader is sure to have the range. Each replica applies retention by itself, and a
+        // failed deletion may have reached only some replicas.
         replicas.truncate(1);
     }
     let mut reads = Vec::new();

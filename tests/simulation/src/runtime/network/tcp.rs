@@ -10,6 +10,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
+use rustc_hash::FxHashMap;
 use tokio::io::ReadBuf;
 
 use crate::runtime::{random, trace};
@@ -69,6 +70,8 @@ struct Socket {
     has_received_fin: bool,
     /// Whether the application has closed the socket. It remains until its packets are delivered.
     is_closed: bool,
+    /// Whether the socket is in [`Network::sending`].
+    is_sending: bool,
     error: Option<ErrorKind>,
     reader: Option<Waker>,
     writer: Option<Waker>,
@@ -110,11 +113,12 @@ pub(crate) struct Network {
     next_socket: SocketId,
     hosts: BTreeMap<String, usize>,
     powered_off: BTreeSet<usize>,
-    links: BTreeMap<(usize, usize), Link>,
+    /// The links by the sending and the receiving host.
+    links: Vec<Vec<Link>>,
     listeners: BTreeMap<Endpoint, Backlog>,
-    sockets: BTreeMap<SocketId, Socket>,
+    sockets: FxHashMap<SocketId, Socket>,
     /// The sockets that may have outgoing packets.
-    sending: BTreeSet<SocketId>,
+    sending: Vec<SocketId>,
 }
 
 fn ip_of(host: usize) -> IpAddr {
@@ -126,6 +130,10 @@ impl Network {
     pub(crate) fn add_host(&mut self, name: &str) -> usize {
         let host = self.hosts.len();
         self.hosts.insert(name.to_owned(), host);
+        self.links.push(Vec::new());
+        for links in &mut self.links {
+            links.resize_with(host + 1, Link::default);
+        }
         host
     }
 
@@ -168,8 +176,7 @@ impl Network {
     }
 
     pub(crate) fn traffic(&self, from: usize, to: usize) -> Traffic {
-        let link = self.links.get(&(from, to));
-        link.map(|link| link.traffic).unwrap_or_default()
+        self.links[from][to].traffic
     }
 
     /// Returns the sockets that the host's process has not closed.
@@ -180,12 +187,11 @@ impl Network {
     }
 
     fn link(&mut self, from: usize, to: usize) -> &mut Link {
-        self.links.entry((from, to)).or_default()
+        &mut self.links[from][to]
     }
 
     fn is_reachable(&self, from: usize, to: usize) -> bool {
-        let link = self.links.get(&(from, to));
-        !self.powered_off.contains(&to) && link.is_none_or(|link| link.blocks == 0)
+        !self.powered_off.contains(&to) && self.links[from][to].blocks == 0
     }
 }
 
@@ -328,7 +334,7 @@ impl Network {
             // Linux resets a connection that is closed with unread data.
             self.abort(id);
         }
-        self.sending.insert(id);
+        self.schedule(id);
     }
 
     fn socket(&mut self, id: SocketId) -> io::Result<&mut Socket> {
@@ -352,11 +358,19 @@ impl Network {
         let Some(socket) = self.sockets.get_mut(&id) else {
             return;
         };
-        let link = self.links.get(&(socket.local.0, socket.remote.0));
-        let extra_latency = link.map_or(Duration::ZERO, |link| link.extra_latency);
+        let extra_latency = self.links[socket.local.0][socket.remote.0].extra_latency;
         let latency = random::duration(Duration::ZERO, self.latency_max + extra_latency);
         socket.outgoing.push_back((self.now + latency, packet));
-        self.sending.insert(id);
+        self.schedule(id);
+    }
+
+    /// Makes the next tick deliver the socket's packets, or remove the socket if it is closed.
+    fn schedule(&mut self, id: SocketId) {
+        if let Some(socket) = self.sockets.get_mut(&id)
+            && !std::mem::replace(&mut socket.is_sending, true)
+        {
+            self.sending.push(id);
+        }
     }
 }
 
@@ -376,14 +390,13 @@ impl Network {
                 trace((id, &packet));
                 self.receive(id ^ 1, from, to, packet);
             }
-            match self.sockets.get(&id) {
-                Some(socket) if !socket.outgoing.is_empty() => {
-                    self.sending.insert(id);
-                }
+            match self.sockets.get_mut(&id) {
+                Some(socket) if !socket.outgoing.is_empty() => self.sending.push(id),
                 Some(socket) if socket.is_closed => {
                     self.sockets.remove(&id);
                 }
-                _ => {}
+                Some(socket) => socket.is_sending = false,
+                None => {}
             }
         }
     }

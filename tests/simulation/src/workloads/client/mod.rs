@@ -190,6 +190,8 @@ impl Client {
             if is_over || !result.as_ref().is_err_and(CallError::is_retriable) {
                 return result;
             }
+            // An isolated broker can keep responding with errors, so try another one.
+            self.close_http();
             tokio::time::sleep(backoff.next_delay()).await;
         }
     }
