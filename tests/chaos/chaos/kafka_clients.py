@@ -64,7 +64,9 @@ class RecordingProducer:
     def close(self) -> None:
         """Abandons the records that have no response yet."""
         self.producer.purge()
-        self.producer.poll(0)
+        # A fenced producer raises its fatal error again.
+        with suppress(KafkaException):
+            self.producer.poll(0)
         for sequence in list(self._pending):
             self._complete(sequence, {"unknown": "the producer was closed"})
 
