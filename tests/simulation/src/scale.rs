@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use trimaran_types::BrokerId;
 
-use crate::checks::{PROBE_TOPIC, Probe, check_in_sync, wait_for};
+use crate::checks::{PROBE_TOPIC, Probe, check_in_sync, poll_until};
 use crate::cluster::{Cluster, Node, Settings};
 use crate::report::Phase;
 use crate::runtime::{Violation, elapsed, network};
@@ -19,6 +19,9 @@ use crate::seed::Results;
 const PARTITIONS_PER_TOPIC: u32 = 1_000;
 const PHASE_LIMIT: Duration = Duration::from_secs(900);
 const IDLE_PERIOD: Duration = Duration::from_secs(10);
+const OPEN_PERIOD: Duration = Duration::from_secs(5);
+/// The resolution of the measured times.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const CHECK: &str = "cluster-recovers";
 
 /// Runs the measurements on the operator's machine.
@@ -43,12 +46,10 @@ pub(crate) async fn run(
             .await?;
     }
     meter.end_phase("create topics");
-    wait_for(CHECK, PHASE_LIMIT, async || {
-        // Listing the disks is expensive.
-        sleep(Duration::from_secs(5)).await;
-        check_logs_exist(cluster)
-    })
-    .await?;
+    // Listing the disks is expensive, so the first attempt should succeed.
+    sleep(OPEN_PERIOD).await;
+    let logs_exist = async || check_logs_exist(cluster);
+    poll_until(CHECK, PHASE_LIMIT, OPEN_PERIOD, logs_exist).await?;
     meter.end_phase("open logs");
     sleep(IDLE_PERIOD).await;
     meter.end_phase("idle");
@@ -62,17 +63,19 @@ pub(crate) async fn run(
         meter.end_phase(&format!("rejoin after a broker's {name}"));
     }
 
-    let active = wait_for(CHECK, PHASE_LIMIT, async || {
-        cluster.active_controller().await
-    });
+    let active = wait_for(async || cluster.active_controller().await);
     active.await?.0.kill();
-    wait_for(CHECK, PHASE_LIMIT, async || cluster.commit_metadata().await).await?;
+    wait_for(async || cluster.commit_metadata().await).await?;
     meter.end_phase("failover after a controller's crash");
     Ok(())
 }
 
+async fn wait_for<T>(condition: impl AsyncFnMut() -> Result<T, String>) -> Result<T, Violation> {
+    poll_until(CHECK, PHASE_LIMIT, POLL_INTERVAL, condition).await
+}
+
 async fn wait_for_sync(cluster: &Cluster) -> Result<(), Violation> {
-    wait_for(CHECK, PHASE_LIMIT, async || check_in_sync(cluster)).await
+    wait_for(async || check_in_sync(cluster)).await
 }
 
 /// Succeeds if every replica has a log. The ISR does not show that, because it starts complete.
@@ -106,7 +109,7 @@ async fn fail_over(
     let failed = Rc::clone(&cluster.brokers[position]);
     let survivor = &cluster.brokers[(position + 1) % cluster.brokers.len()];
     fail(&failed);
-    wait_for(CHECK, PHASE_LIMIT, async || {
+    wait_for(async || {
         let image = cluster.metadata.image();
         if image.brokers.is_active(leader) || image.partitions_led_by(leader).next().is_some() {
             return Err(format!("{} is still in service", failed.name()));

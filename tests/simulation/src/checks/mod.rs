@@ -37,6 +37,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) async fn wait_for<T>(
     check: &str,
     limit: Duration,
+    condition: impl AsyncFnMut() -> Result<T, String>,
+) -> Result<T, Violation> {
+    poll_until(check, limit, POLL_INTERVAL, condition).await
+}
+
+/// Like [`wait_for`], with `interval` between two attempts.
+pub(crate) async fn poll_until<T>(
+    check: &str,
+    limit: Duration,
+    interval: Duration,
     mut condition: impl AsyncFnMut() -> Result<T, String>,
 ) -> Result<T, Violation> {
     let deadline = elapsed() + limit;
@@ -46,7 +56,7 @@ pub(crate) async fn wait_for<T>(
             Err(cause) if elapsed() >= deadline => {
                 return Err(Violation::new(check, format!("after {limit:?}: {cause}")));
             }
-            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+            Err(_) => tokio::time::sleep(interval).await,
         }
     }
 }
