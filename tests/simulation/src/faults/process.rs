@@ -1,5 +1,7 @@
 //! Faults of processes, power and clocks.
 
+use std::time::Duration;
+
 use tokio::time::sleep;
 
 use super::{FaultKind, Injector, Mode, Outcome, Role};
@@ -35,8 +37,16 @@ impl Injector {
     pub(super) async fn cut_all_power(&self) -> Outcome {
         let nodes = self.candidates(Role::Any);
         let targets: Vec<_> = nodes.iter().filter_map(|it| self.reserve(it)).collect();
+        if random::one_in(2) {
+            // A healthy disk rarely has unsynced data at the moment of the cut.
+            for target in &targets {
+                target.node.slow_down_disk(Duration::from_secs(1));
+            }
+            sleep(random::seconds(1, 4)).await;
+        }
         for target in &targets {
             target.node.cut_power();
+            target.node.slow_down_disk(Duration::ZERO);
         }
         let subject = format!("{} nodes", targets.len());
         self.record(FaultKind::TotalPowerCut, &subject);
