@@ -90,8 +90,9 @@ pub(super) struct HttpConsumer {
     pub(super) is_settled: bool,
     /// The assigned partitions and the consumer's position in each.
     pub(super) positions: BTreeMap<TopicIdPartition, HeldPosition>,
-    /// Partitions that a rebalance revoked while they had delivered but uncommitted records, each with the
-    /// end offset of those records. The next commit without a body reports these partitions.
+    /// Partitions that a rebalance revoked, or a failover rewound, while they had delivered but uncommitted
+    /// records, each with the end offset of those records. The next commit without a body reports them unless
+    /// it covers those records.
     pub(super) revoked: BTreeMap<TopicIdPartition, Offset>,
     /// The last commit that failed for a revoked partition. A broker's retry of it fails too.
     pub(super) reported: Option<ReportedRevocation>,
@@ -160,6 +161,24 @@ impl HttpConsumer {
     /// commit it. Streams and consumers that only commit automatically are spared this write.
     pub(super) fn checkpoints_deliveries(&self) -> bool {
         self.commits_manually && self.reader_kind() != Some(ReaderKind::Stream)
+    }
+
+    /// Records that the next commit without a body must cover the offsets below `end`.
+    pub(super) fn require_commit_up_to(&mut self, id: TopicIdPartition, end: Offset) {
+        let known = self.revoked.entry(id).or_insert(end);
+        *known = end.max(*known);
+    }
+
+    /// Prepares for the rewind that follows a failover. The client cannot see that rewind, so it still expects
+    /// its next commit to cover the records that it has received.
+    pub(super) fn remember_rewound_records(&mut self) {
+        let rewound = self.positions.iter().filter_map(|(id, held)| {
+            let end = held.position.filter(|_| held.has_uncommitted_records)?;
+            (Some(end) > held.processed_offset).then_some((*id, end))
+        });
+        for (id, end) in rewound.collect::<Vec<_>>() {
+            self.require_commit_up_to(id, end);
+        }
     }
 
     pub(super) fn notify_changed(&self) {

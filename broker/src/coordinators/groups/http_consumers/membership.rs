@@ -150,8 +150,7 @@ impl Shard {
         for id in partitions {
             let held = consumer.positions.remove(id);
             if let Some(end) = held.and_then(|held| held.uncommitted_end()) {
-                let known = consumer.revoked.entry(*id).or_insert(end);
-                *known = end.max(*known);
+                consumer.require_commit_up_to(*id, end);
             }
         }
         let topics = &self.image.topics;

@@ -79,9 +79,9 @@ struct Client {
     auto_commit: bool,
     /// The assigned partitions; `None` until a read resolves the start of one without a committed offset.
     partitions: BTreeMap<TopicIdPartition, Option<Progress>>,
-    /// The ends of the uncommitted records of revoked partitions.
+    /// The ends of the uncommitted records of revoked and rewound partitions.
     revoked: Offsets,
-    /// Whether a partition was revoked since the last commit without a body.
+    /// Whether a partition was revoked or rewound since the last commit without a body.
     has_lost_partitions: bool,
     stream: Option<ReaderId>,
     has_committed_all: bool,
@@ -357,6 +357,13 @@ impl World {
                     (lowest..=progress.acknowledged).contains(&next),
                     "{position:?}"
                 );
+                client.has_lost_partitions = true;
+                if !client.may_lose_deliveries
+                    && progress.has_uncommitted
+                    && progress.received > next
+                {
+                    client.revoked.insert(position.id, progress.received);
+                }
             } else {
                 assert_eq!(next, progress.acknowledged, "{position:?}");
             }
@@ -521,7 +528,7 @@ impl World {
         for (id, end) in std::mem::take(&mut client.revoked) {
             assert!(
                 result.is_err() || actual.get(&id) >= Some(&end),
-                "the commit succeeded without the records of the revoked {id} up to {end}"
+                "the commit succeeded without the records of {id} up to {end}"
             );
         }
         let mut committed = Offsets::new();

@@ -17,9 +17,10 @@ use crate::coordinators::runtime::CoordinationError;
 /// Why a commit without a body cannot cover a partition after a failover.
 const POSITION_UNCERTAIN: &str = "the group's coordinator changed, and the new one does not know \
     which records were delivered; read again before you commit, or name the offsets in the body";
-/// Why a commit without a body cannot cover a partition after a rebalance.
-const PARTITION_REVOKED: &str = "a rebalance revoked the partition, so its uncommitted records will \
-    be delivered again; the offsets of the assigned partitions were committed";
+/// Why a commit without a body cannot cover a partition whose records are delivered again.
+const PARTITION_REVOKED: &str = "a rebalance revoked the partition or a failover rewound it, so its \
+    uncommitted records will be delivered again; the positions in the assigned partitions were \
+    committed";
 
 /// A random number that identifies a client's commit without a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,8 +96,8 @@ impl Shard {
         result
     }
 
-    /// Fails if the group has not committed the delivered records of a revoked partition. Only one
-    /// client request gets the error, but all its attempts do, because a response can be lost.
+    /// Fails if the group has not committed the delivered records of a revoked or rewound partition.
+    /// Only one client request gets the error, but all its attempts do, because a response can be lost.
     fn report_revoked(
         &mut self,
         name: &ConsumerName,

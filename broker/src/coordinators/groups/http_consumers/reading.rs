@@ -181,6 +181,9 @@ impl Shard {
             return;
         };
         let checkpointed_deliveries = consumer.checkpoints_deliveries();
+        if consumer.reader.is_none() {
+            consumer.remember_rewound_records();
+        }
         consumer.reader = Some(ReaderId::new(kind));
         consumer
             .positions
