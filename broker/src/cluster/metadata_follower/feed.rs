@@ -21,10 +21,9 @@ use crate::cluster::controller_client::active_controller;
 /// How long a controller may hold an idle poll. It is short, so that a hung controller is detected
 /// within [`PAGE_TIMEOUT`].
 const LONG_POLL_WAIT: Duration = Duration::from_millis(1_000);
+/// How long a controller may send no part of a page. There is no overall timeout, because a large
+/// page on a slow link would exceed it on every retry.
 const PAGE_TIMEOUT: Duration = Duration::from_millis(2_000);
-/// Extra timeout per KiB of a page. An entry can be 8 MiB, which on a slow link would otherwise
-/// time out on every retry.
-const TIMEOUT_PER_KIB: Duration = Duration::from_millis(4);
 /// The page size during start-up, when no clients are served yet.
 const PAGE_BYTES: usize = 1024 * 1024;
 /// The page size after start-up. It is smaller because requests wait while a page is applied.
@@ -72,9 +71,10 @@ pub(super) async fn fetch_page(
     let response = with_timeout(PAGE_TIMEOUT, opening, (controllers, &controller_address)).await?;
     let address = response.address().to_owned();
     let has_quorum = active_controller(response.headers()).is_some();
-    let timeout = page_timeout(response.content_length().unwrap_or_default());
-    let reading = controllers.decode(response);
-    let page: MetadataLogPage = with_timeout(timeout, reading, (controllers, &address)).await?;
+    let page: MetadataLogPage = response
+        .decode_unless_stalled(PAGE_TIMEOUT)
+        .await
+        .inspect_err(|_| controllers.mark_failed(&address))?;
     for entry in &page.entries {
         require_credentials(&entry.records, &address)
             .inspect_err(|_| controllers.mark_failed(&address))?;
@@ -93,12 +93,6 @@ fn require_credentials(records: &[MetadataRecord], address: &str) -> Result<(), 
         return Err(unreadable(address, cause));
     }
     Ok(())
-}
-
-/// Returns the timeout for reading a page of `bytes` bytes.
-fn page_timeout(bytes: u64) -> Duration {
-    let kib = u32::try_from(bytes / 1024).unwrap_or(u32::MAX);
-    PAGE_TIMEOUT.saturating_add(TIMEOUT_PER_KIB.saturating_mul(kib))
 }
 
 /// Runs `call` with a timeout, and switches to another controller if it expires.
@@ -227,17 +221,5 @@ fn unreadable(address: &str, cause: impl ToString) -> CallError {
     CallError::Unreadable {
         address: address.to_owned(),
         cause: cause.to_string(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn page_timeout_grows_with_page_size() {
-        assert_eq!(page_timeout(1_000), PAGE_TIMEOUT);
-        assert!(page_timeout(8 * 1024 * 1024) > Duration::from_secs(30));
-        assert!(page_timeout(u64::MAX) > PAGE_TIMEOUT);
     }
 }

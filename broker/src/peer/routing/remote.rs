@@ -23,9 +23,6 @@ use crate::peer::PeerClient;
 /// before the caller times out.
 pub(super) const NETWORK_SLACK: Duration = Duration::from_millis(500);
 
-/// The time allowed for the body of a read, per KiB: 1 MiB a second.
-const READ_TIME_PER_KIB: Duration = Duration::from_millis(1);
-
 /// A client for forwarding requests to other brokers.
 #[derive(Debug, Clone)]
 pub(super) struct Remote {
@@ -98,7 +95,7 @@ impl Remote {
             .peers
             .send(callee.broker_id, &callee.address, request.query(query));
         let response = tokio::time::timeout(limit, response).await;
-        let response = response.map_err(timed_out)??;
+        let mut response = response.map_err(timed_out)??;
         let bounds = parse_log_headers(&response).ok_or_else(|| CallError::Unreadable {
             address: callee.address.clone(),
             cause: "the read response lacks its offset headers".to_owned(),
@@ -106,10 +103,7 @@ impl Remote {
         let aborted_count = parse_header(&response, ABORTED).unwrap_or(0);
         let last_stable = parse_header(&response, LAST_STABLE).map(Offset);
         // The first batch is always whole, however large it is.
-        let kib = u32::try_from(response.content_length().unwrap_or(0) / 1024).unwrap_or(u32::MAX);
-        let limit = limit.saturating_add(READ_TIME_PER_KIB * kib);
-        let bytes = tokio::time::timeout(limit, response.bytes()).await;
-        let mut bytes = bytes.map_err(timed_out)??;
+        let mut bytes = response.bytes_unless_stalled(NETWORK_SLACK * 4).await?;
         let (high_watermark, log_start, leader_epoch) = bounds;
         let aborted = take_aborted(&mut bytes, aborted_count);
         Ok(Records {

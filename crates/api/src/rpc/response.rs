@@ -1,5 +1,8 @@
 //! [`Response`]: reads and decodes another node's response or error, within a size limit.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt as _};
 use http::header::CONTENT_TYPE;
@@ -66,6 +69,32 @@ impl Response {
         decode_body(self.headers(), &bytes, &self.address)
     }
 
+    /// Decodes the body like [`Response::decode`], however long it takes to arrive.
+    ///
+    /// # Errors
+    /// Also fails if no part of the body arrives for `stall_timeout`.
+    pub async fn decode_unless_stalled<T: DeserializeOwned>(
+        mut self,
+        stall_timeout: Duration,
+    ) -> Result<T, CallError> {
+        let bytes = self.bytes_unless_stalled(stall_timeout).await?;
+        decode_body(self.headers(), &bytes, &self.address)
+    }
+
+    /// Reads the body like [`Response::bytes`], however long it takes to arrive.
+    ///
+    /// # Errors
+    /// Also fails if no part of the body arrives for `stall_timeout`.
+    pub async fn bytes_unless_stalled(
+        &mut self,
+        stall_timeout: Duration,
+    ) -> Result<Bytes, CallError> {
+        let address = &self.address;
+        let to_call_error = |error| CallError::from_transport(error, address);
+        let chunks = self.http.body_mut().map(|it| it.map_err(to_call_error));
+        collect_unless_stalled(chunks, stall_timeout, address).await
+    }
+
     /// Reads a body of at most 256 MiB.
     ///
     /// # Errors
@@ -129,6 +158,22 @@ pub(crate) async fn collect_body(
     Ok(buffer.freeze())
 }
 
+async fn collect_unless_stalled(
+    chunks: impl Stream<Item = Result<Bytes, CallError>> + Unpin,
+    stall_timeout: Duration,
+    address: &str,
+) -> Result<Bytes, CallError> {
+    let chunks = futures_util::stream::unfold(chunks, |mut chunks| async move {
+        let chunk = tokio::time::timeout(stall_timeout, chunks.next()).await;
+        let chunk = chunk.unwrap_or_else(|_| {
+            let address = address.to_owned();
+            Some(Err(CallError::TimedOut { address }))
+        });
+        Some((chunk?, chunks))
+    });
+    collect_body(pin!(chunks), address).await
+}
+
 /// Decodes the body of a successful response from `address`.
 pub fn decode_body<T: DeserializeOwned>(
     response_headers: &HeaderMap,
@@ -177,6 +222,21 @@ mod tests {
         assert!(matches!(invalid, Err(CallError::Unreadable { .. })));
         response_headers.insert(CONTENT_TYPE, headers::MSGPACK.parse().unwrap());
         assert_eq!(decode_body(&response_headers, &[7], "a:1"), Ok(7));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_body_times_out_only_if_it_stalls() {
+        let collect = async |pauses_ms: Vec<u64>| {
+            let chunks = futures_util::stream::iter(pauses_ms).then(async |ms| {
+                tokio::time::sleep(Duration::from_millis(ms)).await;
+                Ok(Bytes::from_static(b"x"))
+            });
+            collect_unless_stalled(pin!(chunks), Duration::from_secs(2), "a:1").await
+        };
+        assert_eq!(collect(vec![1_900; 100]).await.unwrap().len(), 100);
+        let address = "a:1".to_owned();
+        let stalled = collect(vec![10, 2_100, 10]).await;
+        assert_eq!(stalled, Err(CallError::TimedOut { address }));
     }
 
     #[test]
