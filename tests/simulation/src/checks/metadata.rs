@@ -11,6 +11,7 @@ use trimaran_api::paths;
 use trimaran_metadata::{
     ImageDelta, ImageFile, MetadataEntry, MetadataImage, PartitionState, image_to_records,
 };
+use trimaran_types::TopicIdPartition;
 
 use crate::cluster::{Cluster, LOG_DIR, Node};
 use crate::runtime::Violation;
@@ -133,7 +134,8 @@ impl MetadataModel {
             self.compare_image("the replayed log", &image)?;
             for change in ImageDelta::between(&previous, &image).partitions {
                 if let (Some(old), Some(new)) = (&change.old, &change.new)
-                    && let Some(check) = violated_check(old, new)
+                    && violated_check(old, new).is_some()
+                    && let Some(check) = violated_step(&previous, &entry, change.partition)
                 {
                     let topic = &change.topic;
                     let detail = format!("entry {index} changes {topic} from {old:?} to {new:?}");
@@ -166,6 +168,25 @@ fn replay(image: &MetadataImage, entry: &FeedEntry) -> MetadataImage {
     image.apply(entry.index, entry.term, &proposal).0
 }
 
+/// Returns the check that one of the entry's changes to a partition violates. An entry can hold
+/// several, such as an addition to the ISR and then the election of that replica.
+fn violated_step(
+    image: &MetadataImage,
+    entry: &FeedEntry,
+    partition: TopicIdPartition,
+) -> Option<&'static str> {
+    let mut state = image.partition(partition)?.clone();
+    let mut prefix = FeedEntry {
+        records: Vec::new(),
+        ..entry.clone()
+    };
+    entry.records.iter().find_map(|record| {
+        prefix.records.push(record.clone());
+        let next = replay(image, &prefix).partition(partition)?.clone();
+        violated_check(&std::mem::replace(&mut state, next), &state)
+    })
+}
+
 /// Returns the check that a partition's change violates. No topic allows unclean elections.
 fn violated_check(old: &PartitionState, new: &PartitionState) -> Option<&'static str> {
     let elected = new.leader.filter(|_| new.leader != old.leader);
@@ -175,7 +196,7 @@ fn violated_check(old: &PartitionState, new: &PartitionState) -> Option<&'static
         return Some("P-ONE-LEADER leader-per-epoch");
     }
     let elected = elected?;
-    // One entry can add a replica to the ISR, complete its reassignment, and elect it.
+    // One record can add a replica to the ISR, complete its reassignment, and elect it.
     let completes_reassignment = old.leader.is_some()
         && !(old.adding_replicas.is_empty() && old.removing_replicas.is_empty())
         && new.adding_replicas.is_empty()
