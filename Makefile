@@ -51,6 +51,7 @@ run: tools
 
 # The programs are built together with the tests. The tests enable more features of some dependencies, so a separate
 # build would compile the workspace twice.
+build-tests: export RUSTC_WRAPPER ?= $(CURDIR)/.ci/rustc-wrapper
 build-tests: tools
 	cargo build $(CARGO_FLAGS) --workspace $(WITH_BENCH) --bins --tests
 
