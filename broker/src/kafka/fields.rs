@@ -55,5 +55,6 @@ pub(super) const fn source_id(source: ConfigSource) -> i8 {
         ConfigSource::DynamicDefaultBrokerConfig => 3,
         ConfigSource::StaticBrokerConfig => 4,
         ConfigSource::DefaultConfig => 5,
+        ConfigSource::DynamicGroupConfig => 8,
     }
 }

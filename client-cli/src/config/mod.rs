@@ -169,6 +169,7 @@ fn display_value(value: Option<&String>) -> String {
 const fn source_label(source_label: ConfigSource) -> &'static str {
     match source_label {
         ConfigSource::DynamicTopicConfig => "on the topic",
+        ConfigSource::DynamicGroupConfig => "on the group",
         ConfigSource::DynamicBrokerConfig => "for this broker",
         ConfigSource::DynamicDefaultBrokerConfig => "for the cluster",
         ConfigSource::StaticBrokerConfig => "in its file",

@@ -156,6 +156,9 @@ fn downgrade_records(
     if to < MetadataVersion::V1 {
         return Err(update_failed(format!("there is no metadata.version {to}")));
     }
+    if to < MetadataVersion::V6 {
+        check_no_group_settings(view, to)?;
+    }
     if to < MetadataVersion::V5 {
         check_registry_is_unused(view, to)?;
     }
@@ -174,6 +177,17 @@ fn downgrade_records(
         .filter_map(|broker| downgraded_registration(broker, to))
         .map(MetadataRecord::from)
         .collect())
+}
+
+/// Rejects the downgrade while a group has settings.
+fn check_no_group_settings(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    let Some(group) = view.configs.group_ids().next() else {
+        return Ok(());
+    };
+    Err(update_failed(format!(
+        "metadata.version {to} cannot store the settings of group '{group:.64}'; unset the \
+         settings of all groups before the downgrade"
+    )))
 }
 
 /// Rejects the downgrade while schemas, ACLs on subjects or settings for schema validation exist.

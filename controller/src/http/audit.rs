@@ -17,13 +17,14 @@ use super::app::App;
 use super::codec::{HandlerResult, decode_body, read_body};
 
 /// The fields of a request body that are recorded whole. They can hold no secret.
-const RECORDED_FIELDS: [&str; 11] = [
+const RECORDED_FIELDS: [&str; 12] = [
     "address",
     "broker_id",
     "controller_id",
     "create_acls",
     "delete_acls",
     "election_type",
+    "group",
     "metadata_version",
     "name",
     "quotas",

@@ -11,6 +11,7 @@ mod brokers;
 mod codec;
 mod features;
 mod forward;
+mod groups;
 mod identity;
 mod metadata;
 mod page_cache;

@@ -19,8 +19,8 @@ use super::access::{self, Rule};
 use super::app::App;
 use super::codec::{HttpError, decode_body};
 use super::{
-    brokers, features, identity, metadata, partitions, quorum, raft, schemas, security, status,
-    topics,
+    brokers, features, groups, identity, metadata, partitions, quorum, raft, schemas, security,
+    status, topics,
 };
 use crate::config::{broker_name, controller_name};
 use crate::raft::{
@@ -57,6 +57,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::QUORUM_REMOVE, post(quorum::remove), Change),
         (paths::BROKER_REMOVE, post(brokers::remove), Change),
         (paths::BROKER_CONFIGS, post(brokers::alter_configs), Change),
+        (paths::GROUP_CONFIGS, post(groups::alter_configs), Change),
         (paths::TOPICS, post(topics::create), Change),
         (paths::TOPIC, delete(topics::delete), Change),
         (paths::TOPIC_CONFIGS, post(topics::alter_configs), Change),

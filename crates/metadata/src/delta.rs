@@ -30,6 +30,8 @@ pub struct ImageDelta {
     pub topic_configs: BTreeSet<TopicName>,
     /// Brokers whose broker-level settings differ.
     pub broker_configs: BTreeSet<BrokerId>,
+    /// Groups whose settings differ.
+    pub group_configs: BTreeSet<String>,
     /// Whether the cluster-wide settings differ.
     pub cluster_config: bool,
     /// Whether a feature level differs.
@@ -99,6 +101,8 @@ impl ImageDelta {
         delta.topic_configs = topics.map(|item| into_key_old_new(item).0).collect();
         let brokers = old.configs.brokers_map().diff(new.configs.brokers_map());
         delta.broker_configs = brokers.map(|item| into_key_old_new(item).0).collect();
+        let groups = old.configs.groups_map().diff(new.configs.groups_map());
+        delta.group_configs = groups.map(|item| into_key_old_new(item).0).collect();
         delta
     }
 

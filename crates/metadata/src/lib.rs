@@ -42,6 +42,7 @@ pub use record::{
     ChangeOrigin, ChangeReason, FenceReason, LeaderRecovery, ListenerEndpoint, MetadataRecord,
 };
 pub use replay::{ApplyOutcome, EntryRejection, InvalidRecord};
+pub use settings::{ShareGroupSettings, ShareOffsetReset};
 pub use snapshot::{Snapshot, SnapshotError, image_to_records};
 pub use snapshot_replay::SnapshotReplay;
 

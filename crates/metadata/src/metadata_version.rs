@@ -28,8 +28,10 @@ impl MetadataVersion {
     pub const V4: Self = Self(4);
     /// Adds the schema registry, ACLs on subjects, and the topic settings for schema validation.
     pub const V5: Self = Self(5);
+    /// Adds queues (share groups) and group settings.
+    pub const V6: Self = Self(6);
     /// The newest level that this release supports.
-    pub const LATEST: Self = Self::V5;
+    pub const LATEST: Self = Self::V6;
 
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {

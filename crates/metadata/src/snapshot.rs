@@ -207,13 +207,18 @@ fn append_config_records(image: &MetadataImage, records: &mut Vec<MetadataRecord
         .iter()
         .map(|(id, values)| (id.to_string(), values));
     let cluster = std::iter::once((String::new(), configs.cluster_map()));
+    let groups = configs
+        .groups_map()
+        .iter()
+        .map(|(id, values)| (id.clone(), values));
     let resources = topics
         .map(|resource| (ConfigResourceType::Topic, resource))
         .chain(
             brokers
                 .chain(cluster)
                 .map(|resource| (ConfigResourceType::Broker, resource)),
-        );
+        )
+        .chain(groups.map(|resource| (ConfigResourceType::Group, resource)));
     for (resource_type, (resource_name, values)) in resources {
         records.extend(values.iter().map(|(key, value)| {
             MetadataRecord::from(Config {

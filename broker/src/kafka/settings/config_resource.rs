@@ -1,5 +1,5 @@
 //! How requests identify the resources that have settings, and `ListConfigResources` (74), which
-//! lists them. Groups, loggers and client metrics have no settings of their own, so none are listed.
+//! lists them. A group is listed if it has settings. Loggers and client metrics have none.
 
 use trimaran_kafka_wire::settings::list_config_resources::{
     ConfigResource as ListedResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
@@ -16,7 +16,7 @@ pub(super) const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
-pub(super) const GROUP: i8 = 32;
+const GROUP: i8 = 32;
 const KNOWN_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
 /// The first version of `ListConfigResources` that lists more than client metrics.
@@ -48,7 +48,8 @@ impl ConfigResource<'_> {
         Ok(ops.reject_if_denied(caller, operation, resource)?)
     }
 
-    /// Validates the type and the name. The resource may still not exist.
+    /// Validates the type and the name; the operations validate group ids. The resource may still
+    /// not exist.
     pub(super) fn parse(self) -> Result<SettingsResource, ResponseError> {
         match self.kind {
             TOPIC => match TopicName::new(self.name) {
@@ -63,10 +64,11 @@ impl ConfigResource<'_> {
                 Ok(id) => Ok(SettingsResource::Broker(BrokerId(id))),
                 Err(_) => Err(self.not_found("broker", KafkaError::InvalidRequest)),
             },
+            GROUP => Ok(SettingsResource::Group(self.name.to_owned())),
             kind => {
                 let message = format!(
-                    "resource type {kind} is not supported: settings can be set on topics (2) and \
-                     brokers (4)"
+                    "resource type {kind} is not supported: settings can be set on topics (2), \
+                     brokers (4) and groups (32)"
                 );
                 Err(ResponseError::new(KafkaError::InvalidRequest, message))
             }
@@ -116,6 +118,7 @@ fn to_listed_resource(resource: SettingsResource) -> ListedResource {
         SettingsResource::Topic(name) => (TOPIC, name.to_string()),
         SettingsResource::Broker(id) => (BROKER, id.to_string()),
         SettingsResource::Cluster => (BROKER, String::new()),
+        SettingsResource::Group(id) => (GROUP, id),
     };
     ListedResource {
         resource_name,

@@ -10,7 +10,7 @@ use trimaran_kafka_wire::settings::describe_configs::{
 use trimaran_metadata::settings::{ValueType, broker_setting, descriptions, value_type};
 use trimaran_security::acl::Operation;
 
-use super::config_resource::{ConfigResource, GROUP};
+use super::config_resource::ConfigResource;
 use crate::kafka::error::error_fields;
 use crate::kafka::fields::{source_id, topic_value};
 use crate::kafka::{Context, Request, ResponseError};
@@ -56,9 +56,6 @@ async fn describe(
         name: &requested.resource_name,
     };
     resource.authorize(ops, caller, Operation::DescribeConfigs)?;
-    if resource.kind == GROUP && !resource.name.is_empty() {
-        return Ok(ops.describe_group_settings(caller, resource.name)?);
-    }
     match resource.parse()? {
         SettingsResource::Topic(name) => {
             // As in Kafka, the values are those of the responding broker's replicas.
@@ -85,6 +82,7 @@ async fn describe(
             Ok(settings)
         }
         SettingsResource::Cluster => Ok(ops.describe_cluster_defaults(caller)?),
+        SettingsResource::Group(id) => Ok(ops.describe_group_settings(caller, &id)?),
     }
 }
 

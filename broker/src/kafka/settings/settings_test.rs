@@ -11,12 +11,15 @@ use kafka_protocol::messages::{
     AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
     ListConfigResourcesRequest,
 };
+use trimaran_metadata::record::{Config, ConfigResourceType};
 use trimaran_types::KafkaError;
 
 use crate::kafka::test_client::{Client, NO_CONTROLLER, text, versions};
+use crate::rest::test_client::TestBroker;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const GROUP: i8 = 32;
 
 #[tokio::test]
 async fn describe_configs_returns_each_setting_with_its_source() {
@@ -151,18 +154,52 @@ async fn config_changes_are_validated_and_forwarded() {
 }
 
 #[tokio::test]
-async fn config_resources_include_topics_and_brokers_but_no_groups() {
+async fn config_resources_include_topics_and_brokers_but_no_groups_without_settings() {
     let mut client = Client::connected().await;
     for (version, types, count) in [
         (0, vec![], 0),
         (1, vec![], 4),
         (1, vec![4], 3),
-        // Resource type 32 is a group.
-        (1, vec![32], 0),
+        (1, vec![GROUP], 0),
     ] {
         let request = ListConfigResourcesRequest::default().with_resource_types(types.clone());
         let response = client.call(version, &request).await;
         let actual = (response.error_code, response.config_resources.len());
         assert_eq!(actual, (0, count), "{version} {types:?}");
     }
+}
+
+#[tokio::test]
+async fn group_with_settings_is_listed_and_described() {
+    let limit = "share.delivery.count.limit";
+    let records = [Config {
+        resource_type: ConfigResourceType::Group,
+        resource_name: "g".to_owned(),
+        name: limit.to_owned(),
+        value: Some("3".to_owned()),
+    }
+    .into()];
+    let broker = TestBroker::serving();
+    broker.edit_image(|image| *image = image.replay_pending(&records).unwrap());
+    let mut client = Client::with_broker(broker).await;
+
+    let request = ListConfigResourcesRequest::default().with_resource_types(vec![GROUP]);
+    let listed = client.call(1, &request).await.config_resources;
+    let names: Vec<&str> = listed.iter().map(|it| &*it.resource_name).collect();
+    assert_eq!(names, ["g"]);
+
+    let resources = ["g", "other", ""].map(|group| {
+        DescribeConfigsResource::default()
+            .with_resource_type(GROUP)
+            .with_resource_name(text(group))
+            .with_configuration_keys(Some(vec![text(limit)]))
+    });
+    let request = DescribeConfigsRequest::default().with_resources(resources.into());
+    let results = client.call(4, &request).await.results;
+    for (result, value, source) in [(&results[0], "3", 8), (&results[1], "5", 5)] {
+        let config = &result.configs[0];
+        assert_eq!(config.value.as_deref(), Some(value));
+        assert_eq!((config.config_source, config.config_type), (source, 3));
+    }
+    assert_eq!(results[2].error_code, KafkaError::InvalidRequest.code());
 }

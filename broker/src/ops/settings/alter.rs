@@ -8,19 +8,21 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use trimaran_api::controller::{
-    AlterBrokerConfigsRequest, AlterTopicConfigsRequest, BrokerConfigs, ConfigEntry, TopicStatus,
+    AlterBrokerConfigsRequest, AlterGroupConfigsRequest, AlterTopicConfigsRequest, BrokerConfigs,
+    ConfigEntry, GroupConfigs, TopicStatus,
 };
 use trimaran_api::paths;
 use trimaran_metadata::MetadataImage;
 use trimaran_metadata::settings::{
-    CONTROLLER_SETTINGS, STATIC_BROKER_SETTINGS, SettingScope, ValueType, broker_setting,
-    removed_setting, topic_setting, topic_setting_by_cluster_name, value_type,
+    CONTROLLER_SETTINGS, DEAD_LETTER_TOPIC, STATIC_BROKER_SETTINGS, SettingScope, ValueType,
+    broker_setting, group_setting, removed_setting, topic_setting, topic_setting_by_cluster_name,
+    value_type,
 };
-use trimaran_security::acl::Operation;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
 
-use super::{SettingsResource, unknown_broker};
-use crate::ops::{OpError, OpResult, Ops, RequestContext};
+use super::{SettingsResource, check_group_id, unknown_broker};
+use crate::ops::{OpError, OpResult, Ops, Reason, RequestContext};
 
 /// The maximum number of settings in one audit event. It exceeds the number of dynamic settings.
 const AUDITED_SETTINGS_MAX: usize = 100;
@@ -49,8 +51,8 @@ impl Ops {
     /// Sets the entries that have a value and unsets the others. Other settings stay unchanged.
     ///
     /// # Errors
-    /// Fails without AlterConfigs on the topic or the cluster, or if the controllers reject the
-    /// changes or cannot be reached.
+    /// Fails without AlterConfigs on the topic, the group or the cluster, without Write on a
+    /// group's new dead-letter topic, or if the controllers reject the changes or cannot be reached.
     pub(crate) async fn alter_settings(
         &self,
         context: &RequestContext,
@@ -72,6 +74,24 @@ impl Ops {
         access.require(Operation::AlterConfigs, resource.protected_by())
     }
 
+    /// Brokers write dead letters without checking ACLs, so the caller that selects the topic needs
+    /// Write on it.
+    fn require_dead_letter_write(
+        &self,
+        context: &RequestContext,
+        configs: &[ConfigEntry],
+    ) -> OpResult<()> {
+        let access = self.access(context);
+        for entry in configs.iter().filter(|it| it.name == DEAD_LETTER_TOPIC) {
+            // The controllers trim the value too.
+            let topic = entry.value.as_deref().unwrap_or_default().trim();
+            if !topic.is_empty() {
+                access.require(Operation::Write, Resource::topic(topic))?;
+            }
+        }
+        Ok(())
+    }
+
     async fn commit_and_audit(
         &self,
         context: &RequestContext,
@@ -79,6 +99,9 @@ impl Ops {
         configs: Vec<ConfigEntry>,
         validate_only: bool,
     ) -> OpResult<()> {
+        if matches!(resource, SettingsResource::Group(_)) {
+            self.require_dead_letter_write(context, &configs)?;
+        }
         let mut details = json!({ "settings": audited_settings(&configs) });
         if let SettingsResource::Broker(id) = resource {
             details["broker_id"] = json!(id);
@@ -99,27 +122,41 @@ impl Ops {
         configs: Vec<ConfigEntry>,
         validate_only: bool,
     ) -> OpResult<()> {
-        let committed = if let SettingsResource::Topic(topic) = resource {
-            let path = paths::fill(paths::TOPIC_CONFIGS, &[topic]);
-            let request = AlterTopicConfigsRequest {
-                configs,
-                validate_only,
-            };
-            let changed: TopicStatus = self.post_change(context, &path, &request).await?;
-            changed.configs
-        } else {
-            let broker_id = match resource {
-                SettingsResource::Broker(id) => Some(*id),
-                SettingsResource::Topic(_) | SettingsResource::Cluster => None,
-            };
-            let request = AlterBrokerConfigsRequest {
-                broker_id,
-                configs,
-                validate_only,
-            };
-            let path = paths::BROKER_CONFIGS;
-            let changed: BrokerConfigs = self.post_change(context, path, &request).await?;
-            changed.configs
+        let committed = match resource {
+            SettingsResource::Topic(topic) => {
+                let path = paths::fill(paths::TOPIC_CONFIGS, &[topic]);
+                let request = AlterTopicConfigsRequest {
+                    configs,
+                    validate_only,
+                };
+                let changed: TopicStatus = self.post_change(context, &path, &request).await?;
+                changed.configs
+            }
+            SettingsResource::Group(group) => {
+                check_group_id(group)?;
+                let request = AlterGroupConfigsRequest {
+                    group: group.clone(),
+                    configs,
+                    validate_only,
+                };
+                let changed = self.post_change(context, paths::GROUP_CONFIGS, &request);
+                let changed: GroupConfigs = changed.await.map_err(explain_missing_route)?;
+                changed.configs
+            }
+            SettingsResource::Broker(_) | SettingsResource::Cluster => {
+                let broker_id = match resource {
+                    SettingsResource::Broker(id) => Some(*id),
+                    _ => None,
+                };
+                let request = AlterBrokerConfigsRequest {
+                    broker_id,
+                    configs,
+                    validate_only,
+                };
+                let path = paths::BROKER_CONFIGS;
+                let changed: BrokerConfigs = self.post_change(context, path, &request).await?;
+                changed.configs
+            }
         };
         if !validate_only {
             let is_applied = |image: &MetadataImage| {
@@ -185,6 +222,7 @@ impl Ops {
                 Err(unknown_broker(*id))
             }
             SettingsResource::Broker(_) | SettingsResource::Cluster => Ok(()),
+            SettingsResource::Group(id) => check_group_id(id),
         }
     }
 
@@ -196,8 +234,11 @@ impl Ops {
         entries: Vec<ConfigEntry>,
         validate_only: bool,
     ) -> OpResult<()> {
-        let is_topic = matches!(resource, SettingsResource::Topic(_));
-        let has_invalid_entry = !is_topic && entries.iter().any(is_invalid_request);
+        let is_broker = matches!(
+            resource,
+            SettingsResource::Broker(_) | SettingsResource::Cluster
+        );
+        let has_invalid_entry = is_broker && entries.iter().any(is_invalid_request);
         let altered = self.commit_and_audit(context, resource, entries, validate_only);
         altered.await.map_err(|error| match error.code {
             KafkaError::InvalidConfig if has_invalid_entry => {
@@ -208,11 +249,26 @@ impl Ops {
     }
 }
 
+/// Replaces the 404 of a controller of an earlier release, which has no route for group settings.
+fn explain_missing_route(error: OpError) -> OpError {
+    let Some(Reason::Relayed {
+        error_code: 404, ..
+    }) = error.reason
+    else {
+        return error;
+    };
+    let message = "group settings need metadata.version 6; once every node has the new release: \
+                   trimaran features upgrade";
+    OpError::new(KafkaError::UnsupportedVersion, message)
+}
+
 /// Describes setting changes for the audit log. The value of anything but a dynamic setting is
 /// hidden, because a client may try to set a password.
 pub(in crate::ops) fn audited_settings(entries: &[ConfigEntry]) -> Value {
     let describe = |ConfigEntry { name, value }: &ConfigEntry| {
-        let is_dynamic = topic_setting(name).is_some() || broker_setting(name).is_some();
+        let is_dynamic = topic_setting(name).is_some()
+            || broker_setting(name).is_some()
+            || group_setting(name).is_some();
         let value = value.as_deref();
         let value = value.map(|value| if is_dynamic { value } else { "[hidden]" });
         json!({ "name": name, "value": value })
@@ -259,6 +315,7 @@ fn is_no_op(resource: &SettingsResource, edit: &SettingEdit) -> bool {
             broker_setting(name).is_some_and(|it| it.reach == SettingScope::OneBroker)
         }
         SettingsResource::Cluster => broker_setting(name).is_some(),
+        SettingsResource::Group(_) => group_setting(name).is_some(),
     };
     edit.operation == SettingOperation::Delete && !can_be_set
 }

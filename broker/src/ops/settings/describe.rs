@@ -12,11 +12,11 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, TopicName};
 
 use super::values::{self, TopicInheritance};
-use super::{SettingsResource, unknown_broker};
+use super::{SettingsResource, check_group_id, unknown_broker};
 use crate::ops::{OpResult, Ops, RequestContext};
 
 /// The settings that a group inherits from the broker. Their broker names have the prefix `group.`.
-const GROUP_SETTINGS: [&str; 2] = [
+const INHERITED_GROUP_SETTINGS: [&str; 2] = [
     "consumer.heartbeat.interval.ms",
     "consumer.session.timeout.ms",
 ];
@@ -31,7 +31,7 @@ pub(crate) enum InheritedFrom {
 }
 
 impl Ops {
-    /// Lists the topics and the unfenced brokers.
+    /// Lists the topics, the unfenced brokers and the groups that have settings.
     ///
     /// # Errors
     /// Fails if the caller lacks the permission on the cluster.
@@ -45,7 +45,9 @@ impl Ops {
         let topics = topics.map(|topic| SettingsResource::Topic(topic.name.clone()));
         let brokers = image.brokers.iter().filter(|broker| !broker.fenced);
         let brokers = brokers.map(|broker| SettingsResource::Broker(broker.broker_id));
-        Ok(topics.chain(brokers).collect())
+        let groups = image.configs.group_ids();
+        let groups = groups.map(|id| SettingsResource::Group(id.to_owned()));
+        Ok(topics.chain(brokers).chain(groups).collect())
     }
 
     /// Describes every setting of a topic.
@@ -143,25 +145,29 @@ impl Ops {
         Ok(values::describe_cluster(&self.image()))
     }
 
-    /// Describes the settings of a group. Groups have no settings of their own, so every group
-    /// reports this broker's.
+    /// Describes the settings of a group. The group need not exist. The settings of the consumer
+    /// protocol cannot be set on a group, so every group reports this broker's.
     ///
     /// # Errors
-    /// Fails if the caller lacks the permission.
+    /// Fails if the caller lacks the permission, or if the group id is invalid.
     pub(crate) fn describe_group_settings(
         &self,
         context: &RequestContext,
         group: &str,
     ) -> OpResult<Vec<SettingData>> {
         self.require_describe_configs(context, Resource::group(group))?;
+        check_group_id(group)?;
+        let image = self.image();
         let (file, defaults) = (self.file_settings(), self.default_settings());
-        let of_broker = values::describe_broker(&self.image(), self.broker_id(), file, defaults);
+        let of_broker = values::describe_broker(&image, self.broker_id(), file, defaults);
         let inherited = of_broker.into_iter().filter_map(|setting| {
             let name = setting.name.strip_prefix("group.")?.to_owned();
-            let is_inherited = GROUP_SETTINGS.contains(&name.as_str());
+            let is_inherited = INHERITED_GROUP_SETTINGS.contains(&name.as_str());
             is_inherited.then_some(SettingData { name, ..setting })
         });
-        Ok(inherited.collect())
+        Ok(inherited
+            .chain(values::describe_group(&image, group))
+            .collect())
     }
 
     /// Returns the settings from this broker's configuration file and command line, by name. They are

@@ -7,10 +7,11 @@ mod values;
 use std::collections::BTreeMap;
 
 use trimaran_metadata::MetadataImage;
+use trimaran_metadata::settings::validate_group_id;
 use trimaran_security::acl::Resource;
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
-use crate::ops::{OpError, Reason};
+use crate::ops::{OpError, OpResult, Reason};
 
 pub(super) use alter::audited_settings;
 pub(crate) use alter::{SettingEdit, SettingOperation};
@@ -24,6 +25,8 @@ pub(crate) enum SettingsResource {
     Broker(BrokerId),
     /// The defaults of all brokers.
     Cluster,
+    /// A group, which need not exist. The operations validate its id.
+    Group(String),
 }
 
 impl SettingsResource {
@@ -32,6 +35,7 @@ impl SettingsResource {
         match self {
             Self::Topic(name) => Resource::topic(name.as_str()),
             Self::Broker(_) | Self::Cluster => Resource::CLUSTER,
+            Self::Group(id) => Resource::group(id),
         }
     }
 
@@ -41,8 +45,13 @@ impl SettingsResource {
             Self::Topic(name) => image.configs.topic(name).collect(),
             Self::Broker(id) => image.configs.broker(*id).collect(),
             Self::Cluster => image.configs.cluster().collect(),
+            Self::Group(id) => image.configs.group(id).collect(),
         }
     }
+}
+
+fn check_group_id(group: &str) -> OpResult<()> {
+    validate_group_id(group).map_err(|message| OpError::new(KafkaError::InvalidRequest, message))
 }
 
 fn unknown_broker(broker: BrokerId) -> OpError {

@@ -1,5 +1,5 @@
-//! Computes the settings of topics, brokers and the cluster: each effective value, its source, and
-//! the values that it overrides.
+//! Computes the settings of topics, brokers, groups and the cluster: each effective value, its
+//! source, and the values that it overrides.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use trimaran_api::rest::{ConfigSource, ConfigSynonym, SettingData};
 use trimaran_config::is_sensitive;
 use trimaran_data_plane::partition::honoured_value;
 use trimaran_metadata::settings::{
-    TOPIC_SETTINGS, TopicSetting, broker_setting, broker_settings, default_replication_factor,
-    limited_replication_factor,
+    GROUP_SETTINGS, TOPIC_SETTINGS, TopicSetting, broker_setting, broker_settings,
+    default_replication_factor, limited_replication_factor,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataImage};
 use trimaran_types::BrokerId;
@@ -138,6 +138,27 @@ pub(super) fn describe_cluster(image: &MetadataImage) -> Vec<SettingData> {
     let mut values = SettingValues::default();
     values.add_cluster(image);
     values.into_setting_data()
+}
+
+/// Describes every setting that can be set on a group, sorted by name.
+pub(super) fn describe_group(image: &MetadataImage, group: &str) -> Vec<SettingData> {
+    let overrides: BTreeMap<&str, &str> = image.configs.group(group).collect();
+    let described = GROUP_SETTINGS.iter().map(|setting| {
+        let name = setting.name;
+        let own = overrides.get(name).copied();
+        let mut synonyms = Vec::new();
+        if own.is_some() {
+            synonyms.push(synonym(name, own, ConfigSource::DynamicGroupConfig));
+        }
+        synonyms.push(synonym(
+            name,
+            Some(setting.default),
+            ConfigSource::DefaultConfig,
+        ));
+        let value = own.unwrap_or(setting.default).to_owned();
+        SettingData::new(name.to_owned(), Some(value), false, synonyms)
+    });
+    described.collect()
 }
 
 /// The values of each setting, highest precedence first.

@@ -12,7 +12,7 @@ use trimaran_api::rest::{
     TopicConfigFailures,
 };
 use trimaran_metadata::settings::{
-    STATIC_BROKER_SETTINGS, broker_setting, removed_setting, topic_setting,
+    STATIC_BROKER_SETTINGS, broker_setting, group_setting, removed_setting, topic_setting,
 };
 use trimaran_types::{BrokerId, KafkaError, TopicName};
 
@@ -413,6 +413,7 @@ fn is_known(resource: &SettingsResource, name: &str) -> bool {
         SettingsResource::Broker(_) | SettingsResource::Cluster => {
             broker_setting(name).is_some() || STATIC_BROKER_SETTINGS.contains(&name)
         }
+        SettingsResource::Group(_) => group_setting(name).is_some(),
     }
 }
 

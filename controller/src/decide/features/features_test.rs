@@ -1,7 +1,7 @@
 //! Tests that upgrades need support from every node and that downgrades lose no metadata.
 
 use trimaran_api::controller::SecurityChanges;
-use trimaran_metadata::record::{RetiredSchemaId, SchemaMode};
+use trimaran_metadata::record::{Config, ConfigResourceType, RetiredSchemaId, SchemaMode};
 use trimaran_security::SecurityProtocol;
 use trimaran_security::acl::{Acl, Operation, PatternType, Permission};
 use trimaran_types::schemas::{RegistryMode, SchemaGuid, SchemaId};
@@ -15,6 +15,7 @@ const V2: MetadataVersion = MetadataVersion::V2;
 const V3: MetadataVersion = MetadataVersion::V3;
 const V4: MetadataVersion = MetadataVersion::V4;
 const V5: MetadataVersion = MetadataVersion::V5;
+const V6: MetadataVersion = MetadataVersion::V6;
 
 /// Returns levels in which three controllers and all brokers support the latest version.
 fn all_support_latest(cluster: &TestCluster) -> SupportedLevels {
@@ -89,9 +90,9 @@ fn upgrade_requires_support_from_every_node() {
 
     let supported = all_support_latest(&cluster);
     let decision = update_features(&cluster.image, &newest, &supported).unwrap();
-    assert_eq!((decision.response.from, decision.response.to), (V1, V5));
+    assert_eq!((decision.response.from, decision.response.to), (V1, V6));
     cluster.commit(decision);
-    assert_eq!(cluster.image.metadata_version(), V5);
+    assert_eq!(cluster.image.metadata_version(), V6);
     let unsupported = MetadataVersion(MetadataVersion::LATEST.0 + 1);
     assert!(
         error_message(&cluster, &upgrade_to(unsupported), &supported)
@@ -316,4 +317,21 @@ fn downgrade_from_level_5_forgets_retired_schema_ids() {
     let supported = all_support_latest(&cluster);
     cluster.commit(update_features(&cluster.image, &downgrade_to(V4), &supported).unwrap());
     assert_eq!(cluster.image.schemas.next_id(), Some(SchemaId(1)));
+}
+
+#[test]
+fn downgrade_from_level_6_is_rejected_while_a_group_has_settings() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let supported = all_support_latest(&cluster);
+    let limit = |value: Option<&str>| Config {
+        resource_type: ConfigResourceType::Group,
+        resource_name: "g".to_owned(),
+        name: "share.delivery.count.limit".to_owned(),
+        value: value.map(str::to_owned),
+    };
+    commit_record(&mut cluster, limit(Some("3")));
+    let message = error_message(&cluster, &downgrade_to(V5), &supported);
+    assert!(message.contains("the settings of group 'g'"), "{message}");
+    commit_record(&mut cluster, limit(None));
+    cluster.commit(update_features(&cluster.image, &downgrade_to(V5), &supported).unwrap());
 }

@@ -3,9 +3,9 @@
 use trimaran_api::controller::ConfigEntry;
 use trimaran_metadata::settings;
 use trimaran_metadata::settings::{
-    BrokerSetting, InvalidValue, STATIC_BROKER_SETTINGS, SchemaValidation, SettingScope,
-    TOPIC_SETTINGS, TopicSetting, broker_setting, broker_settings, removed_setting, topic_setting,
-    topic_setting_by_cluster_name,
+    BrokerSetting, GROUP_SETTINGS, InvalidValue, STATIC_BROKER_SETTINGS, SchemaValidation,
+    SettingScope, TOPIC_SETTINGS, TopicSetting, broker_setting, broker_settings, group_setting,
+    removed_setting, topic_setting, topic_setting_by_cluster_name,
 };
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_types::{BrokerId, KafkaError};
@@ -86,6 +86,19 @@ pub(super) fn validate_broker_configs(
         })?;
         check_scope(&setting, broker)?;
         let normalized = value.map(|value| setting.values.normalise(value));
+        normalized
+            .transpose()
+            .map_err(|error| invalid_value_error(name, &error))
+    })
+}
+
+/// Validates changes to a group's settings, in order.
+pub(super) fn validate_group_configs(
+    entries: &[ConfigEntry],
+) -> Result<Vec<Change>, DecisionError> {
+    validate_entries(entries, |name, value| {
+        let setting = group_setting(name).ok_or_else(|| unknown_group_setting(name))?;
+        let normalized = value.map(|value| setting.normalise(value));
         normalized
             .transpose()
             .map_err(|error| invalid_value_error(name, &error))
@@ -176,6 +189,22 @@ fn unknown_broker_setting(name: &str) -> DecisionError {
         }
     };
     unknown_setting_error("broker setting", name, suggestion)
+}
+
+/// Returns the error for a group setting that is unknown, or that only Kafka implements.
+fn unknown_group_setting(name: &str) -> DecisionError {
+    let reason = if name.starts_with("consumer.") {
+        "all consumer groups use the brokers' group.consumer.* settings"
+    } else if name.starts_with("streams.") {
+        "Kafka Streams uses the classic group protocol"
+    } else if name.starts_with("share.assign") {
+        "the assignment of share groups cannot be configured"
+    } else {
+        let suggestion = nearest(name, GROUP_SETTINGS.iter().map(|setting| setting.name));
+        return unknown_setting_error("group setting", name, suggestion);
+    };
+    let name = shorten(name);
+    invalid(format!("group setting '{name}' is not supported: {reason}"))
 }
 
 /// Returns the millisecond setting that corresponds to a name in another time unit. For example,

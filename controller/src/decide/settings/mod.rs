@@ -1,9 +1,11 @@
-//! Validates changes to topic, broker and cluster settings, and computes their side effects.
+//! Validates changes to topic, broker, cluster and group settings, and computes their side effects.
 
 mod alter_brokers;
+mod alter_groups;
 mod check;
 mod consequences;
 
 pub(crate) use alter_brokers::alter_broker_configs;
+pub(crate) use alter_groups::alter_group_configs;
 pub(super) use check::{Change, check_metadata_version, validate_topic_configs};
 pub(super) use consequences::{Consequences, check_lags, consequences, touches_lags};

@@ -1,4 +1,4 @@
-//! Dynamic broker settings, which change while the brokers run.
+//! Dynamic settings of brokers and groups, which change while the brokers run.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +27,26 @@ pub struct BrokerConfigs {
     /// The broker to which the settings apply, or `None` for all brokers.
     #[serde(default)]
     pub broker_id: Option<BrokerId>,
+    /// The values by setting name.
+    pub configs: BTreeMap<String, String>,
+}
+
+/// The body of `POST /v1/group-configs`. The changes apply atomically.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlterGroupConfigsRequest {
+    /// The id of the group, which need not exist.
+    pub group: String,
+    /// The new values. A null value unsets its setting, and settings that are not listed stay
+    /// unchanged.
+    pub configs: Vec<ConfigEntry>,
+    /// Whether to validate the request without applying it.
+    #[serde(default)]
+    pub validate_only: bool,
+}
+
+/// The settings that are set on a group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupConfigs {
     /// The values by setting name.
     pub configs: BTreeMap<String, String>,
 }

@@ -28,7 +28,9 @@ pub use brokers::{
     RemoveBrokerRequest, RemoveBrokerResponse, SessionLease, WRITTEN_REPORTED_MAX,
 };
 pub use cluster::{CertificateStatus, ClusterStatus};
-pub use configs::{AlterBrokerConfigsRequest, BrokerConfigs};
+pub use configs::{
+    AlterBrokerConfigsRequest, AlterGroupConfigsRequest, BrokerConfigs, GroupConfigs,
+};
 pub use features::{FeaturesStatus, NodeFeatures, UpdateFeaturesRequest, UpdateFeaturesResponse};
 pub use feed::{
     FeedEntry, MetadataLogPage, MetadataLogQuery, MetadataSnapshot, MetadataSnapshotQuery,

@@ -1,4 +1,4 @@
-//! [`ConfigsImage`]: the explicitly set settings of topics, brokers and the cluster, as text.
+//! [`ConfigsImage`]: the explicitly set settings of topics, brokers, groups and the cluster, as text.
 //!
 //! It contains no built-in defaults. The controller validated each key and value before it wrote
 //! the record.
@@ -15,12 +15,14 @@ pub const MIN_INSYNC_REPLICAS_DEFAULT: usize = 2;
 
 type Values = OrdMap<String, String>;
 
-/// The explicitly set settings of topics, brokers and the cluster.
+/// The explicitly set settings of topics, brokers, groups and the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct ConfigsImage {
     topics: OrdMap<TopicName, Values>,
     brokers: OrdMap<BrokerId, Values>,
     cluster: Values,
+    #[serde(skip_serializing_if = "OrdMap::is_empty")]
+    groups: OrdMap<String, Values>,
 }
 
 /// The resource that a setting applies to.
@@ -29,6 +31,7 @@ pub(crate) enum ConfigResource {
     Topic(TopicName),
     Broker(BrokerId),
     Cluster,
+    Group(String),
 }
 
 /// Returns the name of the broker setting that holds the default of a topic setting.
@@ -51,6 +54,21 @@ impl ConfigsImage {
     /// Iterates over the cluster-wide settings in order of key.
     pub fn cluster(&self) -> impl Iterator<Item = (&str, &str)> {
         key_value_pairs(Some(&self.cluster))
+    }
+
+    /// Iterates over a group's settings in order of key.
+    pub fn group<'a>(&'a self, group: &str) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
+        key_value_pairs(self.groups.get(group))
+    }
+
+    /// Iterates over the ids of the groups that have settings, in order.
+    pub fn group_ids(&self) -> impl Iterator<Item = &str> {
+        self.groups.keys().map(String::as_str)
+    }
+
+    /// Returns the number of groups that have settings.
+    pub fn group_count(&self) -> usize {
+        self.groups.len()
     }
 
     /// Returns the topic's own value, or else the cluster-wide value.
@@ -94,6 +112,10 @@ impl ConfigsImage {
         &self.brokers
     }
 
+    pub(crate) const fn groups_map(&self) -> &OrdMap<String, Values> {
+        &self.groups
+    }
+
     pub(crate) const fn cluster_map(&self) -> &Values {
         &self.cluster
     }
@@ -105,6 +127,9 @@ impl ConfigsImage {
                 set_resource_value(&mut self.topics, name.clone(), key, value);
             }
             ConfigResource::Broker(id) => set_resource_value(&mut self.brokers, *id, key, value),
+            ConfigResource::Group(id) => {
+                set_resource_value(&mut self.groups, id.clone(), key, value);
+            }
         }
     }
 

@@ -52,7 +52,7 @@ pub struct MetadataImage {
     pub brokers: BrokersImage,
     /// The topics and their partitions.
     pub topics: TopicsImage,
-    /// The settings of topics, brokers and the cluster that were set explicitly.
+    /// The settings of topics, brokers, groups and the cluster that were set explicitly.
     pub configs: ConfigsImage,
     /// The state of producer id allocation.
     pub producer_ids: ProducerIdsImage,

@@ -10,10 +10,11 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 use trimaran_security::acl::ResourceType;
 
 use super::{
-    AccessControlEntry, BrokerRegistrationChange, ClientQuota, Config, DeleteSubjectVersions,
-    FeatureLevel, NoOp, Partition, PartitionChange, ProducerIds, RegisterBroker,
-    RemoveAccessControlEntry, RemoveTopic, RemoveUserScramCredential, RetiredSchemaId, Schema,
-    SchemaCompatibility, SchemaMode, SubjectVersion, Topic, UnregisterBroker, UserScramCredential,
+    AccessControlEntry, BrokerRegistrationChange, ClientQuota, Config, ConfigResourceType,
+    DeleteSubjectVersions, FeatureLevel, NoOp, Partition, PartitionChange, ProducerIds,
+    RegisterBroker, RemoveAccessControlEntry, RemoveTopic, RemoveUserScramCredential,
+    RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode, SubjectVersion, Topic,
+    UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 
@@ -102,7 +103,7 @@ metadata_records! {
     /// A partition's state changed.
     PartitionChange = 0;
     /// A configuration value was set or removed.
-    Config = 0;
+    Config = 1;
     /// A block of producer ids was allocated.
     ProducerIds = 0;
     /// A feature's level was set.
@@ -140,7 +141,8 @@ impl MetadataRecord {
         match self {
             Self::RegisterBroker(record) if !record.listeners.is_empty() => 2,
             Self::RegisterBroker(record) if record.kafka_address.is_some() => 1,
-            Self::RegisterBroker(_) => 0,
+            Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
+            Self::RegisterBroker(_) | Self::Config(_) => 0,
             _ => self.record_type().version_max(),
         }
     }
@@ -174,6 +176,7 @@ impl MetadataRecord {
                 | RecordType::SubjectVersion,
                 _,
             ) => MetadataVersion::V5,
+            (RecordType::Config, 1) => MetadataVersion::V6,
             _ => MetadataVersion::V1,
         }
     }

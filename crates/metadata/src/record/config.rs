@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct Config {
     /// The type of the configured resource.
     pub resource_type: ConfigResourceType,
-    /// The topic name or broker id. An empty name selects the default for all brokers.
+    /// The topic name, broker id or group id. An empty name selects the default for all brokers.
     pub resource_name: String,
     /// The configuration key.
     pub name: String,
@@ -24,4 +24,6 @@ pub enum ConfigResourceType {
     Topic,
     /// One broker, or the default for all brokers.
     Broker,
+    /// One group. This type needs version 1 of the record, and `metadata.version` 6.
+    Group,
 }

@@ -262,8 +262,20 @@ fn schema_samples() -> Vec<(&'static str, MetadataRecord)> {
     ]
 }
 
+/// The record that `metadata.version` 6 introduced.
+fn group_config() -> MetadataRecord {
+    config(ConfigResourceType::Group, "workers", Some("1000"))
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
-    [earlier_samples(), security_samples(), schema_samples()].concat()
+    let groups = vec![("config-group", group_config())];
+    [
+        earlier_samples(),
+        security_samples(),
+        schema_samples(),
+        groups,
+    ]
+    .concat()
 }
 
 fn earlier_samples() -> Vec<(&'static str, MetadataRecord)> {
@@ -447,6 +459,11 @@ fn schema_records_and_acls_on_subjects_require_metadata_version_5() {
     for (name, record) in schema_samples() {
         assert_eq!(record.metadata_version(), MetadataVersion::V5, "{name}");
     }
+}
+
+#[test]
+fn group_settings_require_metadata_version_6() {
+    assert_eq!(group_config().metadata_version(), MetadataVersion::V6);
 }
 
 #[test]

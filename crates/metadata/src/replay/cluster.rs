@@ -24,7 +24,7 @@ pub(super) fn configure(image: &mut MetadataImage, record: &Config) -> Result<()
 }
 
 /// Resolves the resource that `record` configures. A topic must exist, but a broker may be
-/// configured before it registers.
+/// configured before it registers, and a group before it is created.
 fn resource(image: &MetadataImage, record: &Config) -> Option<ConfigResource> {
     match record.resource_type {
         ConfigResourceType::Topic => {
@@ -42,6 +42,8 @@ fn resource(image: &MetadataImage, record: &Config) -> Option<ConfigResource> {
             .parse()
             .ok()
             .map(|id| ConfigResource::Broker(BrokerId(id))),
+        ConfigResourceType::Group if record.resource_name.is_empty() => None,
+        ConfigResourceType::Group => Some(ConfigResource::Group(record.resource_name.clone())),
     }
 }
 

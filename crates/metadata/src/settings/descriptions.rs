@@ -2,8 +2,8 @@
 
 use super::topic_setting_by_cluster_name;
 
-/// Returns the description of a topic setting, topic default or broker setting. A setting for one
-/// listener has the description of the general setting.
+/// Returns the description of a topic setting, topic default, broker setting or group setting. A
+/// setting for one listener has the description of the general setting.
 pub fn description(name: &str) -> Option<&'static str> {
     let prefixed = name.strip_prefix("listener.name.");
     let listener_and_name = prefixed.and_then(|rest| rest.split_once('.'));
@@ -24,7 +24,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("compression.type", "How records are compressed in the log; 'producer' keeps them as they were sent."),
     ("compression.zstd.level", "The zstd compression level, used if compression.type is zstd."),
     ("delete.retention.ms", "How long a compacted topic keeps tombstones."),
-    ("errors.deadletterqueue.group.enable", "Whether share groups may use the topic for dead letters; no effect without share groups."),
+    ("errors.deadletterqueue.group.enable", "Marks a dead-letter topic in Kafka; no effect, because Trimaran does not require the mark."),
     ("file.delete.delay.ms", "How long the files of deleted segments stay on the disk."),
     ("flush.messages", "Number of records after which a log is synced to disk; with 1, every acknowledged \
          record is on disk."),
@@ -178,6 +178,19 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("ssl.truststore.location", "A PEM file with the authorities of node and client certificates."),
     ("ssl.truststore.type", "The format of the truststore, which must be PEM."),
     ("super.users", "The principals that may do everything, regardless of ACLs."),
+    // Group settings.
+    ("errors.deadletterqueue.copy.record.enable", "Whether a dead letter contains the original record, or only headers that identify it."),
+    ("errors.deadletterqueue.topic.name", "The topic that receives rejected records and those at the delivery limit; empty for none."),
+    ("share.auto.offset.reset", "Where the group starts in a partition: earliest, latest or by_duration:PT1H. If it is unset, a partition that an HTTP worker reads first starts at earliest."),
+    ("share.delivery.count.limit", "Maximum number of deliveries of a record."),
+    ("share.heartbeat.interval.ms", "Interval between the heartbeats of a share consumer."),
+    ("share.isolation.level", "Whether the group receives all records (read_uncommitted) or skips aborted and waits for open transactions (read_committed)."),
+    ("share.partition.max.record.locks", "Maximum number of records in flight per partition."),
+    ("share.record.lock.duration.ms", "How long a worker holds a record before it can be delivered again."),
+    ("share.renew.acknowledge.enable", "Whether a worker may extend its lock on a record."),
+    ("share.retry.backoff.max.ms", "Maximum delay that the backoff adds before a delivery."),
+    ("share.retry.backoff.ms", "Delay before the second delivery of a record; it doubles with each further delivery."),
+    ("share.session.timeout.ms", "Time without a heartbeat after which a share consumer is removed from the group."),
     // Kafka's names for settings that brokers also report under another name.
     ("advertised.listeners", "The address that Kafka clients are given; see advertised.listeners.kafka."),
     ("broker.id", "Another name for node.id."),

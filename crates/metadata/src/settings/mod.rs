@@ -1,4 +1,4 @@
-//! Definitions of the dynamic topic, broker and cluster settings: names, allowed values and
+//! Definitions of the dynamic topic, broker, cluster and group settings: names, allowed values and
 //! defaults.
 //!
 //! Names and values follow Kafka. Controllers validate changes against these tables before
@@ -7,6 +7,8 @@
 
 mod broker;
 pub mod descriptions;
+mod group;
+mod offset_reset;
 mod removed;
 mod replication_factor;
 mod schema_validation;
@@ -19,6 +21,11 @@ pub use broker::{
     BrokerSetting, CLEANER_RATE, CONTROLLER_SETTINGS, CORDONED, STATIC_BROKER_SETTINGS,
     broker_setting, broker_settings,
 };
+pub use group::{
+    DEAD_LETTER_TOPIC, GROUP_ID_BYTES_MAX, GROUP_SETTINGS, GroupSetting, ShareGroupSettings,
+    group_setting, validate_group_id,
+};
+pub use offset_reset::ShareOffsetReset;
 pub use removed::{RemovedSetting, removed_setting};
 pub use replication_factor::{
     can_take_replicas, default_replication_factor, limited_replication_factor,

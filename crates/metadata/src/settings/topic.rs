@@ -90,9 +90,9 @@ const TIMES: AllowedValues = AllowedValues::OneOf(&["CreateTime", "LogAppendTime
 /// Every topic setting of Kafka 4.4 (`LogConfig`) and those for schema validation, sorted by name.
 ///
 /// A value that Kafka accepts and a log cannot use is accepted too: the log uses the nearest usable
-/// value. The `local.*` and `remote.*` settings take effect only with tiered storage, and
-/// `errors.deadletterqueue.group.enable` only with share groups; they are stored and reported, as in a
-/// Kafka cluster without those features.
+/// value. The `local.*` and `remote.*` settings take effect only with tiered storage; they are stored
+/// and reported, as in a Kafka cluster without it. `errors.deadletterqueue.group.enable` has no effect
+/// either, because the permission to write to a topic decides whether a group may use it.
 #[rustfmt::skip]
 pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     cluster_wide("cleanup.policy", "log.cleanup.policy", POLICIES, Some("delete")),

@@ -1,6 +1,6 @@
 //! [`ValueType`]: the type that Kafka declares for a setting, which tools use to parse and edit its value.
 
-use super::{AllowedValues, broker_setting, topic_setting};
+use super::{AllowedValues, broker_setting, group_setting, topic_setting};
 
 /// Kafka's `ConfigDef.Type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +61,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
 /// The type of the topic, broker or group setting of this name.
 pub fn value_type(name: &str) -> ValueType {
     let values = topic_setting(name).map(|setting| setting.values);
+    let values = values.or_else(|| group_setting(name)?.allowed_values());
     match values.or_else(|| broker_setting(name).map(|setting| setting.values)) {
         Some(AllowedValues::Boolean | AllowedValues::Disabled(_)) => ValueType::Boolean,
         Some(AllowedValues::OneOf(_)) => ValueType::String,

@@ -49,6 +49,14 @@ pub struct InvalidValue {
     pub expected: String,
 }
 
+impl InvalidValue {
+    /// Creates an error that quotes the beginning of `text`.
+    pub(super) fn quoting(text: &str, expected: String) -> Self {
+        let found = format!("'{text:.SHOWN_CHARACTERS_MAX$}'");
+        Self { found, expected }
+    }
+}
+
 impl AllowedValues {
     /// Validates and normalises a value. As in Kafka, whitespace around the value and its list
     /// items is ignored, and booleans are case-insensitive.
@@ -92,13 +100,7 @@ impl AllowedValues {
             Self::OneOf(values) => values.contains(&text).then(|| text.to_owned()),
             Self::ListOf(values) => normalise_list(values, text),
         };
-        normalised.ok_or_else(|| InvalidValue {
-            found: format!(
-                "'{}'",
-                text.chars().take(SHOWN_CHARACTERS_MAX).collect::<String>()
-            ),
-            expected: self.expected(),
-        })
+        normalised.ok_or_else(|| InvalidValue::quoting(text, self.expected()))
     }
 
     fn expected(&self) -> String {

@@ -115,7 +115,7 @@ impl FakeBroker {
         let registration = json!({
             "cluster_id": controller.cluster_id, "broker_id": id, "incarnation_id": own('x'),
             "client_address": address, "inter_node_address": address,
-            "directories": [own('y')], "metadata_version_max": 5,
+            "directories": [own('y')], "metadata_version_max": 6,
         });
         let registered = controller.post("/v1/brokers", &registration).await?;
         let heartbeat = json!({

@@ -151,7 +151,7 @@ fn cluster() -> Vec<Row> {
         kafka!(ListPartitionReassignmentsRequest, 0..=0, |_| { topics: None }).needs("Describe C").given(&[Reassignment]),
         // The controller rejects these changes: broker 3 is down, there is no node 4, and voter 1 exists.
         // The topic's id serves as a directory id.
-        kafka!(UpdateFeaturesRequest, 0..=2, |_| { feature_updates: [{ feature: text("metadata.version"), max_version_level: 5 }] })
+        kafka!(UpdateFeaturesRequest, 0..=2, |_| { feature_updates: [{ feature: text("metadata.version"), max_version_level: 6 }] })
             .needs("Alter C").audits("update_features").fails_with(95),
         kafka!(UnregisterBrokerRequest, 0..=0, |_| { broker_id: BrokerId(4) }).needs("Alter C").audits("remove_broker").fails_with(102),
         kafka!(AddRaftVoterRequest, 0..=0, |r| { cluster_id: None, timeout_ms: TIMEOUT_MS, voter_id: 1, voter_directory_id: r.created_topic.topic_id, listeners: [{ name: text("CONTROLLER"), host: text("127.0.0.1"), port: r.controller_port() }] })

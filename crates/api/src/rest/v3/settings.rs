@@ -13,6 +13,8 @@ use crate::rest::lenient;
 pub enum ConfigSource {
     /// Set on the topic.
     DynamicTopicConfig,
+    /// Set on the group.
+    DynamicGroupConfig,
     /// Set for one broker while it runs.
     DynamicBrokerConfig,
     /// Set for the whole cluster.

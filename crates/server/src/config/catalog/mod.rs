@@ -178,7 +178,9 @@ fn timestamp_difference(_key: &str, value: &str) -> Treatment {
 fn rebalance_protocols(_key: &str, value: &str) -> Treatment {
     let has = |name: &str| value.split(',').any(|it| is_same_value(name, it));
     if has("classic") && has("consumer") {
-        Treatment::Skip("the classic and consumer protocols are always enabled, and no others")
+        Treatment::Skip(
+            "the classic, consumer and share protocols are always enabled, and no others",
+        )
     } else {
         let advice = "the classic and consumer protocols cannot be disabled; remove this key";
         Treatment::Reject(advice.to_owned())

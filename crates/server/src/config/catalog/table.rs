@@ -175,24 +175,29 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Skip("delegation tokens are not supported"),
         "delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
         delegation.token.max.lifetime.ms"),
-    (Skip("it limits the settings of individual groups, which cannot be changed"),
+    (Skip("it limits the settings of individual consumer groups, which cannot be changed"),
         "group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms
         group.consumer.max.session.timeout.ms group.consumer.min.assignment.interval.ms
         group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms"),
-    (Skip("share groups are not supported"),
-        "errors.deadletterqueue.auto.create.topics.enable errors.deadletterqueue.topic.name.prefix
-        group.share.assignment.interval.ms group.share.assignor.offload.enable group.share.assignors
-        group.share.delivery.count.limit group.share.dlq.manager.class.name
-        group.share.heartbeat.interval.ms group.share.initialize.retry.interval.ms
-        group.share.max.assignment.interval.ms group.share.max.delivery.count.limit
-        group.share.max.heartbeat.interval.ms group.share.max.partition.max.record.locks
-        group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms
+    (Skip("it is ignored; set it on the group, without the prefix 'group.'"),
+        "group.share.delivery.count.limit group.share.heartbeat.interval.ms
+        group.share.partition.max.record.locks group.share.record.lock.duration.ms
+        group.share.session.timeout.ms"),
+    (Skip("it is ignored; set the value on the group, within Trimaran's fixed bounds"),
+        "group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
+        group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms
+        group.share.max.session.timeout.ms group.share.min.delivery.count.limit
+        group.share.min.heartbeat.interval.ms group.share.min.partition.max.record.locks
+        group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms"),
+    (Skip("it is ignored; create the dead-letter topic under any name, and set it on the group"),
+        "errors.deadletterqueue.auto.create.topics.enable
+        errors.deadletterqueue.topic.name.prefix"),
+    (Skip("it tunes Kafka's implementation of share groups"),
+        "group.share.assignment.interval.ms group.share.assignor.offload.enable
+        group.share.assignors group.share.dlq.manager.class.name
+        group.share.initialize.retry.interval.ms group.share.max.assignment.interval.ms
         group.share.max.share.sessions group.share.max.size group.share.min.assignment.interval.ms
-        group.share.min.delivery.count.limit group.share.min.heartbeat.interval.ms
-        group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms
-        group.share.min.session.timeout.ms group.share.partition.max.record.locks
-        group.share.persister.class.name group.share.record.lock.duration.ms
-        group.share.session.timeout.ms share.coordinator.append.linger.ms
+        group.share.persister.class.name share.coordinator.append.linger.ms
         share.coordinator.cached.buffer.max.bytes
         share.coordinator.cold.partition.snapshot.interval.ms share.coordinator.load.buffer.size
         share.coordinator.snapshot.update.records.per.snapshot
@@ -201,6 +206,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes
         share.coordinator.threads share.coordinator.write.timeout.ms
         share.fetch.purgatory.purge.interval.requests"),
+    (Skip("share groups are always available"), "group.share.enable"),
     (Skip("the streams group protocol is not supported; Kafka Streams uses the classic protocol"),
         "group.streams.acceptable.recovery.lag group.streams.assignment.interval.ms
         group.streams.assignor.offload.enable group.streams.assignors
@@ -270,7 +276,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Only(&["9223372036854775807"], "only initial.broker.registration.timeout.ms limits the start"),
         "server.max.startup.time.ms"),
     (Only(FALSE, "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
-    (Only(FALSE, "share groups are not supported"), "group.share.enable"),
     (Only(FALSE, "there is no tiered storage"),
         "confluent.tier.enable confluent.tier.feature remote.log.storage.system.enable"),
     (Only(FALSE, "replicas move only when they are reassigned"), "confluent.balancer.enable"),
