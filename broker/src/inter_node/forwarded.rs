@@ -26,6 +26,7 @@ use crate::ops::forwarding::{Forwarded, GroupOperation};
 use crate::ops::groups::{
     ClearOffsets, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
 };
+use crate::ops::queues::{DescribeQueue, Exchange, ReleaseAll, Requeue};
 use crate::ops::{App, ByteShare, Ops, RequestContext};
 
 /// Maximum size of a forwarded request, which may be larger than the client's body.
@@ -48,6 +49,10 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<SeekConsumer>())
         .merge(route::<CommitConsumer>())
         .merge(route::<FetchConsumerOffsets>())
+        .merge(route::<Exchange>())
+        .merge(route::<ReleaseAll>())
+        .merge(route::<Requeue>())
+        .merge(route::<DescribeQueue>())
         .route(&group_operation_path(Consume::NAME), post(consume))
 }
 

@@ -24,6 +24,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route(paths::CLIENTS, get(clients))
         .route(paths::FILE_SETTINGS, get(file_settings))
         .route(paths::COORDINATED_GROUPS, get(coordinated_groups))
+        .route(paths::COORDINATED_QUEUES, get(coordinated_queues))
         .route(paths::LEADER_LOGS, get(leader_logs))
         .route(paths::TOPIC_LEADER_LOGS, get(topic_leader_logs))
         .route(paths::GROUP_REPORT, get(group_report))
@@ -66,6 +67,11 @@ async fn clients(StartedOps(ops): StartedOps) -> Json<ClientList> {
 /// Lists the consumer groups that this broker coordinates.
 async fn coordinated_groups(StartedOps(ops): StartedOps) -> NodeResult {
     msgpack_response(&ops.coordinated_groups().await?)
+}
+
+/// Describes the queues that this broker coordinates.
+async fn coordinated_queues(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.coordinated_queues().await?)
 }
 
 /// Reports the logs that this broker leads.

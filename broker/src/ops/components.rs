@@ -19,6 +19,7 @@ use crate::cluster::producer_ids::ProducerIds;
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::transactions::TransactionCoordinators;
 use crate::ops::groups::NextRecordTimestamps;
+use crate::ops::queues::LongPollSlots;
 use crate::ops::records::fetch::ReplicaSelector;
 use crate::ops::records::produce::{LocalBroker, Sticky};
 use crate::ops::schemas::RegistryState;
@@ -140,6 +141,8 @@ pub(crate) struct Ops {
     pub(super) clients: Arc<ClientRegistry>,
     /// The caches and limits of the schema registry.
     pub(super) registry: Arc<RegistryState>,
+    /// Limits the workers that wait at the coordinators of their queues.
+    pub(super) long_polls: Arc<LongPollSlots>,
 }
 
 impl Ops {
@@ -158,6 +161,7 @@ impl Ops {
             throttles: Arc::default(),
             clients: Arc::default(),
             registry: Arc::default(),
+            long_polls: Arc::default(),
         };
         ops.share_acl_policy();
         ops

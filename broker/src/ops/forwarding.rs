@@ -47,6 +47,10 @@ pub(crate) trait GroupOperation:
     /// response is lost. Such an operation then fails instead of being retried.
     const UNKNOWN_OUTCOME: Option<&'static str> = None;
 
+    /// Whether the operation is also forwarded for Kafka clients, which send it to another broker than
+    /// the coordinator.
+    const IS_ALWAYS_FORWARDED: bool = false;
+
     /// The result of a successful operation.
     type Output: Serialize + DeserializeOwned + Send;
 
@@ -94,7 +98,7 @@ impl Ops {
     ) -> OpResult<O::Output> {
         self.reject_unidentified_relay()?;
         operation.authorize(&self.access(context))?;
-        if !may_forward(context) {
+        if !O::IS_ALWAYS_FORWARDED && !may_forward(context) {
             let coordinator = self.local_coordinator(operation.group())?;
             return operation.run(self, context, &coordinator).await;
         }

@@ -5,8 +5,8 @@
 //! versions. Every rule that must hold for all clients is applied here, once.
 //!
 //! The operations are in one folder for each subject: `records`, `topics`, `settings`, `cluster`,
-//! `groups`, `consumers` (the consumer instances of the REST API), `transactions`, `diagnosis`,
-//! `summary`, `schemas` and `security`.
+//! `groups`, `consumers` (the consumer instances of the REST API), `queues`, `transactions`,
+//! `diagnosis`, `summary`, `schemas` and `security`.
 //! The other modules support them:
 //!
 //! - `components` defines [`Ops`], which holds the metadata, the router, the coordinators and the
@@ -25,6 +25,7 @@ pub(crate) mod diagnosis;
 mod error;
 pub(crate) mod forwarding;
 pub(crate) mod groups;
+pub(crate) mod queues;
 pub(crate) mod records;
 pub(crate) mod schemas;
 pub(crate) mod security;

@@ -219,6 +219,8 @@ async fn start(
         client_address,
         security: Arc::clone(&app.security),
     });
+    let queue_tasks = ops.clone().run_queue_tasks();
+    tasks.run_forever("queue tasks", &data_plane.stop, queue_tasks);
     listeners::start_serving(app, &network.peer_server, ops.clone());
     prepare_logins(config, app, ops, images, tasks, &data_plane.stop).await;
     become_unfenced(readiness, &intent, state.clone()).await;

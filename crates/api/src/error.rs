@@ -146,8 +146,9 @@ const fn rest_error_code(error: KafkaError) -> u32 {
         | E::FencedMemberEpoch
         | E::UnreleasedInstanceId | E::StaleMemberEpoch | E::InvalidProducerIdMapping
         | E::ConcurrentTransactions | E::OperationNotAttempted | E::UnstableOffsetCommit
-        | E::ProducerFenced | E::TransactionAbortable | E::DuplicateVoter | E::RebootstrapRequired => 409,
-        E::ThrottlingQuotaExceeded => 42901,
+        | E::ProducerFenced | E::TransactionAbortable | E::DuplicateVoter | E::RebootstrapRequired
+        | E::InvalidRecordState | E::ShareSessionNotFound | E::InvalidShareSessionEpoch => 409,
+        E::ThrottlingQuotaExceeded | E::ShareSessionLimitReached => 42901,
         E::LeaderNotAvailable
         | E::NotLeaderOrFollower
         | E::ReplicaNotAvailable

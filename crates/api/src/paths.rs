@@ -89,6 +89,8 @@ pub const TRANSACTION_PARTITION: &str = "/v1/transactions/partition";
 pub const COORDINATOR: &str = "/v1/coordinator";
 /// `GET` lists the groups that a broker coordinates.
 pub const COORDINATED_GROUPS: &str = "/v1/coordinated-groups";
+/// `GET` describes the queues that a broker coordinates.
+pub const COORDINATED_QUEUES: &str = "/v1/coordinated-queues";
 /// `GET` returns the offsets and sizes of the logs that a broker leads.
 pub const LEADER_LOGS: &str = "/v1/reports/leader-logs";
 /// `GET` returns the offsets and sizes of the logs of one topic that a broker leads.
@@ -128,6 +130,25 @@ pub const SUMMARY_GROUPS: &str = "/v1/summary/groups";
 pub const SUMMARY_BROKERS: &str = "/v1/summary/brokers";
 /// `POST` scans a topic for the records that match filters.
 pub const SEARCH: &str = "/v1/topics/{topic}/search";
+
+/// `GET` lists the queues.
+pub const QUEUES: &str = "/v1/queues";
+/// `GET` describes a queue, and `DELETE` deletes it.
+pub const QUEUE: &str = "/v1/queues/{group}";
+/// `POST` leases records.
+pub const QUEUE_RECEIVE: &str = "/v1/queues/{group}/receive";
+/// `POST` acknowledges leased records.
+pub const QUEUE_ACKNOWLEDGE: &str = "/v1/queues/{group}/acknowledge";
+/// `POST` extends leases.
+pub const QUEUE_EXTEND: &str = "/v1/queues/{group}/extend";
+/// `POST` releases leased records for another delivery.
+pub const QUEUE_RELEASE: &str = "/v1/queues/{group}/release";
+/// `POST` rejects leased records, which become dead letters.
+pub const QUEUE_REJECT: &str = "/v1/queues/{group}/reject";
+/// `POST` sends dead letters back to their queue.
+pub const QUEUE_REDRIVE: &str = "/v1/queues/{group}/redrive";
+/// `GET` returns the settings of a queue, and `PUT` changes some of them.
+pub const QUEUE_SETTINGS: &str = "/v1/queues/{group}/settings";
 
 /// `GET` returns the caller's principal.
 pub const WHOAMI: &str = "/v1/whoami";

@@ -24,6 +24,14 @@ pub enum GroupError {
         /// The protocol of the existing members.
         existing: &'static str,
     },
+    /// The id belongs to a share group and the request is for a consumer group, or the reverse.
+    #[error("group '{group}' is a {existing} group; use another group id")]
+    WrongType {
+        /// The group.
+        group: GroupId,
+        /// The type of the existing group.
+        existing: &'static str,
+    },
     /// The member left or its session expired.
     #[error("group '{group}' has no member '{member}': it left or its session ended; join again")]
     UnknownMember {
@@ -184,7 +192,7 @@ impl GroupError {
     /// Returns the corresponding Kafka error.
     pub const fn kafka_error(&self) -> KafkaError {
         match self {
-            Self::UnknownGroup { .. } => KafkaError::GroupIdNotFound,
+            Self::UnknownGroup { .. } | Self::WrongType { .. } => KafkaError::GroupIdNotFound,
             Self::IllegalGeneration { .. } => KafkaError::IllegalGeneration,
             Self::RebalanceInProgress { .. } => KafkaError::RebalanceInProgress,
             Self::MemberIdRequired { .. } => KafkaError::MemberIdRequired,

@@ -1,4 +1,4 @@
-//! State machines for consumer groups, committed offsets and transactions.
+//! State machines for consumer groups, share groups, committed offsets and transactions.
 //!
 //! A [`Coordinator`] holds the groups of one partition of `__consumer_offsets`. Its state is
 //! derived from the records in that partition, so a new leader rebuilds it by replaying them. It
@@ -19,9 +19,11 @@
 //! 7. **Report topic changes** with [`Coordinator::topics_changed`].
 //!
 //! [`Transactions`] follows the same contract for one partition of `__transaction_state`.
+//! [`ShareGroups`] holds the queues of a partition of `__consumer_offsets`.
 //!
 //! Reading order: `coordinator` (the operations), `consumer` (server-side assignment, KIP-848),
-//! `offsets`, `classic` (assignment by the group leader), `transactions`, `records` (encoding).
+//! `offsets`, `classic` (assignment by the group leader), `share`, `transactions`, `records`
+//! (encoding).
 
 mod assignor;
 mod classic;
@@ -43,6 +45,7 @@ mod pattern;
 mod pending_offsets;
 mod records;
 mod settings;
+mod share;
 mod skipped_record;
 mod subscription;
 mod timers;
@@ -71,6 +74,12 @@ pub use member_epoch::MemberEpoch;
 pub use offset_commit::{CommitOptions, Committer, OffsetCommit, OffsetToCommit, RejectedOffset};
 pub use pattern::{InvalidPattern, Pattern};
 pub use settings::CoordinatorSettings;
+pub use share::{
+    AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
+    Disposition, Holder, Lease, LogBounds, OffsetRange, ShareGroupDescription, ShareGroups,
+    ShareHeartbeat, ShareHeartbeatReply, ShareMember, SharePartitionDescription, ShareTotals,
+    UNFINISHED_RECORDS_MAX,
+};
 pub use skipped_record::SkippedRecord;
 pub use subscription::{Subscription, TopicPattern, VisibleTopics};
 pub use transactions::{

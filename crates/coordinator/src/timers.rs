@@ -22,28 +22,37 @@ pub(crate) enum Timer {
 }
 
 /// The running timers. Each timer has at most one deadline.
-#[derive(Debug, Default)]
-pub(crate) struct Timers {
-    deadlines: BTreeMap<Timer, MonotonicTime>,
-    by_deadline: BTreeSet<(MonotonicTime, Timer)>,
+#[derive(Debug)]
+pub(crate) struct Timers<T = Timer> {
+    deadlines: BTreeMap<T, MonotonicTime>,
+    by_deadline: BTreeSet<(MonotonicTime, T)>,
 }
 
-impl Timers {
+impl<T> Default for Timers<T> {
+    fn default() -> Self {
+        Self {
+            deadlines: BTreeMap::new(),
+            by_deadline: BTreeSet::new(),
+        }
+    }
+}
+
+impl<T: Clone + Ord> Timers<T> {
     /// Sets a timer, replacing any earlier deadline.
-    pub(crate) fn set(&mut self, timer: Timer, deadline: MonotonicTime) {
+    pub(crate) fn set(&mut self, timer: T, deadline: MonotonicTime) {
         self.clear(&timer);
         self.by_deadline.insert((deadline, timer.clone()));
         self.deadlines.insert(timer, deadline);
     }
 
     /// Sets a timer unless it is already running.
-    pub(crate) fn set_if_absent(&mut self, timer: Timer, deadline: MonotonicTime) {
+    pub(crate) fn set_if_absent(&mut self, timer: T, deadline: MonotonicTime) {
         if !self.deadlines.contains_key(&timer) {
             self.set(timer, deadline);
         }
     }
 
-    pub(crate) fn clear(&mut self, timer: &Timer) {
+    pub(crate) fn clear(&mut self, timer: &T) {
         if let Some((timer, deadline)) = self.deadlines.remove_entry(timer) {
             self.by_deadline.remove(&(deadline, timer));
         }
@@ -54,7 +63,7 @@ impl Timers {
     }
 
     /// Removes and returns the expired timer with the earliest deadline.
-    pub(crate) fn pop_expired(&mut self, now: MonotonicTime) -> Option<Timer> {
+    pub(crate) fn pop_expired(&mut self, now: MonotonicTime) -> Option<T> {
         let (deadline, _) = self.by_deadline.first()?;
         if *deadline > now {
             return None;

@@ -238,6 +238,12 @@ kafka_errors! {
     InvalidRegistration = 119, "INVALID_REGISTRATION", false;
     /// The transaction cannot continue, so its producer must abort it.
     TransactionAbortable = 120, "TRANSACTION_ABORTABLE", false;
+    /// The worker has no lease on a record that it acknowledges.
+    InvalidRecordState = 121, "INVALID_RECORD_STATE", false;
+    /// The broker does not know the share session.
+    ShareSessionNotFound = 122, "SHARE_SESSION_NOT_FOUND", true;
+    /// The request's epoch is not the one that the share session expects.
+    InvalidShareSessionEpoch = 123, "INVALID_SHARE_SESSION_EPOCH", true;
     /// The node id or directory id does not identify the voter.
     InvalidVoterKey = 125, "INVALID_VOTER_KEY", false;
     /// The controller is already a voter.
@@ -248,6 +254,8 @@ kafka_errors! {
     InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", false;
     /// The client has reached another cluster or broker than it expected, so it must bootstrap again.
     RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED", false;
+    /// The broker has reached its limit of share sessions.
+    ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED", true;
 }
 
 impl std::fmt::Display for KafkaError {

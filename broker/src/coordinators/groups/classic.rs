@@ -93,6 +93,10 @@ impl Request<Shard> for ClassicJoin {
     const IS_CANCELLABLE: bool = true;
 
     fn apply(self, shard: &mut Shard) -> Result<PendingResponse, CoordinationError> {
+        if shard.queues.groups.contains(&self.group) {
+            let (group, existing) = (self.group, "share");
+            return Err(GroupError::ProtocolMismatch { group, existing }.into());
+        }
         shard.register_waiter(|shard, waiter| {
             let request = Self { waiter, ..self };
             let joined = shard.try_decide(|groups, context| groups.join(context, &request));

@@ -86,6 +86,9 @@ impl Request<Shard> for DeleteGroup {
     type Response = ();
 
     fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        if shard.queues.groups.contains(&self.group) {
+            return Ok(shard.queues.delete(&self.group)?);
+        }
         Ok(shard.try_decide(|groups, _| groups.delete_group(&self.group))?)
     }
 }
@@ -100,6 +103,7 @@ impl Shard {
     }
 
     fn describe(&self, group: GroupId) -> Result<GroupDescription, CoordinationError> {
+        self.reject_share_group(&group)?;
         let description = self.groups.describe(&group);
         Ok(description.ok_or(GroupError::UnknownGroup { group })?)
     }

@@ -33,6 +33,7 @@ impl Request<Shard> for ConsumerHeartbeat {
     type Response = HeartbeatReply;
 
     fn apply(self, shard: &mut Shard) -> Result<HeartbeatReply, CoordinationError> {
+        shard.reject_share_group(&self.heartbeat.group)?;
         shard.consumer_heartbeat(self.heartbeat, self.change, &self.sender)
     }
 }

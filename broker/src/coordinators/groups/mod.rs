@@ -7,7 +7,7 @@
 //!
 //! Reading order: `shard` (the groups of one partition); the requests to it in `classic`,
 //! `members`, `offsets` and `inspection`; `transactional` (offsets in transactions);
-//! `access` (ACLs); `http_consumers`.
+//! `access` (ACLs); `http_consumers`; `queues` (share groups).
 
 mod access;
 mod classic;
@@ -17,6 +17,7 @@ mod inspection;
 mod members;
 mod metrics;
 mod offsets;
+pub(crate) mod queues;
 mod shard;
 pub(crate) mod transactional;
 
@@ -65,6 +66,11 @@ impl Coordinators {
     /// first call takes effect.
     pub(crate) fn enforce_acls(&self, policy: &AclPolicy) {
         self.shared().policy.get_or_init(|| policy.clone());
+    }
+
+    /// Returns the background tasks that the share groups have started.
+    pub(crate) fn queue_tasks(&self) -> &queues::TaskQueue {
+        &self.shared().queue_tasks
     }
 
     /// Returns this broker's group counters.

@@ -27,6 +27,7 @@ impl Request<Shard> for CommitOffsets {
 
     fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
         let (commit, options) = (&self.commit, self.options);
+        shard.reject_share_group(&commit.group)?;
         let rejected =
             shard.try_decide(|groups, context| groups.commit_with(context, commit, options))?;
         if self.always_creates_group {

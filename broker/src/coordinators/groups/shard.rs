@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use trimaran_coordinator::{Context, Coordinator, Decision, EncodedRecord, GroupId};
+use trimaran_coordinator::{Context, Coordinator, Decision, EncodedRecord, GroupId, ShareGroups};
 use trimaran_metadata::{ImageDelta, MetadataImage};
 use trimaran_records::TransactionEnd;
 use trimaran_types::{MonotonicTime, ProducerId, Timestamp};
@@ -14,6 +14,7 @@ use super::classic::Waiters;
 use super::config::GroupsConfig;
 use super::http_consumers::{HttpConsumers, stored};
 use super::metrics::GroupCounts;
+use super::queues::{Queues, TaskQueue};
 use super::transactional::EndCounters;
 use crate::coordinators::runtime::{
     CoordinatedState, CoordinationError, InternalTopicConfig, LogRecord, PendingWrite, ShardContext,
@@ -27,6 +28,7 @@ pub(crate) struct GroupsContext {
     /// This broker's group counters.
     pub counts: GroupCounts,
     pub(super) policy: EnforcedPolicy,
+    pub(super) queue_tasks: Arc<TaskQueue>,
 }
 
 impl From<GroupsConfig> for GroupsContext {
@@ -35,6 +37,7 @@ impl From<GroupsConfig> for GroupsContext {
             config,
             counts: GroupCounts::default(),
             policy: EnforcedPolicy::default(),
+            queue_tasks: Arc::default(),
         }
     }
 }
@@ -44,6 +47,7 @@ impl From<GroupsConfig> for GroupsContext {
 pub(crate) struct Shard {
     pub(super) groups: Coordinator,
     pub(super) consumers: HttpConsumers,
+    pub(super) queues: Queues,
     pub(super) image: Arc<MetadataImage>,
     pub(super) now: MonotonicTime,
     wall_time: Timestamp,
@@ -76,6 +80,9 @@ impl CoordinatedState for Shard {
             return;
         }
         let replayed = match record.writer {
+            None if ShareGroups::owns_key(record.key) => {
+                self.queues.groups.replay(record.key, record.value)
+            }
             None => self.groups.replay(record.key, record.value),
             Some(writer) => self
                 .groups
@@ -96,6 +103,10 @@ impl CoordinatedState for Shard {
     fn start(&mut self) {
         self.decide(|groups, context| groups.start(context));
         self.start_consumers();
+        self.with_queues(|queues, context| {
+            queues.groups.start(context);
+            queues.apply_image(context);
+        });
     }
 
     fn set_time(&mut self, now: MonotonicTime, wall_time: Timestamp) {
@@ -108,6 +119,7 @@ impl CoordinatedState for Shard {
             return;
         }
         let old = std::mem::replace(&mut self.image, Arc::clone(image));
+        self.with_queues(Queues::apply_image);
         if self.groups.groups().next().is_none() {
             self.resolved_patterns.clear();
             return;
@@ -143,10 +155,15 @@ impl CoordinatedState for Shard {
             }
         }
         self.expire_consumers();
+        self.finish_queue_round();
     }
 
     fn next_deadline(&self) -> Option<MonotonicTime> {
-        let deadlines = [self.groups.next_deadline(), self.consumers.next_expiry()];
+        let deadlines = [
+            self.groups.next_deadline(),
+            self.consumers.next_expiry(),
+            self.queues.next_deadline(self.now),
+        ];
         deadlines.into_iter().flatten().min()
     }
 
@@ -155,7 +172,7 @@ impl CoordinatedState for Shard {
     }
 
     fn has_pending_responses(&self) -> bool {
-        self.waiters.has_completions()
+        self.waiters.has_completions() || self.queues.has_pending_responses()
     }
 
     fn on_round_finished(
@@ -175,6 +192,7 @@ impl CoordinatedState for Shard {
             let _ = waiter.send(outcome.clone().and(result));
         }
         self.consumers.restart_idle_timers(self.now);
+        self.with_queues(|queues, context| queues.send_responses(context, outcome));
     }
 }
 
@@ -184,10 +202,12 @@ impl Shard {
             config,
             counts,
             policy,
+            queue_tasks,
         } = shared;
         Self {
             groups: Coordinator::new(config.groups.clone()),
             consumers: HttpConsumers::default(),
+            queues: Queues::new(Arc::clone(queue_tasks)),
             image,
             now: MonotonicTime(0),
             wall_time: Timestamp(0),

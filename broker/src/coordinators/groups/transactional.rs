@@ -68,6 +68,7 @@ impl Request<Shard> for CommitInTransaction {
     type Response = TransactionalCommit;
 
     fn apply(self, shard: &mut Shard) -> Result<TransactionalCommit, CoordinationError> {
+        shard.reject_share_group(&self.commit.group)?;
         let writer = self.producer;
         let is_open = shard.groups.open_transaction(writer.producer) == Some(writer);
         let end_count = *shard.end_counters.counter_mut(writer.producer);

@@ -184,7 +184,7 @@ async fn measure(ops: &Ops, mut lag: PartitionLag) -> PartitionLag {
     clippy::cast_precision_loss,
     reason = "f64 represents thousands of years in milliseconds exactly"
 )]
-pub(super) fn age_seconds(timestamp: Timestamp) -> f64 {
+pub(in crate::ops) fn age_seconds(timestamp: Timestamp) -> f64 {
     let ms = wall_clock::now().0.saturating_sub(timestamp.0);
     ms.max(0) as f64 / 1_000.0
 }
@@ -211,7 +211,7 @@ pub(super) fn leadership(
 
 /// Returns the timestamp of the record at `offset`, or of the next record that still exists. The
 /// result is `None` if there is no such record or the read fails.
-pub(super) async fn record_timestamp(
+pub(in crate::ops) async fn record_timestamp(
     ops: &Ops,
     id: TopicIdPartition,
     offset: Offset,

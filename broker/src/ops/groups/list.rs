@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use serde::de::DeserializeOwned;
 use trimaran_api::paths;
 use trimaran_api::rest::GroupOverview;
 use trimaran_api::rpc::{CallError, Request};
@@ -102,7 +103,7 @@ impl Ops {
     }
 
     /// Returns the brokers that coordinate groups, with their inter-node addresses.
-    fn coordinating_brokers(&self) -> OpResult<BTreeMap<BrokerId, String>> {
+    pub(in crate::ops) fn coordinating_brokers(&self) -> OpResult<BTreeMap<BrokerId, String>> {
         let image = self.image();
         let topic = offsets_topic(&image);
         let mut brokers = BTreeMap::new();
@@ -128,7 +129,18 @@ impl Ops {
         if broker_id == self.broker_id() {
             return self.coordinated_groups().await;
         }
-        let request = Request::get(paths::COORDINATED_GROUPS).timeout(TIMEOUT);
+        self.list_at(broker_id, address, paths::COORDINATED_GROUPS)
+            .await
+    }
+
+    /// Requests another broker's part of a list of groups.
+    pub(in crate::ops) async fn list_at<T: DeserializeOwned>(
+        &self,
+        broker_id: BrokerId,
+        address: &str,
+        path: &str,
+    ) -> OpResult<Vec<T>> {
+        let request = Request::get(path).timeout(TIMEOUT);
         let result = self.peers().call(broker_id, address, request).await;
         result.map_err(|error| match error {
             CallError::Refused(response) => OpError::relayed(response),

@@ -27,8 +27,8 @@ pub(crate) use classic::{GroupSender, JoinGroup, JoinOutcome, SyncGroup};
 pub(crate) use consumer_heartbeat::ConsumerGroupHeartbeat;
 pub(crate) use coordinator::{CoordinatorKind, parse_group_id, parse_group_id_allowing_empty};
 pub(crate) use describe::{AssignedTopic, DescribedGroup, DescribedMember};
-pub(in crate::ops) use lag::lag_in_records;
 pub(crate) use lag::{MeasureLag, PartitionLag};
+pub(in crate::ops) use lag::{age_seconds, lag_in_records, record_timestamp};
 pub(in crate::ops) use list::is_listed;
 pub(crate) use metrics::NextRecordTimestamps;
 pub(crate) use offsets::{

@@ -5,6 +5,8 @@ pub mod clients;
 mod consumers;
 pub(crate) mod lenient;
 mod produce_batch;
+pub mod queue_settings;
+pub mod queues;
 pub mod schemas;
 pub mod search;
 pub mod security;

@@ -18,6 +18,11 @@ impl Coordinator {
             .chain(self.classic.keys().filter(is_new))
     }
 
+    /// Returns whether a group with this id exists.
+    pub fn contains(&self, id: &GroupId) -> bool {
+        self.classic.contains_key(id) || self.groups.get(id).is_some()
+    }
+
     /// Describes a group, or returns `None` if it does not exist.
     pub fn describe(&self, id: &GroupId) -> Option<GroupDescription> {
         if let Some(classic) = self.classic.get(id) {

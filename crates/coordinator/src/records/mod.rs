@@ -9,6 +9,7 @@ mod consumer_group;
 mod consumer_protocol;
 mod offset;
 mod reader;
+pub(crate) mod share;
 pub(crate) mod transaction;
 mod writer;
 

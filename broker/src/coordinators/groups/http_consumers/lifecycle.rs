@@ -33,6 +33,7 @@ impl Shard {
         settings: ConsumerSettings,
         owner: ClientIdentity,
     ) -> Result<(), CoordinationError> {
+        self.reject_share_group(&name.group)?;
         if self.consumers.get(name).is_some() {
             return Err(CoordinationError::InstanceExists {
                 group: name.group.to_string(),

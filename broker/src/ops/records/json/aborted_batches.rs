@@ -9,10 +9,10 @@ use trimaran_types::{Offset, ProducerId};
 /// The offset ranges of aborted transactions: maps a producer id and first offset to the offset of
 /// the abort marker.
 #[derive(Debug)]
-pub(in crate::ops::records) struct AbortedBatches(BTreeMap<(ProducerId, Offset), Offset>);
+pub(in crate::ops) struct AbortedBatches(BTreeMap<(ProducerId, Offset), Offset>);
 
 impl AbortedBatches {
-    pub(in crate::ops::records) fn new(aborted: &[AbortedRange]) -> Self {
+    pub(in crate::ops) fn new(aborted: &[AbortedRange]) -> Self {
         let ranges = aborted
             .iter()
             .map(|transaction| ((transaction.producer, transaction.first), transaction.last));
@@ -21,7 +21,7 @@ impl AbortedBatches {
 
     /// Returns whether the batch lies between the first record of an aborted transaction of its
     /// producer and that transaction's marker. A producer has only one open transaction at a time.
-    pub(in crate::ops::records) fn contains(&self, header: &BatchHeader) -> bool {
+    pub(in crate::ops) fn contains(&self, header: &BatchHeader) -> bool {
         let Some(producer) = header.producer else {
             return false;
         };

@@ -16,7 +16,7 @@ use trimaran_records::{
 use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicName};
 
-pub(super) use self::aborted_batches::AbortedBatches;
+pub(in crate::ops) use self::aborted_batches::AbortedBatches;
 use super::{PartitionRead, Records};
 use crate::ops::schemas::{Field, RecordSchemas};
 use crate::ops::{OpError, OpResult, Reason};
@@ -66,6 +66,26 @@ impl JsonEncoder {
             is_v1: self.is_v1,
         };
         write_records(out, &params, records, schemas)
+    }
+
+    /// Appends one record to `out` as an object. After an error, `out` may end with a part of it.
+    pub(in crate::ops) fn encode_record(
+        self,
+        out: &mut Vec<u8>,
+        (topic, partition): (&TopicName, PartitionIndex),
+        record: &RecordView<'_>,
+        schemas: Option<&mut RecordSchemas>,
+    ) -> OpResult<()> {
+        let params = EncodeParams {
+            topic,
+            partition,
+            offset: record.offset,
+            bytes_max: usize::MAX,
+            records_max: 1,
+            format: self.format,
+            is_v1: self.is_v1,
+        };
+        ArrayWriter::new(out, &params, schemas).write(record)
     }
 }
 
@@ -126,14 +146,7 @@ fn write_records(
     records: &Records,
     schemas: Option<&mut RecordSchemas>,
 ) -> OpResult<EncodedRecords> {
-    let mut array = ArrayWriter {
-        out,
-        params,
-        schemas,
-        count: 0,
-        next: params.offset,
-        payload_bytes: 0,
-    };
+    let mut array = ArrayWriter::new(out, params, schemas);
     let limits = DecompressLimits::default();
     let aborted = AbortedBatches::new(&records.aborted);
     array.out.push(b'[');
@@ -195,7 +208,22 @@ struct ArrayWriter<'a> {
     payload_bytes: usize,
 }
 
-impl ArrayWriter<'_> {
+impl<'a> ArrayWriter<'a> {
+    const fn new(
+        out: &'a mut Vec<u8>,
+        params: &'a EncodeParams<'a>,
+        schemas: Option<&'a mut RecordSchemas>,
+    ) -> Self {
+        Self {
+            out,
+            params,
+            schemas,
+            count: 0,
+            next: params.offset,
+            payload_bytes: 0,
+        }
+    }
+
     fn finish(self) -> EncodedRecords {
         self.out.push(b']');
         EncodedRecords {

@@ -1,0 +1,270 @@
+//! Stores dead letters. A record is given up only after its dead letter is acknowledged with
+//! `acks=all`, so a failure in between can store the letter twice, but never loses it.
+
+use std::collections::BTreeMap;
+
+use tokio::time::Instant;
+use trimaran_api::replica::{Isolation, RequiredAcks};
+use trimaran_coordinator::{DeadLetter, DeadLetterCause, Disposition, Lease, OffsetRange};
+use trimaran_data_plane::partition::batch_bytes_max;
+use trimaran_records::{BatchBuilder, Record, RecordBatch, TimestampType};
+use trimaran_types::limits::{READ_BYTES_MAX, RECORD_HEADERS_MAX};
+use trimaran_types::{
+    Backoff, KafkaError, Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicName,
+};
+
+use crate::coordinators::groups::queues::{FinishDeadLetters, NextDeadLetters, QueueTask};
+use crate::ops::records::errors::append_error;
+use crate::ops::topics::check_writable;
+use crate::ops::{OpError, OpResult, Ops};
+use crate::wall_clock;
+
+/// The prefix of the headers that describe a dead letter. All but `topic.id` are Kafka's (KIP-1191).
+pub(super) const HEADER_PREFIX: &str = "__dlq.errors.";
+/// Delays after dead letters could not be stored.
+const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 5_000);
+
+/// A header's name and value.
+pub(super) type Header = (String, Option<Vec<u8>>);
+
+impl Ops {
+    /// Stores the dead letters of one partition until the coordinator stops the task.
+    pub(super) async fn store_dead_letters(&self, task: &QueueTask) {
+        let (mut backoff, mut last_error) = (RETRY_BACKOFF, None);
+        loop {
+            let Err(error) = self.store_next_dead_letters(task, last_error.clone()).await else {
+                last_error = None;
+                backoff.reset();
+                continue;
+            };
+            if last_error.replace(error.message.clone()).is_none() {
+                tracing::warn!(
+                    group = %task.group,
+                    partition = %task.partition,
+                    %error,
+                    "cannot store dead letters; their records are kept until that succeeds"
+                );
+            }
+            tokio::time::sleep(backoff.next_delay()).await;
+        }
+    }
+
+    async fn store_next_dead_letters(
+        &self,
+        task: &QueueTask,
+        error: Option<String>,
+    ) -> OpResult<()> {
+        let coordinator = self.local_coordinator(&task.group)?;
+        let task = task.clone();
+        let next = NextDeadLetters {
+            task: task.clone(),
+            error,
+        };
+        let letters = coordinator.send(next).await?;
+        let settings = self.share_settings(&task.group);
+        let ranges = match &settings.dead_letter_topic {
+            None => letters.iter().map(|it| it.range).collect(),
+            Some(topic) => {
+                let copies = settings.copies_dead_letters;
+                self.append_dead_letters(&task, letters, topic, copies)
+                    .await?
+            }
+        };
+        let are_stored = settings.dead_letter_topic.is_some();
+        let finish = FinishDeadLetters {
+            task,
+            ranges,
+            are_stored,
+        };
+        Ok(coordinator.send(finish).await?)
+    }
+
+    /// Appends the first of `letters`, as many as one read returns, and returns their offsets.
+    async fn append_dead_letters(
+        &self,
+        task: &QueueTask,
+        letters: Vec<DeadLetter>,
+        topic: &TopicName,
+        copies_records: bool,
+    ) -> OpResult<Vec<OffsetRange>> {
+        let target = self.corresponding_partition(topic, task.partition.partition)?;
+        let ranges = letters.iter().map(|it| it.range);
+        let (mut records, unread_from) = match copies_records {
+            true => self.read_records(task.partition, ranges.collect()).await?,
+            false => (BTreeMap::new(), None),
+        };
+        let image = self.image();
+        let source = image.topics.get(task.partition.topic_id);
+        let source = source.map_or("", |it| it.name.as_str());
+        let mut writer = BatchWriter::new(batch_bytes_max(&image, topic));
+        let mut stored = Vec::new();
+        for letter in &letters {
+            let end = unread_from.map_or(letter.range.end, |it| it.min(letter.range.end));
+            let range = OffsetRange::new(letter.range.first, end);
+            for offset in range.offsets() {
+                let headers = letter_headers(task, source, offset, letter);
+                let copy = records.remove(&offset);
+                // A record that is too large for the topic is represented by its headers alone.
+                if !copy.is_some_and(|record| writer.push_copy(&record, &headers)) {
+                    writer
+                        .push(None, None, &headers)
+                        .then_some(())
+                        .ok_or_else(|| too_large(topic))?;
+                }
+            }
+            stored.push(range);
+        }
+        self.append_records(target, writer).await?;
+        Ok(stored)
+    }
+
+    /// Reads the records at `ranges` that still exist. If it cannot read all at once, it also returns the
+    /// first offset that it left out, which is never the first of `ranges`.
+    pub(super) async fn read_records(
+        &self,
+        partition: TopicIdPartition,
+        ranges: Vec<OffsetRange>,
+    ) -> OpResult<(BTreeMap<Offset, Record>, Option<Offset>)> {
+        let first = ranges.first().map(|it| it.first);
+        let leases = ranges.into_iter().map(|range| Lease {
+            partition,
+            range,
+            delivery_count: 0,
+        });
+        let limits = (Isolation::ReadUncommitted, READ_BYTES_MAX);
+        let mut read = self.read_leases(partition, leases.collect(), limits).await;
+        let unread = read
+            .corrections
+            .iter()
+            .find(|(_, it)| *it == Disposition::Unsent);
+        let unread_from = unread.map(|(range, _)| range.first);
+        if unread_from.is_some() && unread_from == first {
+            let message = "the partition's leader does not have the records yet";
+            let lagging = || OpError::new(KafkaError::OffsetNotAvailable, message);
+            return Err(read.error.take().unwrap_or_else(lagging));
+        }
+        let records = self
+            .codecs()
+            .run(usize::MAX, move || read.into_records())
+            .await?;
+        let records = records.into_iter().map(|record| (record.offset, record));
+        Ok((records.collect(), unread_from))
+    }
+
+    /// Returns the partition of `topic` for records from partition `index` of another topic.
+    pub(super) fn corresponding_partition(
+        &self,
+        topic: &TopicName,
+        index: PartitionIndex,
+    ) -> OpResult<TopicIdPartition> {
+        check_writable(topic.as_str())?;
+        let image = self.image();
+        let Some(found) = image.topics.by_name(topic) else {
+            let message = format!("the topic {topic} does not exist; create it");
+            return Err(OpError::new(KafkaError::UnknownTopicOrPartition, message));
+        };
+        let count = u32::try_from(found.partition_count()).unwrap_or(u32::MAX);
+        Ok(TopicIdPartition {
+            topic_id: found.topic_id,
+            partition: PartitionIndex(index.0 % count.max(1)),
+        })
+    }
+
+    pub(super) async fn append_records(
+        &self,
+        target: TopicIdPartition,
+        writer: BatchWriter,
+    ) -> OpResult<()> {
+        for batch in writer.finish() {
+            let deadline = Instant::now() + self.request_timeout();
+            let append = self
+                .router()
+                .append(target, vec![batch], RequiredAcks::All, deadline);
+            Box::pin(append).await.map_err(append_error)?;
+        }
+        Ok(())
+    }
+}
+
+fn letter_headers(
+    task: &QueueTask,
+    topic: &str,
+    offset: Offset,
+    letter: &DeadLetter,
+) -> Vec<Header> {
+    let message = match letter.cause {
+        DeadLetterCause::Rejected => "a worker rejected the record",
+        DeadLetterCause::DeliveryLimit => "the record reached the delivery limit",
+    };
+    let headers = [
+        ("topic", topic.to_owned()),
+        ("topic.id", task.partition.topic_id.to_string()),
+        ("partition", task.partition.partition.to_string()),
+        ("offset", offset.to_string()),
+        ("group", task.group.to_string()),
+        ("delivery.count", letter.delivery_count.to_string()),
+        ("message", message.to_owned()),
+    ];
+    let header = |(name, value): (&str, String)| {
+        (format!("{HEADER_PREFIX}{name}"), Some(value.into_bytes()))
+    };
+    headers.into_iter().map(header).collect()
+}
+
+pub(super) fn too_large(topic: &TopicName) -> OpError {
+    let message = format!("the record exceeds max.message.bytes of the topic {topic}; raise it");
+    OpError::new(KafkaError::MessageTooLarge, message)
+}
+
+/// Packs records into batches of a limited size.
+#[derive(Debug)]
+pub(super) struct BatchWriter {
+    bytes_max: usize,
+    timestamp: Timestamp,
+    full: Vec<RecordBatch>,
+    open: BatchBuilder,
+}
+
+impl BatchWriter {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes_max,
+            timestamp: wall_clock::now(),
+            full: Vec::new(),
+            open: BatchBuilder::with_bytes_max(TimestampType::CreateTime, bytes_max),
+        }
+    }
+
+    /// Adds a copy of `record` in which `dead_letter_headers` replace any earlier ones. Returns whether it
+    /// fits into a batch.
+    pub(super) fn push_copy(&mut self, record: &Record, dead_letter_headers: &[Header]) -> bool {
+        let own = record.headers.iter();
+        let own = own.filter(|it| !it.key.starts_with(HEADER_PREFIX.as_bytes()));
+        let own = own.map(|header| {
+            let name = String::from_utf8_lossy(&header.key).into_owned();
+            (name, header.value.as_deref().map(<[u8]>::to_vec))
+        });
+        let headers: Vec<Header> = own.chain(dead_letter_headers.iter().cloned()).collect();
+        headers.len() <= RECORD_HEADERS_MAX
+            && self.push(record.key.as_deref(), record.value.as_deref(), &headers)
+    }
+
+    fn push(&mut self, key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> bool {
+        let headers = headers
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_deref()));
+        let headers: Vec<_> = headers.collect();
+        if self.open.push(self.timestamp, key, value, &headers).is_ok() {
+            return true;
+        }
+        let next = BatchBuilder::with_bytes_max(TimestampType::CreateTime, self.bytes_max);
+        self.full
+            .extend(std::mem::replace(&mut self.open, next).build());
+        self.open.push(self.timestamp, key, value, &headers).is_ok()
+    }
+
+    fn finish(mut self) -> Vec<RecordBatch> {
+        self.full.extend(self.open.build());
+        self.full
+    }
+}

@@ -1,0 +1,284 @@
+//! Describes, lists and deletes queues. The coordinator's broker adds what only the leaders know: the
+//! backlog, and the age of the oldest record.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use futures_util::{StreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, timeout_at};
+use trimaran_api::paths;
+use trimaran_api::rest::queues::{
+    DeadLetterStatus, QueueCounts, QueueDescription, QueueList, QueueMember, QueuePartition,
+    QueueSummary,
+};
+use trimaran_coordinator::{GroupId, OffsetRange, SharePartitionDescription};
+use trimaran_security::acl::{Operation, Resource};
+use trimaran_types::{Offset, TopicIdPartition, TopicName};
+
+use crate::coordinators::groups::CoordinatorHandle;
+use crate::coordinators::groups::queues::{QueueSnapshot, SnapshotQueue, SnapshotQueues};
+use crate::ops::forwarding::GroupOperation;
+use crate::ops::groups::{age_seconds, is_listed, is_topic_visible, record_timestamp};
+use crate::ops::security::Access;
+use crate::ops::{OpResult, Ops, RequestContext};
+
+/// How long a description waits for the leaders. It leaves out the values of those that are late.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most partitions of a queue, and the most queues, that are measured concurrently.
+const CONCURRENCY: usize = 8;
+
+/// Describes a queue at its coordinator, with all its topics.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct DescribeQueue {
+    group: GroupId,
+}
+
+impl GroupOperation for DescribeQueue {
+    const NAME: &'static str = "describe-queue";
+    type Output = QueueDescription;
+
+    fn group(&self) -> &GroupId {
+        &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        access.require(Operation::Describe, Resource::group(self.group.as_str()))
+    }
+
+    async fn run(
+        &self,
+        ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<QueueDescription> {
+        let group = self.group.clone();
+        let snapshot = coordinator.send(SnapshotQueue { group }).await?;
+        Ok(ops.measure(snapshot, Instant::now() + LEADER_TIMEOUT).await)
+    }
+}
+
+impl Ops {
+    /// Describes a queue. It needs Describe on the group, and leaves out the topics that the caller may
+    /// not describe.
+    ///
+    /// # Errors
+    /// Fails if there is no such queue, or its coordinator is unavailable.
+    pub(crate) async fn describe_queue(
+        &self,
+        context: &RequestContext,
+        group: &GroupId,
+    ) -> OpResult<QueueDescription> {
+        let mut queue = self.measure_queue(context, group).await?;
+        hide_topics(&self.access(context), &mut queue);
+        Ok(queue)
+    }
+
+    pub(super) async fn measure_queue(
+        &self,
+        context: &RequestContext,
+        group: &GroupId,
+    ) -> OpResult<QueueDescription> {
+        let describe = DescribeQueue {
+            group: group.clone(),
+        };
+        Box::pin(self.run_at_coordinator(context, &describe)).await
+    }
+
+    /// Deletes a queue, but none of its records. It needs Delete on the group.
+    ///
+    /// # Errors
+    /// Fails if there is no such queue, or it has members or waiting workers.
+    pub(crate) async fn delete_queue(
+        &self,
+        context: &RequestContext,
+        group: &GroupId,
+    ) -> OpResult<()> {
+        self.access(context)
+            .require(Operation::Delete, Resource::group(group.as_str()))?;
+        // A consumer group with this id must not be deleted.
+        self.measure_queue(context, group).await?;
+        self.delete_group(context, group).await
+    }
+
+    /// Lists the queues that the caller may describe.
+    ///
+    /// # Errors
+    /// Fails if any coordinator is unavailable, because the list would be incomplete.
+    pub(crate) async fn list_queues(&self, context: &RequestContext) -> OpResult<QueueList> {
+        let brokers = self.coordinating_brokers()?;
+        let queries = brokers.iter().map(|(broker_id, address)| async move {
+            match *broker_id == self.broker_id() {
+                true => self.coordinated_queues().await,
+                false => {
+                    self.list_at(*broker_id, address, paths::COORDINATED_QUEUES)
+                        .await
+                }
+            }
+        });
+        let queues = try_join_all(queries.collect::<Vec<_>>()).await?;
+        let access = self.access(context);
+        let queues = queues.into_iter().flatten();
+        let mut queues: Vec<_> = queues
+            .filter(|it| is_listed(&access, &it.group))
+            .map(|queue| summarise(&access, queue))
+            .collect();
+        queues.sort_by(|a, b| a.group.cmp(&b.group));
+        Ok(QueueList { queues })
+    }
+
+    /// Describes the queues that this broker coordinates. It checks no permission.
+    ///
+    /// # Errors
+    /// Fails if one of the coordinators has moved or does not respond.
+    pub(crate) async fn coordinated_queues(&self) -> OpResult<Vec<QueueDescription>> {
+        let coordinators = self.groups().all_local();
+        let queries = coordinators.iter().map(|it| it.send(SnapshotQueues));
+        let snapshots = try_join_all(queries.collect::<Vec<_>>()).await?;
+        Ok(self.measure_all(snapshots.concat(), LEADER_TIMEOUT).await)
+    }
+
+    /// Adds the values that the leaders report within `timeout` to each snapshot.
+    pub(super) async fn measure_all(
+        &self,
+        snapshots: Vec<QueueSnapshot>,
+        timeout: Duration,
+    ) -> Vec<QueueDescription> {
+        let deadline = Instant::now() + timeout;
+        let queues = snapshots.into_iter().map(|it| self.measure(it, deadline));
+        let queues: Vec<_> = queues.collect();
+        stream::iter(queues).buffered(CONCURRENCY).collect().await
+    }
+
+    async fn measure(&self, snapshot: QueueSnapshot, deadline: Instant) -> QueueDescription {
+        let (image, group) = (self.image(), snapshot.description);
+        let dead_letter_topic = self.share_settings(&group.group).dead_letter_topic;
+        let partitions = group.partitions.iter().filter_map(|state| {
+            let topic = image.topics.get(state.partition.topic_id)?.name.clone();
+            let is_source = Some(&topic) != dead_letter_topic.as_ref();
+            is_source.then(|| self.measure_partition(topic, *state, deadline))
+        });
+        let partitions = stream::iter(partitions.collect::<Vec<_>>());
+        let mut partitions: Vec<_> = partitions.buffered(CONCURRENCY).collect().await;
+        partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        let mut dead_letters = None;
+        if let Some(topic) = dead_letter_topic {
+            let counting = self.count_dead_letters(&topic, &group.partitions);
+            dead_letters = Some(DeadLetterStatus {
+                awaiting_redrive: timeout_at(deadline, counting).await.ok().flatten(),
+                topic,
+                error: snapshot.dead_letter_error,
+            });
+        }
+        let members = group.members.into_iter().map(|member| QueueMember {
+            member_id: member.member.to_string(),
+            client_id: member.client.id,
+            host: member.client.host,
+            topics: member.topics.into_iter().collect(),
+        });
+        QueueDescription {
+            group: group.group.to_string(),
+            coordinator: self.broker_id(),
+            members: members.collect(),
+            totals: QueueCounts::sum(partitions.iter().map(|it| &it.counts)),
+            dead_letters,
+            partitions,
+        }
+    }
+
+    async fn measure_partition(
+        &self,
+        topic: TopicName,
+        state: SharePartitionDescription,
+        deadline: Instant,
+    ) -> QueuePartition {
+        let mut counts = QueueCounts {
+            backlog: None,
+            in_flight: state.leased,
+            delayed: state.delayed,
+            dead_letters_pending: state.dead,
+            oldest_age_seconds: None,
+            acknowledged: state.totals.accepted,
+            redelivered: state.totals.redelivered,
+            dead_lettered: state.totals.dead_lettered,
+            discarded: state.totals.discarded,
+            expired: state.totals.expired,
+        };
+        let querying = async {
+            let Some((log_start, end)) = self.log_range(state.partition).await else {
+                return;
+            };
+            counts.backlog = Some(state.backlog(log_start, end));
+            let oldest = state.start_offset.max(log_start);
+            counts.oldest_age_seconds = match oldest < end {
+                true => record_timestamp(self, state.partition, oldest)
+                    .await
+                    .map(age_seconds),
+                false => Some(0.0),
+            };
+        };
+        let _ = timeout_at(deadline, Box::pin(querying)).await;
+        QueuePartition {
+            topic,
+            partition: state.partition.partition,
+            start_offset: state.start_offset,
+            next_offset: state.next_offset,
+            counts,
+        }
+    }
+
+    /// Returns the number of records in `topic` that no redrive has processed.
+    async fn count_dead_letters(
+        &self,
+        topic: &TopicName,
+        progress: &[SharePartitionDescription],
+    ) -> Option<u64> {
+        let image = self.image();
+        let topic = image.topics.by_name(topic)?;
+        let topic_id = topic.topic_id;
+        let counts = topic.partitions().map(|(partition, _)| async move {
+            let id = TopicIdPartition {
+                topic_id,
+                partition,
+            };
+            let (log_start, end) = self.log_range(id).await?;
+            Some(match progress.iter().find(|it| it.partition == id) {
+                Some(state) => state.backlog(log_start, end),
+                None => OffsetRange::new(log_start, end).count(),
+            })
+        });
+        let counts: Vec<_> = counts.collect();
+        join_all(counts).await.into_iter().sum()
+    }
+
+    /// Returns the log start offset and the high watermark, unless the leader is unavailable.
+    pub(super) async fn log_range(&self, id: TopicIdPartition) -> Option<(Offset, Offset)> {
+        self.with_image(|image| image.partition(id)?.leader)?;
+        let offsets = Box::pin(self.router().offsets(id, None)).await.ok()?;
+        Some((offsets.log_start, offsets.high_watermark))
+    }
+}
+
+/// Removes everything about the topics that the caller may not describe.
+fn hide_topics(access: &Access<'_>, queue: &mut QueueDescription) {
+    let is_visible = |topic: &TopicName| is_topic_visible(access, topic);
+    queue.partitions.retain(|it| is_visible(&it.topic));
+    queue.totals = QueueCounts::sum(queue.partitions.iter().map(|it| &it.counts));
+    queue.dead_letters.take_if(|it| !is_visible(&it.topic));
+    for member in &mut queue.members {
+        member.topics.retain(is_visible);
+    }
+}
+
+fn summarise(access: &Access<'_>, mut queue: QueueDescription) -> QueueSummary {
+    hide_topics(access, &mut queue);
+    let topics: BTreeSet<_> = queue.partitions.into_iter().map(|it| it.topic).collect();
+    QueueSummary {
+        group: queue.group,
+        topics: topics.into_iter().collect(),
+        members: queue.members.len(),
+        totals: queue.totals,
+        dead_letters: queue.dead_letters,
+    }
+}

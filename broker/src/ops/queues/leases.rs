@@ -1,0 +1,112 @@
+//! The calls that workers' operations make to the group's coordinator. Each needs Read on the group;
+//! the callers check the topics.
+//!
+//! Kafka workers send their requests to the partition's leader, so these calls are forwarded for
+//! every listener.
+
+use trimaran_coordinator::{AcknowledgeError, Acknowledgement, GroupId, Lease};
+use trimaran_security::acl::{Operation, Resource};
+
+use super::{Exchange, ReleaseAll, Requeue};
+use crate::coordinators::groups::CoordinatorHandle;
+use crate::ops::forwarding::GroupOperation;
+use crate::ops::security::Access;
+use crate::ops::{OpResult, Ops, RequestContext};
+
+/// The result of each acknowledgement of a request, in order.
+pub(crate) type Acknowledged = Vec<Result<(), AcknowledgeError>>;
+
+impl Ops {
+    /// Applies acknowledgements, and returns once they are as durable as records with `acks=all`.
+    ///
+    /// # Errors
+    /// Fails if the coordinator is unavailable. The acknowledgements may then have been applied.
+    pub(super) async fn acknowledge(
+        &self,
+        context: &RequestContext,
+        group: &GroupId,
+        acknowledgements: Vec<Acknowledgement>,
+    ) -> OpResult<Acknowledged> {
+        self.require_queues()?;
+        let exchange = Exchange {
+            group: group.clone(),
+            acknowledgements,
+            leases: None,
+        };
+        Ok(self.run_at_coordinator(context, &exchange).await?.0)
+    }
+}
+
+pub(super) fn require_read(access: &Access<'_>, group: &GroupId) -> OpResult<()> {
+    access.require(Operation::Read, Resource::group(group.as_str()))
+}
+
+impl GroupOperation for Exchange {
+    const NAME: &'static str = "exchange-leases";
+    const IS_ALWAYS_FORWARDED: bool = true;
+    type Output = (Acknowledged, Vec<Lease>);
+
+    fn group(&self) -> &GroupId {
+        &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.group)
+    }
+
+    async fn run(
+        &self,
+        _ops: &Ops,
+        context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<Self::Output> {
+        let (acknowledged, pending) = coordinator.send(self.clone()).await?;
+        let leases = context.connection.while_open(pending.wait()).await;
+        Ok((acknowledged, leases.transpose()?.unwrap_or_default()))
+    }
+}
+
+impl GroupOperation for ReleaseAll {
+    const NAME: &'static str = "release-leases";
+    const IS_ALWAYS_FORWARDED: bool = true;
+    type Output = ();
+
+    fn group(&self) -> &GroupId {
+        &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.group)
+    }
+
+    async fn run(
+        &self,
+        _ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<()> {
+        Ok(coordinator.send(self.clone()).await?)
+    }
+}
+
+impl GroupOperation for Requeue {
+    const NAME: &'static str = "requeue-records";
+    type Output = Vec<bool>;
+
+    fn group(&self) -> &GroupId {
+        &self.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        require_read(access, &self.group)
+    }
+
+    async fn run(
+        &self,
+        _ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<Vec<bool>> {
+        Ok(coordinator.send(self.clone()).await?)
+    }
+}

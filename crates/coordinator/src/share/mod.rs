@@ -1,0 +1,27 @@
+//! Share groups (KIP-932): queues in which any number of workers lease and acknowledge single records.
+//!
+//! [`ShareGroups`] follows the contract of [`Coordinator`](crate::Coordinator), with one difference:
+//! operations return no records. The owner collects them with [`ShareGroups::take_writes`] before it
+//! replies, so that all operations of a round share one write for each partition.
+//!
+//! Leases and delivery counts are persisted like acknowledgements. Members are not: they only
+//! receive assignments, and join again after a failover.
+//!
+//! Reading order: `messages`, `runs` (the unfinished records of a partition), `partition` (their
+//! transitions), `members`, `groups`, `storage`.
+
+mod groups;
+mod members;
+mod messages;
+mod partition;
+mod runs;
+mod storage;
+
+pub use groups::ShareGroups;
+pub use members::{ShareHeartbeat, ShareHeartbeatReply, ShareMember};
+pub use messages::{
+    AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
+    Disposition, Holder, Lease, LogBounds, OffsetRange, ShareGroupDescription,
+    SharePartitionDescription, ShareTotals, UNFINISHED_RECORDS_MAX,
+};
+pub(crate) use runs::{RecordState, Run};
