@@ -248,8 +248,22 @@ apis! {
         settings::list_config_resources::{ListConfigResourcesRequest, ListConfigResourcesResponse};
     DescribeTopicPartitions = 75 [versions 0..=0] [flexible 0..]
         topics::describe_topic_partitions::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
+    ShareGroupHeartbeat = 76 [versions 1..=1] [flexible 0..]
+        share::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+    ShareGroupDescribe = 77 [versions 1..=1] [flexible 0..]
+        share::share_group_describe::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
+    ShareFetch = 78 [versions 1..=2] [flexible 0..]
+        share::share_fetch::{ShareFetchRequest, ShareFetchResponse};
+    ShareAcknowledge = 79 [versions 1..=2] [flexible 0..]
+        share::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
     AddRaftVoter = 80 [versions 0..=1] [flexible 0..]
         cluster::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
     RemoveRaftVoter = 81 [versions 0..=0] [flexible 0..]
         cluster::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+    DescribeShareGroupOffsets = 90 [versions 0..=1] [flexible 0..]
+        share::describe_share_group_offsets::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
+    AlterShareGroupOffsets = 91 [versions 0..=0] [flexible 0..]
+        share::alter_share_group_offsets::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
+    DeleteShareGroupOffsets = 92 [versions 0..=0] [flexible 0..]
+        share::delete_share_group_offsets::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 }

@@ -25,6 +25,7 @@ mod header;
 pub mod records;
 pub mod security;
 pub mod settings;
+pub mod share;
 pub mod topics;
 pub mod transactions;
 

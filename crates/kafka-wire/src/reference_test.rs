@@ -27,6 +27,7 @@ const UNSHARED_FIELDS: &[(&str, &[&str])] = &[
     ("ApiVersionsRequest", &["cluster_id", "node_id"]),
     ("DeleteGroupsResponse", &["error_message"]),
     ("DescribeLogDirsResponse", &["is_cordoned"]),
+    ("DescribeShareGroupOffsetsResponse", &["lag"]),
     (
         "InitProducerIdRequest",
         &["enable_2_pc", "keep_prepared_txn"],
@@ -39,6 +40,12 @@ const UNSHARED_FIELDS: &[(&str, &[&str])] = &[
     ("OffsetFetchRequest", &["topic_id"]),
     // The reference has separate structs for the versions before 8, which have no topic id.
     ("OffsetFetchResponse", &["topic_id"]),
+    ("ShareAcknowledgeRequest", &["is_renew_ack"]),
+    ("ShareAcknowledgeResponse", &["acquisition_lock_timeout_ms"]),
+    (
+        "ShareFetchRequest",
+        &["share_acquire_mode", "is_renew_ack", "partition_max_bytes"],
+    ),
     ("TxnOffsetCommitRequest", &["topic_id"]),
     ("TxnOffsetCommitResponse", &["topic_id"]),
     ("WriteTxnMarkersRequest", &["transaction_version"]),

@@ -1,4 +1,4 @@
-//! The tagged fields with which Produce and Fetch responses redirect a client (KIP-951).
+//! The fields with which a response redirects its client to a partition's leader (KIP-951).
 
 use crate::codec::messages;
 
