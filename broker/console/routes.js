@@ -8,6 +8,8 @@ import { GroupPage } from "./pages/group.js";
 import { GroupsPage } from "./pages/groups.js";
 import { MetadataLogPage } from "./pages/metadata-log.js";
 import { OverviewPage } from "./pages/overview.js";
+import { QueuePage } from "./pages/queue.js";
+import { QueuesPage } from "./pages/queues.js";
 import { QuorumPage } from "./pages/quorum.js";
 import { QuotasPage } from "./pages/quotas.js";
 import { ReassignmentsPage } from "./pages/reassignments.js";
@@ -31,6 +33,9 @@ const ROUTES = [
   ["topics/*/settings", TopicPage, "settings"],
   ["groups", GroupsPage],
   ["groups/*", GroupPage],
+  ["queues", QueuesPage],
+  ["queues/*", QueuePage, "progress"],
+  ["queues/*/settings", QueuePage, "settings"],
   ["schemas", SubjectsPage],
   ["schemas/*", SubjectPage],
   ["brokers", BrokersPage],

@@ -170,6 +170,29 @@ groups:
           summary: "The group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}."
           runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-consumer-lag'
 
+      - alert: TrimaranQueueBehind
+        expr: max by (cluster, group, topic) (trimaran_broker_queue_oldest_record_age_seconds) > 900
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The oldest record of {{ $labels.topic }} in the queue {{ $labels.group }} is {{ $value | humanizeDuration }} old."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-behind'
+
+      # A queue that rejects many records always has some pending, so they count only while none is stored.
+      - alert: TrimaranQueueDeadLettersBlocked
+        expr: |
+          sum by (cluster, group) (
+            trimaran_broker_queue_dead_letters_pending > 0
+            unless rate(trimaran_broker_queue_dead_lettered_records_total[5m]) > 0
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Dead letters that the queue {{ $labels.group }} cannot store: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-dead-letters-blocked'
+
       # A busy coordinator is always ending some transaction, so that counts only while none commits.
       - alert: TrimaranCoordinatorStuck
         expr: |

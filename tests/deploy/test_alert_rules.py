@@ -33,6 +33,10 @@ DAMAGED = "trimaran_broker_replicas_damaged"
 SCRUBBED = "trimaran_broker_log_scrub_damaged"
 REBUILT = "trimaran_broker_replicas_rebuilt"
 LAG = 'kafka_consumergroup_lag_seconds{consumergroup="billing",topic="orders",partition="0"}'
+QUEUE_LABELS = '{group="workers",topic="jobs",partition="0"}'
+QUEUE_AGE = f"trimaran_broker_queue_oldest_record_age_seconds{QUEUE_LABELS}"
+DEAD_LETTERS_PENDING = f"trimaran_broker_queue_dead_letters_pending{QUEUE_LABELS}"
+DEAD_LETTERED = f"trimaran_broker_queue_dead_lettered_records_total{QUEUE_LABELS}"
 LOADING = 'trimaran_broker_coordinators_loading{topic="__consumer_offsets"}'
 COMMITTED = "trimaran_broker_transactions_committed_total"
 TIMED_OUT = "trimaran_broker_transactions_timed_out_total"
@@ -48,6 +52,7 @@ CONTROLLER_METRICS = {
 BROKER_METRICS = {
     **NODE_METRICS,
     **dict.fromkeys([DIRECTORY_FAILED, OUT_OF_SPACE, DAMAGED, SCRUBBED, REBUILT, LAG, LOADING, TIMED_OUT], (0, 0)),
+    **dict.fromkeys([QUEUE_AGE, DEAD_LETTERS_PENDING, DEAD_LETTERED], (0, 0)),
     FREE: (16, 0),
     'trimaran_broker_log_dir_capacity_bytes{dir="/data"}': (100, 0),
     "trimaran_broker_transactions_ending": (2, 0),
@@ -168,6 +173,14 @@ FAULTS = [
         "ConsumerLag", "warning", 15, BROKER, LAG, 660,
         "The group billing is 11m 0s behind on orders.", {"consumergroup": "billing", "topic": "orders"},
     ),
+    Fault(
+        "QueueBehind", "warning", 15, BROKER, QUEUE_AGE, 960,
+        "The oldest record of jobs in the queue workers is 16m 0s old.", {"group": "workers", "topic": "jobs"},
+    ),
+    Fault(
+        "QueueDeadLettersBlocked", "warning", 5, BROKER, DEAD_LETTERS_PENDING, 7,
+        "Dead letters that the queue workers cannot store: 7.", {"group": "workers"},
+    ),
     Fault("CoordinatorStuck", "warning", 10, BROKER, LOADING, 1, STUCK, TARGET),
     Fault(
         "TransactionsTimingOut", "warning", 30, BROKER, TIMED_OUT, 1,
@@ -237,6 +250,13 @@ def test_ending_transactions_alert_when_none_commits(tmp_path: Path) -> None:
     cluster = Cluster("a")
     cluster.set(BROKER, COMMITTED, 1000)
     evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1, "TrimaranCoordinatorStuck")])
+
+
+def test_pending_dead_letters_fire_no_alert_while_others_are_stored(tmp_path: Path) -> None:
+    cluster = Cluster("a")
+    cluster.set(BROKER, DEAD_LETTERS_PENDING, 7)
+    cluster.set(BROKER, DEAD_LETTERED, 100, step=100)
+    evaluate(tmp_path, cluster.series(), promql_expr_test=[fired_by(MINUTES - 1)])
 
 
 def test_target_that_never_responded_is_recognised_by_its_job_name(tmp_path: Path) -> None:

@@ -3,12 +3,14 @@
 Prometheus uses the configuration from the operations guide. The last test kills nodes, so it must stay last.
 """
 
+import base64
 import contextlib
 import functools
 import http.client
 import json
 import re
 import shutil
+import ssl
 import urllib.parse
 from collections.abc import Iterator
 from pathlib import Path
@@ -23,6 +25,7 @@ from support.programs import background, program, run
 from support.wait import wait_until
 
 PROMETHEUS = "127.0.0.1:9090"
+QUEUE = "/v1/queues/workers"
 METRIC_NAME = re.compile(r"\b(?:trimaran|kafka)_\w+")
 # What Grafana substitutes for the variables. `instance` has the value of "All".
 VARIABLES = {"$cluster": "production", "$instance": ".*", "$__rate_interval": "10m"}
@@ -49,6 +52,24 @@ class MonitoredCluster:
             body = response.read().decode()
         assert response.status == 200, body
         return json.loads(body)["data"]
+
+    def read(self, path: str) -> str:
+        """Reads a file of the cluster, whose file system is mounted only on its host."""
+        return run(*self.host.command("cat", path, cwd=self.directory))
+
+    def call_broker(self, method: str, path: str, body: dict[str, Any]) -> Any:
+        """Sends a request as the administrator, and returns the parsed response."""
+        password = self.read(".trimaran-dev/client/admin.password").strip()
+        credentials = base64.b64encode(f"admin:{password}".encode()).decode()
+        headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
+        tls = ssl.create_default_context(cadata=self.read("certs/ca.pem"))
+        connection = http.client.HTTPSConnection(self.addresses()["broker-1"], context=tls, timeout=60)
+        with self.host.entered(), contextlib.closing(connection):
+            connection.request(method, path, json.dumps(body), headers)
+            response = connection.getresponse()
+            text = response.read().decode()
+        assert response.status == 200, text
+        return json.loads(text)
 
     def values(self, query: str) -> list[float]:
         """Returns the current values of a query, without the NaN that a quantile of no observations has."""
@@ -81,6 +102,16 @@ def configure_prometheus(cluster: MonitoredCluster) -> None:
     (directory / "prometheus.yml").write_text(yaml.safe_dump(config))
 
 
+def create_queue(cluster: MonitoredCluster) -> None:
+    """Acknowledges one record of `orders`, rejects one, and holds a third."""
+    cluster.trimaran("topic create failed-orders --partitions 1")
+    cluster.call_broker("PUT", f"{QUEUE}/settings", {"errors.deadletterqueue.topic.name": "failed-orders"})
+    received = cluster.call_broker("POST", f"{QUEUE}/receive", {"topic": "orders", "max_records": 3, "lease_ms": 3_600_000})
+    first, second, _ = received["records"]
+    cluster.call_broker("POST", f"{QUEUE}/acknowledge", {"receipts": [first["receipt"]]})
+    cluster.call_broker("POST", f"{QUEUE}/reject", {"receipts": [second["receipt"]]})
+
+
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredCluster]:
     directory = tmp_path_factory.mktemp("monitoring")
@@ -102,6 +133,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredClust
         cluster.trimaran("topic create unreplicated --partitions 3 --replication-factor 1")
         cluster.trimaran("produce orders", stdin="".join(f"{number}\n" for number in range(100)))
         cluster.trimaran("consume orders --group billing --count 40")
+        create_queue(cluster)
         yield cluster
 
 
@@ -138,6 +170,22 @@ def test_space_metrics_describe_the_file_system_and_the_replicas(cluster: Monito
     assert all(2**29 < free < 2**30 for free in cluster.values("trimaran_broker_log_dir_free_bytes"))
     replicated = "count(trimaran_broker_log_dir_used_bytes >= scalar(sum(trimaran_broker_produced_bytes_total) > 0))"
     wait_until("every broker stores the produced bytes", lambda: cluster.values(replicated) == [3])
+
+
+def test_only_the_coordinator_reports_the_progress_of_a_queue(cluster: MonitoredCluster) -> None:
+    expected = {
+        "backlog_records": [98],
+        "in_flight_records": [1],
+        "acknowledged_records_total": [1],
+        "dead_lettered_records_total": [1],
+        "dead_letters_awaiting_redrive": [1],
+    }
+
+    def all_are_scraped() -> bool:
+        assert {name: cluster.values(f'trimaran_broker_queue_{name}{{group="workers"}}') for name in expected} == expected
+        return True
+
+    wait_until("the queue's progress is scraped", all_are_scraped)
 
 
 def test_healthy_cluster_has_no_alerts(cluster: MonitoredCluster) -> None:

@@ -41,8 +41,8 @@ export function trend(samples) {
   return html`<span class="toned ${change > 0 ? "warning" : "ok"}">${change > 0 ? "Rising" : "Falling"} ${rate(Math.abs(change))}</span>`;
 }
 
-/** @param {Row} group */
-function topicNames({ topics }) {
+/** @param {{topics: string[]}} group */
+export function topicNames({ topics }) {
   const more = topics.length - LISTED_TOPICS_MAX;
   return `${topics.slice(0, LISTED_TOPICS_MAX).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
 }

@@ -30,7 +30,7 @@ const DESTRUCTIVE = /^(log\.)?(retention\.(ms|minutes|hours|bytes)|cleanup\.poli
  * @param {string} name
  * @param {string | null} value
  */
-function readable(name, value) {
+export function readable(name, value) {
   if (value === null || !/^\d{4,15}$/.test(value)) return null;
   if (name.endsWith(".ms")) return duration(Number(value) / 1000);
   return name.endsWith(".bytes") ? bytes(Number(value)) : null;

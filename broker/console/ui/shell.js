@@ -25,6 +25,7 @@ const NAVIGATION = [
       ["Overview", "", "overview"],
       ["Topics", "topics", "topics"],
       ["Consumer groups", "groups", "groups"],
+      ["Queues", "queues", "queue"],
       ["Schemas", "schemas", "schema"],
     ],
   ],

@@ -96,3 +96,64 @@ test("an offset above 2^53 is not rounded", async ({ page }) => {
   await page.goto(`${cluster.url}/console/groups/far`);
   await expect(column(page, "Offsets", 3)).toHaveText(["9,007,199,254,740,993"]);
 });
+
+test("a queue shows its progress, and is redriven, configured and deleted", async ({ page, expectedFailures }) => {
+  const name = "<b>mail</b> a?c#d%";
+  const url = `/v1/queues/${encodeURIComponent(name)}`;
+  const receive = async (max_records) =>
+    (await cluster.call("POST", `${url}/receive`, { topic: "jobs", max_records, lease_ms: 3_600_000 })).records;
+  await page.goto(`${cluster.url}/console/`);
+  await link(page, "Queues").click();
+  await expect(page.getByText("No queues yet")).toBeVisible();
+
+  await cluster.createTopic("jobs");
+  await cluster.produce(
+    "jobs",
+    Array.from({ length: 7 }, (_, i) => ({ key: `${100 + i}`, value: "1", timestamp: START })),
+  );
+  await cluster.call("PUT", `${url}/settings`, { "errors.deadletterqueue.topic.name": "failed-jobs" });
+  const receipts = (await receive(7)).map((record) => record.receipt);
+  expect(receipts).toHaveLength(7);
+  await cluster.call("POST", `${url}/acknowledge`, { receipts: [receipts[0]] });
+  await cluster.call("POST", `${url}/reject`, { receipts: [receipts[1]] });
+  await cluster.call("POST", `${url}/release`, { receipts: receipts.slice(2, 4), delay_ms: 3_600_000 });
+  await cluster.call("POST", `${url}/release`, { receipts: [receipts[4]] });
+  await receive(1);
+  const age = /^2(\.1)? h$/;
+  await expect(rows(page, "Queues").locator("td")).toHaveText([name, "jobs", "6", "3", "2", age, "1", "Blocked"]);
+  await review(page, "queues");
+
+  await link(page, name).click();
+  const warning = page.getByRole("status").filter({ hasText: "Dead letters cannot be stored" });
+  await expect(warning).toContainText("The queue keeps 1 record");
+  await expect(page.locator(".stats dd")).toHaveText(["6", "3", "2", age, "1", "1", "–"]);
+  await review(page, "queue");
+  await cluster.createTopic("failed-jobs");
+  await expect(stat(page, "Dead letters")).toHaveText("1");
+  await expect(warning).toHaveCount(0);
+  await expect(rows(page, "Partitions").locator("td")).toHaveText(["jobs", "0", "2", "5", "3", "2", age, "1", "1"]);
+  await link(page, "Browse dead letters").click();
+  await expect(column(page, "Records", 4)).toHaveText(["101"]);
+  await page.goBack();
+
+  await button(page, "Redrive").click();
+  await submit(page);
+  await expect(page.getByText("Sent back 1 dead letter.")).toBeVisible();
+  await expect(stat(page, "Dead letters")).toHaveText("0");
+  expect(await receive(1)).toMatchObject([{ offset: 1 }]);
+
+  await link(page, "Settings").click();
+  const limit = rows(page, "Settings").filter({ hasText: "share.delivery.count.limit" });
+  await button(page, "Edit share.delivery.count.limit").click();
+  await submit(page, { Value: "9" });
+  await expect(limit).toContainText(/9\s*Queue/);
+  await button(page, "Reset share.delivery.count.limit").click();
+  await submit(page);
+  await expect(limit).toContainText(/5\s*Default/);
+
+  // The queue's page may poll once more before it closes.
+  expectedFailures.push(404);
+  await button(page, "Delete queue").click();
+  await submit(page, { [`Type ${name} to confirm`]: name });
+  await expect(page.getByText("No queues yet")).toBeVisible();
+});

@@ -49,6 +49,7 @@ test("every page loads over TLS for an administrator", async ({ page }) => {
     ["topics/orders/settings", "cleanup.policy"],
     ["groups", "billing"],
     ["groups/billing", "Committed offset"],
+    ["queues", "No queues yet"],
     ["schemas", "No schemas yet"],
     ["brokers", "free of"],
     ["brokers/2", "advertised.listeners"],

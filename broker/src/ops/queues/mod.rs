@@ -13,6 +13,7 @@ mod dead_letters;
 mod describe;
 mod json_records;
 mod leases;
+mod metrics;
 mod reading;
 mod receipts;
 mod receive;

@@ -126,7 +126,11 @@ impl App {
     /// Renders the current metrics as OpenMetrics text.
     async fn metrics_page(&self) -> String {
         let collected = match self.ops() {
-            Some(ops) => Some(tokio::join!(ops.group_metrics(), ops.transaction_metrics())),
+            Some(ops) => Some(tokio::join!(
+                ops.group_metrics(),
+                ops.queue_metrics(),
+                ops.transaction_metrics()
+            )),
             None => None,
         };
         self.metrics.text(|registry| {
@@ -136,8 +140,9 @@ impl App {
                 ops.throttles.register_metrics(registry);
                 metrics::register_space(registry, &ops.router().local().log_dirs());
             }
-            if let Some((groups, transactions)) = collected {
+            if let Some((groups, queues, transactions)) = collected {
                 groups.register(registry);
+                queues.register(registry);
                 transactions.register(registry);
             }
         })
