@@ -18,8 +18,8 @@ use super::fast_path::{ClientRoutes, TOPIC};
 use super::group_forwarding::{self, GroupRoutesState};
 use super::openapi::{self, Routes};
 use super::{
-    App, RestCompat, cluster_changes, console, diagnosis, schemas, search, security, summary, v2,
-    v3, views,
+    App, RestCompat, cluster_changes, console, diagnosis, queues, schemas, search, security,
+    summary, v2, v3, views,
 };
 use crate::ops::security::ListenerSecurity;
 
@@ -71,6 +71,7 @@ fn routes(forward_to_coordinator: &dyn Fn(Routes, &'static str) -> Routes) -> Ro
         .merge(diagnosis::routes())
         .merge(summary::routes())
         .merge(search::routes())
+        .merge(queues::routes())
         .merge(security::routes())
         .merge(schemas::routes())
         .merge(console::routes())

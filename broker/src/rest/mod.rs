@@ -7,6 +7,7 @@
 //!
 //! - `v2` and `v3` implement those versions of the Kafka REST API.
 //! - `schemas` implements Confluent's Schema Registry API.
+//! - `queues` and `group_settings` serve the routes under `/v1/queues`.
 //! - `views`, `cluster_changes`, `diagnosis`, `summary`, `search` and `security` serve Trimaran's own
 //!   routes for operators.
 //! - `console` serves the files of the web console, which calls the other routes.
@@ -34,8 +35,10 @@ mod diagnosis;
 mod error;
 mod fast_path;
 pub(crate) mod group_forwarding;
+mod group_settings;
 mod openapi;
 mod params;
+mod queues;
 mod record_stream;
 mod request_body;
 mod schemas;
@@ -75,6 +78,8 @@ mod links_test;
 mod memory_test;
 #[cfg(test)]
 mod produce_test;
+#[cfg(test)]
+mod queues_test;
 #[cfg(test)]
 mod schema_records_test;
 #[cfg(test)]

@@ -14,7 +14,8 @@ use tokio::sync::watch;
 use tower::ServiceExt as _;
 use trimaran_api::rpc::Connector;
 use trimaran_coordinator::CoordinatorSettings;
-use trimaran_metadata::MetadataImage;
+use trimaran_metadata::record::FeatureLevel;
+use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_security::SecurityProtocol;
 use trimaran_security::acl::{Acl, Operation, PatternType, Permission, Resource};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
@@ -128,6 +129,18 @@ impl TestBroker {
             mode: AuthorizerMode::Enforce,
             ..Security::default()
         })
+    }
+
+    /// Adds a topic with one partition, and upgrades to the `metadata.version` that queues need.
+    pub(crate) fn with_queue_topic(self, topic: &str) -> Self {
+        let level = FeatureLevel {
+            name: MetadataVersion::FEATURE.to_owned(),
+            level: MetadataVersion::V6.0,
+        };
+        let image = with_topic(&self.images.borrow(), topic, 9, 1);
+        let image = image.replay_pending(&[level.into()]).unwrap();
+        self.images.send_replace(Arc::new(image));
+        self
     }
 
     /// Changes the metadata.

@@ -175,6 +175,7 @@ fn byte_quota(method: &Method, path: &str) -> Option<QuotaKind> {
         ] => is_post.then_some(QuotaKind::ProducerByteRate),
         ["topics", _, "partitions", _, "records" | "messages"]
         | ["v1", "topics", _, "search"]
+        | ["v1", "queues", _, "receive"]
         | ["consumers", _, "instances", _, "records"]
         | ["consumers", _, "instances", _, "topics", _] => Some(QuotaKind::ConsumerByteRate),
         _ => None,
@@ -401,6 +402,8 @@ mod tests {
             (Method::POST, "/topics/t//", Some(produce)),
             (Method::GET, "/topics/records", None),
             (Method::POST, "/v1/topics/t/search", Some(fetch)),
+            (Method::POST, "/v1/queues/g/receive", Some(fetch)),
+            (Method::POST, "/v1/queues/g/acknowledge", None),
             (
                 Method::POST,
                 "/kafka/v3/clusters/c/topics/t/records:batch",

@@ -41,6 +41,7 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::POST, paths::PARTITION_DELETE_RECORDS, Caller::Broker),
     (Method::POST, paths::TRANSACTION_PARTITION, Caller::Broker),
     (Method::GET, paths::COORDINATED_GROUPS, Caller::Broker),
+    (Method::GET, paths::COORDINATED_QUEUES, Caller::Broker),
     (Method::GET, paths::LEADER_LOGS, Caller::Broker),
     (Method::GET, paths::TOPIC_LEADER_LOGS, Caller::Broker),
     (Method::GET, paths::GROUP_REPORT, Caller::Broker),
@@ -51,6 +52,10 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::POST, paths::DIAGNOSIS_VIEWS, Caller::Broker),
     (Method::POST, "/v1/group-operations/consume", Caller::Broker),
     (Method::POST, "/v1/group-operations/delete-group", Caller::Broker),
+    (Method::POST, "/v1/group-operations/exchange-leases", Caller::Broker),
+    (Method::POST, "/v1/group-operations/release-leases", Caller::Broker),
+    (Method::POST, "/v1/group-operations/requeue-records", Caller::Broker),
+    (Method::POST, "/v1/group-operations/describe-queue", Caller::Broker),
     (Method::GET, "/v1/unknown", Caller::Broker),
 ];
 

@@ -197,10 +197,14 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
         mode: AuthorizerMode::Report,
         ..Security::default()
     });
+    let with_queues = &TestBroker::serving().with_queue_topic("jobs");
     let operations = operations();
     let checks = operations.iter().flat_map(|operation| {
-        let is_about_acls = operation.route.contains("/acls");
-        let broker = if is_about_acls { reporting } else { broker };
+        let broker = match &operation.route {
+            route if route.contains("/acls") => reporting,
+            route if route.contains("/queues") => with_queues,
+            _ => broker,
+        };
         let examples = example_requests(operation, &fill_path(&operation.path())).into_iter();
         examples.map(move |request| assert_documented_response(broker, operation, request))
     });

@@ -42,7 +42,7 @@ const PARAMS: &[PathParamSpec] = &[
     },
     PathParamSpec {
         name: "group",
-        description: "The consumer group id. It may contain any characters, percent-encoded.",
+        description: "The id of the consumer group or queue. It may contain any characters, percent-encoded.",
         error_statuses: &[404],
         schema: || json!({ "type": "string", "minLength": 1 }),
     },

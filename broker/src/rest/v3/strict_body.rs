@@ -30,6 +30,24 @@ impl<T: DeserializeOwned + Send> FromRequest<Arc<App>> for StrictBody<T> {
     }
 }
 
+/// Like [`StrictBody`], except that an empty body of any content type stands for `T::default()`.
+#[derive(Debug)]
+pub(in crate::rest) struct OptionalStrictBody<T>(pub(in crate::rest) T);
+
+impl<T: DeserializeOwned + Default + Send> FromRequest<Arc<App>> for OptionalStrictBody<T> {
+    type Rejection = HttpError;
+
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
+        let (parts, body) = request.into_parts();
+        let body = request_body::read(&app.body_budget, &parts.headers, body).await?;
+        if body.bytes.trim_ascii().is_empty() {
+            return Ok(Self(T::default()));
+        }
+        check_content_type(&parts.headers)?;
+        Ok(Self(parse(&body.bytes)?))
+    }
+}
+
 /// Reads and parses a body like `StrictBody`, for a request that has already been split into
 /// headers and body.
 pub(super) async fn read<T: DeserializeOwned>(

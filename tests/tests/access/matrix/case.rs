@@ -43,6 +43,7 @@ pub(super) struct Resources {
     pub producer_epoch: i16,
     pub schema_id: String,
     pub schema_guid: String,
+    pub receipt: String,
 }
 
 impl Resources {
@@ -85,7 +86,7 @@ impl Resources {
 
     /// Replaces the placeholders in a path, a body or an expected text.
     pub(super) fn fill(&self, template: &str) -> String {
-        let values: [(&str, &str); 16] = [
+        let values: [(&str, &str); 17] = [
             ("{topic}", &self.name(ResourceType::Topic)),
             ("{group}", &self.name(ResourceType::Group)),
             ("{transaction}", &self.name(ResourceType::TransactionalId)),
@@ -94,6 +95,7 @@ impl Resources {
             ("{version}", "1"),
             ("{id}", &self.schema_id),
             ("{guid}", &self.schema_guid),
+            ("{receipt}", &self.receipt),
             ("{number}", &self.number),
             ("{cluster}", &self.cluster_id),
             ("{controller}", &self.controller_address),

@@ -52,6 +52,14 @@ pub(super) enum Fixture {
     ClassicMember,
     /// The group has a member of the consumer protocol, which has subscribed to the topic.
     Member,
+    /// The group is a queue that has acknowledged the topic's record.
+    Queue,
+    /// The group is a queue, and an HTTP worker has leased the topic's record.
+    Lease,
+    /// The group is a queue with a Kafka member, which has subscribed to the topic.
+    ShareMember,
+    /// The topic is the group's dead-letter topic.
+    DeadLetterTopic,
     /// The transactional id has a producer id.
     Producer,
     /// The producer has a transaction with the partition and the group.
@@ -336,6 +344,37 @@ impl Setup<'_> {
         Ok(true)
     }
 
+    /// Creates a fixture through the routes for queues. Returns false for any other fixture.
+    async fn create_in_queue(&self, resources: &mut Resources, fixture: Fixture) -> Result<bool> {
+        let topic = resources.name(ResourceType::Topic);
+        match fixture {
+            Fixture::Queue | Fixture::Lease => {
+                let path = resources.fill("/v1/queues/{group}/receive");
+                let body = json!({ "topic": topic, "lease_ms": LONG_MS });
+                let response = self.http(ADMIN, Method::POST, &path, body).await?;
+                let receipt = response["records"][0]["receipt"].as_str();
+                resources.receipt = receipt.context("the queue has no record")?.to_owned();
+            }
+            Fixture::DeadLetterTopic => {
+                let settings = json!({ "errors.deadletterqueue.topic.name": topic });
+                self.configure_queue(resources, settings).await?;
+            }
+            _ => return Ok(false),
+        }
+        if fixture == Fixture::Queue {
+            let path = resources.fill("/v1/queues/{group}/acknowledge");
+            let body = json!({ "receipts": [resources.receipt] });
+            self.http(ADMIN, Method::POST, &path, body).await?;
+        }
+        Ok(true)
+    }
+
+    async fn configure_queue(&self, resources: &Resources, settings: Value) -> Result<()> {
+        let path = resources.fill("/v1/queues/{group}/settings");
+        self.http(ADMIN, Method::PUT, &path, settings).await?;
+        Ok(())
+    }
+
     /// Waits until partition 0 has exactly these replicas, all in sync.
     async fn wait_for_replicas(&self, topic: &str, brokers: &[i32]) -> Result<()> {
         until("a reassignment", TIMEOUT, async || {
@@ -357,6 +396,7 @@ impl Setup<'_> {
             if self
                 .create_in_registry(&mut case.resources, fixture)
                 .await?
+                || self.create_in_queue(&mut case.resources, fixture).await?
                 || self.create_over_http(case, fixture).await?
             {
                 continue;
@@ -450,6 +490,16 @@ impl Setup<'_> {
                     rebalance_timeout_ms: LONG_MS,
                     subscribed_topic_names: Some(vec![resources.topic()]),
                     topic_partitions: Some(vec![])
+                });
+                call(admin, 1, request).await.map(drop)
+            }
+            Fixture::ShareMember => {
+                let settings = json!({ "share.session.timeout.ms": LONG_MS });
+                self.configure_queue(resources, settings).await?;
+                let request = message!(ShareGroupHeartbeatRequest {
+                    group_id: resources.group(),
+                    member_id: text("member"),
+                    subscribed_topic_names: Some(vec![resources.topic()])
                 });
                 call(admin, 1, request).await.map(drop)
             }

@@ -4,8 +4,8 @@
 //! the other routes. A row without needs requires only a login.
 
 use super::fixtures::Fixture::{
-    Acl, Assignment, Consumer, NoTopic, Offsets, OtherPreferredLeader, Reassignment, Schema,
-    SubjectLevel, SubjectMode, Subscription, Topic, User,
+    Acl, Assignment, Consumer, DeadLetterTopic, Lease, NoTopic, Offsets, OtherPreferredLeader,
+    Queue, Reassignment, Schema, SubjectLevel, SubjectMode, Subscription, Topic, User,
 };
 use super::fixtures::SCHEMA;
 use super::row::Consequence::{DenialWith, NotFound};
@@ -21,6 +21,7 @@ pub(super) fn rows() -> Vec<Row> {
         settings(),
         groups(),
         consumers(),
+        queues(),
         schemas(),
     ];
     tables.into_iter().flatten().collect()
@@ -264,6 +265,27 @@ fn consumers() -> Vec<Row> {
         instance("POST /positions").body(OFFSETS).needs("Read T").given(&[Assignment]),
         instance("POST /positions/beginning").body(PARTITIONS).needs("Read T").given(&[Assignment]),
         instance("POST /positions/end").body(PARTITIONS).needs("Read T").given(&[Assignment]),
+    ]
+}
+
+#[rustfmt::skip]
+fn queues() -> Vec<Row> {
+    let queue = |line| under("/v1/queues/{group}", line);
+    let with_receipt = |line| queue(line).body(r#"{"receipts": ["{receipt}"]}"#).needs("Read G, Read T").given(&[Lease]);
+    vec![
+        http("GET /v1/queues").shows("{group}", "Describe C | Describe G").given(&[Queue]),
+        http("GET /v1/queues").shows("{topic}", "Describe C | Describe G, Describe T").given(&[Queue]),
+        queue("GET").needs("Describe G").shows("{topic}", "Describe T").given(&[Queue]),
+        queue("DELETE").needs("Delete G").given(&[Queue]).audits("delete_group"),
+        queue("POST /receive").body(r#"{"topic": "{topic}", "wait_ms": 0}"#).needs("Read G, Read T"),
+        with_receipt("POST /acknowledge"),
+        with_receipt("POST /extend"),
+        with_receipt("POST /release"),
+        with_receipt("POST /reject"),
+        queue("POST /redrive").needs("Read G, Read T").given(&[Queue, DeadLetterTopic]).audits("redrive_queue"),
+        queue("GET /settings").needs("DescribeConfigs G"),
+        queue("PUT /settings").body(r#"{"share.delivery.count.limit": 3}"#).needs("AlterConfigs G").audits("alter_configs"),
+        queue("PUT /settings").body(r#"{"errors.deadletterqueue.topic.name": "{topic}"}"#).needs("AlterConfigs G, Write T").audits("alter_configs"),
     ]
 }
 

@@ -7,12 +7,13 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use kafka_protocol::messages::BrokerId;
+use kafka_protocol::messages::{BrokerId, ShareAcknowledgeRequest, ShareFetchRequest};
+use kafka_protocol::protocol::Request as _;
 
 use super::case::Resources;
 use super::fixtures::Fixture::{
-    Acl, ClassicMember, Member, NoTopic, Offsets, OtherPreferredLeader, Producer, Reassignment,
-    Topic, Transaction, TransactionalRecord, User,
+    Acl, ClassicMember, Lease, Member, NoTopic, Offsets, OtherPreferredLeader, Producer, Queue,
+    Reassignment, ShareMember, Topic, Transaction, TransactionalRecord, User,
 };
 use super::row::Consequence::DenialWith;
 use super::row::{KafkaRequest, Request, Row};
@@ -28,6 +29,7 @@ pub(super) fn rows() -> Vec<Row> {
         settings(),
         cluster(),
         groups(),
+        share_groups(),
         transactions(),
         security(),
     ];
@@ -131,6 +133,13 @@ fn settings() -> Vec<Row> {
             .needs("AlterConfigs T").audits("alter_configs"),
         kafka!(IncrementalAlterConfigsRequest, 0..=1, |_| { resources: [{ resource_type: 4, configs: [{ name: text("log.retention.ms"), value: Some(text("86400000")) }] }] })
             .needs("AlterConfigs C").audits("alter_configs"),
+        kafka!(AlterConfigsRequest, 0..=2, |r| { resources: [{ resource_type: 32, resource_name: r.group(), configs: [{ name: text("share.delivery.count.limit"), value: Some(text("3")) }] }] })
+            .needs("AlterConfigs G").audits("alter_configs"),
+        kafka!(IncrementalAlterConfigsRequest, 0..=1, |r| { resources: [{ resource_type: 32, resource_name: r.group(), configs: [{ name: text("share.delivery.count.limit"), value: Some(text("3")) }] }] })
+            .needs("AlterConfigs G").audits("alter_configs"),
+        // Unlike Kafka, Trimaran requires Write on the dead-letter topic, which the brokers then write to.
+        kafka!(IncrementalAlterConfigsRequest, 0..=1, |r| { resources: [{ resource_type: 32, resource_name: r.group(), configs: [{ name: text("errors.deadletterqueue.topic.name"), value: Some(r.topic()) }] }] })
+            .needs("AlterConfigs G, Write T").audits("alter_configs"),
     ]
 }
 
@@ -192,6 +201,57 @@ fn groups() -> Vec<Row> {
         kafka!(OffsetDeleteRequest, 0..=0, |r| { group_id: r.group(), topics: [{ name: r.topic(), partitions: [{ partition_index: 0 }] }] })
             .needs("Delete G, Read T").given(&[Offsets]).audits("delete_offsets"),
     ]
+}
+
+/// The `kafka-protocol` crate lacks version 2 of ShareFetch and ShareAcknowledge, and version 1 of
+/// DescribeShareGroupOffsets.
+#[rustfmt::skip]
+fn share_groups() -> Vec<Row> {
+    vec![
+        kafka!(ShareGroupHeartbeatRequest, 1..=1, |r| { group_id: r.group(), member_id: text("member"), subscribed_topic_names: Some(vec![r.topic()]) })
+            .needs("Read G, Describe T"),
+        kafka!(ShareGroupDescribeRequest, 1..=1, |r| { group_ids: vec![r.group()] }).needs("Describe G, Describe T").given(&[ShareMember]),
+        row(1..=1, open_share_session).needs("Read G, Read T").given(&[Queue]),
+        // Another worker holds the record, so a permitted request fails with INVALID_RECORD_STATE.
+        share_acknowledge().needs("Read G, Read T").given(&[Lease]).fails_with(121),
+        kafka!(DescribeShareGroupOffsetsRequest, 0..=0, |r| { groups: [{ group_id: r.group(), topics: Some([{ topic_name: r.topic(), partitions: vec![0] }]) }] })
+            .needs("Describe G, Describe T").given(&[Queue]),
+        kafka!(DescribeShareGroupOffsetsRequest, 0..=0, |r| { groups: [{ group_id: r.group(), topics: None }] })
+            .needs("Describe G").shows("{topic}", "Describe T").given(&[Queue]),
+        kafka!(AlterShareGroupOffsetsRequest, 0..=0, |r| { group_id: r.group(), topics: [{ topic_name: r.topic(), partitions: [{ start_offset: 0 }] }] })
+            .needs("Read G, Read T").given(&[Queue]),
+        kafka!(DeleteShareGroupOffsetsRequest, 0..=0, |r| { group_id: r.group(), topics: [{ topic_name: r.topic() }] })
+            .needs("Delete G, Read T").given(&[Queue]),
+    ]
+}
+
+fn open_share_session(r: &Resources) -> ShareFetchRequest {
+    message!(ShareFetchRequest {
+        group_id: Some(r.group()), member_id: Some(text("member")), max_records: 1, batch_size: 1,
+        topics: [{ topic_id: r.created_topic.topic_id, partitions: [{ partition_index: 0 }] }]
+    })
+}
+
+/// Creates the row for ShareAcknowledge, whose connection must first open a share session.
+fn share_acknowledge() -> Row {
+    Row::new(Request::Kafka(KafkaRequest {
+        key: ShareAcknowledgeRequest::KEY,
+        versions: 1..=1,
+        send: Box::new(|connection, version, r| {
+            let fetch = open_share_session(r);
+            let request = message!(ShareAcknowledgeRequest {
+                group_id: Some(r.group()), member_id: Some(text("member")), share_session_epoch: 1,
+                topics: [{ topic_id: r.created_topic.topic_id, partitions: [{
+                    acknowledgement_batches: [{ acknowledge_types: vec![1] }]
+                }] }]
+            });
+            async move {
+                connection.call(version, &fetch).await?;
+                Ok(format!("{:?}", connection.call(version, &request).await?))
+            }
+            .boxed_local()
+        }),
+    }))
 }
 
 #[rustfmt::skip]

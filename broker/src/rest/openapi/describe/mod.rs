@@ -1,7 +1,8 @@
 //! The OpenAPI descriptions of all routes. Describe a new route in the file of its API: `v2`, `v3`,
-//! `schemas`, `security`, `admin`, `summary` or `search`.
+//! `queues`, `schemas`, `security`, `admin`, `summary` or `search`.
 
 mod admin;
+mod queues;
 mod schemas;
 mod search;
 mod security;
@@ -19,6 +20,7 @@ pub(super) fn operations() -> Vec<Operation> {
     [
         v2::operations(),
         v3::operations(),
+        queues::operations(),
         schemas::operations(),
         security::operations(),
         admin::operations(),
