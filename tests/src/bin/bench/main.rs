@@ -22,6 +22,7 @@ mod many;
 mod options;
 mod probe;
 mod produce;
+mod queues;
 mod report;
 mod resources;
 mod row;
@@ -99,6 +100,9 @@ async fn run(options: &Options) -> Result<()> {
     }
     if options.is_selected(Part::Groups) {
         groups::measure(options, &mut report).await?;
+    }
+    if options.is_selected(Part::Queues) {
+        queues::measure(options, &mut report).await?;
     }
     if options.is_selected(Part::Many) {
         many::measure(options, &mut report).await?;

@@ -45,6 +45,9 @@ pub(crate) enum Part {
     /// Consumer groups: time to the first record, session expiry, commits, rebalances, idle members
     /// and coordinator loading.
     Groups,
+    /// Queues: the share consumer's throughput compared with Apache Kafka, and the latency and
+    /// throughput of HTTP workers.
+    Queues,
     /// Startup time and resource usage of one broker with 10,000 partitions.
     Many,
     /// Catch-up time of a new replica, compared with a plain copy of the same bytes.
@@ -201,6 +204,16 @@ impl Options {
     /// Number of groups with 1,000 committed offsets each.
     pub(crate) const fn loaded_groups(&self) -> u32 {
         if self.quick { 10 } else { 100 }
+    }
+
+    /// Number of records that are loaded for the share consumers.
+    pub(crate) const fn queue_records(&self) -> u32 {
+        if self.quick { 200_000 } else { 1_000_000 }
+    }
+
+    /// Number of records sent to a waiting HTTP worker, a multiple of the nine pairs of brokers.
+    pub(crate) const fn queue_latency_samples(&self) -> usize {
+        if self.quick { 108 } else { 900 }
     }
 
     /// How long one row of the produce table is measured.
