@@ -22,6 +22,7 @@ use crate::metadata::MetadataCommand;
 use crate::output::OutputFormat;
 use crate::produce::ProduceArguments;
 use crate::profile::ProfileArguments;
+use crate::queue::QueueCommand;
 use crate::quorum::QuorumArguments;
 use crate::quota::QuotaArguments;
 use crate::reassign::ReassignArguments;
@@ -98,6 +99,9 @@ pub(crate) enum Command {
     /// Show consumer groups, and reset their offsets.
     #[command(subcommand)]
     Group(GroupCommand),
+    /// Receive and acknowledge the records of queues (share groups), and redrive dead letters.
+    #[command(subcommand, after_help = crate::queue::EXAMPLES)]
+    Queue(QueueCommand),
     /// Inspect cluster metadata and the metadata log.
     #[command(subcommand)]
     Metadata(MetadataCommand),
@@ -183,6 +187,10 @@ mod tests {
                 "-1h",
             ],
             vec!["trimaran", "group", "seek", "g", "-t", "t"],
+            vec!["trimaran", "queue", "describe", ".."],
+            vec!["trimaran", "queue", "acknowledge", "g"],
+            vec!["trimaran", "queue", "receive", "g", "t", "--wait", "61s"],
+            vec!["trimaran", "queue", "extend", "g", "r", "--lease", "999ms"],
             vec!["trimaran", "schema", "show"],
             vec!["trimaran", "schema", "show", "s", "--id", "1"],
             vec!["trimaran", "schema", "delete", "s", "0"],

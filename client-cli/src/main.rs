@@ -11,6 +11,7 @@ mod certs;
 mod clients;
 mod completion;
 mod config;
+mod confirmation;
 mod connection;
 mod consume;
 mod demo;
@@ -32,6 +33,7 @@ mod partition_reader;
 mod password;
 mod produce;
 mod profile;
+mod queue;
 mod quorum;
 mod quota;
 mod reassign;
@@ -101,6 +103,7 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::Topic(topic) => topic.run(&options.connect()?, printer).await,
             Command::Schema(schema) => Box::pin(schema.run(&options.connect()?, printer)).await,
             Command::Group(group) => group.run(&options.connect()?, printer).await,
+            Command::Queue(queue) => Box::pin(queue.run(&options.connect()?, printer)).await,
             Command::Produce(produce) => Box::pin(produce.run(&options.connect()?, printer)).await,
             Command::Consume(consume) => consume.run(&options.connect()?, printer).await,
             Command::Metadata(metadata) => metadata.run(&options.connect()?, printer).await,

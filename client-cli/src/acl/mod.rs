@@ -3,8 +3,6 @@
 mod check;
 mod rules;
 
-use std::io::IsTerminal as _;
-
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use serde_json::json;
@@ -13,6 +11,7 @@ use trimaran_api::rest::security::{
     AclBinding, AclData, AclPatternType, AclPermission, CreateAclsBody, DeletedAcls,
 };
 
+use crate::confirmation::confirm;
 use crate::connection::{Connection, ConnectionOptions};
 use crate::failure::{Failure, Result};
 use crate::output::{Printer, notice, table};
@@ -204,23 +203,15 @@ fn exact_query(acl: &AclBinding) -> [(&'static str, String); 7] {
 
 fn confirm_removal(acls: &[AclBinding]) -> Result {
     let count = acls.len();
-    if !(std::io::stdin().is_terminal() && std::io::stderr().is_terminal()) {
-        return Err(Failure::usage(format!(
+    let question = format!("{}\nRemove all of these ({count})?", format_acls(acls));
+    match confirm(&question) {
+        Some(true) => Ok(()),
+        Some(false) => Err(Failure::failed("nothing was removed")),
+        None => Err(Failure::usage(format!(
             "removing ACLs by a filter needs confirmation; matches: {count}"
         ))
         .try_next("the same command with --yes")
-        .with_note(format_acls(acls)));
-    }
-    notice(&format!(
-        "{}\nRemove all of these ({count})? [y/N]",
-        format_acls(acls)
-    ));
-    let mut reply = String::new();
-    let is_read = std::io::stdin().read_line(&mut reply).is_ok();
-    if is_read && ["y", "yes"].contains(&reply.trim().to_ascii_lowercase().as_str()) {
-        Ok(())
-    } else {
-        Err(Failure::failed("nothing was removed"))
+        .with_note(format_acls(acls))),
     }
 }
 

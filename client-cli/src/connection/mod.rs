@@ -41,7 +41,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const READ_RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a mutating request. It is long because topic creation waits until the partition
 /// leaders are serving.
-const MUTATION_TIMEOUT: Duration = Duration::from_secs(45);
+pub(crate) const MUTATION_TIMEOUT: Duration = Duration::from_secs(45);
 /// Pause between rounds over all servers.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 /// How often a read waits for a `Retry-After`. Concurrent reads share one quota, so a read may be
@@ -302,9 +302,7 @@ impl Connection {
             unreachable += usize::from(error.is_unreachable());
             let is_round_over = tries.is_multiple_of(self.servers.addresses().len().max(1));
             let all_unreachable = is_round_over && unreachable == tries;
-            let is_final =
-                !error.cause.is_retriable() || error.remedy.is_some() || is_not_found(&error);
-            if is_final || all_unreachable || Instant::now() >= deadline {
+            if !error.is_transient() || all_unreachable || Instant::now() >= deadline {
                 return Err(error);
             }
             if is_round_over {
@@ -332,7 +330,19 @@ impl Connection {
                 None => request,
             }
         };
-        self.send_at_most_once(request).await
+        Ok(self.send_at_most_once(request, MUTATION_TIMEOUT).await?)
+    }
+
+    /// Sends a `POST` as [`Connection::send_mutation`] does, but with its own timeout, and returns
+    /// errors unconverted.
+    pub(crate) async fn post_at_most_once<B: Serialize, T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &B,
+        timeout: Duration,
+    ) -> Result<T, RequestError> {
+        let request = |http: &Client, base: &str| http.post(url(base, path)).json(body);
+        self.send_at_most_once(request, timeout).await
     }
 
     /// Sends a `DELETE` with `query`, as [`Connection::send_mutation`] does.
@@ -341,18 +351,18 @@ impl Connection {
         path: &str,
         query: &[(&str, String)],
     ) -> Result<T> {
-        self.send_at_most_once(|http, base| http.delete(url(base, path)).query(query))
-            .await
+        let request = |http: &Client, base: &str| http.delete(url(base, path)).query(query);
+        Ok(self.send_at_most_once(request, MUTATION_TIMEOUT).await?)
     }
 
     async fn send_at_most_once<T: DeserializeOwned>(
         &self,
         request: impl Fn(&Client, &str) -> RequestBuilder,
-    ) -> Result<T> {
+        timeout: Duration,
+    ) -> Result<T, RequestError> {
         let (mut tries, mut throttles) = (0_usize, 0_usize);
         loop {
-            let response =
-                self.try_once(|http, base| request(http, base).timeout(MUTATION_TIMEOUT));
+            let response = self.try_once(|http, base| request(http, base).timeout(timeout));
             let error = match response.await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
@@ -365,7 +375,7 @@ impl Connection {
                 _ if had_no_effect(&error.cause) && tries + 1 < self.addresses().len() => {
                     tries += 1
                 }
-                _ => return Err(error.into()),
+                _ => return Err(error),
             }
         }
     }

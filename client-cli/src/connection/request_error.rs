@@ -100,8 +100,13 @@ impl RequestError {
         matches!(&self.cause, CallError::Refused(error) if error.status == status)
     }
 
+    /// Returns whether the same request may succeed later, without any change by the user.
+    pub(crate) fn is_transient(&self) -> bool {
+        self.cause.is_retriable() && self.remedy.is_none() && !super::is_not_found(self)
+    }
+
     /// Returns whether the server has not seen the request.
-    pub(super) const fn is_unreachable(&self) -> bool {
+    pub(crate) const fn is_unreachable(&self) -> bool {
         matches!(self.cause, CallError::Unreachable { .. })
     }
 }

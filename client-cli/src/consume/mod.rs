@@ -18,6 +18,7 @@ use trimaran_api::rest::search::SearchFilter;
 use trimaran_api::rest::{OffsetsV2, TopicV2};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicName};
 
+pub(crate) use search::latest_matches;
 pub(crate) use start::{StartPosition, parse_time};
 
 use crate::connection::Connection;

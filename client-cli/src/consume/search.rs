@@ -11,10 +11,10 @@ use trimaran_api::client::CallError;
 use trimaran_api::paths;
 use trimaran_api::rest::OffsetsV2;
 use trimaran_api::rest::search::{
-    ResolvedRange, SearchField, SearchRange, SearchRecord, SearchRequest, SearchResponse,
-    SearchStop,
+    ResolvedRange, SearchDirection, SearchField, SearchFilter, SearchRange, SearchRecord,
+    SearchRequest, SearchResponse, SearchStop,
 };
-use trimaran_types::{Offset, PartitionIndex};
+use trimaran_types::{Offset, PartitionIndex, TopicName};
 
 use super::{ConsumeArguments, Sink, StartPosition, offset_out_of_range};
 use crate::connection::Connection;
@@ -150,38 +150,74 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Sends a request, and repeats it while unreadable partitions make the response unusable.
     async fn send(
         &self,
         request: &SearchRequest,
         is_usable: fn(&SearchResponse) -> bool,
     ) -> Result<SearchResponse> {
-        let topic = &self.arguments.topic;
-        let path = paths::SEARCH.replace("{topic}", topic.as_str());
-        let mut attempts = 0;
-        loop {
-            let response = self.connection.read_with_body(&path, request).await;
-            let response: SearchResponse = response.map_err(|error| match &error.cause {
-                // An unknown topic or partition has a more specific code.
-                CallError::Refused(response) if response.body.error_code == 404 => Failure::failed(
-                    "the server has no search route, which --filter needs; it is a broker of an \
-                     earlier release, or not a broker",
-                )
-                .try_next("upgrade the broker, or run the same command without --filter"),
-                _ => Failure::from_read_error(&error),
-            })?;
-            let Some(error) = response.errors.first().filter(|_| !is_usable(&response)) else {
-                return Ok(response);
-            };
-            attempts += 1;
-            if attempts == ATTEMPTS_MAX {
-                let (partition, cause) = (error.partition, &error.message);
-                let message = format!("cannot search {topic}-{partition}: {cause}");
-                let next = format!("trimaran topic describe {topic}");
-                return Err(Failure::failed(message).try_next(next));
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
+        send_search(self.connection, &self.arguments.topic, request, is_usable).await
+    }
+}
+
+/// Returns the latest `count` records of a topic that match `filter`, the newest first.
+pub(crate) async fn latest_matches(
+    connection: &Connection,
+    topic: &TopicName,
+    filter: SearchFilter,
+    count: u32,
+) -> Result<Vec<ReadRecord>> {
+    let mut request = SearchRequest {
+        direction: SearchDirection::Backward,
+        filters: vec![filter],
+        ..SearchRequest::default()
+    };
+    let mut records = Vec::new();
+    loop {
+        let missing = count.saturating_sub(u32::try_from(records.len()).unwrap_or(u32::MAX));
+        if missing == 0 || request.ranges.as_ref().is_some_and(Vec::is_empty) {
+            return Ok(records);
         }
+        request.limit = Some(missing.min(PAGE_RECORDS_MAX));
+        // A response without one of the partitions could lack the newest records.
+        let response = send_search(connection, topic, &request, |it| it.errors.is_empty()).await?;
+        for record in &response.records {
+            records.push(decode(record)?);
+        }
+        request.ranges = Some(response.remaining);
+    }
+}
+
+/// Sends a request, and repeats it while unreadable partitions make the response unusable.
+async fn send_search(
+    connection: &Connection,
+    topic: &TopicName,
+    request: &SearchRequest,
+    is_usable: fn(&SearchResponse) -> bool,
+) -> Result<SearchResponse> {
+    let path = paths::SEARCH.replace("{topic}", topic.as_str());
+    let mut attempts = 0;
+    loop {
+        let response = connection.read_with_body(&path, request).await;
+        let response: SearchResponse = response.map_err(|error| match &error.cause {
+            // An unknown topic or partition has a more specific code.
+            CallError::Refused(response) if response.body.error_code == 404 => Failure::failed(
+                "the server has no search route, which --filter needs; it is a broker of an \
+                 earlier release, or not a broker",
+            )
+            .try_next("upgrade the broker, or run the same command without --filter"),
+            _ => Failure::from_read_error(&error),
+        })?;
+        let Some(error) = response.errors.first().filter(|_| !is_usable(&response)) else {
+            return Ok(response);
+        };
+        attempts += 1;
+        if attempts == ATTEMPTS_MAX {
+            let (partition, cause) = (error.partition, &error.message);
+            let message = format!("cannot search {topic}-{partition}: {cause}");
+            let next = format!("trimaran topic describe {topic}");
+            return Err(Failure::failed(message).try_next(next));
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 

@@ -9,14 +9,14 @@ mod snapshot;
 mod source;
 
 use clap::Args;
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::ProgressBar;
 use trimaran_types::schemas::RegistryMode;
 
 use super::Registry;
 use super::settings::Setting;
 use crate::dev::Signals;
 use crate::failure::{Failure, Result};
-use crate::output::Printer;
+use crate::output::{Printer, progress_bar};
 use copy::{ImportSummary, is_rejection};
 use snapshot::Snapshot;
 use source::SourceOptions;
@@ -101,15 +101,6 @@ async fn copy_until_signal(
 async fn set_mode(registry: Registry<'_>, mode: RegistryMode) -> Result {
     let value = (mode != RegistryMode::default()).then(|| mode.name());
     Setting::MODE.set(registry, None, value, true).await
-}
-
-/// Creates a bar that is drawn only if standard error is a terminal.
-fn progress_bar() -> ProgressBar {
-    let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-    if let Ok(style) = ProgressStyle::with_template("{bar:30} {pos}/{len}  {msg}") {
-        bar.set_style(style);
-    }
-    bar
 }
 
 fn start_phase(bar: &ProgressBar, message: &'static str, steps: usize) {
