@@ -33,7 +33,7 @@ macro_rules! checks {
 }
 
 checks! {
-    /// A final read or final offset fetch is missing or incomplete, so the run proves nothing.
+    /// A final read, offset fetch or drain is missing or incomplete, so the run proves nothing.
     Unproven = ("unproven", "P-ACKED"),
     /// Two different records were read or acknowledged at one offset.
     TwoValues = ("two-values", "P-ORDER"),
@@ -81,6 +81,16 @@ checks! {
     ZombieMember = ("zombie-member", "P-COMMIT"),
     /// A group passed a record without delivering it to any member.
     GroupSkipped = ("group-skipped-record", "P-COMMIT"),
+    /// A record of a drained queue was neither accepted nor stored as a dead letter.
+    LostQueueRecord = ("lost-queue-record", "P-QUEUE"),
+    /// A record was delivered after a confirmed accept or reject.
+    FinishedRecordDelivered = ("delivered-after-finish", "P-QUEUE"),
+    /// A record was delivered while an earlier lease on it was certainly valid.
+    OverlappingLeases = ("overlapping-leases", "P-QUEUE"),
+    /// Two deliveries of a record have the same delivery count.
+    RepeatedDeliveryCount = ("repeated-delivery-count", "P-QUEUE"),
+    /// An acknowledgement succeeded although another holder had received the record since.
+    StaleAcknowledgement = ("stale-acknowledgement", "P-QUEUE"),
     /// Two leaders were reported for one leader epoch.
     TwoLeaders = ("two-leaders", "P-ONE-LEADER"),
     /// An unclean election happened in a topic that does not allow it.

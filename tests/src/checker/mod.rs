@@ -19,6 +19,7 @@ mod groups;
 mod log;
 mod metadata;
 mod one_value;
+mod queues;
 mod real_time;
 mod record;
 mod register;
@@ -39,6 +40,8 @@ mod cleanup_test;
 mod groups_test;
 #[cfg(test)]
 mod metadata_test;
+#[cfg(test)]
+mod queues_test;
 #[cfg(test)]
 mod transactions_test;
 
@@ -70,6 +73,7 @@ pub fn check(history: &History) -> Verdict {
     }
     transactions::zombies(history, &logs, &decisions, &mut report);
     copying::exactly_once(&logs, &decisions, &mut report);
+    queues::check(history, &logs, &mut report);
     metadata::admin_operations(history, &mut report);
     schemas::ids(history, &mut report);
     schemas::versions(history, &mut report);

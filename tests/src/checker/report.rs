@@ -5,9 +5,10 @@ use std::fmt::{self, Display};
 
 use super::{Anomaly, Check};
 use crate::history::{
-    AdminRead, AdminWrite, Attempt, DeleteRecords, EndOffset, Event, FinalRead, InvalidRequest,
-    Leadership, OffsetCommit, OffsetFetch, ProducerInit, RejectedPosition, SchemaLookup,
-    SchemaRegistration, SubjectVersions, Transaction, UnreadableBatch,
+    Acknowledgement, AdminRead, AdminWrite, Attempt, DeleteRecords, Delivery, EndOffset, Event,
+    FinalRead, InvalidRequest, Leadership, OffsetCommit, OffsetFetch, ProducerInit,
+    RejectedPosition, SchemaLookup, SchemaRegistration, SubjectVersions, Transaction,
+    UnreadableBatch,
 };
 
 /// Maximum number of anomalies kept for each check. One lost log can cause millions.
@@ -30,9 +31,9 @@ macro_rules! operations {
 }
 
 operations! {
-    AdminRead, AdminWrite, Attempt, DeleteRecords, EndOffset, InvalidRequest, Leadership,
-    OffsetCommit, OffsetFetch, ProducerInit, RejectedPosition, SchemaLookup, SchemaRegistration,
-    SubjectVersions, Transaction, UnreadableBatch
+    Acknowledgement, AdminRead, AdminWrite, Attempt, DeleteRecords, Delivery, EndOffset,
+    InvalidRequest, Leadership, OffsetCommit, OffsetFetch, ProducerInit, RejectedPosition,
+    SchemaLookup, SchemaRegistration, SubjectVersions, Transaction, UnreadableBatch
 }
 
 impl Operation for Event {

@@ -72,6 +72,7 @@ fn error_message(event: &Event) -> Option<&str> {
         Event::RejectedPosition(it) => return Some(it.message.as_str()),
         Event::DeleteRecords(it) => &it.outcome,
         Event::OffsetCommit(it) => &it.outcome,
+        Event::Acknowledgement(it) => &it.outcome,
         Event::AdminWrite(it) => &it.outcome,
         Event::SchemaRegistration(it) => &it.outcome,
         Event::InvalidRequest(it) => &it.outcome,

@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AdminRead, AdminWrite, Attempt, DeleteRecords, EndOffset, FinalRead, InvalidRequest,
-    Leadership, OffsetCommit, OffsetFetch, ProducerInit, Read, RejectedPosition, SchemaLookup,
-    SchemaRegistration, Secret, SubjectVersions, TopicSettings, Transaction, UnreadableBatch,
+    Acknowledgement, AdminRead, AdminWrite, Attempt, DeleteRecords, Delivery, DrainedQueue,
+    EndOffset, FinalRead, InvalidRequest, Leadership, OffsetCommit, OffsetFetch, ProducerInit,
+    Read, RejectedPosition, SchemaLookup, SchemaRegistration, Secret, SubjectVersions,
+    TopicSettings, Transaction, UnreadableBatch,
 };
 
 /// Defines an [`Event`] variant and a [`History`] field for each kind of entry.
@@ -77,6 +78,12 @@ events! {
     offset_commits: OffsetCommit(OffsetCommit),
     /// A reported committed offset.
     offset_fetches: OffsetFetch(OffsetFetch),
+    /// A record that a worker of a queue received.
+    deliveries: Delivery(Delivery),
+    /// An attempt to accept, release or reject a leased record, or to extend its lease.
+    acknowledgements: Acknowledgement(Acknowledgement),
+    /// The final state of a queue. Every queue needs one.
+    drained_queues: DrainedQueue(DrainedQueue),
     /// An attempt to change metadata.
     admin_writes: AdminWrite(AdminWrite),
     /// A reported piece of metadata.
