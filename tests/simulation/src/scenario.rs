@@ -35,10 +35,7 @@ pub(crate) async fn run(
         .faults
         .clone()
         .unwrap_or(draw_subset(FaultKind::value_variants()));
-    let enabled = scenario
-        .workloads
-        .clone()
-        .unwrap_or(draw_subset(&Workload::ALL));
+    let enabled = scenario.workloads.clone().unwrap_or(draw_workloads(seed));
     tracing::info!(target: "simulation", ?faults, workloads = ?enabled, ?settings, "seed {seed}");
 
     let cluster = Cluster::start(settings);
@@ -80,6 +77,13 @@ pub(crate) async fn run(
         return Err(Violation::new("P-ACKED equal-replicas", detail));
     }
     Ok(())
+}
+
+/// Draws the workloads. Even seeds add the queues, which takes no random number.
+fn draw_workloads(seed: u64) -> Vec<Workload> {
+    let mut workloads = draw_subset(&Workload::DRAWN);
+    workloads.extend(seed.is_multiple_of(2).then_some(Workload::Queues));
+    workloads
 }
 
 /// Draws at least one of the values. Each seed has its own density, because a few kinds interact

@@ -10,6 +10,7 @@ mod compaction;
 mod copying;
 mod groups;
 mod producers;
+mod queues;
 mod read_back;
 mod readers;
 mod schemas;
@@ -54,11 +55,13 @@ pub(crate) enum Workload {
     Schemas,
     /// Changes to topics, settings and partitions, and deletion of records.
     Administration,
+    /// HTTP and Kafka workers that share a queue with a dead-letter topic.
+    Queues,
 }
 
 impl Workload {
-    /// All workloads.
-    pub(crate) const ALL: [Self; 11] = [
+    /// The workloads of which a seed draws a subset. Adding one changes the draws of every seed.
+    pub(crate) const DRAWN: [Self; 11] = [
         Self::KafkaProducers,
         Self::HttpProducers,
         Self::Readers,
@@ -158,7 +161,11 @@ impl Workloads {
 
     /// Creates the topics of the enabled workloads, and waits until they have leaders.
     pub(crate) async fn create_topics(&self) -> Result<()> {
-        Box::pin(topics::create_all(&mut Client::new(&self.shared, None))).await
+        let mut client = Client::new(&self.shared, None);
+        if self.shared.plan.enabled.contains(&Workload::Queues) {
+            Box::pin(queues::configure(&mut client)).await?;
+        }
+        Box::pin(topics::create_all(&mut client)).await
     }
 
     /// Runs the clients until [`Self::stop`], and then until their requests have ended.
@@ -232,6 +239,12 @@ impl Workloads {
             Workload::Administration => {
                 tasks.push(Box::pin(administration::change_topics(client())));
                 tasks.push(Box::pin(administration::delete_records(client())));
+            }
+            Workload::Queues => {
+                for _ in 0..2 {
+                    tasks.push(Box::pin(queues::http::work(client())));
+                    tasks.push(Box::pin(queues::kafka::work(client())));
+                }
             }
         }
         tasks

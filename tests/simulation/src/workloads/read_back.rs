@@ -4,13 +4,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use trimaran_tests::history::{FinalRead, ObservedRecord};
+use trimaran_tests::history::{DrainedQueue, FinalRead, ObservedRecord};
 use trimaran_types::{KafkaError, Offset};
 
 use super::client::{Bound, CallError, CallResult, Client, Partition, Replica, tolerate};
-use super::topics::{self, COMPACTED_TOPIC, EXPIRING_TOPIC, INPUT_TOPIC, TRIMMED_TOPIC};
+use super::topics::{
+    self, COMPACTED_TOPIC, DEAD_LETTER_TOPIC, EXPIRING_TOPIC, INPUT_TOPIC, TRIMMED_TOPIC,
+};
 use super::transactions::TransactionalProducer;
-use super::{PARTITIONS, Workload, administration, compaction, copying, groups, schemas};
+use super::{PARTITIONS, Workload, administration, compaction, copying, groups, queues, schemas};
 
 /// How long anything may stay unavailable after the faults have healed.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -18,7 +20,8 @@ const LIMIT: Duration = Duration::from_secs(300);
 const MARKER_LIMIT: Duration = Duration::from_secs(60);
 const SCAN_BYTES: i32 = 1024 * 1024;
 
-/// Ends all transactions, and then reads all partitions, offsets, schemas and topics.
+/// Ends all transactions, and then reads all partitions, offsets, schemas and topics, and drains
+/// the queue.
 pub(super) async fn read_all(client: &mut Client) -> Result<()> {
     let plan = client.shared.plan.clone();
     for (workload, identity) in [
@@ -61,6 +64,28 @@ pub(super) async fn read_all(client: &mut Client) -> Result<()> {
         let result = client.retry(LIMIT, attempt).await;
         result.context("cannot read the administrator's topics back")?;
     }
+    if plan.enabled.contains(&Workload::Queues) {
+        let result = Box::pin(drain_queue(client)).await;
+        result.context("cannot drain the queue")?;
+    }
+    Ok(())
+}
+
+/// Finishes all records of the queue, and then reads its dead letters.
+async fn drain_queue(client: &mut Client) -> Result<()> {
+    topics::ensure_exists(client, DEAD_LETTER_TOPIC).await?;
+    queues::drain(client).await?;
+    let mut dead_letters = Vec::new();
+    for partition in (0..PARTITIONS).map(|index| Partition::new(DEAD_LETTER_TOPIC, index)) {
+        let attempt = async |client: &mut Client| read_replicas(client, &partition).await;
+        let at_leader = client.retry(LIMIT, attempt).await?.swap_remove(0);
+        dead_letters.extend(at_leader.records.iter().filter_map(|it| it.value));
+    }
+    client.record(DrainedQueue {
+        group: queues::GROUP.to_owned(),
+        topic: INPUT_TOPIC.to_owned(),
+        dead_letters,
+    });
     Ok(())
 }
 

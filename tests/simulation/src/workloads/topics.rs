@@ -28,9 +28,11 @@ pub(super) const EXPIRING_TOPIC: &str = "expiring-records";
 pub(super) const TRIMMED_TOPIC: &str = "trimmed-records";
 /// The compacted topic.
 pub(super) const COMPACTED_TOPIC: &str = "compacted-records";
+/// The queue's dead-letter topic. No client writes to it, so [`enabled`] does not list it.
+pub(super) const DEAD_LETTER_TOPIC: &str = "dead-letters";
 
 /// How long the cluster may take to create a topic and elect its leaders.
-const CREATION_LIMIT: Duration = Duration::from_secs(120);
+pub(super) const CREATION_LIMIT: Duration = Duration::from_secs(120);
 
 /// Returns whether an enabled workload consumes [`INPUT_TOPIC`].
 pub(super) fn needs_input(plan: &Plan) -> bool {
@@ -40,6 +42,7 @@ pub(super) fn needs_input(plan: &Plan) -> bool {
         Workload::HttpConsumers,
         Workload::Transactions,
         Workload::LegacyTransactions,
+        Workload::Queues,
     ];
     consumers.iter().any(|it| plan.enabled.contains(it))
 }
@@ -73,28 +76,37 @@ pub(super) fn random_partition(client: &mut Client, topic: &str) -> Partition {
 /// Creates the topics of the enabled workloads, and waits for their leaders.
 pub(super) async fn create_all(client: &mut Client) -> Result<()> {
     for topic in enabled(&client.shared.plan) {
-        client.record(TopicSettings {
-            topic: topic.to_owned(),
-            compacted: topic == COMPACTED_TOPIC,
-            // A clock jump can expire a record of any age.
-            retention: (topic == EXPIRING_TOPIC).then_some(Duration::ZERO),
-            ..TopicSettings::default()
-        });
-        let settings = draw_settings(client, topic);
-        let attempt = async |client: &mut Client| -> CallResult<()> {
-            match create(client, topic, PARTITIONS, &settings).await {
-                Ok(()) | Err(CallError::Kafka(KafkaError::TopicAlreadyExists)) => {}
-                Err(error) => return Err(error),
-            }
-            for index in 0..PARTITIONS {
-                client.leader(&Partition::new(topic, index)).await?;
-            }
-            Ok(())
-        };
-        let created = client.retry(CREATION_LIMIT, attempt).await;
-        created.with_context(|| format!("cannot create the topic {topic}"))?;
+        ensure_exists(client, topic).await?;
+    }
+    // Otherwise the topic is missing until the queue is drained, and dead letters must wait for it.
+    if client.shared.plan.enabled.contains(&Workload::Queues) && !client.one_in(4) {
+        ensure_exists(client, DEAD_LETTER_TOPIC).await?;
     }
     Ok(())
+}
+
+/// Creates a topic unless it exists, and waits for its leaders.
+pub(super) async fn ensure_exists(client: &mut Client, topic: &str) -> Result<()> {
+    client.record(TopicSettings {
+        topic: topic.to_owned(),
+        compacted: topic == COMPACTED_TOPIC,
+        // A clock jump can expire a record of any age.
+        retention: (topic == EXPIRING_TOPIC).then_some(Duration::ZERO),
+        ..TopicSettings::default()
+    });
+    let settings = draw_settings(client, topic);
+    let attempt = async |client: &mut Client| -> CallResult<()> {
+        match create(client, topic, PARTITIONS, &settings).await {
+            Ok(()) | Err(CallError::Kafka(KafkaError::TopicAlreadyExists)) => {}
+            Err(error) => return Err(error),
+        }
+        for index in 0..PARTITIONS {
+            client.leader(&Partition::new(topic, index)).await?;
+        }
+        Ok(())
+    };
+    let created = client.retry(CREATION_LIMIT, attempt).await;
+    created.with_context(|| format!("cannot create the topic {topic}"))
 }
 
 fn draw_settings(client: &mut Client, topic: &str) -> Vec<(&'static str, String)> {

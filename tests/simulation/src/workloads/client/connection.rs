@@ -101,6 +101,11 @@ impl Client {
         responses
     }
 
+    /// Closes all connections for the Kafka protocol, as the death of the process does.
+    pub(crate) fn close_kafka(&mut self) {
+        self.connections.clear();
+    }
+
     /// Sends one request, and waits up to `limit` for its response.
     pub(crate) async fn call<R: ApiRequest>(
         &mut self,

@@ -202,7 +202,7 @@ impl Client {
 
 /// Returns the records from `next` on that are neither markers nor aborted, and moves `next` past
 /// every complete batch.
-fn decode(
+pub(crate) fn decode(
     bytes: Bytes,
     mut aborted: Vec<AbortedTransaction>,
     next: &mut Offset,

@@ -22,7 +22,7 @@ use trimaran_types::{Backoff, PartitionIndex};
 
 use super::{BrokerAddress, Shared, Workload};
 pub(crate) use error::{CallError, CallResult, check, outcome, tolerate};
-pub(crate) use fetch::{Bound, Position};
+pub(crate) use fetch::{Bound, Position, decode};
 pub(crate) use offsets::Committer;
 pub(crate) use produce::Producer;
 pub(crate) use routing::{Coordinator, Replica};
