@@ -29,6 +29,8 @@ class Operation(StrEnum):
     HTTP_COMMIT = "HTTP group commit"
     TRANSACTION_COMMIT = "transaction commit"
     TRANSACTION_ABORT = "transaction abort"
+    HTTP_ACKNOWLEDGE = "HTTP queue acknowledgement"
+    KAFKA_ACKNOWLEDGE = "Kafka queue acknowledgement"
 
 
 @dataclass(frozen=True)

@@ -20,6 +20,7 @@ SERIES = [
     ("HTTP produce", "#009e73", [Operation.HTTP_PRODUCE]),
     ("offset commit", "#cc79a7", [Operation.CLASSIC_COMMIT, Operation.CONSUMER_COMMIT, Operation.HTTP_COMMIT]),
     ("transaction", "#d55e00", [Operation.TRANSACTION_COMMIT, Operation.TRANSACTION_ABORT]),
+    ("queue ack", "#56b4e9", [Operation.HTTP_ACKNOWLEDGE, Operation.KAFKA_ACKNOWLEDGE]),
 ]
 
 

@@ -3,18 +3,18 @@
 from contextlib import closing, suppress
 from functools import partial
 
-from chaos import rest
+from chaos import queues, rest
 from chaos.client import Client
 from chaos.cluster import RECOVERY_SECONDS, Cluster, Node
 from chaos.history import History, Json
-from chaos.http_clients import read_page
+from chaos.http_clients import read_page, request
 from chaos.kafka_clients import RecordingConsumer
-from chaos.topics import COMPACTED, EVENTS, GROUPS, PARTITIONS, TOPICS
+from chaos.topics import COMPACTED, DEAD_LETTERS, EVENTS, GROUPS, PARTITIONS, QUEUE_GROUP, TOPICS
 from chaos.waiting import Unavailable, Violation, retry
 
 
 def read_back(client: Client) -> None:
-    """Reads every replica of every partition, and the offsets of every group."""
+    """Reads every replica of every partition, and the offsets of every group. Then drains the queue."""
     cluster = client.cluster
     for topic in TOPICS:
         for partition in range(PARTITIONS):
@@ -29,6 +29,18 @@ def read_back(client: Client) -> None:
     for group in GROUPS:
         with closing(RecordingConsumer(client, EVENTS, group)) as consumer:
             retry(f"the offsets of {group}", RECOVERY_SECONDS, partial(consumer.fetch_offsets, is_final=True))
+    queues.drain(client)
+    dead_letters = retry("the dead letters", RECOVERY_SECONDS, partial(read_dead_letters, client))
+    client.history.record("drained_queue", group=QUEUE_GROUP, topic=EVENTS, dead_letters=dead_letters)
+
+
+def read_dead_letters(client: Client) -> list[Json]:
+    """Returns the ids of the values in the dead-letter topic."""
+    server, records = client.rng.choice(client.cluster.http_servers), []
+    for partition in range(PARTITIONS):
+        end = request(client, "GET", f"/topics/{DEAD_LETTERS}/partitions/{partition}/offsets").success()["end_offset"]
+        records += scan(server, DEAD_LETTERS, partition, 0, end)
+    return [record["value"] for record in records if "value" in record]
 
 
 def make_leader(cluster: Cluster, topic: str, partition: int, broker: int) -> None:

@@ -14,14 +14,17 @@ EVENTS = "events"
 COPIES = "copies"
 COMPACTED = "compacted"
 TOPICS = [EVENTS, COPIES, COMPACTED]
+# Only the brokers write this topic, so the history has no reads of it.
+DEAD_LETTERS = "dead-letters"
 INTERNAL_TOPICS = ["__consumer_offsets", "__transaction_state"]
 
 CLASSIC_GROUP, CONSUMER_GROUP, HTTP_GROUP, COPY_GROUP = GROUPS = ["classic-group", "consumer-group", "http-group", "copy-group"]
+QUEUE_GROUP = "workers"
 
 
 def create(cluster: Cluster, history: History, rng: random.Random) -> None:
     """Creates the topics with segments that roll every few seconds, so that the cleaner and the scrub have work."""
-    for topic in TOPICS:
+    for topic in [*TOPICS, DEAD_LETTERS]:
         settings = [f"segment.ms={rng.choice([2000, 5000])}", f"segment.bytes={rng.choice([16384, 1048576])}"]
         if topic == COMPACTED:
             settings += ["cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=3000"]

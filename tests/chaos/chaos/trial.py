@@ -6,7 +6,7 @@ import random
 import sys
 import threading
 
-from chaos import network, options, topics
+from chaos import network, options, queues, topics
 from chaos.client import Client
 from chaos.cluster import Cluster
 from chaos.faults import Injector
@@ -53,6 +53,7 @@ class Trial:
     def _exercise(self) -> None:
         cluster, history, workloads = self._cluster, self._history, self._workloads
         cluster.start()
+        queues.configure(Client(cluster, history, self._rng("queue"), threading.Event()))
         topics.create(cluster, history, self._rng("topics"))
         workloads.start()
         try:
@@ -66,7 +67,7 @@ class Trial:
         finally:
             log.info("stopping the clients")
             workloads.stop()
-        log.info("reading every replica")
+        log.info("reading every replica, and draining the queue")
         read_back(Client(cluster, history, self._rng("read-back"), threading.Event()))
         log.info("stopping the nodes")
         for node in reversed(cluster.nodes):

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-from chaos import http_clients, kafka_clients
+from chaos import http_clients, kafka_clients, queues
 from chaos.client import Client
 from chaos.cluster import RECOVERY_SECONDS, Cluster
 from chaos.history import History, Operation
@@ -27,6 +27,8 @@ CLIENTS: dict[str, Callable[[Client], None]] = {
         for n in range(2)
     },
     **{f"http-member-{n}": http_clients.consume_in_group for n in range(2)},
+    **{f"http-worker-{n}": queues.work_over_http for n in range(2)},
+    "kafka-worker": queues.work_over_kafka,
     "compacted-producer": partial(kafka_clients.produce, topic=COMPACTED),
     "compacted-reader": partial(kafka_clients.read, topic=COMPACTED),
     "copier": kafka_clients.copy,
