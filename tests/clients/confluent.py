@@ -4,7 +4,7 @@ import json
 import os
 import sys
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import AcknowledgeType, Consumer, KafkaError, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -124,6 +124,25 @@ def transactions():
         producer.commit_transaction()
         left -= len(messages)
     consumer.close()
+
+
+def share() -> None:
+    settings = {"group.id": topic, "share.acknowledgement.mode": "explicit"}
+    with ShareConsumer(common | settings) as consumer:
+        consumer.subscribe([topic])
+        left = count
+        while left > 0:
+            for message in consumer.poll(1):
+                assert not message.error(), message.error()
+                value, delivery_count = message.value().decode(), message.delivery_count()
+                print(value, delivery_count, flush=True)
+                if value.endswith("1") and delivery_count == 1:
+                    consumer.acknowledge(message, AcknowledgeType.RELEASE)
+                else:
+                    consumer.acknowledge(message, AcknowledgeType.REJECT if value.endswith("2") else AcknowledgeType.ACCEPT)
+                left -= 1
+            results = consumer.commit_sync()
+            assert not any(results.values()), results
 
 
 globals()[step]()

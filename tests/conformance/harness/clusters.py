@@ -22,8 +22,9 @@ from .wire import api_keys
 BROKER_IDS = (1, 2, 3)
 START_SECONDS = 240
 
-# The replication settings and the initial rebalance delay are Trimaran's defaults. The two intervals make Kafka assign
+# The replication settings and the initial rebalance delay are Trimaran's defaults. The intervals make Kafka assign
 # partitions and abort expired transactions promptly, and the long timeouts keep leaders in place on a busy machine.
+# A small share state topic is ready sooner, and short record locks let a case wait for their expiry.
 KAFKA_PROPERTIES = """process.roles=broker,controller
 node.id={id}
 log.dirs={data}
@@ -35,6 +36,9 @@ default.replication.factor=3
 min.insync.replicas=2
 group.initial.rebalance.delay.ms=200
 group.consumer.assignment.interval.ms=0
+group.share.assignment.interval.ms=0
+group.share.min.record.lock.duration.ms=1000
+share.coordinator.state.topic.num.partitions=1
 transaction.abort.timed.out.transaction.cleanup.interval.ms=500
 controller.quorum.fetch.timeout.ms=20000
 broker.session.timeout.ms=60000
@@ -81,6 +85,8 @@ class Cluster:
         for broker in self.brokers:
             with contextlib.closing(self.connection(broker)) as connection:
                 responses = [connection.call("FindCoordinator", 3, Key="ready", KeyType=kind) for kind in (0, 1)]
+                # This makes Kafka create its share state topic. Trimaran needs none.
+                responses.append(connection.call("FindCoordinator", 6, CoordinatorKeys=[f"ready:{random_id()}:0"], KeyType=2))
                 responses += [connection.call("ListGroups", 0), connection.call("ListTransactions", 0)]
                 responses.append(connection.call("InitProducerId", 0, TransactionalId=None))
             if any(code in RETRY_COORDINATOR for code in error_codes(responses)):

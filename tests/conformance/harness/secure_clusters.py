@@ -40,6 +40,10 @@ controller.quorum.append.linger.ms=0
 super.users=User:{admin.user};User:ANONYMOUS
 transaction.state.log.min.isr=1
 group.consumer.assignment.interval.ms=0
+group.share.assignment.interval.ms=0
+share.coordinator.state.topic.num.partitions=1
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
 broker.session.timeout.ms=60000
 log.cleaner.dedupe.buffer.size=16777216
 """

@@ -72,7 +72,7 @@ class Connection:
         response = codec.decode(source)
         if rest := source.read():
             raise ValueError(f"{len(rest)} bytes follow the {api} response")
-        if api == "Fetch":
+        if api in ("Fetch", "ShareFetch"):
             for partition in (partition for topic in response.Responses for partition in topic.Partitions):
                 if partition.Records is not None:
                     partition["Records"] = decode_batches(partition.Records)

@@ -306,6 +306,7 @@ def update_features(s: Session) -> None:
         ("metadata.version", 999, 1),
         ("metadata.version", 0, 1),
         ("metadata.version", -1, 1),
+        ("share.version", 99, 1),
         ("unknown.feature", 0, 1),
         ("unknown.feature", 1, 1),
         ("", 1, 1),

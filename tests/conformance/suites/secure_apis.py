@@ -30,6 +30,7 @@ from .security_setup import (
     require_success,
     upsertion,
 )
+from .share_clients import EPOCHS, FETCH_LIMITS, ShareGroup, ShareMember, fetch_view, start_offsets
 from .transactions import RETRY_PRODUCE
 
 T, G, C, X = Resource.TOPIC, Resource.GROUP, Resource.CLUSTER, Resource.TRANSACTIONAL_ID
@@ -71,6 +72,11 @@ class Fixture:
 
     def unused_name(self, prefix: str) -> str:
         return f"{prefix}-{next(self._numbers)}"
+
+    @functools.cached_property
+    def share_group(self) -> ShareGroup:
+        """A share group without members that starts at the end of both topics."""
+        return ShareGroup(self.s, "own-share").start_at(*(start_offsets(name, 1) for name in self.names))
 
     def _begin_transaction(self, transactional_id: str) -> Fields:
         call = functools.partial(self.s.call, retry=RETRY_COORDINATOR)
@@ -500,6 +506,60 @@ def fetch_all_offsets(f: Fixture, names: list[str]) -> Fields:
 @needs("OffsetDelete", (DELETE, G), (READ, T))
 def offset_delete(f: Fixture, names: list[str]) -> Fields:
     return {"GroupId": f.names[0], "Topics": partitions(names, item={"PartitionIndex": 0})}
+
+
+# Share groups. Kafka writes to its share state topic for most of these requests, so each has few lists of names.
+
+
+@needs("ShareGroupHeartbeat", (READ, G), (DESCRIBE, T), names=[("own", "own-missing"), EXISTING], harmless=False)
+def share_group_heartbeat(f: Fixture, names: list[str]) -> Fields:
+    return {"GroupId": f.share_group.id, "MemberId": "member", "SubscribedTopicNames": names, "ignore": [*EPOCHS, "Assignment"]}
+
+
+@needs("ShareGroupDescribe", (DESCRIBE, G), (DESCRIBE, T), names=[MIXED], harmless=False)
+def share_group_describe(f: Fixture, names: list[str]) -> Fields:
+    ShareMember(f.share_group).join(f.names[0])
+    return {"GroupIds": [f"{name}-share" for name in names], "IncludeAuthorizedOperations": True, "ignore": EPOCHS}
+
+
+@needs("ShareFetch", (READ, G), (READ, T), names=[EXISTING], harmless=False)
+def share_fetch(f: Fixture, names: list[str]) -> Fields:
+    topics = [{"TopicId": f.s.topic_id(name), "Partitions": [{"PartitionIndex": 0}]} for name in names]
+    return {
+        "GroupId": f.share_group.id,
+        "MemberId": "member",
+        "Topics": topics,
+        "view": fetch_view,
+        **FETCH_LIMITS,
+        "MaxWaitMs": 0,
+    }
+
+
+@needs("ShareAcknowledge", (READ, G), names=[("own",), ("other",)], harmless=False)
+def share_acknowledge_without_a_session(f: Fixture, names: list[str]) -> Fields:
+    return {"GroupId": f"{names[0]}-share", "MemberId": "member", "ShareSessionEpoch": 1}
+
+
+@needs("DescribeShareGroupOffsets", (DESCRIBE, G), (DESCRIBE, T), names=[MIXED], harmless=False)
+def describe_share_group_offsets(f: Fixture, names: list[str]) -> Fields:
+    groups = [{"GroupId": group, "Topics": partitions(names, "TopicName")} for group in (f.share_group.id, f"{names[1]}-share")]
+    return {"Groups": groups, "ignore": ["LeaderEpoch"]}
+
+
+@needs("DescribeShareGroupOffsets", (DESCRIBE, G), (DESCRIBE, T), versions=[NEWEST], names=[MIXED], harmless=False)
+def describe_all_share_group_offsets(f: Fixture, names: list[str]) -> Fields:
+    return {"Groups": [{"GroupId": f.share_group.id, "Topics": None}], "ignore": ["LeaderEpoch"]}
+
+
+@needs("AlterShareGroupOffsets", (READ, G), (READ, T), names=[MIXED], harmless=False)
+def alter_share_group_offsets(f: Fixture, names: list[str]) -> Fields:
+    return {"GroupId": f.share_group.id, "Topics": [start_offsets(name, 0) for name in names]}
+
+
+@needs("DeleteShareGroupOffsets", (DELETE, G), (READ, T), names=[MIXED], harmless=False)
+def delete_share_group_offsets(f: Fixture, names: list[str]) -> Fields:
+    f.share_group.start_at(start_offsets(f.names[0], 1))
+    return {"GroupId": f.share_group.id, "Topics": [{"TopicName": name} for name in names]}
 
 
 # Transactions

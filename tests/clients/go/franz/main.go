@@ -129,6 +129,8 @@ func main() {
 		produce()
 	case "transactions":
 		transactions()
+	case "share":
+		share()
 	case "consume":
 		read()
 	case "group":
