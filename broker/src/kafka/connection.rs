@@ -24,6 +24,7 @@ use super::request::{ParsedRequest, parse};
 use super::response::Response;
 use super::usage::Usage;
 use super::{Context, NoResponse, api_versions};
+use crate::ops::queues::ShareConnection;
 use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, AppendOrder, AppendsQueued};
 
@@ -45,7 +46,7 @@ pub(crate) async fn serve(
 /// send up to five.
 const IN_FLIGHT_PRODUCES_MAX: usize = 8;
 
-/// Logs the client in, and then handles its requests.
+/// Logs the client in, handles its requests, and finally ends its share sessions.
 async fn handle_connection(
     mut stream: ClientStream,
     app: Arc<App>,
@@ -64,6 +65,7 @@ async fn handle_connection(
         ops,
         app,
         fetch_session: Mutex::default(),
+        share_connection: ShareConnection::default(),
         last_metadata_at: Mutex::new(Instant::now()),
         usage: Usage::default(),
     };
@@ -75,6 +77,10 @@ async fn handle_connection(
     if let Some(session) = login.await.flatten() {
         context.principal = session.principal.clone();
         handle_requests(stream, inbox, &context, session, stop).await;
+        context
+            .ops
+            .end_share_sessions(&context.share_connection)
+            .await;
     }
 }
 

@@ -13,6 +13,7 @@ use trimaran_transport::Peer;
 use super::apis::{Api, find_api};
 use super::records::FetchSession;
 use super::usage::Usage;
+use crate::ops::queues::ShareConnection;
 use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, AppendOrder, ClientListener, Ops, RequestContext};
 
@@ -33,6 +34,8 @@ pub(super) struct Context {
     pub(super) address: SocketAddr,
     /// The connection's fetch session. A running fetch takes it out and puts it back afterwards.
     pub(super) fetch_session: Mutex<Option<FetchSession>>,
+    /// Identifies the share sessions that end when this connection closes.
+    pub(super) share_connection: ShareConnection,
     /// When the client last requested metadata, or else connected.
     pub(super) last_metadata_at: Mutex<Instant>,
     /// What the connection has used of its client's quotas.

@@ -45,7 +45,7 @@ impl Usage {
             meter.bytes = match key {
                 ApiKey::Produce => allowance(QuotaKind::ProducerByteRate, request_bytes),
                 // The operation counts the records that it returns.
-                ApiKey::Fetch => allowance(QuotaKind::ConsumerByteRate, 0),
+                ApiKey::Fetch | ApiKey::ShareFetch => allowance(QuotaKind::ConsumerByteRate, 0),
                 _ => None,
             };
         }

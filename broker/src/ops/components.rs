@@ -19,7 +19,7 @@ use crate::cluster::producer_ids::ProducerIds;
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::transactions::TransactionCoordinators;
 use crate::ops::groups::NextRecordTimestamps;
-use crate::ops::queues::LongPollSlots;
+use crate::ops::queues::{LongPollSlots, ShareSessions};
 use crate::ops::records::fetch::ReplicaSelector;
 use crate::ops::records::produce::{LocalBroker, Sticky};
 use crate::ops::schemas::RegistryState;
@@ -143,6 +143,8 @@ pub(crate) struct Ops {
     pub(super) registry: Arc<RegistryState>,
     /// Limits the workers that wait at the coordinators of their queues.
     pub(super) long_polls: Arc<LongPollSlots>,
+    /// The share sessions of the Kafka workers that fetch from this broker.
+    pub(super) share_sessions: Arc<Mutex<ShareSessions>>,
 }
 
 impl Ops {
@@ -162,6 +164,7 @@ impl Ops {
             clients: Arc::default(),
             registry: Arc::default(),
             long_polls: Arc::default(),
+            share_sessions: Arc::default(),
         };
         ops.share_acl_policy();
         ops

@@ -24,8 +24,8 @@ use crate::kafka::error::admin_error;
 use crate::kafka::fields::{NO_OPERATIONS, wire_partition_index};
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::groups::{
-    AssignedTopic, Client, DescribedGroup, DescribedMember, GroupDescription, GroupKind,
-    GroupState, parse_group_id_allowing_empty,
+    AssignedTopic, Client, DescribedGroup, DescribedMember, GroupKind, GroupState,
+    parse_group_id_allowing_empty,
 };
 use crate::ops::{OpResult, Ops, RequestContext};
 
@@ -36,21 +36,18 @@ const GROUP_NOT_FOUND_FROM: i16 = 6;
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
+/// The group type and the protocol type of share groups.
+const SHARE: &str = "share";
+
 /// Lists the groups that this broker coordinates. Tools query every broker.
 pub(super) async fn list(
     context: &Context,
     request: Request<ListGroupsRequest>,
 ) -> ListGroupsResponse {
-    let result = context.ops.list_local_groups(&request.context).await;
+    let result = list_all(&context.ops, &request.context).await;
     let error = result.as_ref().err().map(|error| error.code);
     let groups = result.into_iter().flatten();
     let groups = groups.filter(|group| matches_filters(&request.body, group));
-    let groups = groups.map(|group| ListedGroup {
-        group_id: group.group_id.to_string(),
-        group_state: group.state.as_str().to_owned(),
-        group_type: group_type(group.kind).to_owned(),
-        protocol_type: group.protocol_type,
-    });
     ListGroupsResponse {
         error_code: error.into(),
         groups: groups.collect(),
@@ -58,12 +55,30 @@ pub(super) async fn list(
     }
 }
 
+async fn list_all(ops: &Ops, caller: &RequestContext) -> OpResult<Vec<ListedGroup>> {
+    let groups = ops.list_local_groups(caller).await?;
+    let share_groups = ops.list_local_share_groups(caller).await?;
+    let groups = groups.into_iter().map(|group| ListedGroup {
+        group_id: group.group_id.to_string(),
+        group_state: group.state.as_str().to_owned(),
+        group_type: group_type(group.kind).to_owned(),
+        protocol_type: group.protocol_type,
+    });
+    let share_groups = share_groups.into_iter().map(|(group, state)| ListedGroup {
+        group_id: group.to_string(),
+        group_state: state.as_str().to_owned(),
+        group_type: SHARE.to_owned(),
+        protocol_type: SHARE.to_owned(),
+    });
+    Ok(groups.chain(share_groups).collect())
+}
+
 /// An empty filter matches all groups.
-fn matches_filters(request: &ListGroupsRequest, group: &GroupDescription) -> bool {
+fn matches_filters(request: &ListGroupsRequest, group: &ListedGroup) -> bool {
     let (states, types) = (&request.states_filter, &request.types_filter);
     // Kafka trims the states, but not the types.
-    let is_state = |it: &String| it.trim().eq_ignore_ascii_case(group.state.as_str());
-    let is_type = |it: &String| it.eq_ignore_ascii_case(group_type(group.kind));
+    let is_state = |it: &String| it.trim().eq_ignore_ascii_case(&group.group_state);
+    let is_type = |it: &String| it.eq_ignore_ascii_case(&group.group_type);
     (states.is_empty() || states.iter().any(is_state))
         && (types.is_empty() || types.iter().any(is_type))
 }
@@ -252,7 +267,7 @@ fn encode_member(member: DescribedMember) -> consumer_group_describe::Member {
     }
 }
 
-fn encode_assignment(topics: &[AssignedTopic]) -> consumer_group_describe::Assignment {
+pub(super) fn encode_assignment(topics: &[AssignedTopic]) -> consumer_group_describe::Assignment {
     let topics = topics.iter();
     let topics = topics.map(|topic| consumer_group_describe::TopicPartitions {
         topic_id: topic.topic_id.as_uuid(),
@@ -270,7 +285,7 @@ fn partition_indexes(topic: &AssignedTopic) -> Vec<i32> {
 }
 
 /// Formats a member's address as Kafka does, with a leading slash.
-fn client_host(client: &Client) -> String {
+pub(super) fn client_host(client: &Client) -> String {
     match client.host.parse::<std::net::IpAddr>() {
         Ok(address) => format!("/{address}"),
         Err(_) => client.host.clone(),

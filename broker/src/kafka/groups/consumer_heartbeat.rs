@@ -66,7 +66,7 @@ fn decode_partitions(topic: &TopicPartitions) -> Vec<TopicIdPartition> {
 }
 
 /// Groups a sorted assignment by topic.
-fn encode_assignment(partitions: &[TopicIdPartition]) -> Assignment {
+pub(super) fn encode_assignment(partitions: &[TopicIdPartition]) -> Assignment {
     let topics = partitions.chunk_by(|previous, next| previous.topic_id == next.topic_id);
     let topics = topics.map(|ids| TopicPartitions {
         topic_id: ids[0].topic_id.as_uuid(),

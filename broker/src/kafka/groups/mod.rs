@@ -1,4 +1,4 @@
-//! Handlers for the classic and consumer group protocols and for committed offsets.
+//! Handlers for the classic, consumer and share group protocols and for the groups' offsets.
 //!
 //! Each group has one coordinator, which clients locate with `FindCoordinator`. Other brokers
 //! return `NOT_COORDINATOR`, which makes the client look up the coordinator again.
@@ -8,6 +8,8 @@ mod classic;
 mod consumer_heartbeat;
 mod find_coordinator;
 mod offsets;
+mod share_members;
+mod share_offsets;
 
 #[cfg(test)]
 mod classic_test;
@@ -29,6 +31,11 @@ use trimaran_kafka_wire::groups::offset_commit::OffsetCommitRequest;
 use trimaran_kafka_wire::groups::offset_delete::OffsetDeleteRequest;
 use trimaran_kafka_wire::groups::offset_fetch::OffsetFetchRequest;
 use trimaran_kafka_wire::groups::sync_group::SyncGroupRequest;
+use trimaran_kafka_wire::share::alter_share_group_offsets::AlterShareGroupOffsetsRequest;
+use trimaran_kafka_wire::share::delete_share_group_offsets::DeleteShareGroupOffsetsRequest;
+use trimaran_kafka_wire::share::describe_share_group_offsets::DescribeShareGroupOffsetsRequest;
+use trimaran_kafka_wire::share::share_group_describe::ShareGroupDescribeRequest;
+use trimaran_kafka_wire::share::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use crate::kafka::apis::{Api, api};
 
@@ -50,4 +57,15 @@ pub(super) static APIS: &[Api] = &[
         admin::describe_consumer_groups
     ),
     api!(DeleteGroupsRequest, admin::delete),
+    api!(ShareGroupHeartbeatRequest, share_members::heartbeat),
+    api!(ShareGroupDescribeRequest, share_members::describe),
+    api!(
+        DescribeShareGroupOffsetsRequest,
+        share_offsets::describe_offsets
+    ),
+    api!(AlterShareGroupOffsetsRequest, share_offsets::alter_offsets),
+    api!(
+        DeleteShareGroupOffsetsRequest,
+        share_offsets::delete_offsets
+    ),
 ];

@@ -1,10 +1,12 @@
-//! Handlers that write, read and delete the records of partitions.
+//! Handlers that write, read, lease and delete the records of partitions.
 
 mod delete_records;
 mod fetch;
 mod fields;
 mod offsets;
 mod produce;
+mod share_acknowledgements;
+mod share_fetch;
 
 #[cfg(test)]
 mod access_test;
@@ -20,6 +22,8 @@ use trimaran_kafka_wire::records::fetch::FetchRequest;
 use trimaran_kafka_wire::records::list_offsets::ListOffsetsRequest;
 use trimaran_kafka_wire::records::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use trimaran_kafka_wire::records::produce::ProduceRequest;
+use trimaran_kafka_wire::share::share_acknowledge::ShareAcknowledgeRequest;
+use trimaran_kafka_wire::share::share_fetch::ShareFetchRequest;
 
 use crate::kafka::apis::{Api, api};
 pub(super) use crate::ops::records::fetch::FetchSession;
@@ -34,4 +38,6 @@ pub(super) static APIS: &[Api] = &[
         OffsetForLeaderEpochRequest,
         offsets::offset_for_leader_epoch
     ),
+    api!(ShareFetchRequest, share_fetch::fetch),
+    api!(ShareAcknowledgeRequest, share_fetch::acknowledge),
 ];

@@ -21,6 +21,9 @@ const TRANSACTIONS: &str = "transaction.version";
 /// The feature whose level 1 enables the consumer group protocol (KIP-848).
 const GROUPS: &str = "group.version";
 
+/// The feature whose level 1 enables share groups (KIP-932).
+const SHARE_GROUPS: &str = "share.version";
+
 /// A feature and its levels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Feature {
@@ -122,8 +125,8 @@ impl Ops {
     }
 }
 
-/// Returns the features at a metadata version. The group and transaction features appear once every
-/// broker supports them.
+/// Returns the features at a metadata version. The features of groups, share groups and transactions
+/// appear once every broker supports them.
 fn features_at(level: MetadataVersion) -> Vec<Feature> {
     let metadata = Feature {
         name: MetadataVersion::FEATURE,
@@ -132,6 +135,9 @@ fn features_at(level: MetadataVersion) -> Vec<Feature> {
         level: level.0,
     };
     let mut features = vec![fixed_feature(ELIGIBLE_LEADER_REPLICAS, 1), metadata];
+    if level >= MetadataVersion::V6 {
+        features.push(fixed_feature(SHARE_GROUPS, 1));
+    }
     if level >= MetadataVersion::V2 {
         features.insert(1, fixed_feature(GROUPS, 1));
         features.push(fixed_feature(
@@ -198,5 +204,14 @@ mod tests {
             transaction_feature(MetadataVersion::V2).map(|it| it.level),
             Some(2)
         );
+    }
+
+    #[test]
+    fn share_version_is_reported_from_metadata_version_6() {
+        let feature = fixed_feature(SHARE_GROUPS, 1);
+        assert!(!features_at(MetadataVersion::V5).contains(&feature));
+        let features = features_at(MetadataVersion::V6);
+        assert!(features.contains(&feature));
+        assert!(features.is_sorted_by_key(|it| it.name));
     }
 }

@@ -15,7 +15,7 @@ const CLIENT_ID_BYTES_MAX: usize = 255;
 /// What the key of a coordinator lookup identifies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CoordinatorKind {
-    /// A consumer group.
+    /// A consumer group or a share group.
     Group,
     /// A transactional id.
     Transaction,
@@ -59,7 +59,7 @@ impl Ops {
             CoordinatorKind::Share => {
                 self.access(context)
                     .require(Operation::ClusterAction, Resource::CLUSTER)?;
-                let message = "share groups are not supported: expected coordinator type 0 (group) or 1 (transaction)";
+                let message = "there is no separate share coordinator; a share group has coordinator type 0 (group)";
                 return Err(OpError::new(KafkaError::InvalidRequest, message));
             }
         };
@@ -116,7 +116,7 @@ pub(super) fn parse_instance_id(text: Option<&str>) -> OpResult<Option<InstanceI
 }
 
 /// Returns the client id and host of the caller.
-pub(super) fn client_identity(context: &RequestContext) -> Client {
+pub(in crate::ops) fn client_identity(context: &RequestContext) -> Client {
     let id = context.client_id.as_deref().unwrap_or_default();
     let host = context.peer_address.map(|address| address.ip().to_string());
     Client {

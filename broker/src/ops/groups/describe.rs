@@ -333,7 +333,10 @@ impl DescribedMember {
 }
 
 /// Groups a sorted assignment by topic.
-fn resolve_ids(image: &MetadataImage, partitions: &[TopicIdPartition]) -> Vec<AssignedTopic> {
+pub(in crate::ops) fn resolve_ids(
+    image: &MetadataImage,
+    partitions: &[TopicIdPartition],
+) -> Vec<AssignedTopic> {
     let topics = partitions.chunk_by(|previous, next| previous.topic_id == next.topic_id);
     let topics = topics.filter_map(|partitions| {
         let topic = image.topics.get(partitions[0].topic_id)?;

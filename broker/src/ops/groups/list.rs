@@ -11,11 +11,12 @@ use serde::de::DeserializeOwned;
 use trimaran_api::paths;
 use trimaran_api::rest::GroupOverview;
 use trimaran_api::rpc::{CallError, Request};
-use trimaran_coordinator::GroupDescription;
+use trimaran_coordinator::{GroupDescription, GroupId, GroupState, ShareGroupDescription};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError};
 
 use super::describe::overview;
+use crate::coordinators::groups::queues::SnapshotQueues;
 use crate::coordinators::groups::{CoordinationError, ListGroups, offsets_topic};
 use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
@@ -33,8 +34,8 @@ pub(crate) struct ListedGroup {
 }
 
 impl Ops {
-    /// Lists the groups that this broker coordinates, without those that have just moved to another
-    /// broker.
+    /// Lists the consumer groups that this broker coordinates, without those that have just moved to
+    /// another broker.
     ///
     /// # Errors
     /// Returns `COORDINATOR_LOAD_IN_PROGRESS` if one of the coordinators does not respond.
@@ -42,20 +43,27 @@ impl Ops {
         &self,
         context: &RequestContext,
     ) -> OpResult<Vec<GroupDescription>> {
-        let mut all = Vec::new();
-        for groups in self.query_local_groups().await {
-            match groups {
-                Ok(groups) => all.extend(groups),
-                Err(CoordinationError::NotCoordinator) => {}
-                Err(error) => {
-                    let code = KafkaError::CoordinatorLoadInProgress;
-                    return Err(OpError::new(code, error.to_string()));
-                }
-            }
-        }
+        let mut all = without_moved(self.query_local_groups().await)?;
         let access = self.access(context);
         all.retain(|it| is_listed(&access, it.group_id.as_str()));
         Ok(all)
+    }
+
+    /// Lists the share groups that this broker coordinates, with their states.
+    ///
+    /// # Errors
+    /// Fails as [`Ops::list_local_groups`] does.
+    pub(crate) async fn list_local_share_groups(
+        &self,
+        context: &RequestContext,
+    ) -> OpResult<Vec<(GroupId, GroupState)>> {
+        let coordinators = self.groups().all_local();
+        let results = join_all(coordinators.iter().map(|it| it.send(SnapshotQueues))).await;
+        let access = self.access(context);
+        let groups = without_moved(results)?.into_iter().map(|it| it.description);
+        let groups = groups.filter(|it| is_listed(&access, it.group.as_str()));
+        let groups = groups.map(|it| (it.group.clone(), share_group_state(&it)));
+        Ok(groups.collect())
     }
 
     /// Lists the groups of the cluster, sorted by id.
@@ -149,6 +157,30 @@ impl Ops {
                 OpError::new(KafkaError::CoordinatorNotAvailable, message)
             }
         })
+    }
+}
+
+/// Joins the groups of this broker's coordinators, and leaves out the coordinators that have moved.
+fn without_moved<T>(results: Vec<Result<Vec<T>, CoordinationError>>) -> OpResult<Vec<T>> {
+    let mut all = Vec::new();
+    for groups in results {
+        match groups {
+            Ok(groups) => all.extend(groups),
+            Err(CoordinationError::NotCoordinator) => {}
+            Err(error) => {
+                let code = KafkaError::CoordinatorLoadInProgress;
+                return Err(OpError::new(code, error.to_string()));
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Returns the state of a share group. It never rebalances, and HTTP workers are not members.
+pub(in crate::ops) const fn share_group_state(group: &ShareGroupDescription) -> GroupState {
+    match group.members.is_empty() {
+        true => GroupState::Empty,
+        false => GroupState::Stable,
     }
 }
 

@@ -25,11 +25,13 @@ pub(in crate::ops) use access::{
 };
 pub(crate) use classic::{GroupSender, JoinGroup, JoinOutcome, SyncGroup};
 pub(crate) use consumer_heartbeat::ConsumerGroupHeartbeat;
+pub(in crate::ops) use coordinator::client_identity;
 pub(crate) use coordinator::{CoordinatorKind, parse_group_id, parse_group_id_allowing_empty};
+pub(in crate::ops) use describe::resolve_ids;
 pub(crate) use describe::{AssignedTopic, DescribedGroup, DescribedMember};
 pub(crate) use lag::{MeasureLag, PartitionLag};
 pub(in crate::ops) use lag::{age_seconds, lag_in_records, record_timestamp};
-pub(in crate::ops) use list::is_listed;
+pub(in crate::ops) use list::{is_listed, share_group_state};
 pub(crate) use metrics::NextRecordTimestamps;
 pub(crate) use offsets::{
     ClearOffsets, ListOffsets, OffsetCommitRequest, OffsetFetchRequest, SetOffsets,
@@ -38,8 +40,8 @@ pub(crate) use partitions::{PartitionResults, TopicEntries};
 pub(in crate::ops) use partitions::{RequestedPartitions, reject_partitions};
 // These types are part of the operations' signatures.
 pub(crate) use trimaran_coordinator::{
-    ClassicLeave, Client, CommitOptions, CommittedOffset, Committer, GroupDescription, GroupId,
-    GroupKind, GroupState, InstanceId, Join, MemberEpoch, MemberId, OffsetToCommit,
+    ClassicLeave, Client, CommitOptions, CommittedOffset, Committer, GroupId, GroupKind,
+    GroupState, InstanceId, Join, MemberEpoch, MemberId, OffsetToCommit,
 };
 
 pub(crate) use crate::coordinators::groups::{DeleteGroup, DescribeGroup};

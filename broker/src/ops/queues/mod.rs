@@ -5,8 +5,8 @@
 //! coordinator. HTTP and Kafka workers differ only in how they name their leases.
 //!
 //! Reading order: `leases` (the calls to the coordinator), `receive`, `reading`, `receipts` and
-//! `json_records` (HTTP), `share_sessions` and `share_groups` (Kafka), `background`, `dead_letters`,
-//! `redrive`, `describe`.
+//! `json_records` (HTTP), `share_sessions`, `share_fetch`, `share_groups` and `share_offsets` (Kafka),
+//! `background`, `dead_letters`, `redrive`, `describe`.
 
 mod background;
 mod dead_letters;
@@ -18,6 +18,10 @@ mod reading;
 mod receipts;
 mod receive;
 mod redrive;
+mod share_fetch;
+mod share_groups;
+mod share_offsets;
+mod share_sessions;
 
 use trimaran_metadata::{MetadataVersion, ShareGroupSettings};
 use trimaran_types::KafkaError;
@@ -29,10 +33,14 @@ use super::{OpError, OpResult, Ops};
 pub(crate) use describe::DescribeQueue;
 pub(crate) use json_records::ReceiveJson;
 pub(crate) use receive::LongPollSlots;
+pub(crate) use share_fetch::{Dispositions, ShareFetch, SharePartitionOutcome, ShareRequest};
+pub(crate) use share_groups::ShareGroupHeartbeat;
+pub(crate) use share_offsets::SharePosition;
+pub(crate) use share_sessions::{PartitionKey, ShareConnection, ShareSessions};
 
 // These types are part of the operations' signatures.
 pub(crate) use crate::coordinators::groups::queues::{Exchange, ReleaseAll, Requeue};
-pub(crate) use trimaran_coordinator::{DELAY_MS_MAX, Disposition};
+pub(crate) use trimaran_coordinator::{DELAY_MS_MAX, Disposition, OffsetRange, ShareMember};
 
 impl Ops {
     /// Fails unless every broker can store queues, and so can take over as their coordinator.
