@@ -7,9 +7,10 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
 use super::dev_cluster::{Dev, has_kcat};
 
 const README: &str = include_str!("../../../README.md");
-const PAGES: [&str; 6] = [
+const PAGES: [&str; 7] = [
     include_str!("../../../docs/console.md"),
     include_str!("../../../docs/concepts.md"),
+    include_str!("../../../docs/queues.md"),
     include_str!("../../../docs/schemas.md"),
     include_str!("../../../docs/operations.md"),
     include_str!("../../../docs/settings.md"),
