@@ -17,6 +17,17 @@ mod partition;
 mod runs;
 mod storage;
 
+#[cfg(test)]
+mod fixture_test;
+#[cfg(test)]
+mod groups_test;
+#[cfg(test)]
+mod model_test;
+#[cfg(test)]
+mod partition_test;
+#[cfg(test)]
+mod storage_test;
+
 pub use groups::ShareGroups;
 pub use members::{ShareHeartbeat, ShareHeartbeatReply, ShareMember};
 pub use messages::{
