@@ -53,6 +53,7 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::POST, "/v1/group-operations/consume", Caller::Broker),
     (Method::POST, "/v1/group-operations/delete-group", Caller::Broker),
     (Method::POST, "/v1/group-operations/exchange-leases", Caller::Broker),
+    (Method::POST, "/v1/group-operations/correct-leases", Caller::Broker),
     (Method::POST, "/v1/group-operations/release-leases", Caller::Broker),
     (Method::POST, "/v1/group-operations/requeue-records", Caller::Broker),
     (Method::POST, "/v1/group-operations/describe-queue", Caller::Broker),

@@ -79,6 +79,12 @@ pub enum CoordinationError {
         /// The number of existing consumers.
         count: usize,
     },
+    /// The partition of `__consumer_offsets` has reached its limit of share groups.
+    #[error("this coordinator has reached its limit of {count} queues; delete unused queues")]
+    TooManyQueues {
+        /// The limit.
+        count: usize,
+    },
     /// The request would mix topic names, a pattern and manual assignment.
     #[error("Subscription to topics, partitions and pattern are mutually exclusive")]
     ConflictingSubscription,
@@ -134,7 +140,9 @@ impl CoordinationError {
             Self::TooLarge { .. } => KafkaError::MessageTooLarge,
             Self::UnknownInstance { .. } => KafkaError::UnknownMemberId,
             Self::NotOwner => KafkaError::GroupAuthorizationFailed,
-            Self::TooManyInstances { .. } => KafkaError::ThrottlingQuotaExceeded,
+            Self::TooManyInstances { .. } | Self::TooManyQueues { .. } => {
+                KafkaError::ThrottlingQuotaExceeded
+            }
             Self::InstanceExists { .. }
             | Self::ConflictingSubscription
             | Self::NotSubscribed

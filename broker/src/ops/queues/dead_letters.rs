@@ -13,6 +13,7 @@ use trimaran_types::{
     Backoff, KafkaError, Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicName,
 };
 
+use super::reading::{DECODED_BYTES_MAX, ReadLimits};
 use crate::coordinators::groups::queues::{FinishDeadLetters, NextDeadLetters, QueueTask};
 use crate::ops::records::errors::append_error;
 use crate::ops::topics::check_writable;
@@ -114,7 +115,7 @@ impl Ops {
             }
             stored.push(range);
         }
-        self.append_records(target, writer).await?;
+        self.append_batches_of(target, writer).await?;
         Ok(stored)
     }
 
@@ -131,22 +132,28 @@ impl Ops {
             range,
             delivery_count: 0,
         });
-        let limits = (Isolation::ReadUncommitted, READ_BYTES_MAX);
+        let limits = ReadLimits {
+            isolation: Isolation::ReadUncommitted,
+            bytes_max: READ_BYTES_MAX,
+            timeout: self.request_timeout(),
+        };
         let mut read = self.read_leases(partition, leases.collect(), limits).await;
+        let decode = move || {
+            let mut bytes_left = DECODED_BYTES_MAX;
+            (read.decode(&mut bytes_left), read)
+        };
+        let (records, mut read) = self.codecs().run(usize::MAX, decode).await?;
         let unread = read
             .corrections
             .iter()
-            .find(|(_, it)| *it == Disposition::Unsent);
-        let unread_from = unread.map(|(range, _)| range.first);
+            .filter(|(_, it)| *it == Disposition::Unsent);
+        let unread_from = unread.map(|(range, _)| range.first).min();
         if unread_from.is_some() && unread_from == first {
-            let message = "the partition's leader does not have the records yet";
+            let message = "the partition's leader did not return the records";
             let lagging = || OpError::new(KafkaError::OffsetNotAvailable, message);
             return Err(read.error.take().unwrap_or_else(lagging));
         }
-        let records = self
-            .codecs()
-            .run(usize::MAX, move || read.into_records())
-            .await?;
+
         let records = records.into_iter().map(|record| (record.offset, record));
         Ok((records.collect(), unread_from))
     }
@@ -170,7 +177,7 @@ impl Ops {
         })
     }
 
-    pub(super) async fn append_records(
+    pub(super) async fn append_batches_of(
         &self,
         target: TopicIdPartition,
         writer: BatchWriter,

@@ -27,7 +27,7 @@ use crate::ops::{OpResult, Ops, RequestContext};
 /// How long a description waits for the leaders. It leaves out the values of those that are late.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most partitions of a queue, and the most queues, that are measured concurrently.
-const CONCURRENCY: usize = 8;
+const CONCURRENCY: usize = 32;
 
 /// Describes a queue at its coordinator, with all its topics.
 #[derive(Debug, Serialize, Deserialize)]

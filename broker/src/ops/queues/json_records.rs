@@ -11,7 +11,7 @@ use trimaran_records::{
 };
 use trimaran_security::acl::Operation;
 use trimaran_types::limits::READ_BYTES_MAX;
-use trimaran_types::{Offset, TopicIdPartition, TopicName};
+use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicName};
 
 use super::leases::require_read;
 use super::reading::{Corrections, LeasedBatches};
@@ -58,14 +58,23 @@ impl Ops {
     ) -> OpResult<(Vec<u8>, ByteShare)> {
         require_read(&self.access(context), &request.group)?;
         self.require_on_topic(context, Operation::Read, request.topic.as_str())?;
-        let partitions = self.partitions_of(&request.topic).await?;
+        if self
+            .share_settings(&request.group)
+            .dead_letter_topic
+            .as_ref()
+            == Some(&request.topic)
+        {
+            let message = "this is the queue's own dead-letter topic; receive from it with another \
+                           group, or use redrive";
+            return Err(OpError::new(KafkaError::InvalidRequest, message));
+        }
         let deadline = Instant::now() + request.wait;
         loop {
             let holder = Holder(rand::random());
             let receive = Receive {
                 group: request.group.clone(),
                 holder,
-                partitions: partitions.clone(),
+                partitions: self.partitions_of(&request.topic).await?,
                 records_max: request.records_max,
                 bytes_max: request.bytes_max,
                 wait: deadline.saturating_duration_since(Instant::now()),

@@ -4,6 +4,7 @@
 //! Kafka workers send their requests to the partition's leader, so these calls are forwarded for
 //! every listener.
 
+use serde::{Deserialize, Serialize};
 use trimaran_coordinator::{AcknowledgeError, Acknowledgement, GroupId, Lease};
 use trimaran_security::acl::{Operation, Resource};
 
@@ -63,6 +64,34 @@ impl GroupOperation for Exchange {
         let (acknowledged, pending) = coordinator.send(self.clone()).await?;
         let leases = context.connection.while_open(pending.wait()).await;
         Ok((acknowledged, leases.transpose()?.unwrap_or_default()))
+    }
+}
+
+/// Reports leased offsets that a worker did not receive. It is never sent twice: a delayed copy could
+/// end a later lease of the same holder.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CorrectLeases(pub(super) Exchange);
+
+impl GroupOperation for CorrectLeases {
+    const NAME: &'static str = "correct-leases";
+    const UNKNOWN_OUTCOME: Option<&'static str> = Some("the leases may have been returned");
+    type Output = ();
+
+    fn group(&self) -> &GroupId {
+        &self.0.group
+    }
+
+    fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
+        self.0.authorize(access)
+    }
+
+    async fn run(
+        &self,
+        _ops: &Ops,
+        _context: &RequestContext,
+        coordinator: &CoordinatorHandle,
+    ) -> OpResult<()> {
+        Ok(coordinator.send(self.0.clone()).await.map(drop)?)
     }
 }
 

@@ -32,6 +32,7 @@ use super::{OpError, OpResult, Ops};
 
 pub(crate) use describe::DescribeQueue;
 pub(crate) use json_records::ReceiveJson;
+pub(crate) use leases::CorrectLeases;
 pub(crate) use receive::LongPollSlots;
 pub(crate) use share_fetch::{Dispositions, ShareFetch, SharePartitionOutcome, ShareRequest};
 pub(crate) use share_groups::ShareGroupHeartbeat;

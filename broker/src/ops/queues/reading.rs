@@ -5,6 +5,7 @@
 //! reader reports those, and any that it did not read.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_coordinator::{Disposition, Lease, OffsetRange};
@@ -20,6 +21,8 @@ const FIRST_BYTES_PER_RECORD: usize = 128;
 const READ_BYTES_MIN: usize = 1024;
 /// The size of a read that looks for the end of a gap.
 const GAP_READ_BYTES: usize = 1024 * 1024;
+/// How many bytes of decompressed batches a task holds at once, apart from the last batch.
+pub(super) const DECODED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The most reads that follow a gap beyond the leased offsets.
 const GAP_READS_MAX: usize = 16;
 
@@ -69,15 +72,42 @@ impl LeasedBatches {
         (self.partition, ranges.collect())
     }
 
-    /// Decodes the leased records. Those of an undecodable batch are left out.
-    pub(super) fn into_records(self) -> Vec<Record> {
-        let limits = DecompressLimits::default();
-        let plain = self.batches.iter().flat_map(|it| decompress(it, &limits));
-        let records = plain.flat_map(|it| it.records().map_while(Result::ok));
+    /// Decodes the leased records, except those of undecodable batches. Once `bytes_left` of decoded
+    /// batches are used up, it moves the remaining leases to `corrections`.
+    pub(super) fn decode(&mut self, bytes_left: &mut usize) -> Vec<Record> {
+        let mut records = Vec::new();
+        for batch in std::mem::take(&mut self.batches) {
+            if *bytes_left == 0 {
+                self.return_from(batch.header().base_offset);
+                break;
+            }
+            if let Ok(plain) = decompress(&batch, &DecompressLimits::default()) {
+                *bytes_left = bytes_left.saturating_sub(plain.bytes().len());
+                let decoded = plain.records().map_while(Result::ok);
+                records.extend(decoded.filter(|it| self.lease_at(it.offset).is_some()));
+            }
+        }
         records
-            .filter(|it| self.lease_at(it.offset).is_some())
-            .collect()
     }
+
+    fn return_from(&mut self, first: Offset) {
+        let unsent = self.leases_within(OffsetRange::new(first, Offset(i64::MAX)));
+        let unsent: Vec<_> = unsent.map(|it| (it, Disposition::Unsent)).collect();
+        self.corrections.extend(unsent);
+        self.leases.retain_mut(|lease| {
+            lease.range.end = lease.range.end.min(first);
+            lease.range.count() > 0
+        });
+    }
+}
+
+/// The limits of reading one partition's leases.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ReadLimits {
+    pub(super) isolation: Isolation,
+    /// The read stops once it has this many bytes, but always reads whole batches.
+    pub(super) bytes_max: usize,
+    pub(super) timeout: Duration,
 }
 
 /// Sorts leased offsets into those with a batch and those without, as the log is read in order.
@@ -190,13 +220,12 @@ impl LeaseScan {
 }
 
 impl Ops {
-    /// Reads the batches of `leases`, which belong to `partition` and are in offset order. It stops once
-    /// it has `bytes_max` bytes, but always reads whole batches.
+    /// Reads the batches of `leases`, which belong to `partition` and are in offset order.
     pub(super) async fn read_leases(
         &self,
         partition: TopicIdPartition,
         leases: Vec<Lease>,
-        (isolation, bytes_max): (Isolation, usize),
+        limits: ReadLimits,
     ) -> LeasedBatches {
         let mut scan = LeaseScan {
             result: LeasedBatches {
@@ -210,8 +239,9 @@ impl Ops {
             position: Offset::ZERO,
             gap_start: None,
         };
-        let result = self.scan_leases(&mut scan, isolation, bytes_max).await;
-        scan.result.error = result.err();
+        let scanning = self.scan_leases(&mut scan, limits.isolation, limits.bytes_max);
+        let result = tokio::time::timeout(limits.timeout, scanning).await;
+        scan.result.error = result.ok().and_then(Result::err);
         scan.finish()
     }
 

@@ -13,8 +13,8 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{TopicId, TopicIdPartition};
 
-use super::leases::Acknowledged;
-use super::reading::{Corrections, LeasedBatches};
+use super::leases::{Acknowledged, CorrectLeases};
+use super::reading::{Corrections, LeasedBatches, ReadLimits};
 use super::{Exchange, isolation};
 use crate::coordinators::groups::queues::LeaseRequest;
 use crate::ops::{App, ByteShare, OpError, OpResult, Ops, RequestContext};
@@ -67,7 +67,8 @@ pub(crate) struct Received {
 #[derive(Debug, Default)]
 pub(crate) struct LongPollSlots(Mutex<BTreeMap<SlotKey, Weak<Semaphore>>>);
 
-type SlotKey = (GroupId, Vec<TopicIdPartition>);
+/// A group and its sorted partitions. All requests with the same key share the list.
+type SlotKey = (GroupId, Arc<[TopicIdPartition]>);
 
 /// A request's access to the slots for its partitions. The last one removes their entry.
 #[derive(Debug)]
@@ -78,13 +79,20 @@ struct SlotUser<'a> {
 }
 
 impl LongPollSlots {
-    fn for_request(&self, request: &Receive) -> SlotUser<'_> {
-        let key = (request.group.clone(), request.partitions.clone());
+    /// Returns the slots for a request, and moves its partitions into their key.
+    fn for_request(&self, request: &mut Receive) -> SlotUser<'_> {
+        request.partitions.sort_unstable();
+        let key = (
+            request.group.clone(),
+            std::mem::take(&mut request.partitions).into(),
+        );
         let mut all = self.0.lock();
-        let slots = all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+        let existing = all.get_key_value(&key);
+        let existing = existing.and_then(|(key, slots)| Some((key.clone(), slots.upgrade()?)));
+        let (key, slots) = existing.unwrap_or_else(|| {
             let slots = Arc::new(Semaphore::new(LONG_POLLS_MAX));
             all.insert(key.clone(), Arc::downgrade(&slots));
-            slots
+            (key, slots)
         });
         SlotUser {
             all: self,
@@ -118,7 +126,6 @@ impl Ops {
         mut request: Receive,
     ) -> OpResult<Received> {
         self.require_queues()?;
-        request.partitions.sort_unstable();
         let settings = self.share_settings(&request.group);
         let mut received = Received {
             acknowledged: Vec::new(),
@@ -150,7 +157,7 @@ impl Ops {
         loop {
             let has_waited = slot.is_some();
             let wait_until = if has_waited { deadline } else { Instant::now() };
-            let leases = self.request_leases(received, context, request, wait_until);
+            let leases = self.request_leases(received, context, (request, &user.key.1), wait_until);
             let leases = Box::pin(leases).await?;
             drop(slot);
             let has_leases = !leases.is_empty();
@@ -186,7 +193,7 @@ impl Ops {
         &self,
         received: &mut Received,
         context: &RequestContext,
-        request: &mut Receive,
+        (request, partitions): (&mut Receive, &[TopicIdPartition]),
         wait_until: Instant,
     ) -> OpResult<Vec<Lease>> {
         let wait = wait_until.saturating_duration_since(Instant::now());
@@ -196,7 +203,7 @@ impl Ops {
             leases: Some(LeaseRequest {
                 acquire: Acquire {
                     holder: request.holder,
-                    partitions: request.partitions.clone(),
+                    partitions: partitions.to_vec(),
                     records_max: request.records_max,
                     lease_ms: received.lease_ms,
                 },
@@ -225,10 +232,12 @@ impl Ops {
     ) -> OpResult<bool> {
         let by_partition: Vec<_> = leases.chunk_by(|a, b| a.partition == b.partition).collect();
         let bytes_max = request.bytes_max.min(READ_BYTES_MAX) / by_partition.len().max(1);
-        let limits = (
-            isolation(&self.share_settings(&request.group)),
-            bytes_max.max(1),
-        );
+        let limits = ReadLimits {
+            isolation: isolation(&self.share_settings(&request.group)),
+            bytes_max: bytes_max.max(1),
+            // Unread records must be returned before their leases expire, or the delivery would count.
+            timeout: Duration::from_millis((received.lease_ms / 2).into()),
+        };
         let reads = by_partition.into_iter().filter_map(|leases| {
             Some(self.read_leases(leases.first()?.partition, leases.to_vec(), limits))
         });
@@ -301,7 +310,12 @@ impl Ops {
             return;
         }
         let context = RequestContext::internal(self.request_timeout());
-        if let Err(error) = Box::pin(self.acknowledge(&context, group, corrections)).await {
+        let operation = CorrectLeases(Exchange {
+            group: group.clone(),
+            acknowledgements: corrections,
+            leases: None,
+        });
+        if let Err(error) = Box::pin(self.run_at_coordinator(&context, &operation)).await {
             tracing::debug!(%group, %error, "cannot return unsent records; their leases will expire");
         }
     }

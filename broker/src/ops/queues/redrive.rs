@@ -21,7 +21,7 @@ use trimaran_types::{KafkaError, Offset, PartitionIndex, TopicIdPartition, Topic
 use super::Requeue;
 use super::dead_letters::{BatchWriter, HEADER_PREFIX, too_large};
 use super::leases::require_read;
-use super::reading::LeasedBatches;
+use super::reading::{DECODED_BYTES_MAX, LeasedBatches};
 use super::receive::Receive;
 use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
 
@@ -124,9 +124,27 @@ impl Ops {
 
 impl Redrive<'_> {
     /// Sends back and accepts leased dead letters, and returns the number of their offsets.
-    async fn step(&mut self, holder: Holder, partitions: Vec<LeasedBatches>) -> OpResult<u64> {
+    async fn step(&mut self, holder: Holder, mut partitions: Vec<LeasedBatches>) -> OpResult<u64> {
+        let decode = move || {
+            let mut bytes_left = DECODED_BYTES_MAX;
+            let letters = partitions
+                .iter_mut()
+                .flat_map(|it| it.decode(&mut bytes_left));
+            (letters.collect(), partitions)
+        };
+        let (letters, partitions) = self.ops.codecs().run(usize::MAX, decode).await?;
+        let undecoded = partitions
+            .iter()
+            .map(|it| (it.partition, it.corrections.clone()));
+        self.ops
+            .send_corrections(self.group, holder, undecoded.collect())
+            .await;
         let unsent: Vec<_> = partitions.iter().map(LeasedBatches::all_unsent).collect();
-        if let Err(error) = self.send_back(partitions).await {
+        let result = match partitions.iter().find_map(|it| it.error.clone()) {
+            Some(error) => Err(error),
+            None => self.send_back(letters).await,
+        };
+        if let Err(error) = result {
             self.ops.send_corrections(self.group, holder, unsent).await;
             return Err(error);
         }
@@ -150,18 +168,9 @@ impl Redrive<'_> {
         Ok(count)
     }
 
-    async fn send_back(&mut self, partitions: Vec<LeasedBatches>) -> OpResult<()> {
-        if let Some(error) = partitions.iter().find_map(|it| it.error.clone()) {
-            return Err(error);
-        }
-        let decode = move || -> Vec<Record> {
-            partitions
-                .into_iter()
-                .flat_map(LeasedBatches::into_records)
-                .collect()
-        };
+    async fn send_back(&mut self, letters: Vec<Record>) -> OpResult<()> {
         let mut by_origin: BTreeMap<Origin, BTreeMap<Offset, Record>> = BTreeMap::new();
-        for letter in self.ops.codecs().run(usize::MAX, decode).await? {
+        for letter in letters {
             let is_first = origin_of(&letter, self.group).is_some_and(|(origin, offset)| {
                 by_origin
                     .entry(origin)
@@ -200,10 +209,12 @@ impl Redrive<'_> {
         partition: TopicIdPartition,
         letters: &mut BTreeMap<Offset, Record>,
     ) -> OpResult<()> {
+        // An unclean election may have removed the end of the log.
+        let end = self.ops.router().offsets(partition, None).await?.log_end;
         let (mut records, mut from) = (Vec::new(), Some(Offset::ZERO));
         while let Some(first) = from {
             let offsets = letters
-                .range(first..)
+                .range(first..end)
                 .map(|(it, _)| OffsetRange::single(*it));
             let found;
             (found, from) = self.ops.read_records(partition, offsets.collect()).await?;
@@ -242,7 +253,7 @@ impl Redrive<'_> {
         if !copies.iter().all(|copy| writer.push_copy(copy, &[])) {
             return Err(too_large(topic));
         }
-        ops.append_records(target, writer).await?;
+        ops.append_batches_of(target, writer).await?;
         self.outcome.appended += copies.len() as u64;
         Ok(())
     }

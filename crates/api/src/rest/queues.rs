@@ -188,8 +188,8 @@ pub struct RedriveOutcome {
     /// Records that their topic no longer had. Their copies were appended to it, so its other
     /// consumers also receive them.
     pub appended: u64,
-    /// Records of the dead-letter topic that belong to another group, or that have neither an
-    /// original nor a copy to send back. They stay in that topic.
+    /// Records of the dead-letter topic that belong to another group, repeat another letter, or have
+    /// neither an original nor a copy to send back. They stay in that topic.
     pub skipped: u64,
     /// The dead letters that existed at the start of the request and were not processed.
     pub remaining: u64,

@@ -166,9 +166,12 @@ fn write_run(value: &mut Writer, run: &Run) {
             value.i64(holder.0.cast_signed());
             value.varint(duration_ms);
         }
-        RecordState::Delayed { until, .. } => {
+        RecordState::Delayed {
+            until, duration_ms, ..
+        } => {
             value.i8(DELAYED);
             value.i64(until.0);
+            value.varint(duration_ms);
         }
         RecordState::Dead(DeadLetterCause::Rejected) => value.i8(REJECTED),
         RecordState::Dead(DeadLetterCause::DeliveryLimit) => value.i8(EXHAUSTED),
@@ -195,6 +198,7 @@ fn read_run(value: &mut Reader<'_>) -> Result<Run, DecodeError> {
         },
         DELAYED => RecordState::Delayed {
             until: Timestamp(value.i64()?),
+            duration_ms: value.varint()?,
             due_at: MonotonicTime::default(),
         },
         REJECTED => RecordState::Dead(DeadLetterCause::Rejected),

@@ -44,7 +44,7 @@ impl ShareGroups {
     }
 
     /// Iterates over the ids of all share groups.
-    pub fn ids(&self) -> impl Iterator<Item = &GroupId> {
+    pub fn ids(&self) -> impl ExactSizeIterator<Item = &GroupId> {
         self.by_id.keys()
     }
 
@@ -225,8 +225,8 @@ impl ShareGroups {
         result.unwrap_or(false)
     }
 
-    /// Sets start offsets, and forgets the unfinished records of those partitions. It creates the
-    /// group if necessary.
+    /// Sets start offsets, and forgets the unfinished records of those partitions. A negative
+    /// offset removes the start offset. It creates the group if necessary.
     ///
     /// # Errors
     /// The group has members.
@@ -237,15 +237,19 @@ impl ShareGroups {
     ) -> Result<(), GroupError> {
         self.create(id);
         let group = self.without_members(id)?;
-        for (partition, offset) in offsets {
-            let offset = (*offset).max(Offset::ZERO);
-            let state = group.partitions.entry(*partition);
+        let (cleared, offsets): (Vec<_>, Vec<_>) =
+            offsets.iter().copied().partition(|it| it.1 < Offset::ZERO);
+        for &(partition, offset) in &offsets {
+            let state = group.partitions.entry(partition);
             let state = state.or_insert_with(|| SharePartition::starting_at(offset));
             state.reset(offset);
         }
         for (partition, _) in offsets {
-            self.mark_changed((id.clone(), Some(*partition)));
+            self.mark_changed((id.clone(), Some(partition)));
         }
+        self.remove_partitions(id, |partition| {
+            cleared.iter().any(|(it, _)| it == partition)
+        });
         Ok(())
     }
 

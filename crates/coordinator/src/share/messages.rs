@@ -179,7 +179,7 @@ pub struct LogBounds {
 pub struct ShareTotals {
     /// Records that a worker accepted.
     pub accepted: u64,
-    /// Deliveries other than the first of their record.
+    /// Leases on records that had been delivered before.
     pub redelivered: u64,
     /// Records that were stored in the dead-letter topic.
     pub dead_lettered: u64,

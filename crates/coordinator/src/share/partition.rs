@@ -258,6 +258,7 @@ impl SharePartition {
                     0 => RecordState::Available,
                     ms => RecordState::Delayed {
                         until: Timestamp(rules.wall_time.0.saturating_add(ms.into())),
+                        duration_ms: ms,
                         due_at: rules.now.plus_ms(ms.into()),
                     },
                 }
@@ -273,9 +274,6 @@ impl SharePartition {
             (Disposition::Renew { .. }, state) => state,
             (Disposition::Unsent, _) => {
                 run.delivery_count = run.delivery_count.saturating_sub(1);
-                if run.delivery_count > 0 {
-                    self.totals.redelivered = self.totals.redelivered.saturating_sub(count);
-                }
                 RecordState::Available
             }
         };

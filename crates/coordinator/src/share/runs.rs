@@ -26,6 +26,8 @@ pub(crate) enum RecordState {
     Delayed {
         /// The wall-clock form of `due_at`, from which the next coordinator continues.
         until: Timestamp,
+        /// The whole delay, which limits the effect of a wrong wall clock.
+        duration_ms: u32,
         due_at: MonotonicTime,
     },
     /// The record is given up once its dead letter is stored.

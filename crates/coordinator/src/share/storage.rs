@@ -6,7 +6,7 @@ use trimaran_types::{Offset, TopicIdPartition};
 
 use super::groups::Part;
 use super::partition::SharePartition;
-use super::{DELAY_MS_MAX, RecordState, Run, ShareGroups, ShareTotals};
+use super::{RecordState, Run, ShareGroups, ShareTotals};
 use crate::records::share::{self, ShareRecord};
 use crate::{Context, EncodedRecord, GroupId, SkippedRecord};
 
@@ -167,9 +167,13 @@ fn restart_timer(context: Context<'_>, mut run: Run) -> Run {
             expires_at,
             ..
         } => *expires_at = context.now.plus_ms((*duration_ms).into()),
-        RecordState::Delayed { until, due_at } => {
+        RecordState::Delayed {
+            until,
+            duration_ms,
+            due_at,
+        } => {
             let remaining_ms = until.0.saturating_sub(context.wall_time.0);
-            let remaining_ms = remaining_ms.clamp(0, DELAY_MS_MAX.into());
+            let remaining_ms = remaining_ms.clamp(0, (*duration_ms).into());
             *due_at = context.now.plus_ms(remaining_ms.unsigned_abs());
         }
         RecordState::Available | RecordState::Dead(_) => {}

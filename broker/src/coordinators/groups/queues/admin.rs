@@ -15,7 +15,7 @@ impl Request<Shard> for ShareHeartbeat {
     type Response = ShareHeartbeatReply;
 
     fn apply(self, shard: &mut Shard) -> Result<ShareHeartbeatReply, CoordinationError> {
-        shard.reject_consumer_group(&self.group)?;
+        shard.admit_share_group(&self.group)?;
         Ok(shard.with_queues(|queues, context| queues.groups.heartbeat(context, &self))?)
     }
 }
@@ -72,7 +72,7 @@ impl Request<Shard> for ResetShareOffsets {
     type Response = ();
 
     fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
-        shard.reject_consumer_group(&self.group)?;
+        shard.admit_share_group(&self.group)?;
         let queues = &mut shard.queues;
         queues.ensure_no_waiters(&self.group)?;
         queues.groups.reset_offsets(&self.group, &self.offsets)?;

@@ -75,13 +75,16 @@ impl Request<Shard> for Exchange {
 
     fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
         let group = &self.group;
-        shard.reject_consumer_group(group)?;
+        shard.admit_share_group(group)?;
         Ok(shard.with_queues(|queues, context| {
             let acknowledgements = self.acknowledgements.iter();
             let results = acknowledgements.map(|it| queues.groups.acknowledge(context, group, it));
             let results = results.collect();
             let leases = match self.leases {
-                Some(request) => queues.request_leases(context, group, request),
+                // A failover during a wait would make the caller repeat its acknowledgements.
+                Some(request) => {
+                    queues.request_leases(context, group, request, self.acknowledgements.is_empty())
+                }
                 None => PendingLeases::Ready(Vec::new()),
             };
             (results, leases)
@@ -126,6 +129,9 @@ impl Request<Shard> for Requeue {
 
     fn apply(self, shard: &mut Shard) -> Result<Vec<bool>, CoordinationError> {
         Ok(shard.with_queues(|queues, context| {
+            for (partition, _) in &self.records {
+                queues.tasks.restart_writer(&self.group, *partition);
+            }
             let requeue = |(partition, offset): &(TopicIdPartition, Offset)| {
                 queues
                     .groups
@@ -208,6 +214,7 @@ impl Queues {
         context: Context<'_>,
         group: &GroupId,
         request: LeaseRequest,
+        may_wait: bool,
     ) -> PendingLeases {
         self.groups.create(group);
         let unreported_since = self.watch_partitions(context, group, &request);
@@ -217,8 +224,9 @@ impl Queues {
         let first_report_deadline = unreported_since.map_or(deadline, |since| {
             deadline.max(since.plus_ms(FIRST_REPORT_TIMEOUT_MS))
         });
-        if !leases.is_empty() || first_report_deadline <= context.now || waiter_count >= WAITERS_MAX
-        {
+        let may_wait =
+            may_wait && first_report_deadline > context.now && waiter_count < WAITERS_MAX;
+        if !leases.is_empty() || !may_wait {
             return PendingLeases::Ready(leases);
         }
         let (response, receiver) = oneshot::channel();

@@ -27,6 +27,9 @@ pub(crate) use tasks::{
     FinishDeadLetters, NextDeadLetters, ObserveLog, QueueTask, QueueTaskKind, TaskQueue,
 };
 
+/// The most share groups of one shard. They never expire, because that would repeat their work.
+const QUEUES_MAX: usize = 2_000;
+
 /// The share groups of one shard, with their state that is not persisted.
 #[derive(Debug)]
 pub(super) struct Queues {
@@ -100,6 +103,16 @@ impl Shard {
     /// Fails if `group` is a share group, so that a consumer group cannot take its id.
     pub(super) fn reject_share_group(&self, group: &GroupId) -> Result<(), CoordinationError> {
         ensure_type(group, self.queues.groups.contains(group), "share")
+    }
+
+    /// Fails unless `group` is a share group or may become one.
+    fn admit_share_group(&self, group: &GroupId) -> Result<(), CoordinationError> {
+        self.reject_consumer_group(group)?;
+        let groups = &self.queues.groups;
+        if !groups.contains(group) && groups.ids().len() >= QUEUES_MAX {
+            return Err(CoordinationError::TooManyQueues { count: QUEUES_MAX });
+        }
+        Ok(())
     }
 
     /// Fails if `group` is a consumer group, so that a share group cannot take its id.

@@ -135,6 +135,12 @@ impl RunningTasks {
             .retain(|(group, id), _| !is_selected(group, *id));
     }
 
+    /// Stops the partition's writer of dead letters; the end of the round starts a new one if necessary.
+    /// The old one could otherwise give up a requeued record that has failed again, without a new letter.
+    pub(super) fn restart_writer(&mut self, group: &GroupId, partition: TopicIdPartition) {
+        self.writers.remove(&(group.clone(), partition));
+    }
+
     pub(super) fn is_reported(&self, group: &GroupId, partition: TopicIdPartition) -> bool {
         let watch = self.watches.get(&(group.clone(), partition));
         watch.is_none_or(|it| it.is_reported)

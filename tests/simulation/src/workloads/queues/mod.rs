@@ -30,9 +30,6 @@ const WAIT_MS: u16 = 500;
 const RECEIVES_PER_WORKER: u32 = 10;
 /// How long a healthy cluster may take to finish all records, once none is delayed.
 const DRAIN_LIMIT: Duration = Duration::from_secs(120);
-/// How long a record may stay delayed. A new coordinator continues a delay by its wall clock, which
-/// clock jumps can put an hour behind that of its predecessor.
-const DELAY_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// Draws and stores the group's settings. It must precede the creation of the input topic, so that a
 /// broker that knows the topic also knows the settings.
@@ -59,17 +56,11 @@ pub(super) async fn configure(client: &mut Client) -> Result<()> {
 
 /// Works until the queue reports no backlog. The producers must have stopped.
 pub(super) async fn drain(client: &mut Client) -> Result<()> {
-    let start = client.now();
-    let (mut deadline, mut last_counts) = (start + DRAIN_LIMIT, None);
+    let (deadline, mut last_counts) = (client.now() + DRAIN_LIMIT, None);
     loop {
         match tolerate(Box::pin(drain_once(client)).await)?.flatten() {
             Some(counts) if counts.backlog == Some(0) => return Ok(()),
-            Some(counts) => {
-                if counts.delayed > 0 {
-                    deadline = client.now().min(start + DELAY_LIMIT) + DRAIN_LIMIT;
-                }
-                last_counts = Some(counts);
-            }
+            Some(counts) => last_counts = Some(counts),
             None => tokio::time::sleep(Duration::from_millis(100)).await,
         }
         ensure!(client.now() < deadline, "records remain: {last_counts:?}");
