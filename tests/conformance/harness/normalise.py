@@ -22,7 +22,7 @@ _GENERATED = {
 # Fields of which only the presence of a value is compared.
 _ADDRESSES = {"Host", "Port", "LogDir"}
 # Messages are written for people, and clients do not interpret them.
-_NOT_COMPARED = {"ErrorMessage", "BatchIndexErrorMessage", "Documentation"}
+_NOT_COMPARED = {"ErrorMessage", "AcknowledgeErrorMessage", "BatchIndexErrorMessage", "Documentation"}
 # The protocol defines an order only for these arrays. All others are sorted.
 _ORDERED = {"Records", "Entries", "Headers", "ReplicaNodes", "Replicas", "Synonyms", "RecordErrors"}
 # Fields that identify an element of an array. Sorting by them first pairs the same elements of two responses.

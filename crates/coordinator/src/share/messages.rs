@@ -139,7 +139,12 @@ pub enum AcknowledgeError {
 impl AcknowledgeError {
     /// Returns the corresponding Kafka error.
     pub const fn kafka_error(self) -> KafkaError {
-        KafkaError::InvalidRecordState
+        match self {
+            Self::NotDelivered(_) => KafkaError::InvalidRequest,
+            Self::Finished(_) | Self::NotLeased(_) | Self::RenewDisabled => {
+                KafkaError::InvalidRecordState
+            }
+        }
     }
 }
 
