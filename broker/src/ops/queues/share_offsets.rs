@@ -132,9 +132,12 @@ impl Ops {
             let topic = image.topics.get(id.topic_id).map(|it| &it.name);
             json!({ "topic": topic, "partition": id.partition, "offset": offset })
         }));
+        let has_changes = !offsets.is_empty();
         let result = coordinator.send(ResetShareOffsets { group, offsets }).await;
         let result = result.map_err(OpError::from);
-        self.audit_group_change(context, "set_offsets", name, details, &result);
+        if has_changes {
+            self.audit_group_change(context, "set_offsets", name, details, &result);
+        }
         result.map(|()| results)
     }
 
@@ -164,7 +167,9 @@ impl Ops {
         let topics = found.iter().flatten().map(|it| it.topic_id).collect();
         let result = coordinator.send(DeleteShareOffsets { group, topics }).await;
         let result = result.map_err(OpError::from);
-        self.audit_group_change(context, "delete_offsets", name, details, &result);
+        if !names.is_empty() {
+            self.audit_group_change(context, "delete_offsets", name, details, &result);
+        }
         let deleted = result?;
         let results = found.into_iter().map(|topic| {
             deleted.get(&topic?.topic_id).copied().ok_or_else(|| {
