@@ -165,11 +165,14 @@ fn is_not_controller(body: &ErrorBody) -> bool {
 }
 
 /// Returns the headers to forward to the active controller, including the client's context, the
-/// remaining timeout and the marker that prevents a second hop.
+/// required consistency, the remaining timeout and the marker that prevents a second hop.
 fn forwarded_headers(received: &HeaderMap, remaining: Duration) -> HeaderMap {
     let mut forwarded = HeaderMap::with_capacity(6);
-    let client_context = HeaderName::from_static(headers::CLIENT_CONTEXT);
-    for name in [header::CONTENT_TYPE, header::ACCEPT, client_context] {
+    let own = [headers::CLIENT_CONTEXT, headers::LINEARIZABLE].map(HeaderName::from_static);
+    for name in [header::CONTENT_TYPE, header::ACCEPT]
+        .into_iter()
+        .chain(own)
+    {
         if let Some(value) = received.get(&name) {
             forwarded.insert(name, value.clone());
         }
@@ -344,5 +347,16 @@ mod tests {
         assert_eq!(forwarded[headers::TIMEOUT_MS], "480");
         assert!(forwarded.contains_key(headers::FORWARDED));
         assert!(!forwarded.contains_key(headers::TARGET_NODE));
+    }
+
+    #[test]
+    fn forwarded_read_stays_linearizable() {
+        let mut received = HeaderMap::new();
+        let is_linearizable = |received: &HeaderMap| {
+            forwarded_headers(received, Duration::ZERO).contains_key(headers::LINEARIZABLE)
+        };
+        assert!(!is_linearizable(&received));
+        received.insert(headers::LINEARIZABLE, HeaderValue::from_static("1"));
+        assert!(is_linearizable(&received));
     }
 }
