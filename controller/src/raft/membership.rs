@@ -5,14 +5,19 @@
 //! lost its votes too, so it never rejoins as the same voter: the operator removes it and adds it
 //! with the new directory. A new voter replicates the log as a learner and votes once it has caught
 //! up. Raft allows one membership change at a time.
+//!
+//! A change of the voters takes two log entries. Between them the membership is joint: every commit
+//! and election needs a majority of both the old and the new voters.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, InitializeError, RaftError};
-use openraft::{ChangeMembers, Instant as _};
+use openraft::{ChangeMembers, Instant as _, ServerState};
+use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::{
     AddControllerRequest, BootstrapStatus, BootstrapVoter, ClusterStatus, QuorumChange,
     QuorumStatus, RemoveControllerRequest, VoterRole, VoterStatus,
@@ -32,6 +37,8 @@ use crate::config::{controller_name, pinning_headers};
 const IDENTITY_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for committing a membership change.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay after a failed attempt to complete an interrupted change of the voters.
+const COMPLETION_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The time that a learner has to catch up before the caller is told to retry.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The base delay, scaled by rank, before an initial voter initialises the log itself. The lowest
@@ -82,6 +89,7 @@ pub(crate) async fn add_voter(
         change_membership(node, voters).await?;
         tracing::info!(controller = %id, "a controller has joined the quorum");
     }
+    leave_joint_membership(node).await?;
     Ok(current_quorum(node))
 }
 
@@ -128,6 +136,44 @@ pub(crate) async fn remove_voter(
     change_membership(node, voters).await?;
     tracing::info!(controller = %id, "a controller has left the quorum");
     Ok(current_quorum(node))
+}
+
+/// Completes every change of the voters whose request was interrupted after its first entry, until
+/// `stop` is cancelled. A quorum that stayed joint would tolerate fewer failures than its size suggests.
+pub(crate) async fn complete_membership_changes(node: Arc<RaftNode>, stop: CancellationToken) {
+    let mut metrics = node.handle().server_metrics();
+    let complete = async {
+        loop {
+            let is_leader = metrics.borrow_watched().state == ServerState::Leader;
+            if !is_leader || !is_joint(&node) {
+                if metrics.changed().await.is_err() {
+                    return;
+                }
+            } else if let Err(error) = leave_joint_membership(&node).await {
+                tracing::debug!(%error, "cannot complete the change of the quorum yet");
+                tokio::time::sleep(COMPLETION_RETRY_DELAY).await;
+            }
+        }
+    };
+    stop.run_until_cancelled(complete).await;
+}
+
+fn is_joint(node: &RaftNode) -> bool {
+    let metrics = node.handle().server_metrics();
+    let metrics = metrics.borrow_watched();
+    let membership = metrics.membership_config.membership();
+    membership.get_joint_config().len() > 1
+}
+
+/// Commits the new voters of a joint membership. It does nothing if the membership is not joint.
+async fn leave_joint_membership(node: &RaftNode) -> Result<(), ApiError> {
+    let _only_change = node.membership_lock().lock().await;
+    if !is_joint(node) {
+        return Ok(());
+    }
+    commit_membership(node, ChangeMembers::AddVoterIds(BTreeSet::new())).await?;
+    tracing::info!("completed an interrupted change of the quorum");
+    Ok(())
 }
 
 /// Returns the current leader and voters.
@@ -257,6 +303,12 @@ async fn count_reachable_voters(node: &RaftNode, leaving: ControllerId) -> usize
 
 /// Commits a membership change, which needs a majority of both the old and the new voters.
 async fn change_membership(node: &RaftNode, members: MembershipChange) -> Result<(), ApiError> {
+    let _only_change = node.membership_lock().lock().await;
+    commit_membership(node, members).await
+}
+
+/// The caller must hold the membership lock.
+async fn commit_membership(node: &RaftNode, members: MembershipChange) -> Result<(), ApiError> {
     let changes = node.handle().change_membership(members, false);
     match tokio::time::timeout(COMMIT_TIMEOUT, changes).await {
         Ok(changed) => changed.map(drop).map_err(membership_error),

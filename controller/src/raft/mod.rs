@@ -38,8 +38,8 @@ pub(crate) use failover::watch_leader;
 pub(crate) use feed::{image_at, read_page, replay_to};
 pub(crate) use handover::{LeadershipTransferError, transfer_leadership};
 pub(crate) use membership::{
-    add_voter, current_quorum, elect_if_sole_voter, initialize_membership, quorum_status,
-    remove_voter,
+    add_voter, complete_membership_changes, current_quorum, elect_if_sole_voter,
+    initialize_membership, quorum_status, remove_voter,
 };
 pub(crate) use node::{Leadership, RaftNode, RaftStartError, VOTER_PROBE_TIMEOUT};
 pub(crate) use probe::is_refused;

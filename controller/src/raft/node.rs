@@ -59,6 +59,7 @@ pub(crate) struct RaftNode {
     /// The term, and the time when this leader was first seen without any quorum acknowledgement in
     /// it.
     unacknowledged_since: Mutex<Option<(u64, MonotonicTime)>>,
+    membership_lock: tokio::sync::Mutex<()>,
 }
 
 impl RaftNode {
@@ -106,6 +107,7 @@ impl RaftNode {
             // A follower starts an election after this long without contact.
             leader_contact: LeaderContact::new(config.election_timeout.saturating_mul(3)),
             unacknowledged_since: Mutex::new(None),
+            membership_lock: tokio::sync::Mutex::new(()),
         };
         raft.run();
         Ok((Arc::new(node), publish_leadership(raft, leadership)))
@@ -118,6 +120,11 @@ impl RaftNode {
 
     pub(super) fn election_timeout(&self) -> Duration {
         self.election_timeout
+    }
+
+    /// Returns the lock that is held while a membership change is committed.
+    pub(super) fn membership_lock(&self) -> &tokio::sync::Mutex<()> {
+        &self.membership_lock
     }
 
     pub(crate) fn clock(&self) -> Clock {

@@ -18,8 +18,8 @@ use crate::config::ControllerConfig;
 use crate::http::Node;
 use crate::proposer::{ProposerTask, UncleanElections};
 use crate::raft::{
-    Identity, RaftNode, Store, SyncTimes, elect_if_sole_voter, follow_downgrades,
-    initialize_membership, transfer_leadership, watch_leader,
+    Identity, RaftNode, Store, SyncTimes, complete_membership_changes, elect_if_sole_voter,
+    follow_downgrades, initialize_membership, transfer_leadership, watch_leader,
 };
 use crate::sessions::{BrokerSessions, restore_leaders, watch_sessions};
 
@@ -114,6 +114,10 @@ impl RunningNode {
         if let Some(interval) = self.node.config.leader_check_interval {
             tasks.spawn(restore_leaders(Arc::clone(&self.node.sessions), interval));
         }
+        tasks.spawn(complete_membership_changes(
+            Arc::clone(raft),
+            self.stop.clone(),
+        ));
         tasks.spawn(watch_leader(Arc::clone(raft), self.stop.clone()));
         let (raft, stop) = (Arc::clone(raft), self.stop.clone());
         tasks.spawn(async move {

@@ -2,6 +2,7 @@
 //! historical snapshots.
 
 use serde_json::{Value, json};
+use tokio::net::TcpListener;
 use trimaran_controller::Controller;
 
 use super::support::{
@@ -82,6 +83,37 @@ async fn controller_with_lost_disk_rejoins_as_a_new_voter() {
         status, 400,
         "only one of the two remaining voters is reachable: {rejection}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn interrupted_removal_is_completed_without_another_request() {
+    let mut cluster = Cluster::start(3, "").await;
+    // The removal must start while the silent follower still counts as reachable.
+    let removed = loop {
+        let (leader, silent) = (cluster.leader().await, cluster.follower().await);
+        let removed = 3 - leader - silent;
+        cluster.kill(silent).await;
+        let bind = || async { TcpListener::bind(cluster.addresses[silent]).await.ok() };
+        let unresponsive = eventually("the port is free", bind).await;
+        let remove = json!({ "controller_id": removed + 1 });
+        let (status, response) = cluster.post(leader, "/v1/quorum/remove", &remove).await;
+        assert_ne!(status, 200, "{response}");
+        drop(unresponsive);
+        cluster.restart(silent).await;
+        if response
+            .to_string()
+            .contains("still waiting for a majority")
+        {
+            break removed;
+        }
+    };
+    let is_removed = || async {
+        let (_, quorum) = cluster.get((removed + 1) % 3, "/v1/quorum").await;
+        let voters = quorum["voters"].as_array()?;
+        let is_member = voters.iter().any(|it| it["controller_id"] == removed + 1);
+        (voters.len() == 2 && !is_member).then_some(())
+    };
+    eventually("the controller has left the quorum", is_removed).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
