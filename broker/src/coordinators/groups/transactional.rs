@@ -90,24 +90,34 @@ impl Request<Shard> for CommitInTransaction {
 }
 
 /// Ends a producer's transaction by queueing its marker and committing or discarding its offsets.
-/// It fails if the marker has an older epoch than the open transaction.
+/// It fails if the marker belongs to an earlier transaction than the open one.
 struct ApplyMarker {
     writer: ProducerIdentity,
     marker: EndMarker,
+    /// Whether the epoch of `writer` is above that of the marker's transaction.
+    is_bumped: bool,
 }
 
 impl Request<Shard> for ApplyMarker {
     type Response = ();
 
     fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
-        let Self { writer, marker } = self;
+        let Self {
+            writer,
+            marker,
+            is_bumped,
+        } = self;
         let end_count = shard.end_counters.counter_mut(writer.producer);
         *end_count = end_count.wrapping_add(1);
         match shard.groups.open_transaction(writer.producer) {
             // The producer has written nothing to this partition, or the transaction has already
             // ended.
             None => Ok(()),
-            Some(open) if writer.epoch < open.epoch => Err(CoordinationError::StaleMarker),
+            Some(open)
+                if writer.epoch < open.epoch || (is_bumped && writer.epoch == open.epoch) =>
+            {
+                Err(CoordinationError::StaleMarker)
+            }
             Some(_) => {
                 shard
                     .pending_writes
@@ -129,6 +139,7 @@ impl MarkerWriter for Coordinators {
         partition: TopicIdPartition,
         writer: BatchProducer,
         marker: EndMarker,
+        is_bumped: bool,
     ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
         let writer = ProducerIdentity {
             producer: writer.id,
@@ -147,7 +158,14 @@ impl MarkerWriter for Coordinators {
                     &CoordinationError::DeposedCoordinator,
                 ));
             }
-            match handle.send(ApplyMarker { writer, marker }).await {
+            match handle
+                .send(ApplyMarker {
+                    writer,
+                    marker,
+                    is_bumped,
+                })
+                .await
+            {
                 Ok(()) => Ok(AppendResponse {
                     base_offset: None,
                     log_append_time: None,
@@ -188,11 +206,13 @@ fn marker_error(partition: TopicIdPartition, error: &CoordinationError) -> Parti
 mod tests {
     use std::time::Duration;
 
-    use trimaran_coordinator::{Committer, GroupId};
+    use trimaran_coordinator::{Committer, GroupId, OffsetToCommit};
     use trimaran_data_plane::partition::AppendOrigin;
     use trimaran_records::TransactionEnd;
     use trimaran_types::replica::RequiredAcks;
-    use trimaran_types::{ProducerEpoch, Timestamp};
+    use trimaran_types::{
+        Offset, PartitionIndex, ProducerEpoch, Timestamp, TopicName, TopicPartition,
+    };
 
     use super::*;
     use crate::coordinators::groups::instances_test::shard;
@@ -224,6 +244,56 @@ mod tests {
             KafkaError::TransactionCoordinatorFenced
         );
         assert!(append(6).await.is_ok());
+    }
+
+    #[test]
+    fn bumped_marker_does_not_end_the_next_transaction() {
+        let writer = ProducerIdentity {
+            producer: ProducerId(1),
+            epoch: ProducerEpoch(3),
+        };
+        let mut shard = shard();
+        let partition = TopicPartition {
+            topic: TopicName::new("t").unwrap(),
+            partition: PartitionIndex(0),
+        };
+        let offset = OffsetToCommit {
+            next_offset: Offset(5),
+            leader_epoch: None,
+            metadata: String::new(),
+        };
+        let offsets = OffsetCommit {
+            group: GroupId::new("g").unwrap(),
+            committer: Committer::Standalone,
+            offsets: vec![(partition, offset)],
+        };
+        let image = Arc::clone(&shard.image);
+        let context = shard.context(&image);
+        drop(
+            shard
+                .groups
+                .commit_in_transaction(context, writer, &offsets)
+                .unwrap(),
+        );
+        let mut end = |is_bumped| {
+            let marker = EndMarker {
+                end: TransactionEnd::Abort,
+                coordinator_epoch: 0,
+                timestamp: Timestamp(1),
+            };
+            let request = ApplyMarker {
+                writer,
+                marker,
+                is_bumped,
+            };
+            let result = request.apply(&mut shard);
+            (result, shard.groups.open_transaction(writer.producer))
+        };
+        assert_eq!(
+            end(true),
+            (Err(CoordinationError::StaleMarker), Some(writer))
+        );
+        assert_eq!(end(false), (Ok(()), None));
     }
 
     #[test]

@@ -12,6 +12,7 @@ use trimaran_metadata::MetadataImage;
 use trimaran_records::{EndMarker, RecordBatch};
 use trimaran_types::{Backoff, KafkaError, LeaderEpoch, TopicIdPartition, TopicPartition};
 
+use super::connection_order::ConnectionId;
 use super::requests::CompleteTransaction;
 use super::shard::TransactionShard;
 use crate::coordinators::runtime::{CoordinationError, Handle};
@@ -43,7 +44,7 @@ impl MarkerWriter {
     pub(super) async fn complete_transaction(
         self,
         pending: PendingMarkers,
-        epoch: LeaderEpoch,
+        (epoch, load_start): (LeaderEpoch, ConnectionId),
         coordinator: Handle<TransactionShard>,
     ) {
         let ProducerIdentity {
@@ -55,7 +56,11 @@ impl MarkerWriter {
             coordinator_epoch: epoch.0,
             timestamp: wall_clock::now(),
         };
-        let batch = marker.to_batch(producer, producer_epoch);
+        let batch = if pending.is_epoch_bumped {
+            marker.to_bumped_batch(producer, producer_epoch)
+        } else {
+            marker.to_batch(producer, producer_epoch)
+        };
         let partitions = pending.partitions.iter();
         join_all(partitions.map(|partition| self.write(partition, &batch))).await;
         let mut backoff = RETRY_BACKOFF;
@@ -63,6 +68,7 @@ impl MarkerWriter {
             let request = CompleteTransaction {
                 id: pending.id.clone(),
                 identity: pending.identity,
+                load_start,
             };
             match coordinator.send(request).await {
                 Ok(()) | Err(CoordinationError::NotCoordinator) => return,
@@ -91,8 +97,8 @@ impl MarkerWriter {
                 KafkaError::InvalidProducerEpoch => {
                     tracing::warn!(
                         %partition, %error,
-                        "skipped a transaction marker: the partition already has a newer epoch \
-                         of this producer"
+                        "skipped a transaction marker: the partition already has a later \
+                         transaction of this producer"
                     );
                     return;
                 }

@@ -140,12 +140,19 @@ pub(super) struct CompleteTransaction {
     pub(super) id: TransactionalId,
     /// The producer id and epoch in the markers.
     pub(super) identity: ProducerIdentity,
+    /// The load of the coordinator's state that wrote the markers.
+    pub(super) load_start: ConnectionId,
 }
 
 impl Request<TransactionShard> for CompleteTransaction {
     type Response = ();
 
     fn apply(self, shard: &mut TransactionShard) -> Result<(), CoordinationError> {
+        // A queued request outlives a reload, after which the markers are written again. If the next
+        // transaction could begin before that, one of those markers would end it.
+        if self.load_start != shard.load_start {
+            return Ok(());
+        }
         let (now, transactions) = (shard.wall_time, &mut shard.transactions);
         let decision = transactions.markers_written(now, &self.id, self.identity);
         shard.apply_decision(decision)
@@ -226,5 +233,68 @@ impl Request<TransactionShard> for ListStates {
     fn apply(self, shard: &mut TransactionShard) -> Result<Self::Response, CoordinationError> {
         let all = shard.transactions.iter();
         Ok(all.map(|(_, transaction)| transaction.state).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use trimaran_data_plane::partition::PartitionError;
+    use trimaran_records::TransactionEnd;
+    use trimaran_types::{PartitionIndex, TopicName};
+
+    use super::*;
+    use crate::peer::routing::fake::partition;
+    use crate::rest::test_client::TestBroker;
+
+    #[tokio::test]
+    async fn completion_from_an_earlier_load_does_not_release_the_next_transaction() {
+        let earlier_load = ConnectionId(Instant::now());
+        let broker = TestBroker::coordinating();
+        let error = PartitionError::Unconfirmed;
+        broker.partitions.fail_appends(partition(1, 0), error);
+        let coordinators = &broker.app.ops().unwrap().parts().transactions;
+        let coordinator = coordinators.local_for_key("tx").unwrap();
+        let id = || TransactionalId::new("tx").unwrap();
+        let initialize = InitProducer {
+            request: Initialize {
+                id: id(),
+                timeout_ms: 60_000,
+                current: None,
+            },
+            new_producer_id: Some(ProducerId(1)),
+        };
+        let sender = coordinator.send(initialize).await.unwrap();
+        let add = AddPartitions {
+            id: id(),
+            sender,
+            partitions: BTreeSet::from([TopicPartition {
+                topic: TopicName::new("t").unwrap(),
+                partition: PartitionIndex(0),
+            }]),
+            added_by: AddedBy::PartitionLeader,
+        };
+        coordinator.send(add).await.unwrap();
+        let end = PrepareEnd {
+            connection: ConnectionId(Instant::now()),
+            request: EndTransaction {
+                id: id(),
+                sender,
+                end: TransactionEnd::Abort,
+                protocol: TransactionVersion::V2,
+            },
+            new_producer_id: None,
+        };
+        let identity = coordinator.send(end).await.unwrap();
+
+        let complete = CompleteTransaction {
+            id: id(),
+            identity,
+            load_start: earlier_load,
+        };
+        coordinator.send(complete).await.unwrap();
+        let described = coordinator.send(DescribeTransaction(id())).await.unwrap();
+        assert_eq!(described.unwrap().state, TransactionState::PrepareAbort);
     }
 }

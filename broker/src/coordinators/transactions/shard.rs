@@ -65,7 +65,8 @@ pub(crate) struct TransactionShard {
     pub(super) transactions: Transactions,
     pub(super) connections: ConnectionOrder,
     /// An id greater than that of every connection that was open before this state began to load.
-    load_start: ConnectionId,
+    /// It also distinguishes this state from earlier loads of the partition.
+    pub(super) load_start: ConnectionId,
     now: MonotonicTime,
     pub(super) wall_time: Timestamp,
     pending_writes: Vec<PendingWrite>,
@@ -173,8 +174,9 @@ impl CoordinatedState for TransactionShard {
         while self.marker_tasks.try_join_next().is_some() {}
         for pending in std::mem::take(&mut self.pending_markers) {
             let (markers, handle) = (self.markers.clone(), self.handle.clone());
+            let load = (self.epoch, self.load_start);
             self.marker_tasks
-                .spawn(markers.complete_transaction(pending, self.epoch, handle));
+                .spawn(markers.complete_transaction(pending, load, handle));
         }
     }
 }

@@ -34,16 +34,6 @@ pub(crate) struct MarkerRequest {
     pub topics: Vec<TopicPartitions>,
 }
 
-impl MarkerRequest {
-    /// Returns whether `state` has an open transaction that began after this marker was decided.
-    fn precedes_open_transaction(&self, state: &SnapshotProducer) -> bool {
-        // The last epoch cannot be bumped.
-        self.producer.epoch.0 < i16::MAX
-            && (state.producer, state.epoch) == (self.producer.producer, self.producer.epoch)
-            && state.transaction_start.is_some()
-    }
-}
-
 impl Ops {
     /// Returns the producers and open transactions that this broker's replicas know. Followers
     /// respond too, so that a tool can compare replicas.
@@ -106,10 +96,15 @@ impl Ops {
             coordinator_epoch: request.coordinator_epoch,
             timestamp: wall_clock::now(),
         };
-        let batch = marker.to_batch(request.producer.producer, request.producer.epoch);
+        let ProducerIdentity { producer, epoch } = request.producer;
+        let batch = if request.has_bumped_epoch {
+            marker.to_bumped_batch(producer, epoch)
+        } else {
+            marker.to_batch(producer, epoch)
+        };
         let mut appends = Vec::new();
         for partition in flatten(&request.topics) {
-            appends.push(self.append_marker(context, request, partition, batch.clone()));
+            appends.push(self.append_marker(context, partition, batch.clone()));
         }
         let results = join_all(appends).await;
         self.audit_marker(context, request, &results);
@@ -141,7 +136,6 @@ impl Ops {
     async fn append_marker(
         &self,
         context: &RequestContext,
-        request: &MarkerRequest,
         (topic, index): (&str, i32),
         batch: RecordBatch,
     ) -> Result<(), KafkaError> {
@@ -154,16 +148,6 @@ impl Ops {
             error => replica_error(&error),
         };
         let local = self.router().local();
-        // This check is not atomic with the append: it misses a transaction that begins in between.
-        if request.has_bumped_epoch && local.leads(id) {
-            let producers = local.producers(id).await.map_err(to_code)?;
-            if producers
-                .iter()
-                .any(|state| request.precedes_open_transaction(state))
-            {
-                return Err(KafkaError::InvalidProducerEpoch);
-            }
-        }
         let appended = local.append(id, vec![batch], RequiredAcks::All, context.remaining());
         appended.await.map(drop).map_err(to_code)
     }
@@ -191,51 +175,5 @@ fn replica_error(error: &PartitionError) -> KafkaError {
         // Clients expect this error only from requests to the controllers.
         KafkaError::ThrottlingQuotaExceeded => KafkaError::RequestTimedOut,
         code => code,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use trimaran_commit_log::Sequence;
-    use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
-
-    use super::*;
-
-    #[test]
-    fn marker_with_a_bumped_epoch_precedes_only_an_open_transaction_of_that_epoch() {
-        for (marker_epoch, (producer, epoch, is_open), expected) in [
-            (5, (1, 5, true), true),
-            // The transaction that the marker ends.
-            (5, (1, 4, true), false),
-            // A duplicate of the last marker.
-            (5, (1, 5, false), false),
-            (5, (2, 5, true), false),
-            (i16::MAX, (1, i16::MAX, true), false),
-        ] {
-            let request = MarkerRequest {
-                producer: ProducerIdentity {
-                    producer: ProducerId(1),
-                    epoch: ProducerEpoch(marker_epoch),
-                },
-                end: TransactionEnd::Abort,
-                coordinator_epoch: 0,
-                has_bumped_epoch: true,
-                topics: Vec::new(),
-            };
-            let state = SnapshotProducer {
-                producer: ProducerId(producer),
-                epoch: ProducerEpoch(epoch),
-                last_sequence: Sequence::NONE,
-                last_batch: None,
-                last_timestamp: Timestamp(0),
-                coordinator_epoch: None,
-                transaction_start: is_open.then_some(Offset(0)),
-            };
-            assert_eq!(
-                request.precedes_open_transaction(&state),
-                expected,
-                "{state:?}"
-            );
-        }
     }
 }

@@ -250,7 +250,8 @@ impl LocalPartitions for FakePartitions {
         let keeper = self.marker_keeper.get();
         let keeper = keeper.filter(|keeper| keeper.handles(partition));
         if let (Some(keeper), Some((writer, marker))) = (keeper, marker_in(&batches)) {
-            return keeper.write(partition, writer, marker);
+            let is_bumped = batches.iter().any(EndMarker::is_bumped);
+            return keeper.write(partition, writer, marker, is_bumped);
         }
         std::future::ready(self.append_in_time(partition, batches, timeout)).boxed()
     }

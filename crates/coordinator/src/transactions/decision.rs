@@ -42,6 +42,8 @@ pub struct PendingMarkers {
     pub id: TransactionalId,
     /// The identity that the markers carry.
     pub identity: ProducerIdentity,
+    /// Whether that epoch is above the epoch of all the transaction's records (KIP-890).
+    pub is_epoch_bumped: bool,
     /// Whether the transaction commits or aborts.
     pub end: TransactionEnd,
     /// The partitions that need a marker.

@@ -39,6 +39,7 @@ impl PendingMarkers {
         Some(Self {
             id: id.clone(),
             identity: transaction.identity(),
+            is_epoch_bumped: transaction.protocol.bumps_epoch_per_transaction(),
             end,
             partitions: transaction.partitions.clone(),
         })

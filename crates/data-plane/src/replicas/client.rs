@@ -46,7 +46,8 @@ impl Replicas {
             Some((writer, marker)) => {
                 let keeper = self.marker_writer.get();
                 if let Some(keeper) = keeper.filter(|keeper| keeper.handles(partition)) {
-                    return keeper.write(partition, writer, marker).await;
+                    let is_bumped = batches.iter().any(EndMarker::is_bumped);
+                    return keeper.write(partition, writer, marker, is_bumped).await;
                 }
                 let origin = AppendOrigin::Coordinator(None);
                 self.append_from(origin, partition, batches, acks, timeout)
@@ -368,12 +369,14 @@ pub trait MarkerWriter: Debug + Send + Sync + 'static {
     /// Returns whether this writer handles the partition's markers.
     fn handles(&self, partition: TopicIdPartition) -> bool;
 
-    /// Writes the marker that ends the transaction of `writer`.
+    /// Writes the marker that ends the transaction of `writer`. `is_bumped` is the result of
+    /// [`EndMarker::is_bumped`].
     fn write(
         &self,
         partition: TopicIdPartition,
         writer: BatchProducer,
         marker: EndMarker,
+        is_bumped: bool,
     ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>>;
 }
 

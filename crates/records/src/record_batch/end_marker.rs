@@ -8,7 +8,7 @@ use super::attributes::TimestampType;
 use super::batch::RecordBatch;
 use super::builder::BatchBuilder;
 use super::header::BatchProducer;
-use trimaran_types::{ProducerEpoch, ProducerId, Timestamp};
+use trimaran_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 const ABORT: i16 = 0;
 const COMMIT: i16 = 1;
@@ -83,5 +83,25 @@ impl EndMarker {
             .push(self.timestamp, Some(&key), Some(&value), &[])
             .expect("a marker is far below the batch size limit");
         builder.build().expect("one record was pushed")
+    }
+
+    /// Like [`Self::to_batch`], for an `epoch` that was bumped to end the transaction (KIP-890). An
+    /// open transaction with that epoch is a later one, which this marker must not end (KIP-1228).
+    ///
+    /// The flag is the batch's leader epoch, which is otherwise unset. The leader overwrites it, so
+    /// it is not stored, and earlier releases ignore it.
+    pub fn to_bumped_batch(self, producer: ProducerId, epoch: ProducerEpoch) -> RecordBatch {
+        let batch = self.to_batch(producer, epoch);
+        // As in Kafka, the last epoch may end its own transaction, because it cannot be bumped.
+        if epoch.0 == i16::MAX {
+            return batch;
+        }
+        batch.stamped(Offset::ZERO, LeaderEpoch(0))
+    }
+
+    /// Returns whether a marker that is not yet appended comes from [`Self::to_bumped_batch`].
+    pub fn is_bumped(batch: &RecordBatch) -> bool {
+        let header = batch.header();
+        header.attributes.is_control() && header.leader_epoch.is_some()
     }
 }

@@ -3,7 +3,7 @@
 
 use tokio::time::Instant;
 use trimaran_commit_log::{AppendError, AppendInfo as Written};
-use trimaran_records::{BatchProducer, RecordBatch, TimestampType};
+use trimaran_records::{BatchProducer, EndMarker, RecordBatch, TimestampType};
 use trimaran_replication::leader::{Appended, Outcome};
 use trimaran_types::replica::{AppendResponse, RequiredAcks};
 use trimaran_types::{KafkaError, LeaderEpoch, Timestamp};
@@ -85,12 +85,26 @@ impl Owner {
                 // Coordinator writes are validated differently and written separately, so that a
                 // stale marker does not fail other requests.
                 self.write(std::mem::take(&mut client_requests), epoch);
-                self.write(vec![request], epoch);
+                if self.is_marker_of_earlier_transaction(&request) {
+                    let error = KafkaError::InvalidProducerEpoch;
+                    self.reject(request, error, Outcome::NothingWritten);
+                } else {
+                    self.write(vec![request], epoch);
+                }
             } else {
                 client_requests.push(request);
             }
         }
         self.write(client_requests, epoch);
+    }
+
+    /// Returns whether `request` is a delayed copy of a marker, which would end the next transaction.
+    fn is_marker_of_earlier_transaction(&self, request: &AppendRequest) -> bool {
+        let bumped = request.batches.iter().filter(|it| EndMarker::is_bumped(it));
+        bumped.filter_map(|it| it.header().producer).any(|marker| {
+            let state = self.log.producer(marker.id);
+            state.is_some_and(|it| it.epoch == marker.epoch && it.transaction_start.is_some())
+        })
     }
 
     fn admit(&self, request: &AppendRequest) -> Result<LeaderEpoch, KafkaError> {

@@ -211,3 +211,32 @@ async fn read_committed_stops_at_open_transactions_and_lists_aborted() {
     );
     assert_eq!(records.aborted, [aborted]);
 }
+
+#[tokio::test]
+async fn delayed_bumped_marker_does_not_end_the_next_transaction() {
+    let fixture = fixture();
+    fixture.lead(&[LOCAL], 0, 1).await;
+    let abort = |epoch| {
+        let marker = EndMarker {
+            end: TransactionEnd::Abort,
+            coordinator_epoch: 0,
+            timestamp: Timestamp(1),
+        };
+        let batch = marker.to_bumped_batch(ProducerId(1), ProducerEpoch(epoch));
+        fixture.write(AppendOrigin::Coordinator(None), batch)
+    };
+    assert_eq!(abort(0).await.unwrap(), Some(Offset(0)));
+    assert_eq!(abort(0).await.unwrap(), Some(Offset(1)), "a retry succeeds");
+    let first = || transactional_batch(1, 0);
+    let guard = fixture
+        .expect_unverified(AppendOrigin::Client, first())
+        .await;
+    let verified = AppendOrigin::VerifiedClient(guard);
+    fixture.write(verified, first()).await.unwrap();
+
+    let error = abort(0).await.unwrap_err();
+    assert_eq!(error.kafka_error(), KafkaError::InvalidProducerEpoch);
+    assert_eq!(fixture.committed().await.last_stable, Offset(2));
+    assert_eq!(abort(1).await.unwrap(), Some(Offset(3)));
+    assert_eq!(fixture.committed().await.last_stable, Offset(4));
+}
