@@ -48,9 +48,15 @@ impl Probe {
         for partition in 0..PARTITIONS {
             let probe = Rc::clone(self);
             spawn_local(async move {
-                while !probe.is_stopped.get() {
-                    let (broker, sent) = (random::pick(&probe.cluster.brokers), elapsed());
-                    if probe.write(&broker, partition).await.is_ok() {
+                // Brokers take turns, because a random choice may hit a faulty one many times in a row.
+                let brokers = random::shuffled(probe.cluster.brokers.iter());
+                for broker in brokers
+                    .iter()
+                    .cycle()
+                    .take_while(|_| !probe.is_stopped.get())
+                {
+                    let sent = elapsed();
+                    if probe.write(broker, partition).await.is_ok() {
                         probe.last_writes[partition].set(sent);
                     }
                     sleep(random::seconds(1, 5)).await;

@@ -64,7 +64,19 @@ pub(crate) fn compare(cluster: &Cluster, writes: Writes) -> Result<usize, Violat
     Ok(compared)
 }
 
+/// Returns the log start offset that the replica has persisted.
+fn read_log_start(disk: &NodeDisk, partition: &str) -> Option<i64> {
+    let file = disk.read(&Path::new(LOG_DIR).join("logs/log-start-offset-checkpoint"))?;
+    let (topic, index) = partition.rsplit_once('-')?;
+    let prefix = format!("{topic} {index} ");
+    let mut lines = str::from_utf8(&file).ok()?.lines();
+    lines.find_map(|line| line.strip_prefix(&prefix)?.parse().ok())
+}
+
+/// Reads the batches from the log start offset on. Earlier ones may differ between replicas, because
+/// a leader cannot compare the epochs of records that it has deleted.
 fn read_batches(disk: &NodeDisk, partition: &str) -> Batches {
+    let log_start = read_log_start(disk, partition).unwrap_or(0);
     let mut batches = Batches::new();
     for path in segments(disk, partition) {
         let file = disk.read(&path).unwrap_or_default();
@@ -77,7 +89,9 @@ fn read_batches(disk: &NodeDisk, partition: &str) -> Batches {
                 leader_epoch: header.leader_epoch,
                 bytes: bytes.to_vec(),
             };
-            batches.insert(header.base_offset.0, batch);
+            if header.last_offset().0 >= log_start {
+                batches.insert(header.base_offset.0, batch);
+            }
             rest = after;
         }
     }

@@ -23,6 +23,8 @@ pub(crate) struct Admin {
     connector: Connector,
     /// The number of calls of [`Cluster::commit_metadata`].
     commits: Cell<u64>,
+    /// The id of the controller at which the last change failed.
+    failed_controller: Cell<Option<u32>>,
 }
 
 impl Admin {
@@ -30,6 +32,7 @@ impl Admin {
         Self {
             connector: Connector::new(REQUEST_TIMEOUT),
             commits: Cell::new(0),
+            failed_controller: Cell::new(None),
         }
     }
 
@@ -106,10 +109,18 @@ fn parse<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, String> {
 
 /// The operator's requests to the controllers.
 impl Cluster {
-    /// Sends a change to a random controller, which forwards it to the active one.
+    /// Sends a change to a random controller, which forwards it to the active one. After a failure, the
+    /// next change goes to another controller.
     pub(crate) async fn change(&self, path: &str, body: &Value) -> Result<Value, String> {
-        let controller = random::pick(&self.controllers);
-        self.admin.post(&controller, path, body).await
+        let failed = &self.admin.failed_controller;
+        let others = self
+            .controllers
+            .iter()
+            .filter(|it| Some(it.id) != failed.get());
+        let controller = random::pick(&others.collect::<Vec<_>>());
+        let result = self.admin.post(controller, path, body).await;
+        failed.set(result.is_err().then_some(controller.id));
+        result
     }
 
     /// Creates a topic with three replicas of each partition, and retries until it exists.

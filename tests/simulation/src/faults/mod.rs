@@ -150,6 +150,11 @@ impl Injector {
         }
         let mut others = self.enabled.clone();
         others.retain(|kind| !kind.is_destructive() && *kind != FaultKind::LongAbsence);
+        // A replica on a failed disk cannot be elected cleanly either, so the two faults together
+        // can disqualify the whole ISR.
+        if first == FaultKind::WipedBroker {
+            others.retain(|kind| *kind != FaultKind::FailingDisk);
+        }
         let mut faults = vec![self.inject(first, Role::Any, Mode::Storm)];
         let (count, spread) = (random::between(1, 8), random::pick(&[1, 10, 30]));
         for _ in (0..count).filter(|_| !others.is_empty()) {

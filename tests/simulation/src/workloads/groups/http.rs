@@ -139,7 +139,13 @@ impl Consumer {
         if matches!(result, Err(CallError::Unavailable(_))) {
             return Ok(());
         }
+        let is_partial =
+            matches!(&result, Err(CallError::Http(response)) if response.status == 409);
         for (index, range) in std::mem::take(&mut self.uncommitted) {
+            // A failover may have moved the position back to the end of an earlier poll.
+            for offset in range.clone().filter(|_| is_partial) {
+                record_commit(client, (index, offset), invoked, outcome(&result));
+            }
             record_commit(client, (index, range.end), invoked, outcome(&result));
         }
         match result {
