@@ -73,5 +73,7 @@ fn documented() -> impl Iterator<Item = &'static str> {
     ];
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     let words = GUIDE.split(move |letter| !is_part(letter));
-    words.filter(move |word| prefixes.iter().any(|start| word.starts_with(start)))
+    // A word that ends in an underscore is the common prefix of several metrics.
+    let names = words.filter(|word| !word.ends_with('_'));
+    names.filter(move |name| prefixes.iter().any(|start| name.starts_with(start)))
 }
