@@ -188,3 +188,20 @@ fn consumer_below_the_log_start_may_be_rejected_and_reset() {
     });
     assert_anomalies(&history, &[Check::Skipped, Check::PositionRejected]);
 }
+
+#[test]
+fn deletion_that_a_new_leader_undid_explains_a_rejected_position() {
+    let mut history = valid_history();
+    history.push(deletion(2, timeout()));
+    history.push(RejectedPosition {
+        topic: TOPIC.to_owned(),
+        partition: P,
+        consumer: 9,
+        position: Offset(1),
+        completed: at(700),
+        message: "out of range".to_owned(),
+    });
+    assert_legal(&history);
+    history.deletions[0].outcome = rejection();
+    assert_anomalies(&history, &[Check::PositionRejected]);
+}

@@ -10,13 +10,7 @@ use super::report::Report;
 use crate::history::{FinalRead, Outcome};
 
 pub(super) fn premature(log: &Log<'_>, report: &mut Report) {
-    let requested = log
-        .deletions
-        .iter()
-        .filter(|deletion| !matches!(deletion.outcome, Outcome::Rejected(_)))
-        .map(|deletion| deletion.before)
-        .max()
-        .unwrap_or(Offset::ZERO);
+    let requested = log.requested_start();
     for &read in &log.final_reads {
         let deleted = log.range(requested, read.start);
         if let Some(record) = deleted.iter().find(|it| must_be_retained(log, it, read)) {

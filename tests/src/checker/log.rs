@@ -9,7 +9,7 @@ use trimaran_types::{Offset, PartitionIndex};
 use super::record::{Content, KnownRecord, Observation, Write};
 use crate::history::{
     Attempt, AttemptOutcome, DeleteRecords, EndOffset, FinalRead, History, Idempotence, Leadership,
-    OffsetCommit, OffsetFetch, Read, RejectedPosition, ValueId,
+    OffsetCommit, OffsetFetch, Outcome, Read, RejectedPosition, ValueId,
 };
 
 /// The logs of a run, by topic and partition.
@@ -166,13 +166,25 @@ impl<'a> Log<'a> {
         &rest[..rest.partition_point(|it| it.offset < to)]
     }
 
+    /// Returns the highest log start offset that a `DeleteRecords` request may have set.
+    pub(super) fn requested_start(&self) -> Offset {
+        self.deletions
+            .iter()
+            .filter(|deletion| !matches!(deletion.outcome, Outcome::Rejected(_)))
+            .map(|deletion| deletion.before)
+            .max()
+            .unwrap_or(Offset::ZERO)
+    }
+
     /// Returns an offset at or above which no record was deleted during the run.
     pub(super) fn retained_from(&self) -> Offset {
-        match self.final_reads.iter().map(|read| read.start).max() {
+        let final_start = match self.final_reads.iter().map(|read| read.start).max() {
             Some(start) => start,
             None if self.settings.deleted => Offset(i64::MAX),
             None => Offset::ZERO,
-        }
+        };
+        // A change of leader can undo a deletion that was not acknowledged.
+        final_start.max(self.requested_start())
     }
 
     /// Returns whether compaction or transactions can leave offsets without a visible record.
