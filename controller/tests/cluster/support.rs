@@ -117,8 +117,26 @@ impl Cluster {
                 .controllers
                 .push(Some(Controller::start_on(config, listener).await.unwrap()));
         }
-        cluster.leader().await;
+        cluster.wait_for_first_record().await;
         cluster
+    }
+
+    /// Waits until every controller has the record with the initial `metadata.version`. The
+    /// controllers of a new cluster are ready shortly before it is committed.
+    async fn wait_for_first_record(&self) {
+        let leader = self.leader().await;
+        eventually("the initial metadata version is committed", || async {
+            let (_, features) = self.get(leader, "/v1/features").await;
+            (features["metadata_version"].as_u64()? > 1).then_some(())
+        })
+        .await;
+        let end = self.applied_end(leader).await;
+        for index in self.running() {
+            eventually("the controller has applied the first record", || async {
+                (self.applied_end(index).await >= end).then_some(())
+            })
+            .await;
+        }
     }
 
     pub(crate) fn directory(&self, index: usize) -> std::path::PathBuf {
