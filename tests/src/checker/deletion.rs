@@ -1,8 +1,6 @@
 //! P-TOMBSTONE: the log start offset advances only as retention and `DeleteRecords` allow, and an
 //! acknowledged deletion lasts.
 
-use trimaran_types::Offset;
-
 use super::Check;
 use super::log::Log;
 use super::record::KnownRecord;
