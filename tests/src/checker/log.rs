@@ -176,15 +176,13 @@ impl<'a> Log<'a> {
             .unwrap_or(Offset::ZERO)
     }
 
-    /// Returns an offset at or above which no record was deleted during the run.
+    /// Returns an offset at or above which no record is deleted at the end of the run.
     pub(super) fn retained_from(&self) -> Offset {
-        let final_start = match self.final_reads.iter().map(|read| read.start).max() {
+        match self.final_reads.iter().map(|read| read.start).max() {
             Some(start) => start,
             None if self.settings.deleted => Offset(i64::MAX),
             None => Offset::ZERO,
-        };
-        // A change of leader can undo a deletion that was not acknowledged.
-        final_start.max(self.requested_start())
+        }
     }
 
     /// Returns whether compaction or transactions can leave offsets without a visible record.

@@ -44,7 +44,8 @@ pub(super) fn skipped(log: &Log<'_>, report: &mut Report) {
 
 /// Reports rejected positions that no deletion explains.
 pub(super) fn rejected_positions(log: &Log<'_>, report: &mut Report) {
-    let retained_from = log.retained_from();
+    // A change of leader can undo a deletion that was not acknowledged.
+    let retained_from = log.retained_from().max(log.requested_start());
     for rejection in &log.rejected_positions {
         if rejection.position >= retained_from {
             report.add(
