@@ -4,8 +4,8 @@ import itertools
 import json
 import logging
 import time
-from collections.abc import Callable, Mapping
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Any
 
@@ -51,6 +51,7 @@ class RecordingProducer:
         self._operation = operation
         self._sequences = itertools.count()
         self._pending: dict[int, Json] = {}
+        self._reports: list[tuple[int, KafkaError | None, Message]] = []
 
     def send(self, topic: str, partition: int, key: int | None = None, tombstone: bool = False, **fields: object) -> None:
         """Queues a record with a new id. `fields` are added to its event."""
@@ -61,20 +62,42 @@ class RecordingProducer:
         value = None if tombstone else json.dumps(payload(value_id))
         self.producer.produce(topic, value, None if key is None else str(key), partition, partial(self._delivered, sequence))
 
+    def poll(self, seconds: float) -> None:
+        """Waits for delivery reports, and records them. Raises `KafkaException` for a fatal error."""
+        with self._recording_reports():
+            self.producer.poll(seconds)
+
+    def flush(self, seconds: float) -> bool:
+        """Like `poll`, but waits for every record. Returns whether all of them completed in time."""
+        with self._recording_reports():
+            return self.producer.flush(seconds) == 0
+
     def close(self) -> None:
         """Abandons the records that have no response yet."""
         self.producer.purge()
         # A fenced producer raises its fatal error again.
         with suppress(KafkaException):
-            self.producer.poll(0)
+            self.poll(0)
         for sequence in list(self._pending):
             self._complete(sequence, {"unknown": "the producer was closed"})
 
     def _delivered(self, sequence: int, error: KafkaError | None, message: Message) -> None:
-        offset = message.offset()
-        # An error never proves that the record is absent, because an earlier attempt may have been appended.
-        is_acked = error is None and offset is not None and offset >= 0
-        self._complete(sequence, {"acked": offset} if is_acked else {"unknown": str(error or "no offset was reported")})
+        # After a fatal error, the library runs this callback with an exception pending, which interrupts it at any call.
+        self._reports.append((sequence, error, message))
+
+    @contextmanager
+    def _recording_reports(self) -> Iterator[None]:
+        try:
+            yield
+        except SystemError as error:
+            # This is how Python reports the pending exception of `_delivered`.
+            if isinstance(error.__cause__, KafkaException):
+                raise error.__cause__ from None
+            raise
+        finally:
+            for sequence, failure, message in self._reports:
+                self._complete(sequence, delivery_outcome(failure, message.offset()))
+            self._reports.clear()
 
     def _complete(self, sequence: int, outcome: Json) -> None:
         attempt = self._pending.pop(sequence)
@@ -164,6 +187,13 @@ class RecordingConsumer:
             raise Violation(f"a consumer of {self._topic}-{partition} cannot continue from {self.positions}: {error}")
 
 
+def delivery_outcome(error: KafkaError | None, offset: int | None) -> Json:
+    """Converts a delivery report. No error proves that the record is absent: an earlier attempt may have been appended."""
+    if error is None and offset is not None and offset >= 0:
+        return {"acked": offset}
+    return {"unknown": str(error or "no offset was reported")}
+
+
 def topic_partitions(topic: str, offsets: Mapping[int, int]) -> list[TopicPartition]:
     """Converts offsets by partition to the library's form."""
     return [TopicPartition(topic, partition, offset) for partition, offset in offsets.items()]
@@ -198,8 +228,8 @@ def produce(client: Client, topic: str) -> None:
                 producer.send(topic, key % PARTITIONS)
             next_send = time.monotonic() + client.rng.uniform(0, 0.066)
             while (remaining := next_send - time.monotonic()) > 0:
-                producer.producer.poll(max(remaining, 0.001))
-        producer.producer.flush(RECOVERY_SECONDS / 2)
+                producer.poll(max(remaining, 0.001))
+        producer.flush(RECOVERY_SECONDS / 2)
 
 
 def read(client: Client, topic: str) -> None:
@@ -306,7 +336,7 @@ def run_transaction(
             source = {"group": COPY_GROUP, "topic": EVENTS, "partition": partition, "offset": offset}
             producer.send(COPIES, partition, transaction=transaction, source=source)
         # Without this flush, an abort would discard the records in the client.
-        if kafka.flush(TRANSACTION_SECONDS):
+        if not producer.flush(TRANSACTION_SECONDS):
             raise Unavailable("the records of the transaction were not acknowledged in time")
         record_commit(history, COPY_GROUP, consumer.positions, send_offsets, transaction=transaction)
         invoked = history.now()
