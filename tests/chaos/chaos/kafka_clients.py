@@ -23,6 +23,9 @@ RETRY_BACKOFF_MS = 200
 # librdkafka varies its backoff by 20%. A call that returns sooner than this has sent only one request.
 FIRST_RETRY = RETRY_BACKOFF_MS * 800
 COMPACTED_KEYS = 60
+COPIER_SETTINGS = {"transactional.id": "copier", "transaction.timeout.ms": TRANSACTION_SECONDS * 1000}
+# The probability that another producer fences the copier before it writes a record.
+FENCING_PROBABILITY = 0.0005
 
 log = logging.getLogger(__name__)
 
@@ -290,18 +293,13 @@ def commit_and_fetch(history: History, member: RecordingConsumer, operation: Ope
 
 def copy(client: Client) -> None:
     """Copies `EVENTS` to `COPIES` exactly once. After any error, a new producer fences the previous one and takes over."""
-    settings = {"transactional.id": "copier", "transaction.timeout.ms": TRANSACTION_SECONDS * 1000}
-    history = client.history
     while client.pause(0.2):
         with (
-            closing(RecordingProducer(client, settings)) as producer,
+            closing(RecordingProducer(client, COPIER_SETTINGS)) as producer,
             closing(RecordingConsumer(client, EVENTS, COPY_GROUP)) as consumer,
         ):
             try:
-                invoked = history.now()
-                producer.producer.init_transactions(TRANSACTION_SECONDS)
-                fields = {"transactional_id": "copier", "instance": producer.id}
-                history.record("producer_init", **fields, invoked=invoked, completed=history.now())
+                init_transactions(client.history, producer)
                 consumer.assign(consumer.fetch_offsets())
                 while client.pause(0.1):
                     copy_next_records(client, consumer, producer)
@@ -309,20 +307,28 @@ def copy(client: Client) -> None:
                 log.info("replacing transactional producer %d: %s", producer.id, error)
 
 
+def init_transactions(history: History, producer: RecordingProducer) -> None:
+    """Makes `producer` the copier's current instance, which fences all earlier ones."""
+    invoked = history.now()
+    producer.producer.init_transactions(TRANSACTION_SECONDS)
+    history.record("producer_init", transactional_id="copier", instance=producer.id, invoked=invoked, completed=history.now())
+
+
 def copy_next_records(client: Client, consumer: RecordingConsumer, producer: RecordingProducer) -> None:
     """Copies the available records. A quarter of the transactions abort, and the next one repeats their records."""
     records = list(itertools.islice(iter(partial(consumer.poll, 0.005), None), 200))
     while records:
         commit = client.rng.random() >= 0.25
-        run_transaction(client.history, consumer, producer, records, commit)
+        run_transaction(client, consumer, producer, records, commit)
         if commit:
             return
 
 
 def run_transaction(
-    history: History, consumer: RecordingConsumer, producer: RecordingProducer, records: list[tuple[int, int]], commit: bool
+    client: Client, consumer: RecordingConsumer, producer: RecordingProducer, records: list[tuple[int, int]], commit: bool
 ) -> None:
-    """Writes a copy of each record and the consumer's positions in one transaction."""
+    """Writes a copy of each record and the consumer's positions in one transaction. Sometimes it is fenced midway."""
+    history = client.history
     transaction, began = history.new_id(), history.now()
     kafka = producer.producer
     outcome, invoked, succeeded = "aborted", began, False
@@ -333,6 +339,9 @@ def run_transaction(
     try:
         kafka.begin_transaction()
         for partition, offset in records:
+            if client.rng.random() < FENCING_PROBABILITY:
+                with closing(RecordingProducer(client, COPIER_SETTINGS)) as rival:
+                    init_transactions(history, rival)
             source = {"group": COPY_GROUP, "topic": EVENTS, "partition": partition, "offset": offset}
             producer.send(COPIES, partition, transaction=transaction, source=source)
         # Without this flush, an abort would discard the records in the client.
