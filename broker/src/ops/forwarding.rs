@@ -178,6 +178,7 @@ impl From<CoordinationError> for OpError {
             E::ConflictingSubscription
             | E::NotSubscribed
             | E::ReaderReplaced
+            | E::OutdatedPoll { .. }
             | E::NotAssigned { .. }
             | E::OffsetRejected {
                 error: KafkaError::IllegalGeneration,

@@ -352,6 +352,62 @@ async fn repeated_read_number_returns_the_same_records() {
     assert_eq!(read(4).await, Value::Null);
 }
 
+/// Polls under `number`, and returns the values received.
+async fn numbered_poll(broker: &TestBroker, consumer: &str, number: u64) -> Value {
+    let path = format!("{consumer}/records?timeout=0&read={number}");
+    let response = broker.get(&path).await;
+    assert_eq!(response.status, StatusCode::OK, "{response:?}");
+    let records = response.json();
+    let values = records.as_array().unwrap().iter();
+    values.map(|record| record["value"].clone()).collect()
+}
+
+#[tokio::test]
+async fn delayed_attempt_of_an_earlier_poll_is_rejected() {
+    let broker = TestBroker::coordinating();
+    let a = broker.create_consumer("a", Value::Null).await;
+    for number in 1..=3 {
+        assert_eq!(numbered_poll(&broker, &a, number).await, json!([]));
+    }
+    broker.produce_values(0, 0..2).await;
+    let delayed = broker.get(&format!("{a}/records?timeout=0&read=2")).await;
+    assert_eq!(delayed.status, StatusCode::CONFLICT, "{delayed:?}");
+    assert_eq!(numbered_poll(&broker, &a, 4).await, json!([0, 1]));
+
+    broker.produce_values(0, 2..3).await;
+    assert_eq!(numbered_poll(&broker, &a, 1).await, json!([2]));
+    assert_eq!(numbered_poll(&broker, &a, 2).await, json!([]));
+}
+
+#[tokio::test]
+async fn repeated_poll_takes_no_records_that_arrived_after_the_first_response() {
+    let broker = TestBroker::coordinating();
+    broker.produce_values(0, 0..2).await;
+    let a = broker.create_consumer("a", Value::Null).await;
+    assert_eq!(numbered_poll(&broker, &a, 1).await, json!([0, 1]));
+    broker.produce_values(0, 2..4).await;
+    assert_eq!(numbered_poll(&broker, &a, 1).await, json!([0, 1]));
+    assert_eq!(numbered_poll(&broker, &a, 2).await, json!([2, 3]));
+}
+
+#[tokio::test]
+async fn next_poll_does_not_acknowledge_what_only_a_repeated_poll_received() {
+    let broker = TestBroker::coordinating();
+    let a = broker.create_consumer("a", Value::Null).await;
+    assert_eq!(numbered_poll(&broker, &a, 1).await, json!([]));
+    broker.produce_values(0, 0..2).await;
+    assert_eq!(numbered_poll(&broker, &a, 1).await, json!([0, 1]));
+    assert_eq!(numbered_poll(&broker, &a, 2).await, json!([0, 1]));
+
+    let offsets = format!("{a}/offsets");
+    let committed = broker.send(Method::POST, &offsets, Value::Null).await;
+    assert!(committed.status.is_success(), "{committed:?}");
+    broker.produce_values(0, 2..3).await;
+    assert_eq!(numbered_poll(&broker, &a, 2).await, json!([2]));
+    assert_eq!(numbered_poll(&broker, &a, 3).await, json!([2]));
+    assert_eq!(numbered_poll(&broker, &a, 4).await, json!([]));
+}
+
 #[tokio::test]
 async fn record_larger_than_max_bytes_is_returned_alone() {
     let broker = TestBroker::coordinating();

@@ -97,6 +97,15 @@ pub enum CoordinationError {
     /// A newer poll or stream has taken over the consumer.
     #[error("another request took over this consumer; a consumer has one reader at a time")]
     ReaderReplaced,
+    /// The consumer has already received a poll that follows this one.
+    #[error(
+        "read={number} is older than this consumer's latest poll; continue with the next number, or \
+         start again at 1"
+    )]
+    OutdatedPoll {
+        /// The number of the rejected poll.
+        number: u64,
+    },
     /// The partition is not assigned to the consumer.
     #[error(
         "No current assignment for partition {partition}: another member of the group has it, or it \
@@ -147,6 +156,7 @@ impl CoordinationError {
             | Self::ConflictingSubscription
             | Self::NotSubscribed
             | Self::ReaderReplaced
+            | Self::OutdatedPoll { .. }
             | Self::NotAssigned { .. } => KafkaError::InvalidRequest,
             Self::OffsetRejected { error, .. } => *error,
         }

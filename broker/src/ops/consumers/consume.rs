@@ -221,8 +221,8 @@ async fn start_read(
     let plan = if let Some(plan) = consumer.send(StartNewPoll { number }).await? {
         plan
     } else {
-        // This is a retry, or an abandoned attempt that the network has delayed. The latter would
-        // take records that nobody receives, so its closed connection must cancel it first.
+        // This is a retry, or an abandoned attempt that the network has delayed. The coordinator
+        // cannot recognise all of the latter, so their closed connections get time to cancel them.
         tokio::time::sleep(REPEATED_POLL_DELAY).await;
         consumer.send(PlanRead::StartPoll { number }).await?
     };

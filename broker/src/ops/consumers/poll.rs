@@ -107,6 +107,7 @@ impl ConsumerPoll<'_> {
         if !is_plan_current {
             self.consumer.recheck_read(&plan.topics)?;
             if guard.is_none() {
+                self.finish_empty().await?;
                 return Ok((b"[]".to_vec(), self.app.response_budget.share()));
             }
             // The request that held `poll_lock` may have moved the positions.
@@ -135,7 +136,7 @@ impl ConsumerPoll<'_> {
                 return Ok((json, share));
             }
             if is_expired && error.is_none() {
-                self.consumer.send(Update::KeepAlive).await?;
+                self.finish_empty().await?;
                 return Ok((json, share));
             }
             if let Some(error) = error {
@@ -143,6 +144,12 @@ impl ConsumerPoll<'_> {
             }
             plan = self.next_plan().await?;
         }
+    }
+
+    /// Tells the coordinator that the response has no records.
+    async fn finish_empty(&self) -> OpResult<()> {
+        let finish = Update::FinishEmptyRead(self.reader.clone());
+        Ok(self.consumer.send(finish).await?)
     }
 
     /// Requests the plan for the next read from the coordinator.
@@ -240,7 +247,7 @@ impl ConsumerPoll<'_> {
         }
     }
 
-    /// Returns one read future per partition, none of them started.
+    /// Returns one read future per partition that has not reached its end, none of them started.
     fn partition_reads(
         &self,
         positions: &[(ReadPosition, Offset)],
@@ -249,7 +256,10 @@ impl ConsumerPoll<'_> {
         let read = |(position, next): &(ReadPosition, Offset)| {
             self.read_partition(position.clone(), *next, positions.len(), wait)
         };
-        positions.iter().map(read).collect()
+        let unfinished = positions
+            .iter()
+            .filter(|(position, next)| position.end.is_none_or(|end| *next < end));
+        unfinished.map(read).collect()
     }
 
     async fn read_partition(
@@ -264,6 +274,7 @@ impl ConsumerPoll<'_> {
             topic: position.topic,
             id: position.id,
             offset: from,
+            end: position.end,
             isolation: self.isolation,
             batch_bytes_max: share.clamp(PARTITION_BYTES_MIN, READ_BYTES_MAX),
             payload_bytes_max: self.bytes_max,

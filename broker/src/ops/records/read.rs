@@ -55,6 +55,8 @@ pub(crate) struct PartitionRead {
     pub id: TopicIdPartition,
     /// The first offset to return.
     pub offset: Offset,
+    /// The offset before which to stop, even if the partition has more records.
+    pub end: Option<Offset>,
     /// Whether to omit the records of open and aborted transactions.
     pub isolation: Isolation,
     /// Maximum size of the batches to read, in bytes.
@@ -194,12 +196,16 @@ impl Ops {
             Operation::Read,
             Resource::topic(read.topic.as_str()),
         )?;
-        let records = records?;
+        let mut records = records?;
         let (high_watermark, fetched_bytes) = (records.high_watermark, records.bytes.len());
         let capacity = 64 + fetched_bytes + fetched_bytes / 2;
         let share = reserve_response(&app.response_budget, fetched_bytes + capacity);
         let _share = share.map_err(OpError::relayed)?;
-        let (codec_effort, end) = scan_batch_headers(&records.bytes);
+        let (codec_effort, mut end) = scan_batch_headers(&records.bytes);
+        if let Some(limit) = read.end {
+            records.high_watermark = high_watermark.min(limit);
+            end = end.map(|end| end.min(limit));
+        }
         let encode = move |schemas: Option<&mut RecordSchemas>| {
             let mut encoded = Vec::with_capacity(capacity);
             let written = encoder.encode(&mut encoded, &read, &records, schemas);
@@ -238,6 +244,7 @@ async fn first_read(
     let isolation = position.isolation;
     Ok(PartitionRead {
         offset: ops.resolve_start(id, position.start, isolation).await?,
+        end: None,
         topic: position.topic,
         id,
         isolation,

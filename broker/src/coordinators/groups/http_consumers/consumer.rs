@@ -9,6 +9,7 @@ use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 
 use super::offsets::ReportedRevocation;
 use super::poll_numbers::PollNumbers;
+use super::poll_responses::PollResponses;
 use super::position::HeldPosition;
 use super::settings::ConsumerSettings;
 use crate::coordinators::groups::ClientIdentity;
@@ -111,6 +112,7 @@ pub(super) struct HttpConsumer {
     /// The current reader; `None` between a load and the first read after it.
     pub(super) reader: Option<ReaderId>,
     pub(super) poll_numbers: PollNumbers,
+    pub(super) poll_responses: PollResponses,
     /// Incremented when the assignment or the positions change, to notify a poll in progress.
     pub(super) changes: watch::Sender<u64>,
 }
@@ -138,6 +140,7 @@ impl HttpConsumer {
             poll_lock: Arc::default(),
             reader: Some(ReaderId::new(ReaderKind::Polls)),
             poll_numbers: PollNumbers::default(),
+            poll_responses: PollResponses::default(),
             changes: watch::Sender::new(0),
         }
     }

@@ -22,6 +22,7 @@ mod model_test;
 mod offsets;
 mod owner;
 mod poll_numbers;
+mod poll_responses;
 mod position;
 mod reading;
 pub(crate) mod requests;

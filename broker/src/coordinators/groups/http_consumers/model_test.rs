@@ -390,8 +390,9 @@ impl World {
                 let start = Some(Progress::at(LOG_START));
                 self.client(consumer).partitions.insert(id, start);
             }
-            if self.rng.random_bool(0.6) {
+            if self.rng.random_bool(0.6) && position.end.is_none_or(|end| from < end) {
                 let next = from.plus(self.rng.random_range(1..10));
+                let next = position.end.map_or(next, |end| end.min(next));
                 moved.push(PositionAdvance {
                     id,
                     from,

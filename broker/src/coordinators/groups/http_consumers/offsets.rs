@@ -193,6 +193,7 @@ impl Shard {
         let consumer = self.touch_consumer(name)?;
         for (id, (_, next)) in ids.into_iter().zip(positions) {
             consumer.positions.entry(id).or_default().seek(*next);
+            consumer.poll_responses.forget(id);
         }
         consumer.notify_changed();
         self.checkpoint(name);

@@ -7,6 +7,10 @@ use std::collections::VecDeque;
 const RECENT_MAX: usize = 64;
 /// How far below the latest number a client that counts its polls may have been.
 const COUNTED_DISTANCE_MAX: u64 = 1 << 24;
+/// The highest number at which a client may start to count again.
+const RESTART_MAX: u64 = 1;
+/// Lower random numbers may recur by chance.
+const UNIQUE_MIN: u64 = 1 << 32;
 
 /// The numbers that a consumer's polls have used since the coordinator loaded it.
 #[derive(Debug, Default)]
@@ -40,6 +44,19 @@ impl PollNumbers {
     pub(super) fn may_have_used(&self, number: u64) -> bool {
         let distance = self.recent.back().and_then(|last| last.checked_sub(number));
         distance.is_some_and(|it| it <= COUNTED_DISTANCE_MAX) || self.recent.contains(&number)
+    }
+
+    /// Returns whether the client has moved on from this number, so that nobody waits for its response.
+    pub(super) fn is_outdated(&self, number: u64) -> bool {
+        let mut newest_first = self.recent.iter().rev();
+        let (Some(&last), Some(&previous)) = (newest_first.next(), newest_first.next()) else {
+            return false;
+        };
+        let is_counting = previous.checked_add(1) == Some(last);
+        number > RESTART_MAX
+            && number != last
+            && ((is_counting && self.may_have_used(number))
+                || (number >= UNIQUE_MIN && self.recent.contains(&number)))
     }
 }
 
@@ -76,6 +93,20 @@ mod tests {
         let numbers = after([7 << 40, 3 << 40, 5 << 40]);
         let used = [7 << 40, 3 << 40, 4 << 40].map(|number| numbers.may_have_used(number));
         assert_eq!(used, [true, true, false]);
+    }
+
+    #[test]
+    fn counted_numbers_before_the_latest_are_outdated_unless_they_restart_the_count() {
+        let numbers = after(500..=1_000);
+        let outdated = [0, 1, 2, 999, 1_000, 1_001].map(|number| numbers.is_outdated(number));
+        assert_eq!(outdated, [false, false, true, true, false, false]);
+    }
+
+    #[test]
+    fn random_numbers_are_outdated_only_if_they_cannot_recur_by_chance() {
+        let numbers = after([7 << 40, 300, 5 << 40]);
+        let outdated = [7 << 40, 300, 4 << 40, 5 << 40].map(|number| numbers.is_outdated(number));
+        assert_eq!(outdated, [true, false, false, false]);
     }
 
     #[test]

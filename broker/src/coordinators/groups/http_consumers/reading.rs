@@ -44,6 +44,8 @@ pub(crate) struct ReadPosition {
     pub topic: TopicName,
     /// The offset of the next record, or `None` if the start offset is not resolved yet.
     pub next_offset: Option<Offset>,
+    /// The offset before which a repeated poll stops.
+    pub end: Option<Offset>,
 }
 
 /// The range of offsets that a read delivers from one partition.
@@ -62,13 +64,16 @@ impl Shard {
     /// retry after a lost response, and receives the same records.
     ///
     /// # Errors
-    /// The consumer does not exist, or has neither a subscription nor an assignment.
+    /// The consumer does not exist or has neither a subscription nor an assignment, or the number is outdated.
     pub(crate) fn plan_read(
         &mut self,
         name: &ConsumerName,
         poll_number: Option<u64>,
     ) -> Result<ReadPlan, CoordinationError> {
-        self.touch_consumer(name)?;
+        let numbers = &self.touch_consumer(name)?.poll_numbers;
+        if let Some(number) = poll_number.filter(|number| numbers.is_outdated(*number)) {
+            return Err(CoordinationError::OutdatedPoll { number });
+        }
         self.begin_read(name, ReaderKind::Polls, poll_number);
         self.plan(name)
     }
@@ -114,6 +119,7 @@ impl Shard {
     ) -> Result<ReadPlan, CoordinationError> {
         let consumer = self.used_by(name, reader)?;
         if reader.kind() == ReaderKind::Polls {
+            consumer.poll_responses.has_responded = false;
             consumer
                 .positions
                 .values_mut()
@@ -148,13 +154,17 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        let is_retry = consumer.poll_numbers.start(poll_number);
-        if consumer.reader_kind() == Some(ReaderKind::Polls) && !is_retry {
+        if consumer.poll_numbers.start(poll_number) {
+            consumer.poll_responses.repeat(&consumer.positions);
+            return self.replace_reader(name, kind);
+        }
+        let was_repeated = consumer.poll_responses.finish(&mut consumer.positions);
+        if consumer.reader_kind() == Some(ReaderKind::Polls) {
             consumer
                 .positions
                 .values_mut()
                 .for_each(HeldPosition::acknowledge);
-            if kind == ReaderKind::Polls {
+            if kind == ReaderKind::Polls && !was_repeated {
                 return;
             }
         }
@@ -170,7 +180,7 @@ impl Shard {
         name: &ConsumerName,
         reader: &ReaderId,
     ) -> Result<(), CoordinationError> {
-        self.used_by(name, reader)?;
+        self.used_by(name, reader)?.poll_responses.has_responded = false;
         self.replace_reader(name, reader.kind());
         Ok(())
     }
@@ -224,6 +234,7 @@ impl Shard {
             .iter()
             .map(|(id, held)| (*id, held.position));
         let held: Vec<_> = held.collect();
+        let ends = consumer.poll_responses.read_ends(&consumer.positions);
         plan.positions
             .extend(held.into_iter().filter_map(|(id, next)| {
                 let topic = self.resolve_partition(id)?.topic;
@@ -231,6 +242,7 @@ impl Shard {
                     id,
                     topic,
                     next_offset: next,
+                    end: ends.as_ref().and_then(|ends| ends.get(&id).copied()),
                 })
             }));
         if self.enforces_acls() {
@@ -334,14 +346,23 @@ impl Shard {
                 _ => false,
             });
         let advanced: Vec<bool> = advanced.collect();
+        consumer.poll_responses.has_responded |= advanced.contains(&true);
         if consumer.checkpoints_deliveries() && advanced.contains(&true) {
             self.checkpoint(name);
         }
         Ok(advanced)
     }
 
-    /// Restarts the consumer's idle time while or after a client waits for records.
-    pub(crate) fn keep_alive(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        self.touch_consumer(name).map(drop)
+    /// Records that a read responds without records, and restarts the consumer's idle time.
+    ///
+    /// # Errors
+    /// The consumer does not exist, or `reader` was superseded.
+    pub(crate) fn finish_empty_read(
+        &mut self,
+        name: &ConsumerName,
+        reader: &ReaderId,
+    ) -> Result<(), CoordinationError> {
+        self.used_by(name, reader)?.poll_responses.has_responded = true;
+        Ok(())
     }
 }

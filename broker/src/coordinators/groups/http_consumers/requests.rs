@@ -80,8 +80,8 @@ pub(crate) enum Update {
     CommitPositions(Vec<PositionToCommit>),
     /// [`Shard::abandon_read`].
     AbandonRead(ReaderId),
-    /// [`Shard::keep_alive`].
-    KeepAlive,
+    /// [`Shard::finish_empty_read`].
+    FinishEmptyRead(ReaderId),
 }
 
 impl ConsumerAction for Update {
@@ -104,7 +104,7 @@ impl ConsumerAction for Update {
             Self::CommitDelivered(id) => shard.commit_delivered(name, id),
             Self::CommitPositions(positions) => shard.commit_positions(name, &positions),
             Self::AbandonRead(reader) => shard.abandon_read(name, &reader),
-            Self::KeepAlive => shard.keep_alive(name),
+            Self::FinishEmptyRead(reader) => shard.finish_empty_read(name, &reader),
         }
     }
 }
