@@ -147,30 +147,36 @@ public final class ShareClient {
     }
   }
 
-  /** Two consumers hold records of one partition at once, and closing one releases its records to the other. */
+  /**
+   * Two consumers hold records of one partition at once, and closing one releases its records to the other. Each poll takes a
+   * third of the records, so that some remain even if the first consumer has fetched once more in the background.
+   */
   private void sharing(int count) {
-    try (var second = consumer(recordLimit(count / 2))) {
+    try (var second = consumer(recordLimit(count / 3))) {
       var held = new HashSet<String>();
-      try (var first = consumer(recordLimit(count / 2))) {
+      Map<String, Integer> others;
+      try (var first = consumer(recordLimit(count / 3))) {
         receive(first).forEach(record -> held.add(record.value()));
-        var others = accept(second, count - held.size(), 1);
-        expect("both consumers hold a record", false, others.removeAll(held));
+        others = accept(second, count / 3);
+        expect("the delivery counts of the other records", Set.of(1), new HashSet<>(others.values()));
+        expect("both consumers hold a record", false, held.stream().anyMatch(others::containsKey));
       }
-      expect("the released records", held, accept(second, held.size(), 2));
+      var rest = accept(second, count - others.size());
+      for (String value : held) expect("the delivery count of " + value, 2, rest.get(value));
     }
   }
 
-  /** In this mode a consumer does not fetch ahead, so it locks only the records that a poll returns. */
+  /** In this mode a fetch locks no more records than a poll returns. */
   private static Map<String, Object> recordLimit(int records) {
     return Map.of("share.acknowledgement.mode", "explicit", "share.acquire.mode", "record_limit", "max.poll.records", records);
   }
 
-  private static Set<String> accept(KafkaShareConsumer<String, String> consumer, int count, int deliveryCount) {
-    var values = new HashSet<String>();
+  /** Accepts at least `count` records, and returns the delivery count of each value. */
+  private static Map<String, Integer> accept(KafkaShareConsumer<String, String> consumer, int count) {
+    var values = new HashMap<String, Integer>();
     while (values.size() < count) {
       for (var record : receive(consumer)) {
-        expect("the delivery count of " + record.value(), deliveryCount, deliveryCount(record));
-        values.add(record.value());
+        expect(record.value() + " is new", true, values.put(record.value(), deliveryCount(record)) == null);
         consumer.acknowledge(record);
       }
       commit(consumer);

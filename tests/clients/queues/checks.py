@@ -57,17 +57,19 @@ def java(cluster: Cluster) -> None:
     """Runs the scenarios of ShareClient.java."""
     implicit = Queue(cluster, "java-implicit", 30, partitions=3).configure(EARLIEST)
     explicit = Queue(cluster, "java-explicit", 30, partitions=3).configure(EARLIEST)
-    sharing = Queue(cluster, "java-sharing", 20).configure(EARLIEST)
+    sharing = Queue(cluster, "java-sharing", 30).configure(EARLIEST)
     # A JVM that is still loading classes can miss a renewal within one second.
     renew = Queue(cluster, "java-renew", 1).configure(EARLIEST | {LOCK_DURATION: "3000"})
     Queue(cluster, "java-expiry", 1).configure(EARLIEST | {LOCK_DURATION: "1000"})
     expected = deliveries_of(explicit.values)
-    scenarios = ["implicit:30", f"explicit:{len(expected)}", "sharing:20", "renew:1", "expiry:1"]
+    scenarios = ["implicit:30", f"explicit:{len(expected)}", "sharing:30", "renew:1", "expiry:1"]
     jvm: Command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", CLASS_PATH]
     expect_lines(expected, run([*jvm, Path(__file__).with_name("ShareClient.java"), cluster.servers, *scenarios]).succeeded())
     implicit.expect_finished(acknowledged=30)
     explicit.expect_finished(acknowledged=27, redelivered=3, discarded=3)
-    sharing.expect_finished(acknowledged=20, redelivered=10)
+    redelivered = sharing.request("GET")["totals"]["redelivered"]
+    expect(redelivered in (10, 20), f"{sharing.name}: {redelivered} records were redelivered, not one or two fetches")
+    sharing.expect_finished(acknowledged=30, redelivered=redelivered)
     renew.expect_finished(acknowledged=1)
 
 
