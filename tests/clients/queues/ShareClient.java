@@ -139,7 +139,8 @@ public final class ShareClient {
     try (var slow = consumer(recordLimit(1))) {
       var record = receive(slow).iterator().next();
       try (var other = consumer(recordLimit(1))) {
-        expect("the delivery count", 2, deliveryCount(receive(other).iterator().next()));
+        // A background fetch of the first consumer may take the second delivery, whose lock then expires as well.
+        expect("the record is redelivered", true, deliveryCount(receive(other).iterator().next()) > 1);
         slow.acknowledge(record);
         var errors = slow.commitSync().values().stream().map(error -> error.map(Object::getClass)).toList();
         expect("the results of commitSync", List.of(Optional.of(InvalidRecordStateException.class)), errors);
