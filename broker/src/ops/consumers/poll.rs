@@ -146,7 +146,7 @@ impl ConsumerPoll<'_> {
         }
     }
 
-    /// Tells the coordinator that the response has no records.
+    /// Notifies the coordinator that the response has no records.
     async fn finish_empty(&self) -> OpResult<()> {
         let finish = Update::FinishEmptyRead(self.reader.clone());
         Ok(self.consumer.send(finish).await?)

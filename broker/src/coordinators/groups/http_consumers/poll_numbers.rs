@@ -46,7 +46,7 @@ impl PollNumbers {
         distance.is_some_and(|it| it <= COUNTED_DISTANCE_MAX) || self.recent.contains(&number)
     }
 
-    /// Returns whether the client has moved on from this number, so that nobody waits for its response.
+    /// Returns whether the client has moved on from this number, and no longer waits for its response.
     pub(super) fn is_outdated(&self, number: u64) -> bool {
         let mut newest_first = self.recent.iter().rev();
         let (Some(&last), Some(&previous)) = (newest_first.next(), newest_first.next()) else {

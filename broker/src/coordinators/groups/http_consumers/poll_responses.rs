@@ -1,7 +1,7 @@
 //! [`PollResponses`]: which records a client has certainly received for its latest poll number.
 //!
-//! A poll that repeats a number is either a retry or a delayed attempt that nobody waits for, and the
-//! coordinator cannot tell which. The client's next poll therefore acknowledges only the records that
+//! A poll that repeats a number is either a retry or a delayed attempt that the client gave up, and the
+//! coordinator cannot distinguish them. The client's next poll therefore acknowledges only the records that
 //! were in every response. To avoid duplicates, a repeated poll reads no further than the earlier ones.
 
 use std::collections::BTreeMap;
