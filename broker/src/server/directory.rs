@@ -10,7 +10,7 @@ use std::sync::Arc;
 use trimaran_commit_log::{
     Disk, JournalLimits, LogDir, LogDirError, MetaProperties, RealDisk, UnsyncedLimits,
 };
-use trimaran_config::{DirectoryRole, UnusableDirectory, check_data_directory};
+use trimaran_config::{DirectoryRole, UnusableDirectory, check_data_directory, sync_parents};
 use trimaran_types::{BrokerId, ClusterId, DirectoryId};
 use uuid::Uuid;
 
@@ -89,12 +89,18 @@ pub(super) fn stored_cluster_id(
     }
 }
 
+/// Returns the cluster of `log_dir`. If it has none yet, the directory is created durably.
 fn read_cluster_id(disk: &dyn Disk, log_dir: &Path) -> Result<Option<ClusterId>, LogDirError> {
-    disk.create_dir(log_dir).map_err(|source| LogDirError::Io {
+    let io_error = |source| LogDirError::Io {
         path: log_dir.to_owned(),
         source,
-    })?;
-    Ok(MetaProperties::read(disk, log_dir)?.map(|meta| meta.cluster_id))
+    };
+    disk.create_dir(log_dir).map_err(io_error)?;
+    let meta = MetaProperties::read(disk, log_dir)?;
+    if meta.is_none() {
+        sync_parents(log_dir, |parent| disk.sync_dir(parent)).map_err(io_error)?;
+    }
+    Ok(meta.map(|meta| meta.cluster_id))
 }
 
 /// Locks the directories for this broker, and initialises the empty ones.
@@ -170,4 +176,29 @@ fn lock_all(
         }
     }
     Ok(locked)
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_sim_disk::NodeDisk;
+
+    use super::*;
+
+    #[test]
+    fn new_log_directory_survives_a_power_cut() {
+        let log_dirs = [PathBuf::from("/var/lib/data")];
+        let cluster_id = ClusterId::from_uuid(Uuid::from_u128(7));
+        for seed in 0..20 {
+            let disk = NodeDisk::new(seed);
+            let mounted = disk.mount();
+            assert_eq!(
+                stored_cluster_id(mounted.as_ref(), &log_dirs).unwrap(),
+                None
+            );
+            let _locked = lock_all(&mounted, &log_dirs, cluster_id, BrokerId(1), None).unwrap();
+            disk.cut_power();
+            let stored = stored_cluster_id(disk.mount().as_ref(), &log_dirs).unwrap();
+            assert_eq!(stored, Some(cluster_id), "seed {seed}");
+        }
+    }
 }

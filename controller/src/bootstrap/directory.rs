@@ -11,7 +11,9 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use trimaran_config::{DirectoryRole, UnusableDirectory, check_data_directory, directory_advice};
+use trimaran_config::{
+    DirectoryRole, UnusableDirectory, check_data_directory, directory_advice, sync_parents,
+};
 use trimaran_raft_store::MemoryDisk;
 use trimaran_types::{ClusterId, ControllerId};
 
@@ -170,6 +172,8 @@ impl MetadataDirectory {
         let lock = lock(path)?;
         let properties = match read_properties(path) {
             Err(DirectoryError::Io { cause, .. }) if cause.kind() == io::ErrorKind::NotFound => {
+                sync_parents(path, |parent| File::open(parent)?.sync_all())
+                    .map_err(io_error("sync the parents of", path))?;
                 let generated = MetaProperties::generated(node_id);
                 replace_properties(path, &generated)?;
                 generated

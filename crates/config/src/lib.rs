@@ -23,7 +23,9 @@ mod unlimited;
 mod values;
 
 pub use address::{Address, InvalidAddress, split_scheme};
-pub use directory::{DirectoryRole, UnusableDirectory, check_data_directory, directory_advice};
+pub use directory::{
+    DirectoryRole, UnusableDirectory, check_data_directory, directory_advice, sync_parents,
+};
 pub use error::{ConfigError, UnknownKey};
 pub use kafka_security::{advice as security_advice, general_setting};
 pub use resources::Resources;

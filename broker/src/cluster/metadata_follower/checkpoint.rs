@@ -161,6 +161,9 @@ impl Checkpoint {
 
     fn replace(&self, content: &[u8]) -> io::Result<()> {
         self.disk.create_dir(&self.directory)?;
+        if let Some(log_dir) = self.directory.parent() {
+            self.disk.sync_dir(log_dir)?;
+        }
         let temp_path = self.directory.join("image-checkpoint.tmp");
         // The mode applies only to a new file, so a leftover of an interrupted write is not reused.
         match self.disk.remove_file(&temp_path) {
@@ -243,8 +246,6 @@ mod tests {
         for seed in 0..20 {
             let disk = NodeDisk::new(seed);
             let (mounted, root) = (disk.mount(), Path::new("/"));
-            mounted.create_dir(Path::new("/metadata")).unwrap();
-            mounted.sync_dir(root).unwrap();
             let checkpoint = Checkpoint::in_log_dir(mounted, root);
             let newer = image().advance(12, 3);
             checkpoint.save(cluster(1), &image()).unwrap();

@@ -74,6 +74,9 @@ impl BaseFile {
             self.disk.remove_file(&self.path())?;
         } else {
             self.disk.create_dir(&self.directory)?;
+            if let Some(log_dir) = self.directory.parent() {
+                self.disk.sync_dir(log_dir)?;
+            }
             let content = Content {
                 version: VERSION,
                 values,
@@ -97,6 +100,7 @@ mod tests {
     use std::fs;
 
     use trimaran_commit_log::RealDisk;
+    use trimaran_sim_disk::NodeDisk;
 
     use super::*;
 
@@ -118,6 +122,18 @@ mod tests {
         assert_eq!(file.load().unwrap(), values);
         file.save(Values::new()).unwrap();
         assert!(!file.path().exists());
+    }
+
+    #[test]
+    fn first_values_survive_a_power_cut() {
+        let values = Values::from([("log.roll.ms".to_owned(), "5".to_owned())]);
+        for seed in 0..20 {
+            let disk = NodeDisk::new(seed);
+            let file = || BaseFile::locate(&disk.mount(), &[Path::new("/")]).unwrap();
+            file().save(values.clone()).unwrap();
+            disk.cut_power();
+            assert_eq!(file().load().unwrap(), values, "seed {seed}");
+        }
     }
 
     #[test]

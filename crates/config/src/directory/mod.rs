@@ -1,17 +1,20 @@
 //! Checks a configured data directory before a node writes to it.
 //!
 //! `contents` determines which program the data belongs to, and `access` determines whether this
-//! process may write it. Neither modifies the directory.
+//! process may write it. Neither modifies the directory. `parents` makes the path to a new
+//! directory durable.
 
 mod access;
 mod contents;
 #[cfg(test)]
 mod directory_test;
+mod parents;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 pub use access::directory_advice;
+pub use parents::sync_parents;
 
 /// The role for which a directory is configured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

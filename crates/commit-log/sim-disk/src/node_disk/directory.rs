@@ -98,13 +98,6 @@ impl Directory {
         }
     }
 
-    /// Syncs the directory unless it already has a durable entry called `name`.
-    pub(super) fn ensure_durable(&mut self, name: &str) {
-        if !self.durable.contains_key(name) {
-            self.sync();
-        }
-    }
-
     /// Keeps the unsynced changes that `survives` selects, here and in all subdirectories.
     pub(super) fn cut_power(&mut self, survives: &mut dyn FnMut() -> bool) {
         self.unsynced.retain(|_| survives());

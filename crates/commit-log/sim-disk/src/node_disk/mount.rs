@@ -134,13 +134,10 @@ impl Disk for Mount {
         Ok(Arc::new(self.handle(file)))
     }
 
-    /// Also makes the parents of `path` durable. They stand for the mount point of a log directory,
-    /// whose own entry the broker does not sync.
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         let device = self.begin(FailingCalls::Writes)?;
         let mut directory = Arc::clone(&device.root);
-        let depth = names(path).count();
-        for (index, name) in names(path).enumerate() {
+        for name in names(path) {
             let existing = directory.lock().cached.get(name).cloned();
             let child = match existing {
                 Some(Entry::File(_)) => return Err(Errno::NOTDIR.into()),
@@ -153,9 +150,6 @@ impl Disk for Mount {
                     child
                 }
             };
-            if index + 1 < depth {
-                directory.lock().ensure_durable(name);
-            }
             directory = child;
         }
         Ok(())

@@ -129,14 +129,13 @@ fn removed_file_is_freed_once_its_directory_is_synced() {
 }
 
 #[test]
-fn only_the_parents_of_a_new_directory_are_durable_without_a_sync() {
+fn a_new_directory_can_be_lost_with_its_synced_entries() {
     let entries_after_cut = |seed| {
         let disk = NodeDisk::new(seed);
-        disk.mount().create_dir(Path::new("/var/data")).unwrap();
-        let logs = Path::new("/var/data/logs");
-        disk.mount().create_dir(logs).unwrap();
+        disk.mount().create_dir(Path::new("/data/logs")).unwrap();
+        disk.mount().sync_dir(Path::new("/data")).unwrap();
         disk.cut_power();
-        disk.mount().list(Path::new("/var/data")).unwrap().len()
+        disk.mount().list(Path::new("/")).unwrap().len()
     };
     let counts: BTreeSet<_> = (0..64).map(entries_after_cut).collect();
     assert_eq!(counts, BTreeSet::from([0, 1]));
