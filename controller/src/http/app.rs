@@ -7,6 +7,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use trimaran_api::ApiError;
 use trimaran_api::rpc::Connector;
+use trimaran_metadata::MetadataVersion;
+use trimaran_types::MetadataOffset;
 
 use super::access::AccessControl;
 use super::page_cache::PageCache;
@@ -116,4 +118,16 @@ pub(crate) struct Node {
     pub(crate) connector: Connector,
     pub(crate) sync_times: SyncTimes,
     pub(crate) unclean_elections: UncleanElections,
+    /// The metadata version with which the cluster was formed.
+    pub(crate) initial_version: MetadataVersion,
+}
+
+impl Node {
+    /// Returns whether this controller is active and its image has the cluster's metadata version.
+    /// A new cluster's image is at version 1 until the record of its initial version is applied.
+    pub(super) fn is_active(&self) -> bool {
+        self.proposer.active_term().is_some()
+            && (self.initial_version <= MetadataVersion::V1
+                || self.raft.published().image().position.next_offset > MetadataOffset::ZERO)
+    }
 }

@@ -147,7 +147,7 @@ where
 /// Returns `NOT_CONTROLLER` while the controller is catching up. A retry shortly afterwards should
 /// succeed.
 pub(super) fn ensure_active(node: &Node) -> Result<(), HttpError> {
-    if node.proposer.active_term().is_some() {
+    if node.is_active() {
         return Ok(());
     }
     let message = "this controller was elected but has not caught up yet";

@@ -136,7 +136,7 @@ fn not_ready_reasons(node: &Node) -> Vec<String> {
         ));
     } else if node.raft.leader().is_none() {
         reasons.push("no active controller is known".to_owned());
-    } else if leadership.is_leader && node.proposer.active_term().is_none() {
+    } else if leadership.is_leader && !node.is_active() {
         reasons.push("it is the leader, but is still applying earlier entries".to_owned());
     }
     reasons

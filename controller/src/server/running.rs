@@ -82,6 +82,7 @@ impl RunningNode {
             connector,
             sync_times,
             unclean_elections,
+            initial_version: bootstrap_status.metadata_version,
         });
         let tasks = TaskTracker::new();
         let critical_tasks = vec![

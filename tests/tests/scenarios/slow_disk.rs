@@ -1,5 +1,5 @@
-//! Every sync on all six nodes takes three seconds, as during heavy writeback. No node may be
-//! fenced and no request may fail.
+//! Every sync on all nodes is slow, as during heavy writeback. No node may be fenced and no request
+//! may fail because of it.
 
 use std::time::Duration;
 
@@ -22,6 +22,25 @@ fn slow_syncs_cause_no_failover_and_no_failed_request() {
     scenario(&spec, async |cluster: &mut Cluster| {
         run(cluster, &disk).await
     });
+}
+
+#[test]
+fn a_new_controller_is_ready_only_once_its_metadata_version_is_committed() -> Result<()> {
+    let Some(disk) = SlowDisk::build()? else {
+        return Ok(());
+    };
+    disk.set_sync_time(Duration::from_millis(200))?;
+    scenario(&disk.apply_to(ClusterSpec::new(1, 0)), async |cluster| {
+        let address = &cluster.controller_addresses()[0];
+        let request = cluster
+            .http()
+            .post(format!("http://{address}/v1/quorum/remove"));
+        let response = request.json(&json!({ "controller_id": 9 })).send().await?;
+        let error = response.text().await?;
+        ensure!(error.contains("9 is not a member of the quorum"), "{error}");
+        Ok(())
+    });
+    Ok(())
 }
 
 async fn run(cluster: &mut Cluster, disk: &SlowDisk) -> Result<()> {
