@@ -4,15 +4,16 @@ use trimaran_commit_log::LogReader;
 use trimaran_records::{RecordBatch, split};
 
 /// Reads every batch from the log start offset to the current log end offset, `read_bytes` at a
-/// time.
+/// time. It follows a growing log, because compaction may replace an unread record with a newer one.
 pub(crate) fn batches(reader: &LogReader, read_bytes: usize) -> Result<Vec<RecordBatch>, String> {
-    let (mut from, end) = (reader.log_start(), reader.log_end());
+    let (mut from, mut end) = (reader.log_start(), reader.log_end());
     let mut all = Vec::new();
     while from < end {
         let bytes = reader
             .read(from, end, read_bytes)
             .map_err(|error| format!("read from {from}: {error}"))?;
-        if bytes.is_empty() {
+        let previous_end = std::mem::replace(&mut end, reader.log_end());
+        if bytes.is_empty() && end == previous_end {
             return Err(format!(
                 "empty read at {from}, although the log ends at {end}"
             ));
