@@ -14,8 +14,8 @@ use serde::de::DeserializeOwned;
 use trimaran_api::forwarding::group_operation_path;
 use trimaran_api::{ApiError, body, headers};
 use trimaran_transport::Peer;
-use trimaran_types::KafkaError;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
+use trimaran_types::{KafkaError, LeaderEpoch};
 
 use super::{NodeError, NodeResult, msgpack_response};
 use crate::ops::consumers::{
@@ -65,7 +65,7 @@ fn route<O: GroupOperation>() -> Router<Arc<App>> {
 async fn run<O: GroupOperation>(request: ForwardedRequest<O>) -> NodeResult {
     let (ops, context) = (&request.ops, &request.context);
     msgpack_response(
-        &ops.run_at_local_coordinator(context, &request.operation)
+        &ops.run_at_local_coordinator(context, &request.operation, request.leader_epoch)
             .await,
     )
 }
@@ -73,7 +73,8 @@ async fn run<O: GroupOperation>(request: ForwardedRequest<O>) -> NodeResult {
 /// Responds with the records themselves, so that neither broker copies them into a message.
 async fn consume(State(app): State<Arc<App>>, request: ForwardedRequest<Consume>) -> NodeResult {
     let (ops, context) = (&request.ops, &request.context);
-    let rejection = match ops.consume_locally(context, &app, &request.operation).await {
+    let outcome = ops.consume_locally(context, &app, &request.operation, request.leader_epoch);
+    let rejection = match outcome.await {
         Ok(ConsumeOutcome::Records { format, json, .. }) => {
             return Ok(([(headers::CONSUMED_RECORDS, format.name())], json).into_response());
         }
@@ -93,6 +94,7 @@ struct ForwardedRequest<T> {
     ops: Arc<Ops>,
     context: RequestContext,
     operation: T,
+    leader_epoch: Option<LeaderEpoch>,
     /// Charges the operation to the budget of request bodies.
     _share: ByteShare,
 }
@@ -116,12 +118,17 @@ impl<T: DeserializeOwned> FromRequest<Arc<App>> for ForwardedRequest<T> {
             return Err(ApiError::throttled(message).into());
         }
         let bytes = read_body(request.into_body(), length).await?;
-        let Forwarded { context, operation } = body::from_msgpack(&bytes)
+        let Forwarded {
+            context,
+            operation,
+            leader_epoch,
+        } = body::from_msgpack(&bytes)
             .map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.to_string()))?;
         Ok(Self {
             ops,
             context: context.into_context(connection),
             operation,
+            leader_epoch,
             _share: share,
         })
     }

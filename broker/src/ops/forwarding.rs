@@ -19,7 +19,7 @@ use trimaran_api::forwarding::group_operation_path;
 use trimaran_api::rpc::{CallError, Request, Response};
 use trimaran_coordinator::{GroupError, GroupId};
 use trimaran_types::limits::LONG_POLL_MS_MAX;
-use trimaran_types::{BrokerId, KafkaError};
+use trimaran_types::{BrokerId, KafkaError, LeaderEpoch};
 
 use super::security::Access;
 use super::{ClientListener, ForwardedContext, OpError, OpResult, Ops, Reason, RequestContext};
@@ -77,6 +77,9 @@ pub(crate) trait GroupOperation:
 pub(crate) struct Forwarded<T> {
     pub(crate) context: ForwardedContext,
     pub(crate) operation: T,
+    /// The coordinator's leader epoch, as the sender knew it. Earlier releases omit it.
+    #[serde(default)]
+    pub(crate) leader_epoch: Option<LeaderEpoch>,
 }
 
 /// Another broker that coordinates a group.
@@ -84,6 +87,23 @@ pub(crate) struct Forwarded<T> {
 pub(super) struct RemoteCoordinator {
     broker_id: BrokerId,
     address: String,
+    leader_epoch: Option<LeaderEpoch>,
+}
+
+impl RemoteCoordinator {
+    /// Encodes the operation `name` and its client's context for this coordinator.
+    pub(super) fn request(
+        &self,
+        name: &str,
+        context: &RequestContext,
+        operation: &impl Serialize,
+    ) -> Request {
+        Request::post(group_operation_path(name)).msgpack(&Forwarded {
+            context: context.to_forwarded(),
+            operation,
+            leader_epoch: self.leader_epoch,
+        })
+    }
 }
 
 impl Ops {
@@ -105,8 +125,9 @@ impl Ops {
         let run_locally = |coordinator: CoordinatorHandle| async move {
             operation.run(self, context, &coordinator).await
         };
-        let forward = |coordinator| async move {
-            let request = forwarded_request(O::NAME, context, operation).timeout(RESPONSE_TIMEOUT);
+        let forward = |coordinator: RemoteCoordinator| async move {
+            let request = coordinator.request(O::NAME, context, operation);
+            let request = request.timeout(RESPONSE_TIMEOUT);
             self.forward(coordinator, request).await?.decode().await
         };
         let group = operation.group().as_str();
@@ -122,9 +143,10 @@ impl Ops {
         &self,
         context: &RequestContext,
         operation: &O,
+        leader_epoch: Option<LeaderEpoch>,
     ) -> OpResult<O::Output> {
         self.recheck_access(context, |access| operation.authorize(access))?;
-        let coordinator = self.local_coordinator(operation.group())?;
+        let coordinator = self.addressed_coordinator(operation.group(), leader_epoch)?;
         operation.run(self, context, &coordinator).await
     }
 
@@ -135,10 +157,29 @@ impl Ops {
         coordinator.ok_or_else(|| OpError::new(KafkaError::NotCoordinator, message))
     }
 
+    /// Returns the local coordinator of `group` for a request that was forwarded in `leader_epoch`.
+    ///
+    /// A request from an earlier epoch gets `NOT_COORDINATOR`. Its sender may have repeated it at
+    /// another broker while the network delayed it, and a newly loaded coordinator cannot tell.
+    pub(super) fn addressed_coordinator(
+        &self,
+        group: &GroupId,
+        leader_epoch: Option<LeaderEpoch>,
+    ) -> OpResult<CoordinatorHandle> {
+        let coordinator = self.local_coordinator(group)?;
+        if leader_epoch.is_some() && leader_epoch < self.groups().leader_epoch(group.as_str()) {
+            let message = "the request was forwarded to an earlier coordinator of the group";
+            return Err(OpError::new(KafkaError::NotCoordinator, message));
+        }
+        Ok(coordinator)
+    }
+
     /// Sends a forwarded request, and returns the response with its body unread.
     pub(super) async fn forward(
         &self,
-        RemoteCoordinator { broker_id, address }: RemoteCoordinator,
+        RemoteCoordinator {
+            broker_id, address, ..
+        }: RemoteCoordinator,
         request: Request,
     ) -> Result<Response, CallError> {
         match self.peers().send(broker_id, &address, request).await {
@@ -157,16 +198,6 @@ impl Ops {
 /// Returns whether an operation may leave this broker. Kafka clients find the coordinator themselves.
 pub(super) fn may_forward(context: &RequestContext) -> bool {
     context.listener != ClientListener::Kafka && !relay::is_relayed()
-}
-
-/// Encodes the operation `name` and its client's context for another broker.
-pub(super) fn forwarded_request(
-    name: &str,
-    context: &RequestContext,
-    operation: &impl Serialize,
-) -> Request {
-    let context = context.to_forwarded();
-    Request::post(group_operation_path(name)).msgpack(&Forwarded { context, operation })
 }
 
 impl From<CoordinationError> for OpError {

@@ -153,6 +153,13 @@ impl<S: CoordinatedState> Coordinators<S> {
         })
     }
 
+    /// Returns the latest known leader epoch of the partition that stores `key`.
+    pub(crate) fn leader_epoch(&self, key: &str) -> Option<LeaderEpoch> {
+        let image = self.images.borrow();
+        let state = image.partition(self.partition_of(&image, key)?)?;
+        Some(state.leader_epoch)
+    }
+
     /// Returns the coordinator of `key`, if it runs on this broker.
     pub(crate) fn local_for_key(&self, key: &str) -> Option<Handle<S>> {
         let partition = self.partition_of(&self.images.borrow(), key);

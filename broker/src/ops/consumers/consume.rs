@@ -13,7 +13,7 @@ use trimaran_api::rpc::{CallError, Response};
 use trimaran_metadata::MetadataVersion;
 use trimaran_transport::{Body, Peer};
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
-use trimaran_types::{KafkaError, TopicName};
+use trimaran_types::{KafkaError, LeaderEpoch, TopicName};
 
 use super::access::require_read;
 use super::poll::ConsumerPoll;
@@ -21,7 +21,7 @@ use super::stream::RecordStream;
 use super::{ConsumerName, LocalConsumer, RecordFormat};
 use crate::coordinators::groups::CoordinatorHandle;
 use crate::coordinators::groups::http_consumers::requests::{PlanRead, StartNewPoll};
-use crate::ops::forwarding::{RESPONSE_TIMEOUT, STREAM_TIMEOUT, forwarded_request, may_forward};
+use crate::ops::forwarding::{RESPONSE_TIMEOUT, RemoteCoordinator, STREAM_TIMEOUT, may_forward};
 use crate::ops::records::json::{EmbeddedFormat, JsonEncoder};
 use crate::ops::security::Access;
 use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
@@ -152,8 +152,10 @@ impl Ops {
         let request = &request;
         let run_locally =
             |coordinator| Box::pin(start_read(self, context, app, coordinator, request));
-        let forward = |coordinator| async move {
-            let forwarded = forwarded_request(Consume::NAME, context, request).timeout(timeout);
+        let forward = |coordinator: RemoteCoordinator| async move {
+            let forwarded = coordinator
+                .request(Consume::NAME, context, request)
+                .timeout(timeout);
             decode_outcome(context, app, self.forward(coordinator, forwarded).await?).await
         };
         self.retry_at_coordinator(request.name.group.as_str(), None, run_locally, forward)
@@ -169,9 +171,10 @@ impl Ops {
         context: &RequestContext,
         app: &Arc<App>,
         request: &Consume,
+        leader_epoch: Option<LeaderEpoch>,
     ) -> OpResult<ConsumeOutcome> {
         self.recheck_access(context, |access| request.authorize(access))?;
-        let coordinator = self.local_coordinator(&request.name.group)?;
+        let coordinator = self.addressed_coordinator(&request.name.group, leader_epoch)?;
         Box::pin(start_read(self, context, app, coordinator, request)).await
     }
 }

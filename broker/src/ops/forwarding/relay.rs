@@ -67,7 +67,9 @@ impl Ops {
             let attempt = without_forwarding(run_locally());
             async move { attempt.await.map(RelayOutcome::Local) }
         };
-        let relay = |RemoteCoordinator { broker_id, address }| async move {
+        let relay = |RemoteCoordinator {
+                         broker_id, address, ..
+                     }| async move {
             let is_final = |error: &ApiError| {
                 !error
                     .body

@@ -41,6 +41,7 @@ impl Ops {
                     let coordinator = RemoteCoordinator {
                         broker_id,
                         address: address.clone(),
+                        leader_epoch: self.groups().leader_epoch(group),
                     };
                     let moved = self.groups().wait_until_moved(group, broker_id);
                     let result = tokio::select! {

@@ -53,6 +53,8 @@ pub(crate) struct FakePartitions {
     pub(crate) reads: AtomicUsize,
     /// Whether offset queries fail because there is no lease and no controller confirms the leader.
     pub(crate) controllers_unreachable: AtomicBool,
+    /// The leader epoch that offset queries report, if it is not 0.
+    pub(crate) leader_epoch: OnceLock<LeaderEpoch>,
     /// Writes the transaction markers of the partitions that it manages.
     pub(crate) marker_keeper: OnceLock<Arc<dyn MarkerWriter>>,
 }
@@ -213,7 +215,7 @@ impl FakePartitions {
             high_watermark: log_end,
             last_stable: Some(self.last_stable(partition, log_end)),
             log_end,
-            leader_epoch: LeaderEpoch(0),
+            leader_epoch: self.leader_epoch.get().copied().unwrap_or(LeaderEpoch(0)),
             found: timestamp_query.and_then(|timestamp_query| search(log, timestamp_query)),
         }
     }

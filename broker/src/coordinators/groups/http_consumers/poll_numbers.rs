@@ -40,8 +40,11 @@ impl PollNumbers {
         false
     }
 
-    /// Returns whether an earlier poll may have had this number.
+    /// Returns whether an earlier poll may have had this number, also at an earlier coordinator.
     pub(super) fn may_have_used(&self, number: u64) -> bool {
+        if self.recent.is_empty() {
+            return number > RESTART_MAX && number < UNIQUE_MIN;
+        }
         let distance = self.recent.back().and_then(|last| last.checked_sub(number));
         distance.is_some_and(|it| it <= COUNTED_DISTANCE_MAX) || self.recent.contains(&number)
     }
@@ -86,6 +89,12 @@ mod tests {
         let numbers = after(500..=1_000);
         let used = [1, 999, 1_000, 1_001].map(|number| numbers.may_have_used(number));
         assert_eq!(used, [true, true, true, false]);
+    }
+
+    #[test]
+    fn counting_client_may_have_used_its_number_at_an_earlier_coordinator() {
+        let used = [1, 2, 500, 7 << 40].map(|number| after([]).may_have_used(number));
+        assert_eq!(used, [false, true, true, false]);
     }
 
     #[test]

@@ -22,13 +22,14 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 use trimaran_api::forwarding::group_operation_path;
 use trimaran_api::{ApiError, body, headers, paths};
-use trimaran_metadata::MetadataVersion;
+use trimaran_metadata::record::PartitionChange;
+use trimaran_metadata::{ChangeReason, MetadataRecord, MetadataVersion};
 use trimaran_transport::{Limits, Peer, bind, serve};
-use trimaran_types::{BrokerId, KafkaError};
+use trimaran_types::{BrokerId, KafkaError, LeaderEpoch};
 
 use crate::coordinators::groups::OFFSETS_TOPIC;
 use crate::ops::{ClientListener, OpResult, RequestContext};
-use crate::peer::routing::fake::{image, with_address};
+use crate::peer::routing::fake::{image, partition, with_address};
 use crate::rest::test_client::{TestBroker, cluster_id};
 
 /// The level at which brokers relay raw HTTP, and the one at which they forward typed requests.
@@ -41,6 +42,8 @@ enum Fault {
     LoseResponse,
     /// The coordinator is still loading.
     Loading,
+    /// The sender gives up, and the request stays in the network.
+    Delay,
 }
 
 /// The connection between the brokers.
@@ -48,6 +51,7 @@ enum Fault {
 struct Link {
     next_fault: Option<Fault>,
     paths: Vec<String>,
+    delayed: Option<Request>,
 }
 
 /// A coordinator, and a broker that reaches it over a loopback listener.
@@ -80,6 +84,26 @@ impl Brokers {
         self.link.lock().next_fault = Some(fault);
     }
 
+    /// Elects the same coordinator in a new leader epoch, so that it loads its groups again.
+    fn reelect_coordinator(&self) {
+        let partitions = &self.coordinator.partitions;
+        partitions.leader_epoch.set(LeaderEpoch(1)).unwrap();
+        // The two brokers know `__consumer_offsets` under different ids.
+        for (broker, topic, count) in [(&self.coordinator, 2, 3), (&self.entry, 1, 1)] {
+            let image = broker.images.borrow().clone();
+            let elect = |number| {
+                let id = partition(topic, number);
+                let mut change =
+                    PartitionChange::new(id.topic_id, id.partition, ChangeReason::Elected);
+                change.leader = Some(image.partition(id).unwrap().leader);
+                change.into()
+            };
+            let records: Vec<MetadataRecord> = (0..count).map(elect).collect();
+            let changed = image.replay_pending(&records).unwrap();
+            broker.images.send_replace(Arc::new(changed));
+        }
+    }
+
     fn take_paths(&self) -> Vec<String> {
         std::mem::take(&mut self.link.lock().paths)
     }
@@ -99,6 +123,14 @@ async fn cross_link(
         None => next.run(request).await,
         Some(Fault::Loading) => {
             ApiError::kafka(KafkaError::CoordinatorLoadInProgress, "loading").to_response()
+        }
+        Some(Fault::Delay) => {
+            let (parts, body) = request.into_parts();
+            let bytes = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+            let mut delayed = Request::post(parts.uri).body(bytes.into()).unwrap();
+            *delayed.headers_mut() = parts.headers;
+            link.lock().delayed = Some(delayed);
+            ApiError::kafka(KafkaError::CoordinatorNotAvailable, "timed out").to_response()
         }
         Some(Fault::LoseResponse) => {
             assert!(next.run(request).await.status().is_success());
@@ -178,6 +210,21 @@ async fn records_of_a_lost_response_are_delivered_by_the_retry() {
         assert_eq!(brokers.take_paths().len(), 2);
         assert!(brokers.entry.poll_values(&a).await.is_empty());
     }
+}
+
+#[tokio::test]
+async fn poll_that_is_delayed_until_a_later_leader_epoch_consumes_no_record() {
+    let brokers = Brokers::start(MetadataVersion::V3).await;
+    let a = brokers.entry.create_consumer("a", Value::Null).await;
+    brokers.inject(Fault::Delay);
+    assert!(brokers.entry.poll_values(&a).await.is_empty());
+    brokers.reelect_coordinator();
+    assert_eq!(brokers.entry.assigned_partition_count(&a).await, 3);
+    brokers.coordinator.produce_values(0, 0..3).await;
+    let delayed = brokers.link.lock().delayed.take().unwrap();
+    let response = brokers.coordinator.inter_node_routes().oneshot(delayed);
+    assert_eq!(response.await.unwrap().status(), StatusCode::OK);
+    assert_eq!(brokers.entry.poll_values(&a).await, [0, 1, 2]);
 }
 
 #[tokio::test]
