@@ -160,7 +160,7 @@ impl Ops {
     /// Returns the local coordinator of `group` for a request that was forwarded in `leader_epoch`.
     ///
     /// A request from an earlier epoch gets `NOT_COORDINATOR`. Its sender may have repeated it at
-    /// another broker while the network delayed it, and a newly loaded coordinator cannot tell.
+    /// another broker while the network delayed it, and a new coordinator cannot detect that.
     pub(super) fn addressed_coordinator(
         &self,
         group: &GroupId,
