@@ -51,7 +51,9 @@ export function Dialog({ title, kind, onClose = closeDialog, children }) {
     return () => queueMicrotask(() => opener instanceof HTMLElement && opener.focus());
   }, []);
   const onClick = (/** @type {MouseEvent} */ event) => kind === "drawer" && event.target === ref.current && onClose();
-  return html`<dialog ref=${ref} class=${kind} aria-labelledby=${id} onClose=${onClose} onClick=${onClick}>
+  // Escape causes `cancel` at once, but `close` only later, when another dialog may already have replaced this one.
+  const onDismiss = (/** @type {Event} */ event) => event.target === ref.current && onClose();
+  return html`<dialog ref=${ref} class=${kind} aria-labelledby=${id} onCancel=${onDismiss} onClose=${onDismiss} onClick=${onClick}>
     <div class="dialog-content">
       <header><h2 id=${id}>${title}</h2><${IconButton} label="Close" icon="close" onClick=${onClose} /></header>
       ${children}

@@ -125,6 +125,23 @@ test("the console works by keyboard", async ({ page }) => {
   await expect(column(page, "Topics", 1)).toHaveText(["typed"]);
 });
 
+test("a dialog opens again before the browser has reported its closing", async ({ page }) => {
+  await page.goto(`${cluster.url}/console/topics`);
+  await button(page, "Create topic").click();
+  await expect(field(page, "Name")).toBeFocused();
+  await button(page, "Create topic").evaluate(async (/** @type {HTMLElement} */ opener) => {
+    // These are the steps of Escape, with the click between its two events.
+    const dialog = /** @type {HTMLDialogElement} */ (document.querySelector("dialog"));
+    const closed = new Promise((resolve) => dialog.addEventListener("close", resolve));
+    dialog.dispatchEvent(new Event("cancel"));
+    dialog.close();
+    await Promise.resolve();
+    opener.click();
+    await closed;
+  });
+  await expect(field(page, "Name")).toBeVisible();
+});
+
 test("browsers are sent from the root to the console, which remembers the theme", async ({ page }) => {
   expect(await cluster.call("GET", "/")).toEqual({});
   await page.goto(cluster.url);
