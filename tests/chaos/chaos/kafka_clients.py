@@ -3,6 +3,7 @@
 import itertools
 import json
 import logging
+import re
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
@@ -28,6 +29,10 @@ COPIER_SETTINGS = {"transactional.id": "copier", "transaction.timeout.ms": TRANS
 FENCING_PROBABILITY = 0.0005
 
 log = logging.getLogger(__name__)
+# Of librdkafka's debug messages, this keeps those that explain a new epoch, which is the usual cause of duplicates.
+producer_log = log.getChild("producer")
+producer_log.setLevel(logging.DEBUG)
+producer_log.addFilter(lambda it: it.levelno > logging.DEBUG or re.search("ERRSEQ|bump", it.getMessage()) is not None)
 
 
 def common_settings(client: Client) -> dict[str, Any]:
@@ -222,7 +227,8 @@ def produce(client: Client, topic: str) -> None:
     """Writes about 30 records a second, whether or not earlier ones are acknowledged."""
     operation = Operation.COMPACTED_PRODUCE if topic == COMPACTED else Operation.KAFKA_PRODUCE
     # After a delivery timeout, librdkafka resends other records with a new epoch, which can duplicate them.
-    with closing(RecordingProducer(client, {"delivery.timeout.ms": 0}, operation)) as producer:
+    settings = {"delivery.timeout.ms": 0, "debug": "eos", "logger": producer_log}
+    with closing(RecordingProducer(client, settings, operation)) as producer:
         while not client.stop.is_set():
             key = client.rng.randrange(COMPACTED_KEYS)
             if topic == COMPACTED:
