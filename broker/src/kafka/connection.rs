@@ -25,6 +25,7 @@ use super::response::Response;
 use super::usage::Usage;
 use super::{Context, NoResponse, api_versions};
 use crate::ops::queues::ShareConnection;
+use crate::ops::records::produce::BatchPipeline;
 use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, AppendOrder, AppendsQueued};
 
@@ -65,6 +66,7 @@ async fn handle_connection(
         ops,
         app,
         fetch_session: Mutex::default(),
+        batch_pipeline: BatchPipeline::default(),
         share_connection: ShareConnection::default(),
         last_metadata_at: Mutex::new(Instant::now()),
         usage: Usage::default(),

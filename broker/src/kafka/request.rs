@@ -14,6 +14,7 @@ use super::apis::{Api, find_api};
 use super::records::FetchSession;
 use super::usage::Usage;
 use crate::ops::queues::ShareConnection;
+use crate::ops::records::produce::BatchPipeline;
 use crate::ops::security::ListenerSecurity;
 use crate::ops::{App, AppendOrder, ClientListener, Ops, RequestContext};
 
@@ -34,6 +35,8 @@ pub(super) struct Context {
     pub(super) address: SocketAddr,
     /// The connection's fetch session. A running fetch takes it out and puts it back afterwards.
     pub(super) fetch_session: Mutex<Option<FetchSession>>,
+    /// The connection's pending and failed batches.
+    pub(super) batch_pipeline: BatchPipeline,
     /// Identifies the share sessions that end when this connection closes.
     pub(super) share_connection: ShareConnection,
     /// When the client last requested metadata, or else connected.

@@ -56,7 +56,7 @@ pub(super) async fn handle(
     };
     let produced = context
         .ops
-        .produce_batches(&caller, &context.app, request)
+        .produce_batches(&caller, &context.app, &context.batch_pipeline, request)
         .await;
     let mut results = produced.results.into_iter();
     if body.acks == 0 {

@@ -19,8 +19,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Decodable;
 use tokio::io::AsyncReadExt as _;
 use trimaran_data_plane::partition::not_serving;
-use trimaran_records::RecordBatch;
-use trimaran_types::KafkaError;
+use trimaran_records::{BatchBuilder, BatchProducer, RecordBatch, TimestampType};
+use trimaran_types::{KafkaError, ProducerEpoch, ProducerId, Timestamp};
 
 use crate::kafka::test_client::{Client, batch, fetch, name, produce, versions};
 use crate::peer::routing::fake::{image_with, partition, uuid, with_topic};
@@ -319,6 +319,35 @@ async fn pipelined_produce_requests_keep_their_order() {
     let stored = client.broker.partitions.stored(partition(1, 0));
     let counts = stored.iter().map(|batch| batch.header().record_count);
     assert_eq!(counts.collect::<Vec<_>>(), [2, 1].repeat(10));
+}
+
+#[tokio::test]
+async fn batches_do_not_overtake_a_first_batch_for_a_topic_that_was_still_unknown() {
+    async fn send(client: &mut Client, base_sequence: i32) -> i16 {
+        let mut builder = BatchBuilder::new(TimestampType::CreateTime).producer(BatchProducer {
+            id: ProducerId(7),
+            epoch: ProducerEpoch(0),
+            base_sequence,
+        });
+        builder.push(Timestamp(5), None, None, &[]).unwrap();
+        let request = produce(9, 0, builder.build().unwrap().into_bytes(), -1);
+        client.call(9, &request).await.responses[0].partition_responses[0].error_code
+    }
+
+    let mut client = Client::connected().await;
+    let without_topic = Arc::new(image_with("other", &[Some(1)], &[]));
+    let with_topic = client.broker.images.send_replace(without_topic);
+    let unknown = KafkaError::UnknownTopicOrPartition.code();
+    assert_eq!(send(&mut client, 0).await, unknown);
+    client.broker.images.send_replace(with_topic);
+    for sequence in [1, 2] {
+        let retriable = KafkaError::NotEnoughReplicas.code();
+        assert_eq!(send(&mut client, sequence).await, retriable);
+    }
+    assert!(client.broker.partitions.stored(partition(1, 0)).is_empty());
+    for sequence in [0, 1, 2] {
+        assert_eq!(send(&mut client, sequence).await, 0);
+    }
 }
 
 #[tokio::test]

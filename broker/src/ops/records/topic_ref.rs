@@ -8,7 +8,7 @@ use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult};
 
 /// A topic's name or id, as given in a request. The name may be invalid.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum TopicRef {
     Name(String),
     Id(TopicId),

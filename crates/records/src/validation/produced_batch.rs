@@ -48,10 +48,15 @@ impl ProducedBatch {
         Attributes::from_bits(i16::from_be_bytes(*bits)).ok()
     }
 
+    /// The header, if it is well-formed.
+    pub fn header(&self) -> Option<BatchHeader> {
+        BatchHeader::parse(&self.0).ok()
+    }
+
     /// The producer of a transactional batch with a well-formed header.
     pub fn transactional_producer(&self) -> Option<BatchProducer> {
         self.attributes().filter(|it| it.is_transactional())?;
-        BatchHeader::parse(&self.0).ok()?.producer
+        self.header()?.producer
     }
 
     /// The cost of [`Self::validate`], in the unit of [`decompression_effort`].

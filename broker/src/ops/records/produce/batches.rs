@@ -19,6 +19,7 @@ use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition, TopicParti
 
 use super::Transaction;
 use super::compression::compress;
+use super::pipeline::{BatchPipeline, PipelinedBatch};
 use super::topic_rules::TopicRules;
 use crate::ops::records::errors::local_error;
 use crate::ops::records::failover::next_leader;
@@ -160,6 +161,7 @@ impl Ops {
         &self,
         context: &RequestContext,
         app: &App,
+        pipeline: &BatchPipeline,
         request: ProduceBatches,
     ) -> ProducedBatches {
         let ProduceBatches {
@@ -198,13 +200,16 @@ impl Ops {
                 })?;
                 Ok((topic, TopicRules::of(&image, self.broker_id(), &topic.name)))
             });
-            topics.push((topic_ref, batches.len()));
+            let count = batches.len();
             for batch in batches {
                 let partition = batch.partition;
+                let header = batch.batch.as_ref().ok().and_then(ProducedBatch::header);
+                let pipelined = header.and_then(|it| pipeline.push(&topic_ref, partition, &it));
                 let pending = (topic.clone())
                     .and_then(|(topic, rules)| prepare(topic, rules, batch, allows_zstd, &acks));
-                results.push(appends.run(partition, pending, order.clone()));
+                results.push(appends.run(partition, pending, order.clone(), pipelined));
             }
+            topics.push((topic_ref, count));
         }
         drop((order, image, access));
         let results = join_all(results).await;
@@ -302,14 +307,19 @@ impl Appends<'_> {
         partition: i32,
         pending: OpResult<PendingAppend>,
         order: AppendOrder,
+        mut pipelined: Option<PipelinedBatch<'_>>,
     ) -> BatchResult {
         // A client that waits for no acknowledgement has no use for the offset or the leader.
         let acknowledged = (pending.as_ref().ok()).filter(|it| it.acks != RequiredAcks::None);
         let id = acknowledged.map(|pending| pending.id);
-        let outcome = match pending {
-            Ok(pending) => self.append(pending, order).await,
+        let mut outcome = match pending {
+            Ok(pending) => self.append(pending, order, pipelined.as_mut()).await,
             Err(cause) => Err(cause.into()),
         };
+        if let Some(pipelined) = pipelined {
+            let cause = outcome.as_mut().err().map(|failure| &mut failure.cause);
+            pipelined.complete(cause).await;
+        }
         let error = outcome.as_ref().err().map(|failure| failure.cause.code);
         let replica = (id.filter(|_| has_log_start_offset(error)))
             .and_then(|id| self.ops.router().local().replica_state(id).ok());
@@ -330,6 +340,7 @@ impl Appends<'_> {
         &self,
         pending: PendingAppend,
         order: AppendOrder,
+        pipelined: Option<&mut PipelinedBatch<'_>>,
     ) -> Result<Appended, BatchFailure> {
         let PendingAppend {
             id,
@@ -357,6 +368,9 @@ impl Appends<'_> {
         // Renumbering and recompression change the size.
         for batch in &batches {
             rules.check_size(batch.bytes().len(), is_transactional)?;
+        }
+        if let Some(pipelined) = pipelined {
+            pipelined.check_predecessor().await?;
         }
         let response = match self.transaction.as_ref().filter(|_| is_transactional) {
             // Hold `order` until the append completes, because the batch may have to wait for the

@@ -3,11 +3,13 @@
 //! `batches` appends the finished batches of a client to local leaders. `records` builds batches
 //! from single records and routes them to any leader. Both take their limits from `topic_rules` and
 //! their codec from `compression`, and write to all partitions of a request concurrently.
-//! `schemas` encodes and validates records with the schema registry.
+//! `pipeline` relates each of a client's batches to the result of the previous one. `schemas` encodes
+//! and validates records with the schema registry.
 
 mod assign;
 mod batches;
 mod compression;
+mod pipeline;
 mod records;
 mod request_key;
 mod schemas;
@@ -17,6 +19,7 @@ mod topic_rules;
 mod transaction;
 
 pub(crate) use batches::{BatchResult, PartitionBatch, ProduceBatches};
+pub(crate) use pipeline::BatchPipeline;
 pub(crate) use records::{
     PreparedRecords, ProduceRecords, ProduceRecordsError, ProduceTopic, RecordChunk, RecordDecoder,
 };

@@ -13,7 +13,7 @@ use trimaran_records::{
     BatchBuilder, BatchProducer, Codec, DecompressLimits, TimestampType, compress,
 };
 use trimaran_tests::history::{Attempt, AttemptOutcome, Idempotence};
-use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
+use trimaran_types::{KafkaError, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 use super::{BROKER_TIMEOUT_MS, CallError, CallResult, Client, Partition, REQUEST_TIMEOUT, check};
 
@@ -67,24 +67,19 @@ impl Producer {
         batches: &[Vec<Attempt>],
         limit: Duration,
     ) -> CallResult<Offset> {
-        // A leader accepts any sequence number from a producer that it does not know, so a second
-        // batch could overtake a rejected first one.
-        let is_known = self.sequences.contains_key(partition);
-        let window = if is_known { batches.len().max(1) } else { 1 };
-        let mut base_offset = Offset::ZERO;
-        for batches in batches.chunks(window) {
-            let mut pending = Vec::new();
-            for records in batches {
-                let encoded = self.encode(client, partition, records);
-                let bytes = encoded.map_err(|error| CallError::Invalid(error.to_string()))?;
-                let request = self.request(partition, bytes);
-                pending.push(PendingBatch { records, request });
-            }
-            let attempt =
-                async |client: &mut Client| self.attempt(client, partition, &mut pending).await;
-            base_offset = client.retry(limit, attempt).await?;
+        let mut pending = Vec::new();
+        for records in batches {
+            let encoded = self.encode(client, partition, records);
+            let bytes = encoded.map_err(|error| CallError::Invalid(error.to_string()))?;
+            let request = self.request(partition, bytes);
+            pending.push(PendingBatch { records, request });
         }
-        Ok(base_offset)
+        if pending.is_empty() {
+            return Ok(Offset::ZERO);
+        }
+        let attempt =
+            async |client: &mut Client| self.attempt(client, partition, &mut pending).await;
+        client.retry(limit, attempt).await
     }
 
     /// Encodes `records` with the next sequence numbers.
@@ -150,6 +145,7 @@ impl Producer {
         let responses = client.pipeline(&leader.address, self.version, &requests, REQUEST_TIMEOUT);
         let responses = responses.await;
         let mut overall = Ok(Offset::ZERO);
+        let mut is_after_retriable_error = false;
         for (batch, response) in std::mem::take(pending).into_iter().zip(responses) {
             let result = response.and_then(|response| base_offset(&response, partition));
             for (delta, record) in (0..).zip(batch.records) {
@@ -164,6 +160,15 @@ impl Producer {
                     ..record.clone()
                 });
             }
+            let error = result.as_ref().err();
+            if is_after_retriable_error
+                && self.idempotence == Idempotence::Sequenced
+                && let Some(CallError::Kafka(KafkaError::OutOfOrderSequenceNumber)) = error
+            {
+                let message = "a sequence error follows a retriable error, so librdkafka would write duplicates";
+                return Err(CallError::Invalid(message.to_owned()));
+            }
+            is_after_retriable_error = error.is_some_and(CallError::is_retriable);
             if result.is_ok() {
                 client.report_write(partition);
             } else {
