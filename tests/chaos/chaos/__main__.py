@@ -1,7 +1,6 @@
 """Runs one trial for each seed, and prints the verdicts."""
 
 import json
-import os
 import shutil
 import subprocess
 import sys
@@ -9,8 +8,10 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import replace
 
+from launcher import ClusterError, program
+
 from chaos import network, options
-from chaos.cluster import RECOVERY_SECONDS, program
+from chaos.cluster import RECOVERY_SECONDS
 
 PROGRAMS = ["trimaran", "trimaran-broker", "trimaran-controller", "check-history"]
 # Each tool, and the Debian package that provides it.
@@ -70,8 +71,11 @@ def main() -> int:
     if reason := missing_support():
         print(f"The chaos test cannot run here: {reason}", file=sys.stderr)
         return 3
-    if missing := [program(name) for name in PROGRAMS if not os.access(program(name), os.X_OK)]:
-        print(f"Cannot find {', '.join(missing)}. Run `make build`, or set TRIMARAN_BIN_DIR.", file=sys.stderr)
+    try:
+        for name in PROGRAMS:
+            program(name)
+    except ClusterError as error:
+        print(error, file=sys.stderr)
         return 2
     totals = Counter(runs=settings.runs)
     for run in range(settings.runs):

@@ -1,16 +1,15 @@
 """Controllers and brokers as real processes, each on a host of its own."""
 
-import os
 import random
-import shutil
-import signal
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+import launcher
+
 from chaos import network, rest
-from chaos.waiting import Unavailable, Violation, retry
+from chaos.waiting import Unavailable, retry
 
 CONTROLLERS = 3
 # One more than the replication factor, so that a reassignment always has a broker to add.
@@ -24,67 +23,16 @@ COMMAND_SECONDS = 10
 SLOW_DISK_SOURCE = Path(__file__).resolve().parents[2] / "src/cluster/slow-disk.c"
 
 
-def program(name: str) -> str:
-    """Returns the path of a program under test."""
-    return str(Path(os.environ["TRIMARAN_BIN_DIR"]) / name)
-
-
-class Node:
-    """A controller or a broker. Its data, configuration and log are in `directory`."""
+class Node(launcher.Node):
+    """A controller or a broker on a new host, with a disk that can be slowed down."""
 
     def __init__(self, role: str, node_id: int, directory: Path) -> None:
-        self.role = role
-        self.id = node_id
-        self.name = f"{role}-{node_id}"
-        is_broker = role == "broker"
-        self.host = network.add_host(self.name, node_id + (20 if is_broker else 10))
-        self.http_address = f"{self.host.address}:{HTTP_PORT if is_broker else CONTROLLER_PORT}"
-        self.data = directory / "data" / self.name
-        self.config = directory / "config" / f"{self.name}.properties"
-        self.log = directory / "logs" / f"{self.name}.log"
-        self._slow_disk_library = directory / "slow-disk.so"
-        self._sync_delay = directory / "config" / f"{self.name}.sync-delay"
-        self._process: subprocess.Popen[bytes] | None = None
-
-    @property
-    def is_started(self) -> bool:
-        """Whether the process should exist. A paused node counts as started."""
-        return self._process is not None
-
-    def configure(self, settings: Mapping[str, object]) -> None:
-        """Writes the configuration file."""
-        self.config.write_text("".join(f"{key}={value}\n" for key, value in {"node.id": self.id, **settings}.items()))
-
-    def start(self) -> None:
-        """Starts the process without waiting for it to become ready."""
-        slow_disk = [f"LD_PRELOAD={self._slow_disk_library}", f"SLOW_DISK={self._sync_delay}"]
-        command = self.host.command("env", *slow_disk, program(f"trimaran-{self.role}"), "--config", str(self.config))
-        with self.log.open("ab") as log:
-            self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def check_alive(self) -> None:
-        """Raises `Violation` if the process has exited by itself."""
-        if self._process and self._process.poll() is not None:
-            raise Violation(f"{self.name} exited by itself with status {self._process.returncode}; see {self.log}")
-
-    def send_signal(self, number: signal.Signals) -> None:
-        """Signals the process, if the node is started."""
-        self.check_alive()
-        if self._process:
-            self._process.send_signal(number)
-
-    def kill(self) -> None:
-        """Ends the process with SIGKILL."""
-        self._stop(signal.SIGKILL)
-
-    def terminate(self) -> None:
-        """Shuts the node down with SIGTERM. Raises `Violation` unless the shutdown is clean."""
-        if status := self._stop(signal.SIGTERM):
-            raise Violation(f"{self.name} exited with status {status} after SIGTERM; see {self.log}")
-
-    def wipe(self) -> None:
-        """Deletes all data of a stopped node."""
-        shutil.rmtree(self.data)
+        name, is_broker = f"{role}-{node_id}", role == "broker"
+        self.host = network.add_host(name, node_id + (20 if is_broker else 10))
+        self._sync_delay = directory / "config" / f"{name}.sync-delay"
+        prefix = self.host.command("env", f"LD_PRELOAD={directory / 'slow-disk.so'}", f"SLOW_DISK={self._sync_delay}")
+        super().__init__(role, node_id, directory, f"{self.host.address}:{HTTP_PORT if is_broker else CONTROLLER_PORT}", prefix)
+        self.timeout = RECOVERY_SECONDS
 
     def set_sync_delay(self, milliseconds: int) -> None:
         """Adds a delay to every later fsync and fdatasync."""
@@ -93,32 +41,12 @@ class Node:
         temporary.write_text(str(milliseconds * 1000))
         temporary.replace(self._sync_delay)
 
-    def wait_until_ready(self) -> None:
-        """Waits until the node serves requests and has caught up, as a rolling update does."""
-
-        def probe() -> None:
-            self.check_alive()
-            rest.request(self.http_address, "GET", "/readyz?probe=rollout").success()
-
-        retry(f"{self.name} to be ready", RECOVERY_SECONDS, probe)
-
-    def _stop(self, number: signal.Signals) -> int:
-        assert self._process, f"{self.name} is not started"
-        self.send_signal(number)
-        try:
-            status = self._process.wait(RECOVERY_SECONDS)
-        except subprocess.TimeoutExpired as error:
-            raise Violation(f"{self.name} still runs {RECOVERY_SECONDS} s after {number.name}; see {self.log}") from error
-        self._process = None
-        return status
-
 
 class Cluster:
     """The nodes of one trial. `rng` draws their timeouts and sizes."""
 
     def __init__(self, directory: Path, rng: random.Random) -> None:
-        for name in ("config", "data"):
-            (directory / name).mkdir()
+        self._directory = directory
         subprocess.run(
             ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "slow-disk.so", SLOW_DISK_SOURCE, "-ldl"], check=True
         )
@@ -139,21 +67,18 @@ class Cluster:
             node.wait_until_ready()
 
     def check_alive(self) -> None:
-        """Raises `Violation` if a process has exited by itself."""
+        """Raises `ClusterError` if a process has exited by itself."""
         for node in self.nodes:
             node.check_alive()
 
     def run(self, *arguments: str, through: Node | None = None) -> None:
         """Runs the `trimaran` command. Raises `Unavailable` if it fails."""
         servers = [through.http_address] if through else self.http_servers
-        command = [program("trimaran"), "--server", ",".join(f"http://{server}" for server in servers), *arguments]
+        urls = ",".join(f"http://{server}" for server in servers)
         try:
-            # The empty environment keeps the developer's profile, credentials and proxies away from this cluster.
-            result = subprocess.run(command, env={}, capture_output=True, text=True, timeout=COMMAND_SECONDS)
-        except subprocess.TimeoutExpired as error:
-            raise Unavailable(f"`trimaran {' '.join(arguments)}` did not finish within {COMMAND_SECONDS} s") from error
-        if result.returncode != 0:
-            raise Unavailable(f"`trimaran {' '.join(arguments)}` failed: {(result.stdout + result.stderr).strip()}")
+            launcher.cli(self._directory, *arguments, variables={"TRIMARAN_SERVER": urls}, timeout=COMMAND_SECONDS)
+        except launcher.CommandError as error:
+            raise Unavailable(str(error)) from error
 
     def get(self, path: str) -> Any:
         """Returns the response of the first broker that succeeds. Raises `Unavailable` if none does."""
@@ -203,7 +128,7 @@ class Cluster:
             "metadata.log.entries.kept": entries,
         }
         for node in self.controllers:
-            node.configure({**settings, "metadata.log.dir": node.data})
+            node.configure(settings)
 
     def _configure_brokers(self, shared: Mapping[str, object], rng: random.Random) -> None:
         settings = {
@@ -226,4 +151,4 @@ class Cluster:
                 "listeners.kafka": f"{node.host.address}:{KAFKA_PORT}",
                 "listeners.inter_node": f"{node.host.address}:{INTER_NODE_PORT}",
             }
-            node.configure({**settings, **listeners, "log.dirs": node.data})
+            node.configure({**settings, **listeners})

@@ -17,6 +17,7 @@ EPILOG = """
 Each run writes verdict.json, plot.svg, history.jsonl and logs/ to DIR/seed-N, and keeps data/ unless it passes.
 Exit status: 0 if every run passed, 1 if a run failed or did too little, 2 for a usage error, 3 if the test cannot run here.
 """
+SHORT_FORM = ["--seed=1", "--seconds=40", "--fault-seconds=5"]
 
 
 @dataclass(frozen=True)
@@ -71,4 +72,8 @@ def parse(arguments: Sequence[str]) -> Options:
         metavar="N",
         help="the longest time to hold a fault (default: %(default)s)",
     )
-    return Options(**vars(parser.parse_args(arguments)))
+    add("--short", action="store_true", help=f"the form for CI, which changes the defaults to {' '.join(SHORT_FORM)}")
+    defaults = SHORT_FORM if parser.parse_args(arguments).short else []
+    values = vars(parser.parse_args([*defaults, *arguments]))
+    del values["short"]
+    return Options(**values)

@@ -6,6 +6,8 @@ import random
 import sys
 import threading
 
+from launcher import ClusterError
+
 from chaos import network, options, queues, topics
 from chaos.client import Client
 from chaos.cluster import Cluster
@@ -38,7 +40,7 @@ class Trial:
         verdict = Verdict(settings.seed, settings.seconds, replay, faults=self._injector.injections)
         try:
             self._exercise()
-        except Violation as violation:
+        except (Violation, ClusterError) as violation:
             log.exception("the trial ended early")
             verdict.failures.append(str(violation))
         verdict.failures += self._workloads.failures

@@ -7,7 +7,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from chaos.cluster import program
+from launcher import find_panic, program
+
 from chaos.faults import Injection
 from chaos.history import Json, Operation, Sample
 
@@ -48,8 +49,8 @@ class Verdict:
     def check_logs(self, logs: Iterable[Path]) -> None:
         """Adds the first panic in each log."""
         for log in logs:
-            panics = [line for line in log.read_text(errors="replace").splitlines() if "panicked at" in line]
-            self.failures += [f"{log.name}: {line}" for line in panics[:1]]
+            if panic := find_panic(log.read_text(errors="replace")):
+                self.failures.append(f"{log.name}: {panic}")
 
     def check_coverage(self, samples: Sequence[Sample]) -> None:
         """Requires enough faults, and enough operations between the start of the first and the end of the last."""

@@ -7,6 +7,8 @@ from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+from launcher import CommandError
+
 from cluster import Cluster
 from secure.processes import CheckFailed
 
@@ -28,7 +30,7 @@ def passes(cluster: Cluster, name: str) -> bool:
     start, failure = time.monotonic(), ""
     try:
         CHECKS[name][0](cluster)
-    except CheckFailed as error:
+    except (CheckFailed, CommandError) as error:
         failure = str(error)
     except (OSError, ValueError, LookupError):
         failure = traceback.format_exc()

@@ -18,7 +18,7 @@ LOCK_DURATION = "share.record.lock.duration.ms"
 
 
 def share_step(queue: Queue, client: str, deliveries: int) -> Command:
-    return [*PROGRAMS[client].command()[0], "share", queue.cluster.servers, queue.name, str(deliveries)]
+    return [*PROGRAMS[client].command()[0], "share", queue.cluster.bootstrap_servers, queue.name, str(deliveries)]
 
 
 def deliveries_of(values: Sequence[str]) -> list[str]:
@@ -64,7 +64,9 @@ def java(cluster: Cluster) -> None:
     expected = deliveries_of(explicit.values)
     scenarios = ["implicit:30", f"explicit:{len(expected)}", "sharing:30", "renew:1", "expiry:1"]
     jvm: Command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", CLASS_PATH]
-    expect_lines(expected, run([*jvm, Path(__file__).with_name("ShareClient.java"), cluster.servers, *scenarios]).succeeded())
+    expect_lines(
+        expected, run([*jvm, Path(__file__).with_name("ShareClient.java"), cluster.bootstrap_servers, *scenarios]).succeeded()
+    )
     implicit.expect_finished(acknowledged=30)
     explicit.expect_finished(acknowledged=27, redelivered=3, discarded=3)
     redelivered = sharing.request("GET")["totals"]["redelivered"]
@@ -81,7 +83,9 @@ def kafka_tools(cluster: Cluster) -> None:
         jvm = Jvm(stack, CLASS_PATH, token_url="")
 
         def tool(main: str, *arguments: str) -> str:
-            return jvm.run(f"org.apache.kafka.tools.{main}", ["--bootstrap-server", cluster.servers, *arguments]).succeeded()
+            return jvm.run(
+                f"org.apache.kafka.tools.{main}", ["--bootstrap-server", cluster.bootstrap_servers, *arguments]
+            ).succeeded()
 
         def share_groups(arguments: str, expected: str) -> str:
             output = " ".join(tool("consumer.group.ShareGroupCommand", *arguments.split()).split())

@@ -27,9 +27,9 @@ class Queue:
     def __init__(self, cluster: Cluster, name: str, count: int, partitions: int = 1) -> None:
         """Creates the topic with `count` records, which it spreads evenly over the partitions."""
         self.cluster, self.name = cluster, name
-        self.brokers: list[str] = cluster.registry_urls.split(",")
+        self.brokers = cluster.urls
         self.values = [f"value-{number}" for number in range(count)]
-        cluster.ask("topic", "create", name, "--partitions", str(partitions))
+        cluster.cli("topic", "create", name, "--partitions", str(partitions))
         for partition in range(partitions):
             self.produce(self.values[partition::partitions], partition)
 

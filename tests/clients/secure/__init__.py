@@ -5,15 +5,15 @@ The clients' users have only the producer and consumer roles of `trimaran acl ad
 
 import contextlib
 import sys
-import tempfile
 import time
 import traceback
 from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any
+
+from launcher import CommandError, scratch_directory
 
 import install
 
@@ -41,7 +41,7 @@ class Check:
         start, failure = time.monotonic(), ""
         try:
             self.function(fixture)
-        except CheckFailed as error:
+        except (CheckFailed, CommandError) as error:
             failure = str(error)
         except (OSError, ValueError, LookupError):
             failure = traceback.format_exc()
@@ -84,7 +84,7 @@ def all_checks() -> Iterator[Check]:
 
 
 def set_up(stack: contextlib.ExitStack, has_provider: bool) -> Fixture:
-    folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    folder = stack.enter_context(scratch_directory())
     oidc = provider.Provider(stack, USERS) if has_provider else None
     cluster = SecureCluster(stack, folder, oidc)
     cluster.create_topic(DENIED_TOPIC)
@@ -111,7 +111,7 @@ def run(installed: Collection[str], wanted: Sequence[str]) -> list[str]:
     with jvm_worker, workers, contextlib.ExitStack() as stack:
         try:
             fixture = set_up(stack, PROVIDER in installed)
-        except CheckFailed as failure:
+        except (CheckFailed, CommandError) as failure:
             return [f"secure: setting up the cluster: {failure}"]
         for executor in (jvm_worker, workers):
             stack.callback(executor.shutdown, wait=False, cancel_futures=True)

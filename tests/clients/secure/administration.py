@@ -1,17 +1,15 @@
 """Checks of Kafka's administrative tools, of quotas, and of the client files of `trimaran dev --secure`."""
 
-import json
 import re
 import secrets
-import subprocess
 import time
 
-from cluster import programs
+from launcher import DevCluster
 
 from .clients import JAVA, SCRAM_256, SCRAM_512, Client, Fixture, Login, expect_records, lines, numbered
 from .logins import curl, expect_rejection
 from .nodes import ADMIN, BROKERS
-from .processes import deadline, expect, run, started
+from .processes import expect, run
 
 TOOLS = "org.apache.kafka.tools"
 QUOTA_BYTES_PER_SECOND = 20_000
@@ -128,36 +126,19 @@ def byte_quotas(fixture: Fixture, client: Client) -> None:
 
 def development_cluster(fixture: Fixture) -> None:
     """Kafka's tools, kcat and curl each produce with their file, and kcat and Kafka's tools read the records."""
-    data, topic = fixture.cluster.folder / "dev", "greetings"
-    command = [programs() / "trimaran", "--output", "json", "dev", "--secure", "--data", data]
-    with started([*command, "--controllers", "1", "--brokers", "1"], stderr=subprocess.DEVNULL) as process:
-        try:
-            assert process.stdout
-            banner = ""
-            with deadline(process):
-                while not banner.endswith("\n}\n") and (line := process.stdout.readline()):
-                    banner += line
-            expect(banner, "`trimaran dev --secure` did not start")
-            description = json.loads(banner)
-            address = next(node["address"] for node in description["nodes"] if node["node"] == "broker-1")
-            files = data / "client"
+    with DevCluster(fixture.cluster.folder / "dev", "--secure", "--controllers=1", "--brokers=1") as cluster:
+        files, topic = cluster.data / "client", "greetings"
+        tool = ["--bootstrap-server", cluster.bootstrap_servers, "--command-config", str(files / "client.properties")]
+        tool += ["--topic", topic]
+        fixture.jvm.run(f"{TOOLS}.TopicCommand", [*tool, "--create"]).succeeded()
+        # Without --sync, the tool sends its last records only when the JVM exits.
+        fixture.jvm.run(f"{TOOLS}.ConsoleProducer", [*tool, "--sync"], lines(["tools"])).succeeded()
+        kcat = ["kcat", "-F", str(files / "kcat.conf"), "-t", topic]
+        run([*kcat, "-P"], stdin=lines(["kcat"])).succeeded()
+        body = ["-H", "Content-Type: application/vnd.kafka.json.v2+json", "-d", '{"records": [{"value": "curl"}]}']
+        curl("-K", files / "curl.conf", *body, f"{cluster.urls[0]}/topics/{topic}").succeeded()
 
-            tool = ["--bootstrap-server", description["bootstrap_servers"], "--command-config", files / "client.properties"]
-            tool += ["--topic", topic]
-            fixture.jvm.run(f"{TOOLS}.TopicCommand", [*tool, "--create"]).succeeded()
-            # Without --sync, the tool sends its last records only when the JVM exits.
-            fixture.jvm.run(f"{TOOLS}.ConsoleProducer", [*tool, "--sync"], lines(["tools"])).succeeded()
-            kcat = ["kcat", "-F", str(files / "kcat.conf"), "-t", topic]
-            run([*kcat, "-P"], stdin=lines(["kcat"])).succeeded()
-            body = ["-H", "Content-Type: application/vnd.kafka.json.v2+json", "-d", '{"records": [{"value": "curl"}]}']
-            curl("-K", files / "curl.conf", *body, f"https://{address}/topics/{topic}").succeeded()
-
-            values = ["tools", "kcat", '"curl"']
-            expect_records(values, run([*kcat, "-C", "-e", "-q"]).succeeded().splitlines())
-            consumed = fixture.jvm.run(f"{TOOLS}.consumer.ConsoleConsumer", [*tool, "--from-beginning", "--max-messages", "3"])
-            expect_records(values, consumed.succeeded().splitlines())
-        finally:
-            # The command stops its nodes before it exits.
-            process.terminate()
-            with deadline(process):
-                process.wait()
+        values = ["tools", "kcat", '"curl"']
+        expect_records(values, run([*kcat, "-C", "-e", "-q"]).succeeded().splitlines())
+        consumed = fixture.jvm.run(f"{TOOLS}.consumer.ConsoleConsumer", [*tool, "--from-beginning", "--max-messages", "3"])
+        expect_records(values, consumed.succeeded().splitlines())

@@ -5,9 +5,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from launcher import properties
+
 import install
 
-from .nodes import SecureCluster, properties
+from .nodes import SecureCluster
 from .processes import Jvm, Result, expect, run
 from .provider import Provider
 

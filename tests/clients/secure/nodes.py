@@ -3,19 +3,17 @@
 import contextlib
 import itertools
 import json
-import random
 import secrets
-import socket
 import ssl
-import subprocess
 import urllib.request
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from cluster import programs
+from launcher import Node, PortBlock, cli
 
-from .processes import STEP_SECONDS, expect, run, started, wait_until
+from .processes import STEP_SECONDS, wait_until
 from .provider import AUDIENCE, Provider, basic_authorization
 
 ADMIN = "admin"
@@ -23,21 +21,6 @@ BROKERS = (1, 2)
 # REAUTH is a second SASL_SSL listener, whose sessions last SESSION_MS.
 LISTENERS = ("SASL_SSL", "SSL", "REAUTH", "HTTPS", "INTER_NODE")
 SESSION_MS = 2000
-
-
-def properties(settings: Mapping[str, object]) -> str:
-    return "".join(f"{key}={value}\n" for key, value in settings.items())
-
-
-def free_ports() -> Iterator[int]:
-    """Yields ports below the ephemeral range, so that no outgoing connection takes one before its node starts."""
-    for port in range(random.randrange(10_000, 17_000), 18_000):
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        yield port
 
 
 class SecureCluster:
@@ -48,24 +31,25 @@ class SecureCluster:
         self.ca_file = folder / "certs/ca.pem"
         self.passwords = {ADMIN: secrets.token_urlsafe()}
         (folder / "admin.password").write_text(self.passwords[ADMIN])
-        ports = free_ports()
-        controller = f"localhost:{next(ports)}"
-        self._addresses = {broker: {name: f"localhost:{next(ports)}" for name in LISTENERS} for broker in BROKERS}
+        ports = stack.enter_context(PortBlock())
+        controller = ports.next_address("localhost")
+        self._addresses = {broker: {name: ports.next_address("localhost") for name in LISTENERS} for broker in BROKERS}
         self._markers = itertools.count()
 
         self._certs("create-ca")
-        https = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=self.ca_file))
-        self._http = urllib.request.build_opener(https, urllib.request.ProxyHandler({}))
-        quorum = {"controller.quorum.voters": f"1@{controller}", "metadata.log.dir": "controller-1"}
-        self._processes = {"controller-1": self._start(stack, "controller", 1, quorum)}
-        for broker in BROKERS:
-            settings = self._broker_settings(broker, provider) | {"controller.quorum.bootstrap.servers": controller}
-            self._processes[f"broker-{broker}"] = self._start(stack, "broker", broker, settings)
-        wait_until(self._is_ready, "the brokers are ready")
+        tls = ssl.create_default_context(cafile=self.ca_file)
+        self._http = urllib.request.build_opener(urllib.request.HTTPSHandler(context=tls), urllib.request.ProxyHandler({}))
+        self._start(stack, Node("controller", 1, folder, controller), {"controller.quorum.voters": f"1@{controller}"})
+        self._brokers = [Node("broker", broker, folder, self._addresses[broker]["HTTPS"]) for broker in BROKERS]
+        quorum = {"controller.quorum.bootstrap.servers": controller}
+        for node in self._brokers:
+            self._start(stack, node, self._broker_settings(node.id, provider) | quorum)
+        for node in self._brokers:
+            node.wait_until_ready(tls)
+            node.wait_until("accepting the administrator's login", partial(self.get, node.id, "/v1/whoami"))
 
     def _broker_settings(self, broker: int, provider: Provider | None) -> dict[str, object]:
         settings: dict[str, object] = {
-            "log.dirs": f"broker-{broker}",
             "listeners": ",".join(f"{name}://{address}" for name, address in self._addresses[broker].items()),
             "listener.security.protocol.map": "REAUTH:SASL_SSL",
             "listener.name.reauth.connections.max.reauth.ms": SESSION_MS,
@@ -73,8 +57,8 @@ class SecureCluster:
             "listener.name.https.ssl.client.auth": "requested",
             "ssl.principal.mapping.rules": "RULE:^CN=([^,]+)$/$1/,DEFAULT",
             "bootstrap.admin.user": ADMIN,
-            "bootstrap.admin.password.file": "admin.password",
-            "audit.log": f"broker-{broker}.audit",
+            "bootstrap.admin.password.file": self.folder / "admin.password",
+            "audit.log": self.folder / f"broker-{broker}.audit",
             "offsets.topic.num.partitions": 4,
             "transaction.state.log.num.partitions": 4,
         }
@@ -88,25 +72,13 @@ class SecureCluster:
             }
         return settings
 
-    def _start(self, stack: contextlib.ExitStack, role: str, number: int, own: Mapping[str, object]) -> subprocess.Popen[str]:
-        node = f"{role}-{number}"
-        self._certs("create-node", node, "--host", "localhost")
-        settings = {"node.id": number, "ssl.keystore.location": f"certs/{node}.pem", "ssl.truststore.location": self.ca_file}
-        (self.folder / f"{node}.properties").write_text(properties({**settings, **own}))
-        log = stack.enter_context((self.folder / f"{node}.log").open("w"))
-        command = [programs().resolve() / f"trimaran-{role}", "--config", f"{node}.properties"]
-        return stack.enter_context(started(command, cwd=self.folder, stdout=log, stderr=log))
-
-    def _is_ready(self) -> bool:
-        for node, process in self._processes.items():
-            expect(process.poll() is None, f"{node} has exited: {(self.folder / f'{node}.log').read_text()[-1000:]}")
-        try:
-            return all(self.get(broker, "/readyz") and self.get(broker, "/v1/whoami") for broker in BROKERS)
-        except OSError:
-            return False
+    def _start(self, stack: contextlib.ExitStack, node: Node, settings: Mapping[str, object]) -> None:
+        self._certs("create-node", node.name, "--host", "localhost")
+        node.configure({"ssl.keystore.location": self.keystore(node.name), "ssl.truststore.location": self.ca_file, **settings})
+        stack.enter_context(node)
 
     def _certs(self, *arguments: str) -> None:
-        run([programs() / "trimaran", "certs", *arguments, "--dir", self.folder / "certs"]).succeeded()
+        cli(self.folder, "certs", *arguments, "--dir", self.folder / "certs")
 
     def servers(self, listener: str) -> str:
         return ",".join(addresses[listener] for addresses in self._addresses.values())
@@ -127,9 +99,8 @@ class SecureCluster:
             "TRIMARAN_CA_FILE": str(self.ca_file),
             "TRIMARAN_USER": ADMIN,
             "TRIMARAN_PASSWORD": self.passwords[ADMIN],
-            "XDG_CONFIG_HOME": str(self.folder),
         }
-        return run([programs() / "trimaran", *arguments], environment, stdin).succeeded()
+        return cli(self.folder, *arguments, stdin=stdin, variables=environment, timeout=STEP_SECONDS)
 
     def add_user(self, user: str) -> None:
         """Creates a password and a certificate for `user`."""
@@ -155,7 +126,7 @@ class SecureCluster:
 
     def log(self) -> str:
         """Returns the logs of both brokers."""
-        return "".join((self.folder / f"broker-{broker}.log").read_text() for broker in BROKERS)
+        return "".join(node.read_log() for node in self._brokers)
 
     def audit_events(self, **fields: str) -> list[dict[str, Any]]:
         """Returns the events in the brokers' audit logs that have these fields."""
