@@ -2,9 +2,8 @@
 
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
 import { request } from "@playwright/test";
 
 // A developer's variables must not direct the tests' commands to another cluster.
@@ -12,7 +11,7 @@ for (const name of Object.keys(process.env)) {
   if (/^(TRIMARAN|KAFKA)_/.test(name) && name !== "TRIMARAN_BIN_DIR") delete process.env[name];
 }
 
-export const program = (name) => join(process.env.TRIMARAN_BIN_DIR, name);
+const LAUNCHER = fileURLToPath(new URL("../launcher/run", import.meta.url));
 
 /** Runs a program to its end, and returns its output. */
 export function run(file, args, { input = "", ...options } = {}) {
@@ -31,30 +30,26 @@ export async function stop(child) {
   if (child.exitCode === null && child.signalCode === null && child.kill()) await once(child, "exit");
 }
 
+/** Runs `tests/launcher/run`, and returns its description of the cluster. `stop` fails if a node has panicked. */
+export async function launch(...args) {
+  const child = spawn(LAUNCHER, args, { stdio: ["pipe", "pipe", "inherit"] });
+  const exited = once(child, "exit");
+  const stop = async () => {
+    child.stdin.end();
+    const [status, signal] = await exited;
+    if (status !== 0) throw new Error(`the launcher exited with ${signal ?? status}; see its output above`);
+  };
+  for await (const line of createInterface(child.stdout)) return { ...JSON.parse(line), stop };
+  throw new Error("the cluster did not start; see the launcher's output above");
+}
+
 /** A cluster of `trimaran dev`. */
 export class Cluster {
   static async start(...args) {
-    const cluster = new Cluster();
-    const directory = mkdtempSync(join(tmpdir(), "trimaran-console-"));
-    const child = spawn(program("trimaran"), ["dev", ...args], { cwd: directory, stdio: ["ignore", "pipe", "pipe"] });
-    const banner = await new Promise((resolve, reject) => {
-      let output = "";
-      const append = (chunk) => {
-        output += chunk;
-        if (output.includes("Ctrl-C stops")) resolve(output);
-      };
-      child.stdout.on("data", append);
-      child.stderr.on("data", append);
-      child.on("exit", () => reject(new Error(`trimaran dev exited:\n${output}`)));
-    });
-    Object.assign(cluster, { directory, child });
-    cluster.url = /Console: (\S+)\/console\//.exec(banner)[1];
-    cluster.bootstrapServers = /bootstrap\.servers=(\S+)/.exec(banner)[1];
-    const extraHTTPHeaders = {};
-    if (args.includes("--secure")) {
-      cluster.password = readFileSync(join(directory, ".trimaran-dev/client/admin.password"), "utf8").trim();
-      extraHTTPHeaders.Authorization = `Basic ${btoa(`admin:${cluster.password}`)}`;
-    }
+    const launcher = await launch("dev", ...args);
+    const { url, directory, bootstrap_servers: bootstrapServers, admin_password: password } = launcher;
+    const cluster = Object.assign(new Cluster(), { launcher, url, directory, bootstrapServers, password });
+    const extraHTTPHeaders = password ? { Authorization: `Basic ${btoa(`admin:${password}`)}` } : {};
     const options = { baseURL: cluster.url, extraHTTPHeaders, ignoreHTTPSErrors: true, timeout: 120_000 };
     cluster.http = await request.newContext(options);
     cluster.v3 = `/v3/clusters/${(await cluster.call("GET", "/v1/cluster")).cluster_id}`;
@@ -63,8 +58,7 @@ export class Cluster {
 
   async stop() {
     await this.http.dispose();
-    await stop(this.child);
-    rmSync(this.directory, { recursive: true });
+    await this.launcher.stop();
   }
 
   /** Sends a request as a super user, and returns the parsed response. */
@@ -77,12 +71,12 @@ export class Cluster {
 
   /** Runs `trimaran` in the cluster's directory, where it finds the cluster. */
   cli(args, input) {
-    return run(program("trimaran"), args, { cwd: this.directory, input });
+    return run(this.launcher.program, args, { cwd: this.directory, input });
   }
 
   /** Starts `trimaran` in the background. */
   spawn(args) {
-    return spawn(program("trimaran"), args, { cwd: this.directory, stdio: ["pipe", "ignore", "ignore"] });
+    return spawn(this.launcher.program, args, { cwd: this.directory, stdio: ["pipe", "ignore", "ignore"] });
   }
 
   createTopic(name, partitions = 1, { replicas, settings = {} } = {}) {

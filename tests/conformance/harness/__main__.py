@@ -5,7 +5,6 @@ import contextlib
 import os
 import signal
 import sys
-import tempfile
 import time
 import traceback
 import uuid
@@ -13,6 +12,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
+
+from launcher import exit_on_sigterm, scratch_directory
 
 from .cases import Case, load_cases
 from .clusters import Cluster, run_kafka, run_trimaran
@@ -194,18 +195,18 @@ def _parse_arguments() -> argparse.Namespace:
 
 def main() -> int:
     options = _parse_arguments()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    exit_on_sigterm()
     cases = [case for case in load_cases() if case.in_short_form or not options.short]
     cases = [case for case in cases if not options.filters or any(text in case.name for text in options.filters)]
     if not cases:
         raise SystemExit(f"no case matches {options.filters}")
     pairs = [pair for pair in _pairs(options) if any(case.secure == pair.secure for case in cases)]
-    with tempfile.TemporaryDirectory(prefix="conformance-") as folder:
+    with scratch_directory() as folder:
         if options.serve_kafka:
-            _serve_kafka(pairs, Path(folder))
+            _serve_kafka(pairs, folder)
         outcomes = []
         for pair in pairs:
-            with pair.start(Path(folder)) as (kafka, trimaran):
+            with pair.start(folder) as (kafka, trimaran):
                 runner = Runner(kafka, trimaran, load_differences(), options)
                 outcomes += runner.run_all([case for case in cases if case.secure == pair.secure])
     problems = [] if options.filters else _suite_problems(runner, outcomes, options.short)

@@ -2,17 +2,14 @@
 
 import base64
 import contextlib
-import json
 import os
-import random
-import socket
-import subprocess
 import time
 import uuid
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TextIO
+
+from launcher import ClusterError, DevCluster, PortBlock, Process
 
 from .errors import RETRY_COORDINATOR, error_codes
 from .sasl import Login
@@ -30,8 +27,8 @@ node.id={id}
 log.dirs={data}
 controller.quorum.bootstrap.servers={controllers}
 controller.listener.names=CONTROLLER
-listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}
-advertised.listeners=PLAINTEXT://127.0.0.1:{port}
+listeners=PLAINTEXT://{address},CONTROLLER://{controller}
+advertised.listeners=PLAINTEXT://{address}
 default.replication.factor=3
 min.insync.replicas=2
 group.initial.rebalance.delay.ms=200
@@ -99,71 +96,45 @@ def parse_address(address: str) -> tuple[str, int]:
     return host, int(port)
 
 
-def free_ports(count: int) -> list[int]:
-    """Ports below the range that the system assigns to outgoing connections."""
-    ports: set[int] = set()
-    while len(ports) < count:
-        with contextlib.suppress(OSError), socket.socket() as probe:
-            probe.bind(("127.0.0.1", port := random.randrange(10_240, 32_768)))
-            ports.add(port)
-    return list(ports)
-
-
 def random_id() -> str:
     """A UUID in Kafka's notation. The first byte is zero, so that a command line cannot mistake it for an option."""
     return base64.urlsafe_b64encode(b"\0" + uuid.uuid4().bytes[1:]).decode().rstrip("=")
 
 
-def java_command() -> list[str]:
-    return ["java", *JVM_OPTIONS, "-cp", os.environ["KAFKA_JARS"] + "/*"]
+@contextlib.contextmanager
+def run_kafka_nodes(configs: Sequence[Path], quorum: Sequence[str], jvm_options: Sequence[str] = ()) -> Iterator[None]:
+    """Formats and runs a node for each configuration file. `quorum` has the storage tool's options for the first voters."""
+    java = ["java", *JVM_OPTIONS, *jvm_options, "-cp", os.environ["KAFKA_JARS"] + "/*"]
+    format_storage = ["kafka.tools.StorageTool", "format", "-t", random_id(), *quorum, "-c"]
+    with contextlib.ExitStack() as stack:
 
+        def start_all(*arguments: str) -> list[Process]:
+            return [stack.enter_context(Process([*java, *arguments, file], file.with_suffix(".log"))) for file in configs]
 
-def trimaran_program(name: str) -> str:
-    target = os.environ.get("CARGO_TARGET_DIR", Path.home() / ".cache/trimaran/target")
-    program = Path(os.environ.get("TRIMARAN_BIN_DIR", Path(target) / "release")) / name
-    if not program.exists():
-        raise SystemExit(f"{program} does not exist: run `make build`, or set TRIMARAN_BIN_DIR")
-    return str(program)
-
-
-def start_process(stack: contextlib.ExitStack, command: list[str], log: TextIO) -> None:
-    """Starts a process, which is killed when `stack` closes."""
-    stack.callback(stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log)).kill)
+        if failed := [tool for tool in start_all(*format_storage) if tool.wait() != 0]:
+            raise ClusterError(f"Kafka's storage tool failed\n{failed[0].log_tail()}")
+        start_all("kafka.Kafka")
+        yield
 
 
 @contextlib.contextmanager
 def run_kafka(folder: Path) -> Iterator[str]:
     """Runs three combined broker and controller nodes with a dynamic quorum (KIP-853), and yields a bootstrap address."""
     folder.mkdir(parents=True)
-    java = java_command()
-    ports = free_ports(2 * len(BROKER_IDS))
-    controllers = ",".join(f"127.0.0.1:{ports[-node]}" for node in BROKER_IDS)
-    voters = ",".join(f"{node}@127.0.0.1:{ports[-node]}:{random_id()}" for node in BROKER_IDS)
-    format_storage = [*java, "kafka.tools.StorageTool", "format", "-t", random_id(), "--initial-controllers", voters]
-    with contextlib.ExitStack() as stack:
-        for node in BROKER_IDS:
-            file = folder / f"{node}.properties"
-            addresses = {"controllers": controllers, "port": ports[node - 1], "controller_port": ports[-node]}
-            file.write_text(KAFKA_PROPERTIES.format(id=node, data=folder / str(node), **addresses))
-            log = stack.enter_context((folder / f"{node}.log").open("w"))
-            subprocess.run([*format_storage, "-c", str(file)], stdout=log, stderr=log, check=True)
-            start_process(stack, [*java, "kafka.Kafka", str(file)], log)
-        yield f"127.0.0.1:{ports[0]}"
+    with PortBlock() as ports:
+        brokers = {node: ports.next_address() for node in BROKER_IDS}
+        controllers = {node: ports.next_address() for node in BROKER_IDS}
+        configs = {node: folder / f"kafka-{node}.properties" for node in BROKER_IDS}
+        for node, file in configs.items():
+            own = {"id": node, "data": folder / str(node), "address": brokers[node], "controller": controllers[node]}
+            file.write_text(KAFKA_PROPERTIES.format(controllers=",".join(controllers.values()), **own))
+        voters = ",".join(f"{node}@{address}:{random_id()}" for node, address in controllers.items())
+        with run_kafka_nodes(list(configs.values()), ["--initial-controllers", voters]):
+            yield brokers[1]
 
 
 @contextlib.contextmanager
 def run_trimaran(folder: Path) -> Iterator[str]:
-    """Runs `trimaran dev` from TRIMARAN_BIN_DIR, and yields its bootstrap addresses."""
-    command = [trimaran_program("trimaran"), "--output", "json", "dev", "--data", str(folder)]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
-        try:
-            output = ""
-            for line in process.stdout or ():
-                output += line
-                if line == "}\n":
-                    break
-            else:
-                raise RuntimeError(f"`trimaran dev` did not start; its logs are in {folder}")
-            yield json.loads(output)["bootstrap_servers"]
-        finally:
-            process.terminate()
+    """Runs `trimaran dev`, and yields its bootstrap addresses."""
+    with DevCluster(folder) as cluster:
+        yield cluster.bootstrap_servers

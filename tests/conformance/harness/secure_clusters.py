@@ -1,12 +1,13 @@
 """Starts the two clusters that authenticate and enforce ACLs: one broker each, on loopback, with the same listeners."""
 
 import contextlib
-import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from .clusters import Cluster, free_ports, java_command, parse_address, random_id, start_process, trimaran_program
+from launcher import Node, PortBlock, properties
+
+from .clusters import Cluster, parse_address, run_kafka_nodes
 from .sasl import PLAIN, Login
 
 LISTENERS = ("FIRST", "SECOND", "EXPIRING")
@@ -15,19 +16,21 @@ ADMIN = Login("admin", "admin-password", PLAIN)
 # credential for this user can therefore log in with PLAIN on both.
 PLAIN_USER = Login("plain", "plain-pässword", PLAIN)
 
-COMMON_PROPERTIES = """node.id=1
-sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
-listener.name.second.connections.max.reauth.ms=3600000
-listener.name.expiring.connections.max.reauth.ms=1500
-listener.name.expiring.sasl.enabled.mechanisms=SCRAM-SHA-256
-connection.failed.authentication.delay.ms=0
-authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
-group.initial.rebalance.delay.ms=0
-offsets.topic.num.partitions=1
-offsets.topic.replication.factor=1
-transaction.state.log.num.partitions=1
-transaction.state.log.replication.factor=1
-"""
+PROTOCOLS = ",".join(f"{name}:SASL_PLAINTEXT" for name in LISTENERS)
+COMMON_SETTINGS = {
+    "node.id": 1,
+    "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+    "listener.name.second.connections.max.reauth.ms": 3600000,
+    "listener.name.expiring.connections.max.reauth.ms": 1500,
+    "listener.name.expiring.sasl.enabled.mechanisms": "SCRAM-SHA-256",
+    "connection.failed.authentication.delay.ms": 0,
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "group.initial.rebalance.delay.ms": 0,
+    "offsets.topic.num.partitions": 1,
+    "offsets.topic.replication.factor": 1,
+    "transaction.state.log.num.partitions": 1,
+    "transaction.state.log.replication.factor": 1,
+}
 # Kafka's own connections use the listeners INTERNAL and CONTROLLER, where they are anonymous.
 KAFKA_PROPERTIES = """process.roles=broker,controller
 log.dirs={folder}/data
@@ -53,18 +56,6 @@ KAFKA_LOGIN_MODULES = """KafkaServer {{
     org.apache.kafka.common.security.scram.ScramLoginModule required;
 }};
 """
-CONTROLLER_PROPERTIES = """node.id=1
-listeners=CONTROLLER://{controller}
-controller.quorum.voters=1@{controller}
-metadata.log.dir={folder}/metadata
-"""
-BROKER_PROPERTIES = """log.dirs={folder}/data
-listeners={listeners},INTER_NODE://{internal},HTTP://{http}
-listener.security.protocol.map={protocols}
-controller.quorum.bootstrap.servers={controller}
-bootstrap.admin.user={admin.user}
-bootstrap.admin.password={admin.password}
-"""
 
 
 def connect_secure(name: str, addresses: str) -> Cluster:
@@ -73,49 +64,44 @@ def connect_secure(name: str, addresses: str) -> Cluster:
     return replace(Cluster.connect(name, addresses, broker_ids=(1,), admin=ADMIN), listeners=listeners)
 
 
-def _prepare(folder: Path) -> dict[str, object]:
-    """Creates the folder, and returns the values for the templates."""
-    folder.mkdir(parents=True)
-    internal, controller, http, *clients = (f"127.0.0.1:{port}" for port in free_ports(3 + len(LISTENERS)))
-    return {
-        "folder": folder,
-        "admin": ADMIN,
-        "plain": PLAIN_USER,
-        "internal": internal,
-        "controller": controller,
-        "http": http,
-        "addresses": ",".join(clients),
-        "listeners": ",".join(f"{name}://{address}" for name, address in zip(LISTENERS, clients, strict=True)),
-        "protocols": ",".join(f"{name}:SASL_PLAINTEXT" for name in LISTENERS),
-    }
+def _client_listeners(ports: PortBlock) -> tuple[str, str]:
+    """Allocates the `LISTENERS`, and returns their addresses and their part of the setting `listeners`."""
+    addresses = {name: ports.next_address() for name in LISTENERS}
+    return ",".join(addresses.values()), ",".join(f"{name}://{address}" for name, address in addresses.items())
 
 
 @contextlib.contextmanager
 def run_secure_kafka(folder: Path) -> Iterator[str]:
     """Runs one combined broker and controller, and yields the addresses of its `LISTENERS`."""
-    values = _prepare(folder)
-    properties, modules = folder / "kafka.properties", folder / "jaas.conf"
-    properties.write_text(COMMON_PROPERTIES + KAFKA_PROPERTIES.format_map(values))
-    modules.write_text(KAFKA_LOGIN_MODULES.format_map(values), encoding="utf-8")
-    java = [*java_command(), f"-Djava.security.auth.login.config={modules}"]
-    with contextlib.ExitStack() as stack:
-        log = stack.enter_context((folder / "kafka.log").open("w"))
-        format_storage = [*java, "kafka.tools.StorageTool", "format", "-t", random_id(), "--standalone", "-c", str(properties)]
-        subprocess.run(format_storage, stdout=log, stderr=log, check=True)
-        start_process(stack, [*java, "kafka.Kafka", str(properties)], log)
-        yield str(values["addresses"])
+    folder.mkdir(parents=True)
+    config, modules = folder / "kafka.properties", folder / "jaas.conf"
+    modules.write_text(KAFKA_LOGIN_MODULES.format(admin=ADMIN, plain=PLAIN_USER), encoding="utf-8")
+    with PortBlock() as ports:
+        addresses, listeners = _client_listeners(ports)
+        private = {"internal": ports.next_address(), "controller": ports.next_address()}
+        own = KAFKA_PROPERTIES.format(folder=folder, listeners=listeners, protocols=PROTOCOLS, admin=ADMIN, **private)
+        config.write_text(properties(COMMON_SETTINGS) + own)
+        with run_kafka_nodes([config], ["--standalone"], [f"-Djava.security.auth.login.config={modules}"]):
+            yield addresses
 
 
 @contextlib.contextmanager
 def run_secure_trimaran(folder: Path) -> Iterator[str]:
-    """Runs one controller and one broker from TRIMARAN_BIN_DIR, and yields the addresses of the broker's `LISTENERS`."""
-    values = _prepare(folder)
-    with contextlib.ExitStack() as stack:
-        for role, template in {"controller": CONTROLLER_PROPERTIES, "broker": COMMON_PROPERTIES + BROKER_PROPERTIES}.items():
-            properties = folder / f"{role}.properties"
-            properties.write_text(template.format_map(values))
-            command = [trimaran_program(f"trimaran-{role}"), "--config", str(properties)]
-            # A rejected setting should end the run with its message, and not with a timeout.
-            subprocess.run([*command, "--check-config"], stdout=subprocess.DEVNULL, check=True)
-            start_process(stack, command, stack.enter_context((folder / f"{role}.log").open("w")))
-        yield str(values["addresses"])
+    """Runs one controller and one broker, and yields the addresses of the broker's `LISTENERS`."""
+    with PortBlock() as ports:
+        addresses, listeners = _client_listeners(ports)
+        controller, broker = (Node(role, 1, folder, ports.next_address()) for role in ("controller", "broker"))
+        quorum = controller.http_address
+        controller.configure({"listeners": f"CONTROLLER://{quorum}", "controller.quorum.voters": f"1@{quorum}"})
+        own = {
+            "listeners": f"{listeners},INTER_NODE://{ports.next_address()},HTTP://{broker.http_address}",
+            "listener.security.protocol.map": PROTOCOLS,
+            "controller.quorum.bootstrap.servers": quorum,
+            "bootstrap.admin.user": ADMIN.user,
+            "bootstrap.admin.password": ADMIN.password,
+        }
+        broker.configure(COMMON_SETTINGS | own)
+        with controller, broker:
+            controller.wait_until_ready()
+            broker.wait_until_ready()
+            yield addresses

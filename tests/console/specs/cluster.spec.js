@@ -15,7 +15,7 @@ async function restart(name) {
   await cluster.cli(["health", "--wait", "120s"]);
 }
 
-test("the overview shows throughput, a failover, and the command that ends it", async ({ page, context }) => {
+test("the overview shows throughput, a failover, and the command that ends it @short", async ({ page, context }) => {
   await context.grantPermissions(["clipboard-read", "clipboard-write"]);
   await page.goto(`${cluster.url}/console/`);
   await expect(page.getByRole("heading", { name: "Healthy" })).toBeVisible();

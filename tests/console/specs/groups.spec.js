@@ -49,7 +49,10 @@ test("lag is shown in records and in time, with its trend", async ({ page }) => 
   }
 });
 
-test("offsets are reset as the preview shows, in a group whose name is markup", async ({ page, expectedFailures }) => {
+test("offsets are reset as the preview shows, in a group whose name is markup @short", async ({
+  page,
+  expectedFailures,
+}) => {
   const name = '<img src=x onerror="alert(1)"> a/b?c#d%';
   await createTopic("payments");
   await cluster.commit(name, "payments", [5, 18]);
@@ -97,7 +100,10 @@ test("an offset above 2^53 is not rounded", async ({ page }) => {
   await expect(column(page, "Offsets", 3)).toHaveText(["9,007,199,254,740,993"]);
 });
 
-test("a queue shows its progress, and is redriven, configured and deleted", async ({ page, expectedFailures }) => {
+test("a queue shows its progress, and is redriven, configured and deleted @short", async ({
+  page,
+  expectedFailures,
+}) => {
   const name = "<b>mail</b> a?c#d%";
   const url = `/v1/queues/${encodeURIComponent(name)}`;
   const receive = async (max_records) =>

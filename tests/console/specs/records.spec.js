@@ -59,7 +59,7 @@ test("records are listed from the newest, the oldest, an offset or a time", asyn
   await expect(page.getByText("This search is invalid")).toBeVisible();
 });
 
-test("the broker searches by text, key, header and JSON field, and states what it scanned", async ({ page }) => {
+test("the broker searches by text, key, header and JSON field, and states what it scanned @short", async ({ page }) => {
   await open(page, "orders");
   await addFilter(page, "JSON field", { "Field path": "customer.tier", "Search for": "gold" });
   await expect(keys(page)).toHaveText(["order-80", "order-40", "order-0"]);
@@ -103,7 +103,9 @@ test("a search stops at its budget or on request, and resumes without missing a 
   await expect(column(page, "Records", 5)).toHaveText(['"needle 3"', '"needle 2"', '"needle 1"']);
 });
 
-test("a record is produced, shown in each format, and resent with its other bytes unchanged", async ({ page }) => {
+test("a record is produced, shown in each format, and resent with its other bytes unchanged @short", async ({
+  page,
+}) => {
   const json = '{"id":73314510714175488,"price":1.10,"tags":["a",{}]}';
   await cluster.createTopic("edits");
   await open(page, "edits");
@@ -146,7 +148,7 @@ test("a record is produced, shown in each format, and resent with its other byte
   expect(await cluster.records("edits", 2)).toEqual([{ ...original, key: Buffer.from("changed") }]);
 });
 
-test("markup stays text, and downloads are whole and contain no formulas", async ({ page }) => {
+test("markup stays text, and downloads are whole and contain no formulas @short", async ({ page }) => {
   const markup = '<img src=x onerror="alert(1)"><script>alert(2)</script>';
   const long = "x".repeat(5000);
   // Retention would delete these records, whose timestamps are in 1970.

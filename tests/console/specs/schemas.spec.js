@@ -23,7 +23,10 @@ function framed(id, ...parts) {
   return Buffer.concat([prefix, ...parts.map((part) => Buffer.from(part))]);
 }
 
-test("a new version is checked, registered and compared with the previous one", async ({ page, expectedFailures }) => {
+test("a new version is checked, registered and compared with the previous one @short", async ({
+  page,
+  expectedFailures,
+}) => {
   await open(page, "schemas");
   await button(page, "Register schema").click();
   await submit(page, { Subject: "shop/orders-value", Schema: avro("Order", ID) });

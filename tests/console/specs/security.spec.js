@@ -26,7 +26,7 @@ async function openAsAdmin(page, path) {
   await expect(button(page, "Log out")).toBeVisible();
 }
 
-test("a login leads to the requested page, and lasts until the logout", async ({ page }) => {
+test("a login leads to the requested page, and lasts until the logout @short", async ({ page }) => {
   await page.goto(`${cluster.url}/console/topics/orders/records`);
   await logIn(page, "admin", "wrong");
   await expect(page.getByRole("alert")).toContainText("Authentication failed");
@@ -40,7 +40,7 @@ test("a login leads to the requested page, and lasts until the logout", async ({
   expect(await page.evaluate(() => sessionStorage.length + localStorage.length)).toBe(0);
 });
 
-test("every page loads over TLS for an administrator", async ({ page }) => {
+test("every page loads over TLS for an administrator @short", async ({ page }) => {
   await openAsAdmin(page, "");
   for (const [path, text] of [
     ["", "Healthy"],

@@ -9,7 +9,7 @@ test.afterAll(() => cluster.stop());
 
 const values = (count, partition = 0) => Array.from({ length: count }, (_, i) => ({ partition, value: `v${i}` }));
 
-test("a topic is created, configured, grown, emptied and deleted", async ({ page, expectedFailures }) => {
+test("a topic is created, configured, grown, emptied and deleted @short", async ({ page, expectedFailures }) => {
   await page.goto(`${cluster.url}/console/topics`);
   await expect(page.getByText("No topics yet")).toBeVisible();
   await review(page, "topics-empty");
@@ -152,7 +152,7 @@ test("browsers are sent from the root to the console, which remembers the theme"
   await expect(page.locator("body")).toHaveCSS("background-color", "rgb(13, 17, 23)");
 });
 
-test("the browser rejects converting strings into markup", async ({ page, expectedFailures }) => {
+test("the browser rejects converting strings into markup @short", async ({ page, expectedFailures }) => {
   const response = await page.goto(`${cluster.url}/console/`);
   expect(response.headers()["content-security-policy"]).not.toContain("unsafe");
   expectedFailures.push(/requires 'TrustedHTML'/);
