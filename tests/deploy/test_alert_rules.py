@@ -11,6 +11,8 @@ import yaml
 from support.monitoring import ALERTS, GUIDE, alert_rules
 from support.programs import run
 
+pytestmark = pytest.mark.short
+
 MINUTES = 90
 # Faults begin at this minute, and last until the end.
 FAULT_START = 10

@@ -1,10 +1,10 @@
 """Builds the release archive from the programs under test, and uses it outside the checkout."""
 
-import os
 import re
 from pathlib import Path
 
 import pytest
+from launcher import bin_directory
 
 from support.network import Network
 from support.programs import REPOSITORY, background, run
@@ -14,7 +14,7 @@ from support.wait import wait_until
 @pytest.fixture(scope="module")
 def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
     output, directory = tmp_path_factory.mktemp("package"), tmp_path_factory.mktemp("unpacked")
-    package = [REPOSITORY / ".ci/package", Path(os.environ["TRIMARAN_BIN_DIR"]), output]
+    package = [REPOSITORY / ".ci/package", bin_directory(), output]
     archive = run(*package, env={"PACKAGE_GZIP_LEVEL": "1"}, timeout=600).strip()
     run("sha256sum", "--check", f"{archive}.sha256", cwd=output)
     run("tar", "-xzf", archive, "-C", directory, "--strip-components=1")
@@ -33,8 +33,7 @@ def test_server_starts_without_configuration_and_stores_records(unpacked: Path, 
             run(*command("trimaran", "topic", "create", "orders"))
             run(*command("trimaran", "produce", "orders"), stdin='{"what": "a boat"}\n')
             assert "a boat" in run(*command("trimaran", "consume", "orders"))
-            server.terminate()
-            assert server.wait(120) == 0
+            server.terminate(timeout=120)
 
 
 def test_archive_has_the_files_that_its_readme_names(unpacked: Path) -> None:

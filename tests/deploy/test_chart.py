@@ -11,6 +11,8 @@ from kubernetes.control_plane import CHART, Json
 from kubernetes.values import PLAINTEXT, VALUE_SETS
 from support.programs import REPOSITORY, run
 
+pytestmark = pytest.mark.short
+
 
 def render(*values: str, options: tuple[str | Path, ...] = ()) -> dict[str, Json]:
     """Returns the rendered objects by KIND/NAME."""

@@ -12,11 +12,12 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from launcher import program
 
 from kubernetes.control_plane import ControlPlane, Json, control_plane
 from kubernetes.kubelet import Kubelet, Pod
 from kubernetes.values import LOAD_BALANCERS, PLAINTEXT, SINGLE, VALUE_SETS
-from support.programs import REPOSITORY, background, program, run
+from support.programs import REPOSITORY, background, run
 from support.wait import wait_until
 
 # Without minReadySeconds, only the readiness probe holds back a rolling update.
@@ -279,6 +280,7 @@ def test_plaintext_cluster_advertises_a_node_port(plane: ControlPlane, tmp_path:
     assert plane.request("GET", "/api/v1/namespaces/open/services/trimaran-external-0")["spec"]["ports"][0]["nodePort"] == 30060
 
 
+@pytest.mark.short
 def test_cluster_runs_with_the_users_authority_and_password(plane: ControlPlane, tmp_path: Path) -> None:
     plane.create_namespace("issuer")
     # cert-manager writes ECDSA keys in this format, SEC1.

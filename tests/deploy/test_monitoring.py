@@ -18,10 +18,11 @@ from typing import Any
 
 import pytest
 import yaml
+from launcher import DevCluster
 
 from support.monitoring import ALERTS, DASHBOARD, GUIDE, alert_rules
 from support.network import Host, Network
-from support.programs import background, program, run
+from support.programs import background, run
 from support.wait import wait_until
 
 PROMETHEUS = "127.0.0.1:9090"
@@ -31,19 +32,15 @@ METRIC_NAME = re.compile(r"\b(?:trimaran|kafka)_\w+")
 VARIABLES = {"$cluster": "production", "$instance": ".*", "$__rate_interval": "10m"}
 
 
-class MonitoredCluster:
+class MonitoredCluster(DevCluster):
     """A development cluster and its Prometheus, on a host of their own."""
 
     def __init__(self, host: Host, directory: Path) -> None:
+        super().__init__(directory, "--secure", prefix=host.command(cwd=directory), root=Path(f"/proc/{host.pid}/root"))
         self.host = host
-        self.directory = directory
 
     def trimaran(self, arguments: str, stdin: str = "") -> str:
-        return run(*self.host.command(program("trimaran"), *arguments.split(), cwd=self.directory), stdin=stdin)
-
-    def addresses(self, role: str = "") -> dict[str, str]:
-        nodes = json.loads(self.trimaran("dev status --json"))
-        return {node["node"]: node["address"] for node in nodes if node["node"].startswith(role)}
+        return self.cli(*arguments.split(), stdin=stdin)
 
     def api(self, path: str, parameters: dict[str, str] | None = None) -> Any:
         with self.host.entered(), contextlib.closing(http.client.HTTPConnection(PROMETHEUS, timeout=60)) as connection:
@@ -53,17 +50,12 @@ class MonitoredCluster:
         assert response.status == 200, body
         return json.loads(body)["data"]
 
-    def read(self, path: str) -> str:
-        """Reads a file of the cluster, whose file system is mounted only on its host."""
-        return run(*self.host.command("cat", path, cwd=self.directory))
-
     def call_broker(self, method: str, path: str, body: dict[str, Any]) -> Any:
         """Sends a request as the administrator, and returns the parsed response."""
-        password = self.read(".trimaran-dev/client/admin.password").strip()
-        credentials = base64.b64encode(f"admin:{password}".encode()).decode()
+        credentials = base64.b64encode(f"admin:{self.admin_password}".encode()).decode()
         headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
-        tls = ssl.create_default_context(cadata=self.read("certs/ca.pem"))
-        connection = http.client.HTTPSConnection(self.addresses()["broker-1"], context=tls, timeout=60)
+        tls = ssl.create_default_context(cafile=self.data / "certs/ca.pem")
+        connection = http.client.HTTPSConnection(self.addresses("broker")["broker-1"], context=tls, timeout=60)
         with self.host.entered(), contextlib.closing(connection):
             connection.request(method, path, json.dumps(body), headers)
             response = connection.getresponse()
@@ -120,10 +112,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredClust
         # The size of this file system is known, and does not depend on how full the machine's disk is.
         (directory / ".trimaran-dev").mkdir()
         run(*host.command("mount", "-t", "tmpfs", "-o", "size=1G,mode=0700", "tmpfs", directory / ".trimaran-dev"))
-        cluster = MonitoredCluster(host, directory)
-        log = directory / "dev.log"
-        stack.enter_context(background(*host.command(program("trimaran"), "dev", "--secure", cwd=directory), log=log))
-        wait_until("the cluster is ready", lambda: "Ready in" in log.read_text())
+        cluster = stack.enter_context(MonitoredCluster(host, directory))
         configure_prometheus(cluster)
         prometheus = host.command("prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series", cwd=directory)
         stack.enter_context(background(*prometheus, f"--web.listen-address={PROMETHEUS}", log=directory / "prometheus.log"))
@@ -137,6 +126,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredClust
         yield cluster
 
 
+@pytest.mark.short
 def test_every_dashboard_query_returns_data(cluster: MonitoredCluster) -> None:
     panels = json.loads(DASHBOARD.read_text())["panels"]
     queries = [substitute(target["expr"]) for panel in panels if panel["type"] != "row" for target in panel["targets"]]
@@ -145,14 +135,17 @@ def test_every_dashboard_query_returns_data(cluster: MonitoredCluster) -> None:
         wait_until(f"{query} returns data", functools.partial(cluster.values, query))
 
 
+@pytest.mark.short
 def test_dashboard_variables_list_the_cluster_and_its_nodes(cluster: MonitoredCluster) -> None:
     options = {}
     for variable in json.loads(DASHBOARD.read_text())["templating"]["list"]:
         if call := re.fullmatch(r"label_values\((.+), (\w+)\)", variable["query"]):
             options[variable["name"]] = cluster.api(f"label/{call[2]}/values", {"match[]": substitute(call[1])})
-    assert options == {"cluster": ["production"], "instance": sorted(cluster.addresses().values())}
+    nodes = cluster.addresses("broker") | cluster.addresses("controller")
+    assert options == {"cluster": ["production"], "instance": sorted(nodes.values())}
 
 
+@pytest.mark.short
 def test_every_metric_of_the_alerts_and_the_dashboard_is_exported(cluster: MonitoredCluster) -> None:
     named = set(METRIC_NAME.findall(" ".join(rule["expr"] for rule in alert_rules()) + DASHBOARD.read_text()))
     assert len(named) > 30
@@ -165,6 +158,7 @@ def test_every_metric_of_the_alerts_and_the_dashboard_is_exported(cluster: Monit
     wait_until("all metrics are exported", all_are_exported)
 
 
+@pytest.mark.short
 def test_space_metrics_describe_the_file_system_and_the_replicas(cluster: MonitoredCluster) -> None:
     assert cluster.values("trimaran_broker_log_dir_capacity_bytes") == [2**30] * 3
     assert all(2**29 < free < 2**30 for free in cluster.values("trimaran_broker_log_dir_free_bytes"))
@@ -172,6 +166,7 @@ def test_space_metrics_describe_the_file_system_and_the_replicas(cluster: Monito
     wait_until("every broker stores the produced bytes", lambda: cluster.values(replicated) == [3])
 
 
+@pytest.mark.short
 def test_only_the_coordinator_reports_the_progress_of_a_queue(cluster: MonitoredCluster) -> None:
     expected = {
         "backlog_records": [98],
@@ -188,6 +183,7 @@ def test_only_the_coordinator_reports_the_progress_of_a_queue(cluster: Monitored
     wait_until("the queue's progress is scraped", all_are_scraped)
 
 
+@pytest.mark.short
 def test_healthy_cluster_has_no_alerts(cluster: MonitoredCluster) -> None:
     def all_rules_are_inactive() -> bool:
         rules = [rule for group in cluster.api("rules")["groups"] for rule in group["rules"]]

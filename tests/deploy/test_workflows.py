@@ -9,6 +9,8 @@ import yaml
 
 from support.programs import REPOSITORY, run
 
+pytestmark = pytest.mark.short
+
 WORKFLOWS = REPOSITORY / ".github/workflows"
 VERSION = tomllib.loads((REPOSITORY / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 

@@ -1,23 +1,17 @@
 """Builds the image once, and gives each test an engine without containers."""
 
-import hashlib
-import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from launcher import check_for_panic, program
 
+from containers.downloads import base_archive, java_libraries
 from containers.engine import Engine, private_engine
-from support.programs import REPOSITORY, program, run
+from support.programs import REPOSITORY, run
 
 HERE = Path(__file__).parent
-CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "trimaran"
-
-
-def digest(path: Path) -> str:
-    """Returns a short hash, so that a cache entry is rebuilt when its recipe changes."""
-    return hashlib.sha256(path.read_bytes()).hexdigest()[:12]
 
 
 @pytest.fixture(scope="session")
@@ -28,20 +22,19 @@ def shared_engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
 
 @pytest.fixture
 def engine(shared_engine: Engine) -> Iterator[Engine]:
-    """Prints the containers' logs afterwards, which pytest shows for a failed test."""
+    """Prints the containers' logs afterwards, which pytest shows for a failed test, and fails if one has a panic."""
     yield shared_engine
-    for container in shared_engine.containers():
-        print(f"--- {container.name}", *container.logs().splitlines()[-30:], sep="\n")
+    logs = {container.name: container.logs() for container in shared_engine.containers()}
     shared_engine.reset()
+    for name, log in logs.items():
+        print(f"--- {name}", *log.splitlines()[-30:], sep="\n")
+        check_for_panic(name, log)
 
 
 @pytest.fixture(scope="session")
 def base(shared_engine: Engine) -> str:
     """The name of a base image made by debootstrap."""
-    archive = CACHE / f"image-base-{digest(HERE / 'build-base')}.tar"
-    if not archive.exists():
-        CACHE.mkdir(parents=True, exist_ok=True)
-        run(HERE / "build-base", archive, timeout=1200)
+    archive = base_archive()
     name = "localhost/base:test"
     shared_engine.podman(
         "import", "--change=ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", archive, name
@@ -51,10 +44,10 @@ def base(shared_engine: Engine) -> str:
 
 @pytest.fixture(scope="session")
 def image(shared_engine: Engine, base: str) -> str:
-    """The name of the image that `make image` builds from the programs under test."""
+    """The name of the image that the script of `make image` builds from the programs under test."""
     name = "localhost/trimaran:test"
     variables = ["ENGINE=podman", f"IMAGE={name}", f"BASE={base}", f"PROGRAMS={program('trimaran-server').parent}"]
-    run(*shared_engine.command("make", "-C", REPOSITORY, "image", *variables), timeout=600)
+    run(*shared_engine.command(*variables, REPOSITORY / "deploy/image/build"), timeout=600)
     return name
 
 
@@ -74,11 +67,7 @@ def prometheus_image(shared_engine: Engine, base: str, tmp_path_factory: pytest.
 @pytest.fixture(scope="session")
 def class_path(tmp_path_factory: pytest.TempPathFactory) -> str:
     """The class path of the compiled programs in java/."""
-    pom = HERE / "java/pom.xml"
-    jars = CACHE / f"image-jars-{digest(pom)}"
-    if not (jars / "complete").exists():
-        run("mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", f"-DoutputDirectory={jars}", timeout=1200)
-        (jars / "complete").touch()
+    jars = java_libraries()
     classes = tmp_path_factory.mktemp("classes")
-    run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", f"{jars}/*", "-d", classes, *pom.parent.glob("*.java"))
+    run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", f"{jars}/*", "-d", classes, *HERE.glob("java/*.java"))
     return f"{classes}:{jars}/*"

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from launcher import check_for_panic
+
 from support.network import Host, Network
 from support.programs import background, run
 from support.wait import wait_until
@@ -133,6 +135,11 @@ class Container:
         """Sends the image's stop signal, and returns the exit status."""
         self.engine.podman("stop", "--time=120", self.name)
         return self.exit_status()
+
+    def remove(self) -> None:
+        """Removes a stopped container and its anonymous volumes, and fails if its log has a panic."""
+        check_for_panic(self.name, self.logs())
+        self.engine.podman("rm", "--volumes", self.name)
 
     def network_command(self) -> list[str]:
         """Returns a prefix that runs one of the machine's programs with this container's network and name resolution."""

@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 import yaml
+from launcher import program
 
 from containers.clients import Client
 from containers.engine import CGROUP_PARENT, Container, Engine
-from support.programs import REPOSITORY, program, run
+from support.programs import REPOSITORY, run
 from support.wait import wait_until
 
 TYPICAL = Path(__file__).parent / "compose"
@@ -91,7 +92,7 @@ def assert_stops_cleanly(project: Project) -> None:
 def assert_records_survive_recreation(project: Project, host: Client, values: list[str]) -> None:
     assert_stops_cleanly(project)
     for node in project.nodes():
-        project.engine.podman("rm", "--volumes", node.name)
+        node.remove()
     project.up()
     assert host.consume(TOPIC) == values
 
@@ -119,6 +120,7 @@ def test_kafka_compose_file_works_with_only_the_image_changed(engine: Engine, im
     assert_stops_cleanly(project)
 
 
+@pytest.mark.short
 def test_single_node(engine: Engine, image: str, class_path: str) -> None:
     project = Project(engine, SHIPPED / "single-node.yml", [f"TRIMARAN_IMAGE={image}"])
     assert_ports_are_private(project)

@@ -1,4 +1,4 @@
-"""Builds the image with `make image`, and runs single containers of it."""
+"""Builds the image as `make image` does, and runs single containers of it."""
 
 import json
 import os
@@ -7,10 +7,11 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from launcher import program
 
 from containers.clients import JAVA, Client
 from containers.engine import CGROUP_PARENT, Container, Engine
-from support.programs import REPOSITORY, program, run
+from support.programs import REPOSITORY, run
 from support.wait import wait_until
 
 DATA = "/var/lib/kafka/data"
@@ -30,11 +31,13 @@ def assert_serves(client: Client) -> None:
     assert client.consume("events") == VALUES
 
 
+@pytest.mark.short
 def test_builder_has_the_pinned_rust_version() -> None:
     channel = tomllib.loads((REPOSITORY / "rust-toolchain.toml").read_text())["toolchain"]["channel"]
     assert f"ARG BUILDER=docker.io/library/rust:{channel}-bookworm\n" in (REPOSITORY / "Dockerfile").read_text()
 
 
+@pytest.mark.short
 def test_build_context_has_every_workspace_member() -> None:
     members = tomllib.loads((REPOSITORY / "Cargo.toml").read_text())["workspace"]["members"]
     assert {f"!{member.split('/')[0]}" for member in members} <= set((REPOSITORY / ".dockerignore").read_text().split())
@@ -47,6 +50,7 @@ def test_make_image_names_a_missing_program(engine: Engine, tmp_path: Path) -> N
     assert f"{tmp_path}/trimaran-server does not exist. Run `make build`" in result.stderr
 
 
+@pytest.mark.short
 def test_image_has_the_version_the_licence_and_both_programs(engine: Engine, image: str) -> None:
     version = run(program("trimaran"), "--version").split()[1]
     labels = json.loads(engine.podman("image", "inspect", image))[0]["Labels"]
@@ -57,12 +61,16 @@ def test_image_has_the_version_the_licence_and_both_programs(engine: Engine, ima
     assert shell.execute("cat", "/usr/local/share/doc/trimaran/LICENSE") == (REPOSITORY / "LICENSE").read_text().strip()
 
 
-def test_image_is_smaller_than_190_mb(engine: Engine, image: str) -> None:
-    if program("trimaran-server").parent.name != "release":
-        pytest.skip("the target applies to optimised programs")
-    assert int(engine.podman("image", "inspect", "--format={{.Size}}", image)) < 190_000_000
+@pytest.mark.skipif(
+    os.environ.get("TRIMARAN_RELEASE_PROGRAMS") != "1",
+    reason="the size limit applies only to release programs (TRIMARAN_RELEASE_PROGRAMS=1)",
+)
+@pytest.mark.short
+def test_image_is_smaller_than_150_mb(engine: Engine, image: str) -> None:
+    assert int(engine.podman("image", "inspect", "--format={{.Size}}", image)) < 150_000_000
 
 
+@pytest.mark.short
 def test_without_variables_one_unprivileged_node_serves_as_process_1(engine: Engine, image: str) -> None:
     node, client = start_node(engine, image)
     assert_serves(client)
@@ -75,7 +83,7 @@ def test_sigterm_exits_with_0_and_the_volume_keeps_the_records(engine: Engine, i
     node, client = start_node(engine, f"--volume=data:{DATA}", image)
     assert_serves(client)
     assert node.stop() == 0
-    engine.podman("rm", node.name)
+    node.remove()
     _, client = start_node(engine, f"--volume=data:{DATA}", image)
     assert client.consume("events") == VALUES
 
@@ -90,6 +98,7 @@ def test_killed_container_restarts_with_its_records(engine: Engine, image: str) 
     assert client.consume("events") == VALUES
 
 
+@pytest.mark.short
 def test_runs_as_an_arbitrary_user_with_a_read_only_root(engine: Engine, image: str) -> None:
     restrictions = ["--read-only", "--read-only-tmpfs=false", "--cap-drop=all", "--security-opt=no-new-privileges"]
     # Podman would give a new volume to the container's user, which Docker and Kubernetes do not.

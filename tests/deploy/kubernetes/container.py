@@ -8,8 +8,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from launcher import program
+
 from kubernetes.control_plane import Json
-from support.programs import REPOSITORY, program
+from support.programs import REPOSITORY
 
 
 def _fields(names: str, **nested: Json) -> Json:

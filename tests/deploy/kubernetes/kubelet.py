@@ -15,6 +15,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self, TypeVar
 
+from launcher import ClusterError, Process
+
 from kubernetes.container import check_fields, command_line, create_volumes
 from kubernetes.control_plane import ControlPlane, Json
 from support.network import Host
@@ -126,7 +128,7 @@ class Kubelet:
         def guarded() -> None:
             try:
                 function(*arguments)
-            except (AssertionError, LookupError, OSError, ValueError, subprocess.SubprocessError) as error:
+            except (AssertionError, ClusterError, LookupError, OSError, ValueError, subprocess.SubprocessError) as error:
                 self._errors.append(error)
 
         self._threads[key] = threading.Thread(target=guarded)
@@ -210,15 +212,13 @@ class Kubelet:
             self._run_probes(pod, container, process)
             if self._is_deleted(pod):
                 pod.is_ready = False
-                process.terminate()
-                status = process.wait(timeout=spec["terminationGracePeriodSeconds"])
-                assert status == 0, f"{name} exited with status {status} after SIGTERM"
+                process.terminate(timeout=spec["terminationGracePeriodSeconds"])
 
-    def _run_probes(self, pod: Pod, container: Json, process: subprocess.Popen[bytes]) -> None:
+    def _run_probes(self, pod: Pod, container: Json, process: Process) -> None:
         due = {"startupProbe": 0.0}
         failures = {"startupProbe": 0, "livenessProbe": 0, "readinessProbe": 0}
         while not self._stopping.wait(POLL_INTERVAL) and not self._is_deleted(pod):
-            assert process.poll() is None, f"{pod.host.name} exited with status {process.returncode}"
+            process.check_alive()
             for kind in [kind for kind, moment in due.items() if moment <= time.monotonic()]:
                 probe = container[kind]
                 due[kind] = time.monotonic() + probe["periodSeconds"]

@@ -1,21 +1,15 @@
-"""Finds and runs Trimaran's programs and other tools."""
+"""Runs Trimaran's programs and other tools."""
 
 import contextlib
 import os
 import shlex
-import signal
 import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from launcher import Process
+
 REPOSITORY = Path(__file__).resolve().parents[3]
-
-
-def program(name: str) -> Path:
-    """Returns the path of one of Trimaran's programs in TRIMARAN_BIN_DIR."""
-    path = Path(os.environ["TRIMARAN_BIN_DIR"]) / name
-    assert path.is_file(), f"{path} does not exist: run `make build`, or set TRIMARAN_BIN_DIR"
-    return path
 
 
 def run(
@@ -35,24 +29,10 @@ def run(
 
 
 @contextlib.contextmanager
-def background(
-    *command: str | Path, log: Path, env: Mapping[str, str] | None = None, cwd: Path | None = None
-) -> Iterator[subprocess.Popen[bytes]]:
-    """Runs a command for the duration of the block, and appends its output to `log`.
-
-    On leaving the block, it kills the command's process group and prints the end of the log, which pytest shows for a
-    failed test.
-    """
-    environment = {**os.environ, **(env or {})}
-    with log.open("ab") as output:
-        process = subprocess.Popen(
-            command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, cwd=cwd, start_new_session=True
-        )
-    try:
-        yield process
-    finally:
-        # Once a process has been waited for, its id may belong to another one.
-        if process.returncode is None:
-            os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
-        print(f"--- {log}", *log.read_text(errors="replace").splitlines()[-30:], sep="\n")
+def background(*command: str | Path, log: Path) -> Iterator[Process]:
+    """Runs a command during the block, and then prints the end of its log, which pytest shows for a failed test."""
+    with Process(command, log) as process:
+        try:
+            yield process
+        finally:
+            print(process.log_tail())
