@@ -112,9 +112,10 @@ impl<'a> PartitionReader<'a> {
         ]);
         let response = self
             .connection
-            .read_with_headers(&path, &query, wait, Some(BINARY))
-            .await;
-        let (response_headers, records): (HeaderMap, Vec<FetchedRecord>) =
+            .read_undecoded(&path, &query, wait, Some(BINARY))
+            .await
+            .and_then(|response| Ok((response.json()?, response.headers)));
+        let (records, response_headers): (Vec<FetchedRecord>, HeaderMap) =
             response.map_err(|error| self.to_failure(&error))?;
         let records: Vec<ReadRecord> = records.into_iter().map(decode).collect::<Result<_>>()?;
         for record in &records {

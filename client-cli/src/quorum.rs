@@ -153,7 +153,7 @@ impl QuorumArguments {
     }
 }
 
-async fn send_quorum_change<B: Serialize>(
+async fn send_quorum_change<B: Serialize + Sync>(
     connection: &Connection,
     path: &str,
     request: &B,

@@ -8,13 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use http::HeaderMap;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
-use trimaran_api::rpc::{CallError, Connector, Request, Response};
+use trimaran_api::rpc::{BufferedResponse, CallError, Connector, Request, Response};
 use trimaran_api::{headers, paths};
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
@@ -140,13 +141,25 @@ impl ControllerClient {
         self.mark_joined();
     }
 
-    /// Makes one attempt, and decodes the response.
+    /// Makes one attempt, and decodes the JSON response.
     ///
     /// # Errors
-    /// Fails as [`ControllerClient::send`] and [`ControllerClient::decode`] do.
+    /// Fails as [`ControllerClient::send`] does, or if the body is truncated or malformed. The next
+    /// request then goes to another controller.
     pub(crate) async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T, CallError> {
-        let response = self.send(request).await?;
-        self.decode(response).await
+        self.decode_json(&self.fetch(request).await?)
+    }
+
+    /// Makes one attempt like [`ControllerClient::call`], with a MessagePack response.
+    pub(crate) async fn call_msgpack<T: DeserializeOwned>(
+        &self,
+        request: Request,
+    ) -> Result<T, CallError> {
+        let request = request.header(http::header::ACCEPT, headers::MSGPACK);
+        let response = self.fetch(request).await?;
+        response
+            .msgpack()
+            .inspect_err(|_| self.mark_failed(&response.address))
     }
 
     /// Makes one attempt, and returns the response with its body unread.
@@ -187,18 +200,26 @@ impl ControllerClient {
         request.send(&self.connector, address).await
     }
 
-    /// Decodes a controller's response.
-    ///
-    /// # Errors
-    /// Fails if the body is truncated or malformed. The next request then goes to another
-    /// controller.
-    pub(crate) async fn decode<T: DeserializeOwned>(
+    /// Makes one attempt, and reads the whole response. The future is boxed to keep it out of the
+    /// future of every administrative operation.
+    fn fetch(&self, request: Request) -> BoxFuture<'_, Result<BufferedResponse, CallError>> {
+        Box::pin(async move {
+            let response = self.send(request).await?;
+            let address = response.address().to_owned();
+            response
+                .buffer()
+                .await
+                .inspect_err(|_| self.mark_failed(&address))
+        })
+    }
+
+    fn decode_json<T: DeserializeOwned>(
         &self,
-        response: Response,
+        response: &BufferedResponse,
     ) -> Result<T, CallError> {
-        let address = response.address().to_owned();
-        let decoded = response.decode().await;
-        decoded.inspect_err(|_| self.mark_failed(&address))
+        response
+            .json()
+            .inspect_err(|_| self.mark_failed(&response.address))
     }
 
     /// Sends a request that is safe to execute twice, and retries it while its error is retriable.
@@ -211,8 +232,16 @@ impl ControllerClient {
         request: Request,
         timeout: Duration,
     ) -> Result<T, CallError> {
+        self.decode_json(&self.retry_query(request, timeout).boxed().await?)
+    }
+
+    async fn retry_query(
+        &self,
+        request: Request,
+        timeout: Duration,
+    ) -> Result<BufferedResponse, CallError> {
         let deadline = Instant::now() + timeout;
-        let attempt = || self.call(request.clone().timeout(timeout));
+        let attempt = || self.fetch(request.clone().timeout(timeout));
         let may_retry = |error: &CallError, _| error.is_retriable() && Instant::now() < deadline;
         self.retry(attempt, may_retry).await
     }
@@ -227,12 +256,20 @@ impl ControllerClient {
         request: Request,
         timeout: Duration,
     ) -> Result<T, CallError> {
+        self.decode_json(&self.retry_change(request, timeout).boxed().await?)
+    }
+
+    async fn retry_change(
+        &self,
+        request: Request,
+        timeout: Duration,
+    ) -> Result<BufferedResponse, CallError> {
         let started = Instant::now();
         let deadline = started + timeout;
         let attempt = || {
             let remaining = deadline.saturating_duration_since(Instant::now());
             let request = request.clone().timeout(remaining);
-            self.call(request.header(headers::TIMEOUT_MS, controller_timeout_ms(remaining)))
+            self.fetch(request.header(headers::TIMEOUT_MS, controller_timeout_ms(remaining)))
         };
         let may_retry = |error: &CallError, next: NextAttempt| {
             let remaining = deadline.saturating_duration_since(next.starts_at);
@@ -514,7 +551,7 @@ mod tests {
             let address = naming(other_headers, &voter_address, "1").await;
             let client = client_of(&[&address]).following_active();
             let view = client.active_view(&Request::get("/")).await.unwrap();
-            assert_eq!(client.decode::<u8>(view).await, Ok(expected));
+            assert_eq!(view.buffer().await.unwrap().json::<u8>(), Ok(expected));
             assert_eq!(client.call::<u8>(Request::get("/")).await, Ok(expected));
         }
     }

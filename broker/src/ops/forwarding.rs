@@ -128,7 +128,8 @@ impl Ops {
         let forward = |coordinator: RemoteCoordinator| async move {
             let request = coordinator.request(O::NAME, context, operation);
             let request = request.timeout(RESPONSE_TIMEOUT);
-            self.forward(coordinator, request).await?.decode().await
+            let response = self.forward(coordinator, request).await?;
+            response.buffer().await?.msgpack()
         };
         let group = operation.group().as_str();
         self.retry_at_coordinator(group, O::UNKNOWN_OUTCOME, run_locally, forward)

@@ -80,10 +80,11 @@ impl Network for NodeNetwork {
         };
         async move {
             let request = Request::post(paths::ALTER_PARTITIONS)
-                .header(http::header::ACCEPT, headers::MSGPACK)
                 .timeout(ALTER_ISR_TIMEOUT)
                 .msgpack(&request);
-            let response = self.controllers.call::<AlterPartitionsResponse>(request);
+            let response = self
+                .controllers
+                .call_msgpack::<AlterPartitionsResponse>(request);
             let results = response.await.map_err(rpc_error)?.partitions.into_iter();
             let outcomes = results.map(|it| {
                 let result = it.error.map_or(IsrResponse::Committed, IsrResponse::Failed);

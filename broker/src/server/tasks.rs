@@ -1,5 +1,6 @@
 //! [`Tasks`]: spawns the broker's long-running tasks and detects their failure.
 
+use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -32,8 +33,18 @@ impl Tasks {
         stop: &CancellationToken,
         future: impl Future<Output = Result<(), E>> + Send + 'static,
     ) {
+        self.run_boxed(task, stop, Box::pin(map_to_fatal(future)));
+    }
+
+    /// Takes a boxed future, because tokio's task code is compiled once for each type of future.
+    fn run_boxed(
+        &self,
+        task: &'static str,
+        stop: &CancellationToken,
+        future: BoxFuture<'static, Result<(), Fatal>>,
+    ) {
         let (failures, stop) = (self.failures.clone(), stop.clone());
-        let running = self.tracker.spawn(map_to_fatal(future));
+        let running = self.tracker.spawn(future);
         self.tracker.spawn(async move {
             let failure = match running.await {
                 Ok(Err(error)) => error,

@@ -12,13 +12,13 @@ mod target;
 
 use std::time::Duration;
 
-use reqwest::header::HeaderMap;
+use futures_util::future::BoxFuture;
 use reqwest::{Client, RequestBuilder, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use trimaran_api::client::{
-    BodyDecoder, CallError, ClientError, ClientSecurity, decode_body, secure_http_client,
+    BufferedResponse, CallError, ClientError, ClientSecurity, secure_http_client,
 };
 use trimaran_api::rest::{ClusterData, ResourceList};
 use trimaran_types::{ClusterId, KafkaError};
@@ -32,6 +32,9 @@ pub(crate) use target::{Overrides, Target};
 use crate::failure::{Failure, Result};
 use crate::output::notice;
 use servers::Servers;
+
+/// Builds the request of one attempt from the client and a server's base URL.
+type BuildRequest<'a> = &'a (dyn Fn(&Client, &str) -> RequestBuilder + Sync);
 
 /// How long to wait for a connection, including its TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -72,7 +75,7 @@ impl Connection {
         })
     }
 
-    /// Adds a header to the requests of [`Connection::read_with_headers`] and of its callers.
+    /// Adds a header to the requests of [`Connection::read_undecoded`] and of its callers.
     pub(crate) fn with_read_header(mut self, name: &'static str, value: &'static str) -> Self {
         self.read_header = Some((name, value));
         self
@@ -130,30 +133,21 @@ impl Connection {
     /// request uses another server.
     pub(crate) async fn try_once<T: DeserializeOwned>(
         &self,
-        request: impl Fn(&Client, &str) -> RequestBuilder,
+        request: impl Fn(&Client, &str) -> RequestBuilder + Sync,
     ) -> Result<T, RequestError> {
-        let (_, response) = self.try_once_with_headers(request).await?;
-        Ok(response)
+        Ok(self.try_once_undecoded(&request).await?.json()?)
     }
 
-    /// Sends one request as [`Connection::try_once`] does, but converts the body of a success with
-    /// `decode`.
-    pub(crate) async fn try_once_with_decoder<T>(
-        &self,
-        request: impl Fn(&Client, &str) -> RequestBuilder,
-        decode: BodyDecoder<T>,
-    ) -> Result<T, RequestError> {
-        let response = self.servers.try_once(request, decode).await;
-        let (_, decoded) = response.map_err(|error| error.with_access_remedy(&self.target))?;
-        Ok(decoded)
-    }
-
-    async fn try_once_with_headers<T: DeserializeOwned>(
-        &self,
-        request: impl Fn(&Client, &str) -> RequestBuilder,
-    ) -> Result<(HeaderMap, T), RequestError> {
-        let response = self.servers.try_once(request, decode_body::<T>).await;
-        response.map_err(|error| error.with_access_remedy(&self.target))
+    /// Sends one request as [`Connection::try_once`] does, but does not decode the response. The
+    /// future is boxed to keep it out of the future of every command.
+    pub(crate) fn try_once_undecoded<'a>(
+        &'a self,
+        request: BuildRequest<'a>,
+    ) -> BoxFuture<'a, Result<BufferedResponse, RequestError>> {
+        Box::pin(async move {
+            let response = self.servers.try_once(request).await;
+            response.map_err(|error| error.with_access_remedy(&self.target))
+        })
     }
 
     /// Sends a `GET` for `path`, which is given unescaped, with `query`.
@@ -198,19 +192,19 @@ impl Connection {
         wait: Duration,
         accept: Option<&str>,
     ) -> Result<T, RequestError> {
-        let (_, response) = self.read_with_headers(path, query, wait, accept).await?;
-        Ok(response)
+        let response = self.read_undecoded(path, query, wait, accept).await?;
+        Ok(response.json()?)
     }
 
     /// Sends a `GET` with an optional `Accept` header, and returns the response headers and body.
     /// Errors are returned unconverted.
-    pub(crate) async fn read_with_headers<T: DeserializeOwned>(
+    pub(crate) async fn read_undecoded(
         &self,
         path: &str,
         query: &[(&str, String)],
         wait: Duration,
         accept: Option<&str>,
-    ) -> Result<(HeaderMap, T), RequestError> {
+    ) -> Result<BufferedResponse, RequestError> {
         let request = |http: &Client, base: &str| {
             let mut request = http
                 .get(url(base, path))
@@ -224,19 +218,18 @@ impl Connection {
             }
             request
         };
-        self.send_with_retries(request).await
+        self.send_with_retries(&request).await
     }
 
     /// Sends a `POST` that changes nothing, and returns errors unconverted.
-    pub(crate) async fn read_with_body<B: Serialize, T: DeserializeOwned>(
+    pub(crate) async fn read_with_body<B: Serialize + Sync, T: DeserializeOwned>(
         &self,
         path: &str,
         body: &B,
     ) -> Result<T, RequestError> {
         let request =
             |http: &Client, base: &str| http.post(url(base, path)).timeout(CALL_TIMEOUT).json(body);
-        let (_, response) = self.send_with_retries(request).await?;
-        Ok(response)
+        Ok(self.send_with_retries(&request).await?.json()?)
     }
 
     /// Sends an idempotent mutating request, retrying it like a read.
@@ -247,7 +240,7 @@ impl Connection {
         body: &B,
     ) -> Result<T>
     where
-        B: Serialize + ?Sized,
+        B: Serialize + Sync + ?Sized,
         T: DeserializeOwned,
     {
         self.send_idempotent_with_query(method, path, &[], Some(body))
@@ -263,7 +256,7 @@ impl Connection {
         body: Option<&B>,
     ) -> Result<T>
     where
-        B: Serialize + ?Sized,
+        B: Serialize + Sync + ?Sized,
         T: DeserializeOwned,
     {
         let request = |http: &Client, base: &str| {
@@ -274,18 +267,18 @@ impl Connection {
                 None => request,
             }
         };
-        let (_, response) = self.send_with_retries(request).await?;
-        Ok(response)
+        let response = self.send_with_retries(&request).await?;
+        Ok(response.json().map_err(RequestError::from)?)
     }
 
-    async fn send_with_retries<T: DeserializeOwned>(
+    async fn send_with_retries(
         &self,
-        request: impl Fn(&Client, &str) -> RequestBuilder,
-    ) -> Result<(HeaderMap, T), RequestError> {
+        request: BuildRequest<'_>,
+    ) -> Result<BufferedResponse, RequestError> {
         let mut deadline = Instant::now() + READ_RETRY_TIMEOUT;
         let (mut tries, mut unreachable, mut throttles) = (0_usize, 0_usize, 0_usize);
         loop {
-            let response = self.try_once_with_headers(&request).await;
+            let response = self.try_once_undecoded(request).await;
             let Err(error) = response else {
                 return response;
             };
@@ -320,7 +313,7 @@ impl Connection {
         body: Option<&B>,
     ) -> Result<T>
     where
-        B: Serialize + ?Sized,
+        B: Serialize + Sync + ?Sized,
         T: DeserializeOwned,
     {
         let request = |http: &Client, base: &str| {
@@ -330,19 +323,20 @@ impl Connection {
                 None => request,
             }
         };
-        Ok(self.send_at_most_once(request, MUTATION_TIMEOUT).await?)
+        let response = self.send_at_most_once(&request, MUTATION_TIMEOUT).await?;
+        Ok(response.json().map_err(RequestError::from)?)
     }
 
     /// Sends a `POST` as [`Connection::send_mutation`] does, but with its own timeout, and returns
     /// errors unconverted.
-    pub(crate) async fn post_at_most_once<B: Serialize, T: DeserializeOwned>(
+    pub(crate) async fn post_at_most_once<B: Serialize + Sync, T: DeserializeOwned>(
         &self,
         path: &str,
         body: &B,
         timeout: Duration,
     ) -> Result<T, RequestError> {
         let request = |http: &Client, base: &str| http.post(url(base, path)).json(body);
-        self.send_at_most_once(request, timeout).await
+        Ok(self.send_at_most_once(&request, timeout).await?.json()?)
     }
 
     /// Sends a `DELETE` with `query`, as [`Connection::send_mutation`] does.
@@ -352,18 +346,19 @@ impl Connection {
         query: &[(&str, String)],
     ) -> Result<T> {
         let request = |http: &Client, base: &str| http.delete(url(base, path)).query(query);
-        Ok(self.send_at_most_once(request, MUTATION_TIMEOUT).await?)
+        let response = self.send_at_most_once(&request, MUTATION_TIMEOUT).await?;
+        Ok(response.json().map_err(RequestError::from)?)
     }
 
-    async fn send_at_most_once<T: DeserializeOwned>(
+    async fn send_at_most_once(
         &self,
-        request: impl Fn(&Client, &str) -> RequestBuilder,
+        request: BuildRequest<'_>,
         timeout: Duration,
-    ) -> Result<T, RequestError> {
+    ) -> Result<BufferedResponse, RequestError> {
+        let request = |http: &Client, base: &str| request(http, base).timeout(timeout);
         let (mut tries, mut throttles) = (0_usize, 0_usize);
         loop {
-            let response = self.try_once(|http, base| request(http, base).timeout(timeout));
-            let error = match response.await {
+            let error = match self.try_once_undecoded(&request).await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };

@@ -3,13 +3,13 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::header::RETRY_AFTER;
 use reqwest::{Client, RequestBuilder, Response, StatusCode};
-use trimaran_api::client::{BodyDecoder, CallError, TlsFailure, decode_response_with, http_client};
+use trimaran_api::client::{BufferedResponse, CallError, TlsFailure, buffer_response, http_client};
 use trimaran_api::paths;
 use trimaran_types::KafkaError;
 
-use super::{RequestError, ServerAddress};
+use super::{BuildRequest, RequestError, ServerAddress};
 
 /// The timeout of a request that finds out whether a server uses TLS.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -53,19 +53,18 @@ impl Servers {
     /// the next request goes to another address.
     ///
     /// After a TLS failure the other addresses are tried at once, because the certificate of a
-    /// single broker may be at fault. `request` receives the client and the base URL.
-    pub(super) async fn try_once<T>(
+    /// single broker may be at fault.
+    pub(super) async fn try_once(
         &self,
-        request: impl Fn(&Client, &str) -> RequestBuilder,
-        decode: BodyDecoder<T>,
-    ) -> Result<(HeaderMap, T), RequestError> {
+        request: BuildRequest<'_>,
+    ) -> Result<BufferedResponse, RequestError> {
         let mut tls_error = None;
         let mut untried = self.addresses.len();
         loop {
             let index = self.preferred.load(Ordering::Relaxed);
             let server = &self.addresses[index];
             let request = request(&self.http, &server.url());
-            let error = match self.send(request, server, decode).await {
+            let error = match self.send(request, server).await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
@@ -92,20 +91,19 @@ impl Servers {
         }
     }
 
-    async fn send<T>(
+    async fn send(
         &self,
         request: RequestBuilder,
         server: &ServerAddress,
-        decode: BodyDecoder<T>,
-    ) -> Result<(HeaderMap, T), RequestError> {
+    ) -> Result<BufferedResponse, RequestError> {
         let response = match request.send().await {
             Ok(response) => response,
             Err(error) => return Err(Box::pin(self.classify(&error, server)).await),
         };
         self.has_response.store(true, Ordering::Relaxed);
         let retry_after = retry_after(&response);
-        let decoded = decode_response_with(response, server.authority(), decode).await;
-        decoded.map_err(|cause| match cause {
+        let response = buffer_response(response, server.authority()).await;
+        response.map_err(|cause| match cause {
             CallError::Refused(error) if demands_tls(&error) && !server.uses_tls() => {
                 RequestError::tls_required(server)
             }

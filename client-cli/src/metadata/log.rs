@@ -125,9 +125,9 @@ async fn fetch_page_with_limit(
     if !wait.is_zero() {
         query.push(("wait_ms", wait.as_millis().to_string()));
     }
-    connection
-        .long_poll(paths::METADATA_LOG, &query, wait)
-        .await
+    let read = connection.read_undecoded(paths::METADATA_LOG, &query, wait, None);
+    let page = read.await.and_then(|it| Ok(it.metadata_log_page()?));
+    page.map_err(|error| Failure::from_read_error(&error))
 }
 
 fn purged_error(from: Option<u64>) -> Failure {

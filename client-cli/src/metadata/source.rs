@@ -9,7 +9,7 @@ use std::str::FromStr;
 use clap::Args;
 use serde_json::Value;
 use trimaran_api::controller::MetadataSnapshot;
-use trimaran_api::{body, headers, paths, subtree};
+use trimaran_api::{headers, paths, subtree};
 use trimaran_metadata::{ImageFile, MetadataImage};
 
 use crate::connection::Connection;
@@ -111,8 +111,11 @@ pub(super) async fn fetch_snapshot(
     let query: Vec<_> = at.map(|at| ("at", at.to_string())).into_iter().collect();
     let wait = std::time::Duration::ZERO;
     let accept = Some(headers::MSGPACK);
-    let read = connection.read(paths::METADATA_SNAPSHOT, &query, wait, accept);
-    read.await.map_err(|error| Failure::from_read_error(&error))
+    let read = connection.read_undecoded(paths::METADATA_SNAPSHOT, &query, wait, accept);
+    let snapshot = read
+        .await
+        .and_then(|response| Ok(response.metadata_snapshot()?));
+    snapshot.map_err(|error| Failure::from_read_error(&error))
 }
 
 pub(super) fn snapshot_to_image(snapshot: &MetadataSnapshot) -> Result<MetadataImage> {
@@ -139,10 +142,10 @@ fn read_image_file(path: &Path) -> Result<MetadataImage> {
             .image()
             .map_err(|error| invalid_file(format_error_chain(&error)));
     }
-    let snapshot: MetadataSnapshot = if bytes.trim_ascii_start().starts_with(b"{") {
-        serde_json::from_slice(&bytes).map_err(|error| invalid_file(error.to_string()))?
+    let snapshot = if bytes.trim_ascii_start().starts_with(b"{") {
+        MetadataSnapshot::from_json(&bytes).map_err(|error| invalid_file(error.to_string()))?
     } else {
-        body::from_msgpack(&bytes)
+        MetadataSnapshot::from_msgpack(&bytes)
             .map_err(|_| invalid_file("it is neither a snapshot nor a broker's image".to_owned()))?
     };
     snapshot_to_image(&snapshot)
@@ -192,7 +195,7 @@ mod tests {
         let file = directory.path().join("snapshot");
         fs::write(&file, serde_json::to_vec(&snapshot).unwrap()).unwrap();
         assert_eq!(read_image_file(&file).unwrap(), image);
-        fs::write(&file, body::to_msgpack(&snapshot).unwrap()).unwrap();
+        fs::write(&file, trimaran_api::body::to_msgpack(&snapshot).unwrap()).unwrap();
         assert_eq!(read_image_file(&file).unwrap(), image);
         for (content, cause) in [
             ("TRIMIMG1", "cut short"),

@@ -1,7 +1,6 @@
 //! Decodes the response to a produce request into one result per record.
 
-use reqwest::header::HeaderMap;
-use trimaran_api::client::{CallError, decode_body};
+use trimaran_api::client::{BufferedResponse, CallError};
 use trimaran_api::rest::ProduceResponseV2;
 use trimaran_types::{Offset, PartitionIndex};
 
@@ -9,15 +8,11 @@ use super::Outcome;
 use super::outcome::{AttemptResult, classify_entry};
 
 /// Returns the result of each record, in the order of the request.
-pub(super) fn decode(
-    headers: &HeaderMap,
-    body: &[u8],
-    address: &str,
-) -> Result<Vec<AttemptResult>, CallError> {
-    if let Some(results) = decode_acknowledged(body) {
+pub(super) fn decode(response: &BufferedResponse) -> Result<Vec<AttemptResult>, CallError> {
+    if let Some(results) = decode_acknowledged(&response.body) {
         return Ok(results);
     }
-    let response: ProduceResponseV2 = decode_body(headers, body, address)?;
+    let response: ProduceResponseV2 = response.json()?;
     Ok(response.offsets.iter().map(classify_entry).collect())
 }
 
@@ -59,7 +54,11 @@ mod tests {
     use super::*;
 
     fn decode_text(body: &str) -> Result<Vec<AttemptResult>, CallError> {
-        decode(&HeaderMap::new(), body.as_bytes(), "h:1")
+        decode(&BufferedResponse {
+            headers: reqwest::header::HeaderMap::new(),
+            body: body.to_owned().into(),
+            address: "h:1".to_owned(),
+        })
     }
 
     const ACKNOWLEDGED: &str = concat!(

@@ -196,10 +196,8 @@ impl<'a> Sender<'a> {
                 .header(IDEMPOTENCY_KEY, key)
                 .body(request.body.clone())
         };
-        let response = self
-            .connection
-            .try_once_with_decoder(post, response::decode)
-            .await;
+        let response = self.connection.try_once_undecoded(&post).await;
+        let response = response.and_then(|it| Ok(response::decode(&it)?));
         let retry_after = response.as_ref().err().and_then(|error| error.retry_after);
         let records = request.lines.len();
         let verdicts = match response {

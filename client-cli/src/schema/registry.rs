@@ -57,7 +57,7 @@ impl<'a> Registry<'a> {
     }
 
     /// Sends a request that is safe to repeat.
-    pub(super) async fn send<B: Serialize, T: DeserializeOwned>(
+    pub(super) async fn send<B: Serialize + Sync, T: DeserializeOwned>(
         self,
         method: Method,
         path: &str,

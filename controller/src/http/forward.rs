@@ -12,6 +12,8 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::Response;
 use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -53,9 +55,20 @@ pub(super) async fn on_leader<H, F>(
     handle: H,
 ) -> HandlerResult
 where
-    H: Fn(LeaderCall) -> F,
-    F: Future<Output = HandlerResult>,
+    H: Fn(LeaderCall) -> F + Sync,
+    F: Future<Output = HandlerResult> + Send,
 {
+    let handle = |call| handle(call).boxed();
+    route_to_leader(app, request, wait, &handle).await
+}
+
+/// Implements [`on_leader`] without type parameters, so that it is compiled once.
+async fn route_to_leader<'a>(
+    app: &App,
+    request: Request,
+    wait: Duration,
+    handle: &(dyn Fn(LeaderCall) -> BoxFuture<'a, HandlerResult> + Sync),
+) -> HandlerResult {
     let node = app.node()?;
     let (parts, body) = request.into_parts();
     let is_forwarded = parts.headers.contains_key(headers::FORWARDED);
@@ -107,7 +120,7 @@ where
 /// state.
 pub(super) async fn on_leader_or_locally<H>(app: &App, request: Request, handle: H) -> HandlerResult
 where
-    H: Fn(&Node, &HeaderMap) -> HandlerResult,
+    H: Fn(&Node, &HeaderMap) -> HandlerResult + Sync,
 {
     let leader_handler = |call: LeaderCall| {
         std::future::ready(
@@ -126,8 +139,8 @@ pub(super) async fn on_leader_or<H, F>(
     local_handler: impl Fn(&Node, &HeaderMap) -> HandlerResult,
 ) -> HandlerResult
 where
-    H: Fn(LeaderCall) -> F,
-    F: Future<Output = HandlerResult>,
+    H: Fn(LeaderCall) -> F + Sync,
+    F: Future<Output = HandlerResult> + Send,
 {
     let node = app.node()?;
     let headers = request.headers().clone();

@@ -40,11 +40,11 @@ pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> Han
 }
 
 /// Runs `handle` on the active controller for the topic in the path.
-async fn on_leader_for_topic<F: Future<Output = HandlerResult>>(
+async fn on_leader_for_topic<F: Future<Output = HandlerResult> + Send>(
     app: &App,
     topic: &str,
     request: Request,
-    handle: impl Fn(LeaderCall, TopicName) -> F,
+    handle: impl Fn(LeaderCall, TopicName) -> F + Sync,
 ) -> HandlerResult {
     let name = topic_name(topic)?;
     on_leader(app, request, ADMIN_WAIT, |call| handle(call, name.clone())).await

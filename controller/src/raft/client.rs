@@ -131,10 +131,11 @@ impl RaftClient {
             .map_err(|error| RPCError::Network(NetworkError::from_string(error)))?;
         let timeout = timeout.saturating_add(extra_timeout(body.len()));
         let request = self.request(path, timeout).body(body);
-        request
-            .call(&self.connector, &self.address)
-            .await
-            .map_err(|error| self.rpc_error(&error))
+        let call = async {
+            let response = request.send(&self.connector, &self.address).await?;
+            response.buffer().await?.msgpack()
+        };
+        call.await.map_err(|error| self.rpc_error(&error))
     }
 
     /// Returns the response if it passed the bounds check.

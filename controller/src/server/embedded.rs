@@ -4,7 +4,7 @@
 use tokio_util::sync::CancellationToken;
 
 use super::error::ServeError;
-use super::lifecycle::{Controller, bind_listener};
+use super::lifecycle::Controller;
 use crate::bootstrap::Storage;
 use crate::config::ControllerConfig;
 
@@ -28,8 +28,7 @@ pub async fn serve_embedded(
     environment: Environment,
 ) -> Result<(), ServeError> {
     let Environment { storage, stop } = environment;
-    let listener = bind_listener(&config).await?;
-    let mut controller = Controller::start_with_storage(config, listener, storage).await?;
+    let mut controller = Controller::start_boxed(config, None, storage).await?;
     let result = tokio::select! {
         result = controller.wait_for_exit() => result,
         () = stop.cancelled() => controller.stop().await,

@@ -7,6 +7,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 
+use futures_util::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
@@ -59,23 +60,41 @@ impl Controller {
     ///
     /// # Errors
     /// Fails if the directory, the listener, the certificates or the audit log cannot be opened.
-    pub async fn start(config: ControllerConfig) -> Result<Self, StartError> {
-        let listener = bind_listener(&config).await?;
-        Self::start_with_storage(config, listener, Storage::FileSystem).await
+    pub fn start(config: ControllerConfig) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_boxed(config, None, Storage::FileSystem)
     }
 
     /// Starts a controller on a listener that is already bound.
     ///
     /// # Errors
     /// Fails if the directory, the certificates or the audit log cannot be opened.
-    pub async fn start_on(
+    pub fn start_on(
         config: ControllerConfig,
         listener: impl Into<Listener>,
-    ) -> Result<Self, StartError> {
-        Self::start_with_storage(config, listener.into(), Storage::FileSystem).await
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_boxed(config, Some(listener.into()), Storage::FileSystem)
     }
 
-    pub(super) async fn start_with_storage(
+    /// Starts a controller on `listener`, or else on its configured address.
+    ///
+    /// Every crate that awaits an `async fn`, or inlines the function that boxes it, compiles it
+    /// again with all that it calls. Here that would be the whole controller and openraft.
+    #[inline(never)]
+    pub(super) fn start_boxed(
+        config: ControllerConfig,
+        listener: Option<Listener>,
+        storage: Storage,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let listener = match listener {
+                Some(listener) => listener,
+                None => bind_listener(&config).await?,
+            };
+            Self::start_with_storage(config, listener, storage).await
+        })
+    }
+
+    async fn start_with_storage(
         config: ControllerConfig,
         listener: Listener,
         storage: Storage,
@@ -182,7 +201,7 @@ pub fn check_certificates(config: &ControllerConfig) -> Result<(), StartError> {
     load_tls(config).map(drop)
 }
 
-pub(super) async fn bind_listener(config: &ControllerConfig) -> Result<Listener, StartError> {
+async fn bind_listener(config: &ControllerConfig) -> Result<Listener, StartError> {
     let allow_open = config.allow_insecure || config.security.requires_tls();
     let address = config.listen_address.to_string();
     Ok(trimaran_transport::bind(&address, allow_open).await?)

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use trimaran_api::client::buffer_response;
 use trimaran_api::controller::{
     MetadataLogPage, SNAPSHOT_FRAME_BYTES_MAX, SNAPSHOT_STREAM, SnapshotFrame, SnapshotReader,
 };
@@ -21,7 +22,8 @@ async fn fetch_page(cluster: &Cluster, index: usize, query: &str) -> MetadataLog
         .http
         .get(url)
         .header("accept", "application/msgpack");
-    trimaran_api::client::call(request, "test").await.unwrap()
+    let response = buffer_response(request.send().await.unwrap(), "test").await;
+    response.unwrap().metadata_log_page().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

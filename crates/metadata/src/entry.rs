@@ -152,6 +152,21 @@ impl MetadataEntry {
     }
 }
 
+impl MetadataRecord {
+    /// Decodes one MessagePack record, and advances `input` past it. It shares its compiled decoder
+    /// with entries and snapshots.
+    ///
+    /// # Errors
+    /// Fails if the record is malformed, or if this release does not support it.
+    #[inline(never)]
+    pub fn decode_next(input: &mut Cursor<&[u8]>) -> Result<Self, rmp_serde::decode::Error> {
+        let mut deserializer = rmp_serde::Deserializer::new(input.clone());
+        let record = Self::deserialize(&mut deserializer)?;
+        input.set_position(deserializer.position());
+        Ok(record)
+    }
+}
+
 /// Checks the format byte and decodes the single MessagePack value that follows it.
 pub(crate) fn decode_formatted<T: for<'de> Deserialize<'de>>(
     bytes: &[u8],

@@ -20,6 +20,11 @@ const SIMULATED_CORES: usize = 2;
 pub fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
+    spawn_boxed(Box::new(work))
+}
+
+/// Takes a boxed closure, because Tokio's task code is compiled once for each type of closure.
+fn spawn_boxed<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
     let Some(simulator) = installed() else {
         return tokio::task::spawn_blocking(work);
     };

@@ -71,9 +71,10 @@ pub(super) async fn fetch_page(
     let response = with_timeout(PAGE_TIMEOUT, opening, (controllers, &controller_address)).await?;
     let address = response.address().to_owned();
     let has_quorum = active_controller(response.headers()).is_some();
-    let page: MetadataLogPage = response
-        .decode_unless_stalled(PAGE_TIMEOUT)
+    let page = response
+        .buffer_unless_stalled(PAGE_TIMEOUT)
         .await
+        .and_then(|response| response.metadata_log_page())
         .inspect_err(|_| controllers.mark_failed(&address))?;
     for entry in &page.entries {
         require_credentials(&entry.records, &address)

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use trimaran_api::ApiError;
 use trimaran_api::rest::WriteOutcome;
-use trimaran_api::rpc::{CallError, Request, Response};
+use trimaran_api::rpc::{BufferedResponse, CallError, Request, Response};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
 
@@ -98,12 +98,16 @@ impl Ops {
     }
 }
 
-/// Decodes a controller's view.
+/// Decodes a controller's view with `decode`.
 ///
 /// # Errors
 /// Returns `NETWORK_EXCEPTION` if the body is truncated or malformed.
-pub(super) async fn decode_view<T: DeserializeOwned>(view: Response) -> OpResult<T> {
-    view.decode().await.map_err(|error| {
+pub(super) async fn decode_view<T>(
+    view: Response,
+    decode: fn(&BufferedResponse) -> Result<T, CallError>,
+) -> OpResult<T> {
+    let decoded = view.buffer().await.and_then(|view| decode(&view));
+    decoded.map_err(|error| {
         let message = format!("failed to read the controller's response: {error}");
         OpError::new(KafkaError::NetworkException, message)
     })

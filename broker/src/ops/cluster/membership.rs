@@ -203,7 +203,10 @@ impl Ops {
         let (id, address) = (request.controller_id, request.address.as_str());
         let query = Request::get(paths::BOOTSTRAP).timeout(IDENTITY_TIMEOUT);
         let identity = match self.controllers().send_to(address, query).await {
-            Ok(response) => response.decode::<BootstrapStatus>().await,
+            Ok(response) => response
+                .buffer()
+                .await
+                .and_then(|it| it.json::<BootstrapStatus>()),
             Err(error) => Err(error),
         };
         // Do not pass the error on: it may contain the response of an unrelated service at that

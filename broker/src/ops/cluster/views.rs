@@ -10,9 +10,9 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trimaran_api::controller::{
-    BrokersResponse, QuorumStatus, SNAPSHOT_STREAM, TopicStatus, TopicsResponse,
+    BrokersResponse, MetadataLogPage, QuorumStatus, SNAPSHOT_STREAM, TopicStatus, TopicsResponse,
 };
-use trimaran_api::rpc::{Request, Response};
+use trimaran_api::rpc::{BufferedResponse, Request, Response};
 use trimaran_api::{body, headers, paths};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_transport::ResponseBody;
@@ -224,12 +224,14 @@ impl Ops {
         view.authorize(&self.access(context))?;
         match view {
             ControllerView::Topics => {
-                let mut listed: TopicsResponse = decode_view(response).await?;
+                let mut listed: TopicsResponse =
+                    decode_view(response, BufferedResponse::decode).await?;
                 hide_denied_topics(&self.access(context), &mut listed.topics);
                 EncodedView::filtered(&listed, encoding)
             }
             ControllerView::Topic(_) => {
-                let mut topic: TopicStatus = decode_view(response).await?;
+                let mut topic: TopicStatus =
+                    decode_view(response, BufferedResponse::decode).await?;
                 hide_denied_settings(&self.access(context), &mut topic);
                 EncodedView::filtered(&topic, encoding)
             }
@@ -245,9 +247,23 @@ impl Ops {
     pub(in crate::ops) async fn read_view<T: DeserializeOwned>(
         &self,
         context: &RequestContext,
-        request: impl Into<ViewRequest>,
+        view: ControllerView,
     ) -> OpResult<T> {
-        decode_view(self.open_view(context, request.into()).await?).await
+        let response = self.open_view(context, view.into()).await?;
+        decode_view(response, BufferedResponse::json).await
+    }
+
+    /// Returns the page of the metadata log that `request` selects.
+    ///
+    /// # Errors
+    /// Fails as [`Ops::read_view`] does.
+    pub(in crate::ops) async fn read_log_page(
+        &self,
+        context: &RequestContext,
+        request: ViewRequest,
+    ) -> OpResult<MetadataLogPage> {
+        let view = self.open_view(context, request).await?;
+        decode_view(view, BufferedResponse::metadata_log_page).await
     }
 
     /// Returns [`ControllerView::Quorum`], even if the quorum has no leader.

@@ -265,7 +265,7 @@ async fn decode_outcome(
     response: Response,
 ) -> Result<OpResult<ConsumeOutcome>, CallError> {
     let Some(kind) = response.headers().get(headers::CONSUMED_RECORDS) else {
-        let result: OpResult<ConsumeRejection> = response.decode().await?;
+        let result: OpResult<ConsumeRejection> = response.buffer().await?.msgpack()?;
         return Ok(result.map(ConsumeOutcome::Rejected));
     };
     if kind == RecordStream::NAME {

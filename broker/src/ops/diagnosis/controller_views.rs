@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use trimaran_api::controller::{BrokerStatus, FeaturesStatus, MetadataSnapshot, QuorumStatus};
+use trimaran_api::controller::{
+    BrokerStatus, FeaturesStatus, MetadataSnapshot, QuorumStatus, RelayedViews,
+};
 use trimaran_api::rpc::Request;
-use trimaran_api::{body, headers, paths};
+use trimaran_api::{headers, paths};
 use trimaran_metadata::{BrokerRegistration, ImagePosition, MetadataImage, Snapshot};
 use trimaran_runtime::spawn_blocking;
 use trimaran_types::KafkaError;
@@ -49,15 +50,6 @@ impl ControllerViews {
     pub(super) fn is_complete(&self) -> bool {
         self.has_leader() && self.brokers.is_some() && self.image.is_some()
     }
-}
-
-/// Complete [`ControllerViews`] on their way to another broker.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct RelayedViews {
-    quorum: QuorumStatus,
-    brokers: Vec<BrokerStatus>,
-    features: Option<FeaturesStatus>,
-    snapshot: Snapshot,
 }
 
 impl Ops {
@@ -167,7 +159,7 @@ impl Ops {
         let view = self.controller_view(context, request).await.ok()?;
         let bytes = view.bytes().await.ok()?;
         let rebuild = move || {
-            let response: MetadataSnapshot = body::from_msgpack(&bytes).ok()?;
+            let response = MetadataSnapshot::from_msgpack(&bytes).ok()?;
             response.snapshot.image().ok()
         };
         spawn_blocking(rebuild).await.ok()?
@@ -180,9 +172,9 @@ impl Ops {
         let response = self
             .peers()
             .send(broker.broker_id, &broker.inter_node_address, request);
-        let bytes = response.await.ok()?.bytes().await.ok()?;
+        let response = response.await.ok()?.buffer().await.ok()?;
         let rebuild = move || {
-            let relayed: RelayedViews = body::from_msgpack(&bytes).ok()?;
+            let relayed = response.relayed_views().ok()?;
             Some(ControllerViews {
                 image: Some(relayed.snapshot.image().ok()?),
                 quorum: Ok(relayed.quorum),

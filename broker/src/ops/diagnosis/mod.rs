@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::timeout;
-use trimaran_api::controller::MetadataLogPage;
 use trimaran_api::paths;
 use trimaran_api::rpc::Request;
 use trimaran_diagnosis::{
@@ -163,7 +162,7 @@ impl Ops {
                 query,
                 ..ControllerView::MetadataLog.into()
             };
-            let page: MetadataLogPage = self.read_view(context, request).await?;
+            let page = self.read_log_page(context, request).await?;
             let Some(next) = add_possible_losses(facts, name, &page, explanation) else {
                 return Ok(());
             };

@@ -5,14 +5,10 @@ mod call;
 mod http_client;
 mod tls_failure;
 
-pub use call::{
-    BodyDecoder, call, call_bytes, call_with_headers, decode_response, decode_response_with,
-    read_body,
-};
+pub use call::{buffer_response, read_body};
 pub use http_client::{
     ClientError, ClientSecurity, basic_authorization, http_client, secure_http_client,
 };
 pub use tls_failure::TlsFailure;
 
-pub use crate::rpc::CallError;
-pub use crate::rpc::response::decode_body;
+pub use crate::rpc::{BufferedResponse, CallError};

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use trimaran_metadata::MetadataRecord;
 use trimaran_types::{ClusterId, MetadataOffset, Timestamp};
 
+use super::{BrokerStatus, FeaturesStatus, QuorumStatus};
+use crate::body::{self, BodyError};
+
 /// Query of `GET /v1/metadata/log`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetadataLogQuery {
@@ -81,6 +84,34 @@ pub struct MetadataSnapshot {
     /// The cluster.
     pub cluster_id: ClusterId,
     /// The image, in the snapshot form of the `metadata` crate.
+    pub snapshot: trimaran_metadata::Snapshot,
+}
+
+// These functions are neither generic nor inlined, so that only this crate compiles the decoders.
+impl MetadataSnapshot {
+    /// Decodes a snapshot from JSON.
+    #[inline(never)]
+    pub fn from_json(bytes: &[u8]) -> serde_json::Result<Self> {
+        serde_json::from_slice(bytes)
+    }
+
+    /// Decodes a snapshot from MessagePack.
+    #[inline(never)]
+    pub fn from_msgpack(bytes: &[u8]) -> Result<Self, BodyError> {
+        body::from_msgpack(bytes)
+    }
+}
+
+/// The controllers' views, which a broker relays to another one that cannot reach the quorum.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RelayedViews {
+    /// The status of the quorum.
+    pub quorum: QuorumStatus,
+    /// The status of each broker.
+    pub brokers: Vec<BrokerStatus>,
+    /// The feature levels, if they arrived in time.
+    pub features: Option<FeaturesStatus>,
+    /// The metadata.
     pub snapshot: trimaran_metadata::Snapshot,
 }
 

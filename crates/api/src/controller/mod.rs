@@ -34,7 +34,7 @@ pub use configs::{
 pub use features::{FeaturesStatus, NodeFeatures, UpdateFeaturesRequest, UpdateFeaturesResponse};
 pub use feed::{
     FeedEntry, MetadataLogPage, MetadataLogQuery, MetadataSnapshot, MetadataSnapshotQuery,
-    SnapshotPointer,
+    RelayedViews, SnapshotPointer,
 };
 pub use leaders::{
     ElectLeadersRequest, ElectLeadersResponse, ElectionType, PossibleLoss, UncleanElection,

@@ -198,14 +198,14 @@ impl SnapshotReader {
         frame: Bytes,
         announced_records: u64,
     ) -> Result<SnapshotFrame, SnapshotStreamError> {
-        let mut rest = frame.reader();
+        let mut rest = std::io::Cursor::new(&frame[..]);
         let mut records = Vec::new();
-        while rest.get_ref().has_remaining() {
+        while rest.has_remaining() {
             let surplus = SnapshotStreamError::ExtraRecords {
                 records: announced_records,
             };
             self.missing = self.missing.checked_sub(1).ok_or(surplus)?;
-            let record = rmp_serde::from_read(&mut rest).map_err(BodyError::Decode)?;
+            let record = MetadataRecord::decode_next(&mut rest).map_err(BodyError::Decode)?;
             records.push(record);
         }
         Ok(SnapshotFrame::Records(records))

@@ -6,6 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, CONNECTION, CONTENT_TYPE, IntoHeaderName, UPGRADE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use serde::Serialize;
@@ -150,13 +151,17 @@ impl Request {
     /// Sends the request to `address` (`host:port`), and decodes the response.
     ///
     /// # Errors
-    /// Fails as [`Request::send`] and [`Response::decode`] do.
+    /// Fails as [`Request::send`] and [`Response::buffer`] do.
     pub async fn call<T: DeserializeOwned>(
         self,
         connector: &Connector,
         address: &str,
     ) -> Result<T, CallError> {
-        self.send(connector, address).await?.decode().await
+        self.send(connector, address)
+            .await?
+            .buffer()
+            .await?
+            .decode()
     }
 
     /// Sends the request, and returns a successful response with its body unread.
@@ -164,9 +169,16 @@ impl Request {
     /// # Errors
     /// Returns [`CallError::Refused`] for an error status, and another [`CallError`] if no response
     /// arrives.
-    pub async fn send(self, connector: &Connector, address: &str) -> Result<Response, CallError> {
-        let response = self.exchange(connector, address).await?;
-        response.require_success().await
+    pub fn send<'a>(
+        self,
+        connector: &'a Connector,
+        address: &'a str,
+    ) -> BoxFuture<'a, Result<Response, CallError>> {
+        // The box keeps the HTTP client's future out of the future of every operation.
+        Box::pin(async move {
+            let response = self.exchange(connector, address).await?;
+            response.require_success().await
+        })
     }
 
     /// Sends the request, and returns the response whatever its status, for a caller that relays it.
@@ -193,7 +205,7 @@ impl Request {
         body: Body,
     ) -> Result<T, CallError> {
         let response = self.exchange_body(connector, address, body).await?;
-        response.require_success().await?.decode().await
+        response.require_success().await?.buffer().await?.decode()
     }
 
     /// Upgrades the request's connection to `protocol`. The timeout applies only until then.

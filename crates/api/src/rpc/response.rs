@@ -4,14 +4,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt as _};
-use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode};
-use serde::de::DeserializeOwned;
 use trimaran_transport::{ResponseBody, Upgraded};
 
-use super::CallError;
-use crate::{ApiError, ErrorBody, body, headers};
+use super::{BufferedResponse, CallError};
+use crate::{ApiError, ErrorBody};
 
 /// Maximum size of a response body, in bytes. The limit fits the largest record encoded as base64.
 const RESPONSE_BYTES_MAX: usize = 2 * trimaran_types::limits::BATCH_BYTES_MAX;
@@ -60,25 +59,36 @@ impl Response {
         }
     }
 
-    /// Reads the body and decodes it as JSON or MessagePack, according to its content type.
+    /// Reads the whole body, for decoding. The future is boxed to keep it out of the future of
+    /// every operation.
     ///
     /// # Errors
-    /// Fails as [`Response::bytes`] does, or if the body is not a `T`.
-    pub async fn decode<T: DeserializeOwned>(mut self) -> Result<T, CallError> {
-        let bytes = self.read_body().await?;
-        decode_body(self.headers(), &bytes, &self.address)
+    /// Fails as [`Response::bytes`] does.
+    pub fn buffer(mut self) -> BoxFuture<'static, Result<BufferedResponse, CallError>> {
+        Box::pin(async move {
+            let body = self.read_body().await?;
+            Ok(self.with_body(body))
+        })
     }
 
-    /// Decodes the body like [`Response::decode`], however long it takes to arrive.
+    /// Reads the body like [`Response::buffer`], however long it takes to arrive.
     ///
     /// # Errors
     /// Also fails if no part of the body arrives for `stall_timeout`.
-    pub async fn decode_unless_stalled<T: DeserializeOwned>(
+    pub async fn buffer_unless_stalled(
         mut self,
         stall_timeout: Duration,
-    ) -> Result<T, CallError> {
-        let bytes = self.bytes_unless_stalled(stall_timeout).await?;
-        decode_body(self.headers(), &bytes, &self.address)
+    ) -> Result<BufferedResponse, CallError> {
+        let body = self.bytes_unless_stalled(stall_timeout).await?;
+        Ok(self.with_body(body))
+    }
+
+    fn with_body(mut self, body: Bytes) -> BufferedResponse {
+        BufferedResponse {
+            headers: std::mem::take(self.http.headers_mut()),
+            body,
+            address: self.address,
+        }
     }
 
     /// Reads the body like [`Response::bytes`], however long it takes to arrive.
@@ -174,27 +184,6 @@ async fn collect_unless_stalled(
     collect_body(pin!(chunks), address).await
 }
 
-/// Decodes the body of a successful response from `address`.
-pub fn decode_body<T: DeserializeOwned>(
-    response_headers: &HeaderMap,
-    bytes: &[u8],
-    address: &str,
-) -> Result<T, CallError> {
-    let content_type = response_headers.get(CONTENT_TYPE);
-    let msgpack = headers::MSGPACK.as_bytes();
-    let decoded = if content_type.is_some_and(|it| it.as_bytes().starts_with(msgpack)) {
-        body::from_msgpack(bytes).map_err(|error| error.to_string())
-    } else {
-        // An empty response (204) is decoded as null, so that the caller can expect `()`.
-        let json = if bytes.is_empty() { b"null" } else { bytes };
-        serde_json::from_slice(json).map_err(|error| error.to_string())
-    };
-    decoded.map_err(|cause| CallError::Unreadable {
-        address: address.to_owned(),
-        cause,
-    })
-}
-
 /// Decodes the body of an error response. Any other text becomes the message, shortened.
 pub(crate) fn decode_error(status: StatusCode, bytes: &[u8]) -> ApiError {
     match serde_json::from_slice::<ErrorBody>(bytes) {
@@ -212,17 +201,6 @@ pub(crate) fn decode_error(status: StatusCode, bytes: &[u8]) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn body_is_decoded_according_to_its_content_type() {
-        let mut response_headers = HeaderMap::new();
-        assert_eq!(decode_body(&response_headers, b"7", "a:1"), Ok(7));
-        assert_eq!(decode_body(&response_headers, b"", "a:1"), Ok(()));
-        let invalid = decode_body::<u8>(&response_headers, &[7], "a:1");
-        assert!(matches!(invalid, Err(CallError::Unreadable { .. })));
-        response_headers.insert(CONTENT_TYPE, headers::MSGPACK.parse().unwrap());
-        assert_eq!(decode_body(&response_headers, &[7], "a:1"), Ok(7));
-    }
 
     #[tokio::test(start_paused = true)]
     async fn slow_body_times_out_only_if_it_stalls() {
