@@ -76,7 +76,9 @@ impl Layout {
                 Failure::failed(format!("cannot create {}: {error}", directory.display()))
             })?;
         let layout = match Self::open(directory)? {
-            Some(layout) => layout.validate_options(options)?.with_kafka_ports()?,
+            Some(layout) => layout
+                .validate_options(options)?
+                .with_kafka_ports(options.base_port)?,
             None => Self::create(directory, options)?,
         };
         layout.write_security_files()?;
@@ -147,7 +149,7 @@ impl Layout {
         let layout = Self { directory, file };
         layout.validate_directory()?;
         layout.save()?;
-        layout.with_kafka_ports()
+        layout.with_kafka_ports(options.base_port)
     }
 
     /// Allocates an id and ports for a new broker and saves them for later starts.
@@ -203,7 +205,7 @@ impl Layout {
     }
 
     /// Allocates Kafka ports unless every broker already has one.
-    fn with_kafka_ports(mut self) -> Result<Self> {
+    fn with_kafka_ports(mut self, base_port: Option<u16>) -> Result<Self> {
         if self
             .file
             .brokers
@@ -214,7 +216,7 @@ impl Layout {
         }
         let others = self.http_ports();
         let count = u16::try_from(self.file.brokers.len()).unwrap_or(u16::MAX);
-        let ports = ports::choose_for_kafka(count, &others)?;
+        let ports = ports::choose_for_kafka(count, base_port, &others)?;
         for (entry, port) in self.file.brokers.iter_mut().zip(ports) {
             entry.kafka_port = Some(port);
         }

@@ -66,7 +66,8 @@ pub(crate) struct UpArguments {
     /// Directory for data, configuration and logs. An existing cluster there is resumed.
     #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     data: PathBuf,
-    /// First of the consecutive ports to use. Default: free ports, starting at 8082 if possible.
+    /// First of the consecutive ports to use. The Kafka ports start 60 above it, if those are free.
+    /// Default: free ports, if possible from 8082, whose Kafka ports start at 9092.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     base_port: Option<u16>,
     /// Use TLS, logins, ACLs and audit logs, and write client configurations into DIR/client. A

@@ -20,6 +20,10 @@ const BASE_STEP: usize = 100;
 const PREFERRED_KAFKA_BASE: u16 = 9092;
 const FALLBACK_KAFKA_BASES: Range<u16> = 19_092..32_000;
 
+/// The distance from `--base-port` to the first Kafka port. The other ports of the largest cluster,
+/// with 20 controllers and 20 brokers, fit in between.
+const KAFKA_OFFSET: u16 = 60;
+
 /// Returns `count` consecutive free ports, starting at `base` if it is set.
 pub(super) fn choose(count: u16, base: Option<u16>) -> Result<Vec<u16>> {
     if let Some(base) = base {
@@ -32,8 +36,13 @@ pub(super) fn choose(count: u16, base: Option<u16>) -> Result<Vec<u16>> {
 }
 
 /// Returns `count` consecutive free ports for the Kafka listeners, none of which is in `others`.
-pub(super) fn choose_for_kafka(count: u16, others: &[u16]) -> Result<Vec<u16>> {
-    first_free(count, PREFERRED_KAFKA_BASE, FALLBACK_KAFKA_BASES, others)
+/// They follow the cluster's `base` port, unless that is unset or the default.
+pub(super) fn choose_for_kafka(count: u16, base: Option<u16>, others: &[u16]) -> Result<Vec<u16>> {
+    let preferred = match base {
+        None | Some(PREFERRED_BASE) => PREFERRED_KAFKA_BASE,
+        Some(base) => base.saturating_add(KAFKA_OFFSET),
+    };
+    first_free(count, preferred, FALLBACK_KAFKA_BASES, others)
 }
 
 /// Returns `count` consecutive free ports that are not in `others`, preferably directly after
@@ -98,8 +107,8 @@ mod tests {
 
     #[test]
     fn kafka_ports_avoid_already_allocated_ports() {
-        let ports = choose_for_kafka(3, &[]).unwrap();
-        let others = choose_for_kafka(3, &ports[2..]).unwrap();
+        let ports = choose_for_kafka(3, None, &[]).unwrap();
+        let others = choose_for_kafka(3, None, &ports[2..]).unwrap();
         assert!(others.iter().all(|port| !ports.contains(port)));
     }
 
