@@ -15,12 +15,11 @@ WORKDIR /source
 COPY .ci/build-tools .ci/
 RUN .ci/build-tools
 COPY . .
-# The caches hold the crates, RocksDB and the compiled dependencies. Cargo compares modification times, which COPY
-# preserves, so `last-clone` is removed to make the Makefile recompile Trimaran's own crates.
+# The caches hold the crates, RocksDB and the compiled dependencies.
 RUN --mount=type=cache,id=trimaran-registry-${TARGETARCH},target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=trimaran-build-${TARGETARCH},target=/root/.cache/trimaran,sharing=locked \
-    export CARGO_TARGET_DIR=/root/.cache/trimaran/target CARGO_PROFILE_RELEASE_DEBUG=false \
-    && rm -rf "$CARGO_TARGET_DIR/last-clone" "$CARGO_TARGET_DIR/release/package" \
+    export CARGO_TARGET_DIR=/root/.cache/trimaran/target \
+    && rm -rf "$CARGO_TARGET_DIR/release/package" \
     && make package \
     && cd "$CARGO_TARGET_DIR"/release/package/trimaran-*/ \
     && install -D -t /programs/bin trimaran-server trimaran \

@@ -7,6 +7,11 @@ on:
   pull_request:
   # The release workflow calls this one.
   workflow_call:
+    inputs:
+      archive:
+        description: The artifact with a release archive. Every suite then runs in its long form, on those programs.
+        type: string
+        required: true
 
 permissions:
   contents: read
@@ -22,7 +27,7 @@ defaults:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: ${{ inputs.archive && 360 || 120 }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -49,13 +54,24 @@ jobs:
             ~/.cache/trimaran/rocksdb-*
             ~/.cargo/registry
             ~/.m2/repository
-          key: ci-${{ hashFiles('Cargo.lock', '.ci/rocksdb', 'tests/*/pom.xml') }}
+          key: ci-${{ hashFiles('Cargo.lock', 'raft-store/compile-rocksdb', 'tests/*/pom.xml') }}
           restore-keys: ci-
+
+      - uses: actions/download-artifact@v8
+        if: inputs.archive
+        with:
+          name: ${{ inputs.archive }}
+          path: ${{ runner.temp }}/programs
 
       # The tests need root to create namespaces, mount file systems and run containers.
       - name: Run the checks
         run: |
-          sudo env HOME="$HOME" PATH="$PATH" MAVEN_OPTS="-Duser.home=$HOME" .ci/run 2>&1 | tee "$RUNNER_TEMP/ci.log"
+          checks=(.ci/run)
+          if [ -d "$RUNNER_TEMP/programs" ]; then
+              tar -xzf "$RUNNER_TEMP"/programs/*.tar.gz -C "$RUNNER_TEMP/programs" --strip-components=1
+              checks=(make test-all PROGRAMS="$RUNNER_TEMP/programs")
+          fi
+          sudo env HOME="$HOME" PATH="$PATH" MAVEN_OPTS="-Duser.home=$HOME" "${checks[@]}" 2>&1 | tee "$RUNNER_TEMP/ci.log"
 
       # .ci/run skips a suite whose tools cannot be installed. Here they all can.
       - name: Check that no suite was skipped

@@ -37,8 +37,10 @@ jobs:
           echo "image=ghcr.io/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"
 
   check:
-    needs: names
+    needs: archive
     uses: ./.github/workflows/ci.yml
+    with:
+      archive: archive-amd64
 
   archive:
     needs: names

@@ -337,10 +337,10 @@ mod tests {
 
     #[test]
     fn every_file_of_the_console_is_embedded() {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("console");
+        let directory = Path::new("console");
         let embedded = ASSETS.iter().chain([&*PAGE]);
         let embedded: BTreeSet<String> = embedded.map(|asset| asset.name.to_owned()).collect();
-        assert_eq!(file_names(&directory, ""), embedded);
+        assert_eq!(file_names(directory, ""), embedded);
     }
 
     #[tokio::test]

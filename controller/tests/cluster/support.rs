@@ -28,11 +28,12 @@ pub(crate) struct Cluster {
 /// The status and JSON body of a response.
 pub(crate) type JsonResponse = (u16, Value);
 
-/// Binds `count` listeners on free ports.
+/// Binds `count` listeners on ports that stay reserved while a controller is stopped.
 pub(crate) async fn listeners(count: usize) -> Vec<TcpListener> {
     let mut listeners = Vec::new();
     for _ in 0..count {
-        listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let port = trimaran_test_support::free_port().unwrap();
+        listeners.push(TcpListener::bind(("127.0.0.1", port)).await.unwrap());
     }
     listeners
 }

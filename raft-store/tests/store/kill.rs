@@ -23,6 +23,9 @@ struct ChildProgress {
 
 #[test]
 fn acknowledged_writes_survive_process_kill() {
+    if let Ok(path) = std::env::var(DIRECTORY_ENV_VAR) {
+        return run_child(&path);
+    }
     let directory = directory();
     let mut progress = ChildProgress::default();
     for round in 1..=10_u64 {
@@ -38,7 +41,11 @@ fn acknowledged_writes_survive_process_kill() {
 
 fn run_and_kill(path: &Path, round: u64, progress: &mut ChildProgress) {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "kill::child", "--nocapture", "--ignored"])
+        .args([
+            "--exact",
+            std::thread::current().name().unwrap(),
+            "--nocapture",
+        ])
         .env(DIRECTORY_ENV_VAR, path)
         .env(ROUND_ENV_VAR, round.to_string())
         .stdout(Stdio::piped())
@@ -113,15 +120,11 @@ fn assert_recovered(path: &Path, progress: &ChildProgress) {
     });
 }
 
-#[test]
-#[ignore = "runs only as a child process of the kill test"]
-fn child() {
-    let Ok(path) = std::env::var(DIRECTORY_ENV_VAR) else {
-        return;
-    };
+/// The part of the test that runs in a child process.
+fn run_child(path: &str) {
     let term: u64 = std::env::var(ROUND_ENV_VAR).unwrap().parse().unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(run_child_workload(Path::new(&path), term));
+    runtime.block_on(run_child_workload(Path::new(path), term));
 }
 
 fn report(text: std::fmt::Arguments<'_>) {

@@ -28,6 +28,9 @@ fn snapshot_bytes(seed: u8) -> Vec<u8> {
 
 #[test]
 fn interrupted_switch_leaves_old_or_new_snapshot() {
+    if let Ok(path) = std::env::var(DIRECTORY_ENV_VAR) {
+        return run_child(&path);
+    }
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (mut old_count, mut new_count) = (0, 0);
     for step in 1..100 {
@@ -42,7 +45,7 @@ fn interrupted_switch_leaves_old_or_new_snapshot() {
             store.close().await.unwrap();
         });
         let status = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "snapshot_switch::child", "--ignored"])
+            .args(["--exact", std::thread::current().name().unwrap()])
             .env(DIRECTORY_ENV_VAR, directory.path())
             .env(STEP_ENV_VAR, step.to_string())
             .stdout(std::process::Stdio::null())
@@ -84,12 +87,8 @@ async fn verify_current_snapshot(path: &Path) -> u64 {
     index
 }
 
-#[test]
-#[ignore = "runs only as a child process of the interrupted switch test"]
-fn child() {
-    let Ok(path) = std::env::var(DIRECTORY_ENV_VAR) else {
-        return;
-    };
+/// The part of the test that runs in a child process.
+fn run_child(path: &str) {
     let stop_at: u32 = std::env::var(STEP_ENV_VAR).unwrap().parse().unwrap();
     let completed_steps = AtomicU32::new(0);
     let steps = move |_| {
@@ -104,7 +103,7 @@ fn child() {
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
-        let store = Store::open(Path::new(&path), options).unwrap();
+        let store = Store::open(Path::new(path), options).unwrap();
         store
             .snapshots()
             .save(&meta(20), &snapshot_bytes(2))

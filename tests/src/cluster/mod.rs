@@ -1,34 +1,43 @@
-//! A cluster of real processes in a temporary directory, on free ports.
+//! Launches the real programs in temporary directories, on reserved ports.
 //!
-//! Each node can be started, killed, paused, wiped and restarted. The processes always end with the
-//! test. On failure the logs are kept and their tails are printed.
+//! A [`Cluster`] has controllers and brokers that can be started, killed, paused, wiped and
+//! restarted. To test the ways in which users start Trimaran, a [`Server`] takes its whole
+//! configuration from the test, and [`Dev`] runs `trimaran dev`. All of them wait for a
+//! [`Reservation`] and run each program as a [`Process`], which ends with the test.
 
 mod binaries;
+mod budget;
 mod command;
 mod control;
+mod dev;
 mod layout;
 mod links;
+mod namespace;
 mod node;
 mod node_name;
-mod ports;
+mod process;
 mod readiness;
 mod replica_bytes;
 mod run_directory;
 mod running;
 mod scenario;
 mod security;
+mod server;
 mod slow_disk;
-mod spawner;
 mod spec;
 
 pub use binaries::find_binary;
+pub use budget::Reservation;
+pub use dev::{Dev, has_kcat, shell_in};
+pub use namespace::{in_namespace, listening_addresses, run_command};
 pub use node::Node;
 pub use node_name::NodeName;
-pub use ports::free_port;
+pub use process::{Process, bound_command};
 pub use readiness::is_ready;
 pub use running::Cluster;
 pub use scenario::{block_on, configured_scenario, is_long_run, scenario};
 pub use security::{ADMIN, ADMIN_PASSWORD};
+pub use server::{READY_LINE, Server, local_address};
 pub use slow_disk::SlowDisk;
-pub use spawner::bound_command;
 pub use spec::{ClusterSpec, Storage};
+pub use trimaran_test_support::free_port;

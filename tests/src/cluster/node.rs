@@ -1,16 +1,16 @@
 //! [`Node`]: one process of the cluster, running or not.
 
 use std::ffi::OsString;
-use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
 use super::layout::{NodeLayout, toml};
-use super::{NodeName, find_binary, spawner};
+use super::process::read_log;
+use super::{NodeName, Process, bound_command, find_binary};
 
 /// A cluster node. Its files persist across restarts of its process.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub struct Node {
     name: NodeName,
     program: &'static str,
     layout: NodeLayout,
-    child: Option<Child>,
+    process: Option<Process>,
     extra_arguments: Vec<String>,
     environment: Vec<(String, OsString)>,
 }
@@ -33,7 +33,7 @@ impl Node {
             name,
             program: name.program(),
             layout,
-            child: None,
+            process: None,
             extra_arguments: Vec::new(),
             environment,
         }
@@ -124,51 +124,41 @@ impl Node {
 
     /// Returns the process id, or `None` if the node is not running.
     pub fn process_id(&self) -> Option<u32> {
-        self.child.as_ref().map(Child::id)
+        self.process.as_ref().map(Process::id)
     }
 
     /// Starts the process. Its output is appended to its log.
     pub fn start(&mut self) -> Result<()> {
-        if self.child.is_some() {
+        if self.process.is_some() {
             bail!("{} is already running", self.name);
         }
-        let log = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(&self.layout.log)
-            .with_context(|| format!("cannot write {}", self.layout.log.display()))?;
-        let mut command = spawner::bound_command(&find_binary(self.program)?);
+        let mut command = bound_command(&find_binary(self.program)?);
         command
             .arg("--config")
             .arg(&self.layout.config)
             .args(&self.extra_arguments)
             .env("RUST_BACKTRACE", "1")
-            .envs(self.environment.iter().cloned())
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().context("cannot share the log file")?)
-            .stderr(log);
-        self.child = Some(spawner::spawn(command).with_context(|| format!("{}", self.name))?);
+            .envs(self.environment.iter().cloned());
+        let process = Process::spawn(command, &self.layout.log);
+        self.process = Some(process.context(self.name)?);
         Ok(())
     }
 
     /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) -> Result<()> {
-        let mut child = self.take_child()?;
-        child.kill().context("cannot kill")?;
-        child.wait().context("cannot wait for a killed process")?;
+        self.process()?;
+        self.process = None;
         Ok(())
     }
 
     /// Sends SIGSTOP, which suspends the process and leaves its connections open.
     pub fn pause(&mut self) -> Result<()> {
-        self.signal(Signal::STOP)?;
-        Ok(())
+        self.process()?.signal(Signal::STOP)
     }
 
     /// Sends SIGCONT to resume a paused process.
     pub fn resume(&mut self) -> Result<()> {
-        self.signal(Signal::CONT)?;
-        Ok(())
+        self.process()?.signal(Signal::CONT)
     }
 
     /// Sends SIGTERM and waits for the process to exit.
@@ -177,34 +167,29 @@ impl Node {
     /// Fails if the node is not running or does not exit within `timeout`. After a timeout the
     /// process is left running.
     pub async fn terminate(&mut self, timeout: Duration) -> Result<ExitStatus> {
-        self.signal(Signal::TERM)?;
+        self.process()?.signal(Signal::TERM)?;
         self.wait_for_exit(timeout).await
     }
 
     /// Waits for the process to exit.
     pub async fn wait_for_exit(&mut self, timeout: Duration) -> Result<ExitStatus> {
-        let name = self.name;
-        let status = crate::until(&format!("{name} to exit"), timeout, async || {
-            let child = self.child.as_mut().context("the node is not running")?;
-            Ok(child.try_wait()?)
-        })
-        .await?;
-        self.child = None;
+        let name = self.name.to_string();
+        let status = self.process()?.wait_for_exit(&name, timeout).await?;
+        self.process = None;
         Ok(status)
     }
 
     /// Returns the exit status if the process has exited unexpectedly.
     #[must_use]
     pub fn unexpected_exit(&mut self) -> Option<ExitStatus> {
-        let child = self.child.as_mut()?;
-        let status = child.try_wait().ok()??;
-        self.child = None;
+        let status = self.process.as_mut()?.exit_status()?;
+        self.process = None;
         Some(status)
     }
 
     /// Deletes the data directory to simulate a disk replacement.
     pub fn wipe(&mut self) -> Result<()> {
-        if self.child.is_some() {
+        if self.process.is_some() {
             bail!("cannot wipe the disk of {} while it is running", self.name);
         }
         std::fs::remove_dir_all(&self.layout.data)
@@ -213,30 +198,11 @@ impl Node {
 
     /// Returns the contents of the node's log file.
     pub fn log(&self) -> String {
-        let bytes = std::fs::read(&self.layout.log).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
+        read_log(&self.layout.log)
     }
 
-    fn signal(&self, signal: Signal) -> Result<()> {
-        let child = self.child.as_ref();
-        let child = child.with_context(|| format!("{} is not running", self.name))?;
-        let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-        let pid = pid.context("invalid process id")?;
-        kill_process(pid, signal).with_context(|| format!("cannot signal {}", self.name))
-    }
-
-    fn take_child(&mut self) -> Result<Child> {
-        let child = self.child.take();
-        child.with_context(|| format!("{} is not running", self.name))
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            // Ignore errors, because the process may already have exited.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+    pub(super) fn process(&mut self) -> Result<&mut Process> {
+        let process = self.process.as_mut();
+        process.with_context(|| format!("{} is not running", self.name))
     }
 }

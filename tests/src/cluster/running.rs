@@ -10,8 +10,9 @@ use trimaran_certificates::{Authority, valid_for_days};
 
 use super::layout::lay_out;
 use super::links::Links;
+use super::process::check_for_panic;
 use super::run_directory::RunDirectory;
-use super::{ClusterSpec, Node, NodeName, is_ready};
+use super::{ClusterSpec, Node, NodeName, Reservation, is_ready};
 use crate::client::{Admin, Rest};
 
 /// Maximum wait for the cluster to become ready, allowing for a heavily loaded machine.
@@ -19,9 +20,6 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How many lines of each log are printed on failure.
 const LOG_TAIL_LINES: usize = 40;
-
-/// Maximum number of start attempts when another process has taken one of the ports.
-const START_TRIES: usize = 3;
 
 /// A cluster. Its processes are killed when it is dropped.
 #[derive(Debug)]
@@ -33,6 +31,7 @@ pub struct Cluster {
     /// Whether the harness connects with TLS.
     pub(super) is_secure: bool,
     pub(super) links: Option<Links>,
+    _reservation: Reservation,
 }
 
 impl Cluster {
@@ -51,25 +50,20 @@ impl Cluster {
         spec: &ClusterSpec,
         fill: impl Fn(&Self) -> Result<()>,
     ) -> Result<Self> {
-        for attempt in 1.. {
-            let mut cluster = Self::prepare(spec)?;
-            fill(&cluster)?;
-            cluster.start_all()?;
-            let Err(error) = cluster.wait_until_ready(START_TIMEOUT).await else {
-                return Ok(cluster);
-            };
-            let report = cluster.report();
-            if attempt < START_TRIES && is_port_clash(&report) {
-                continue;
-            }
+        let mut cluster = Self::prepare(spec)?;
+        fill(&cluster)?;
+        cluster.start_all()?;
+        if let Err(error) = cluster.wait_until_ready(START_TIMEOUT).await {
             cluster.keep_directory();
-            return Err(error.context(report));
+            return Err(error.context(cluster.report()));
         }
-        bail!("no attempt was made")
+        Ok(cluster)
     }
 
-    /// Creates the cluster's directories and configuration files without starting any node.
+    /// Creates the cluster's directories and configuration files without starting any node. It
+    /// blocks until the budget of processes allows the cluster.
     pub fn prepare(spec: &ClusterSpec) -> Result<Self> {
+        let reservation = Reservation::acquire(spec.controllers + spec.brokers);
         let directory = RunDirectory::create(spec.storage)?;
         let links = spec.has_links.then(|| Links::new(directory.path()));
         let layouts = lay_out(spec, directory.path(), links.as_ref())?;
@@ -85,6 +79,7 @@ impl Cluster {
             authority: Authority::create("test authority", valid_for_days(3_650))?,
             is_secure: false,
             links,
+            _reservation: reservation,
         };
         if spec.is_secure {
             for name in cluster.names() {
@@ -117,20 +112,10 @@ impl Cluster {
     pub async fn wait_until_node_ready(&mut self, name: NodeName, timeout: Duration) -> Result<()> {
         let http = self.http.clone();
         let address = self.url(self.node(name)?.address(), "");
-        let node = self.node_mut(name)?;
-        let mut exit_status = None;
-        crate::until(&format!("{name} to be ready"), timeout, async || {
-            if let Some(status) = node.unexpected_exit() {
-                exit_status = Some(status);
-                return Ok(Some(()));
-            }
-            is_ready(&http, &address).await.map(Some)
-        })
-        .await?;
-        match exit_status {
-            Some(status) => bail!("{name} exited with {status} before becoming ready"),
-            None => Ok(()),
-        }
+        let what = format!("{name} to be ready");
+        let poll = async || is_ready(&http, &address).await.map(Some);
+        let process = self.node_mut(name)?.process()?;
+        process.wait_until(&what, timeout, poll).await
     }
 
     /// Returns the node called `name`.
@@ -219,16 +204,8 @@ impl Cluster {
             if let Some(status) = node.unexpected_exit() {
                 bail!("{name} exited unexpectedly with {status}");
             }
-            let log = node.log();
-            if let Some(line) = log.lines().find(|line| line.contains("panicked at")) {
-                bail!("{name} panicked: {line}");
-            }
+            check_for_panic(&node.log()).context(*name)?;
         }
         Ok(())
     }
-}
-
-fn is_port_clash(report: &str) -> bool {
-    let report = report.to_lowercase();
-    report.contains("address already in use") || report.contains("address in use")
 }

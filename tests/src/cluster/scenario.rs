@@ -1,18 +1,14 @@
 //! [`scenario`]: runs a test on a fresh cluster and prints the node logs if it fails.
 
+use std::pin::{Pin, pin};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use parking_lot::Mutex;
 
 use super::{Cluster, ClusterSpec};
 
 /// Environment variable that enables the long form of every test.
 const LONG_RUN: &str = "TRIMARAN_LONG";
-
-/// Allows only one cluster at a time. Six processes saturate a small machine, so a second cluster
-/// would slow down both.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// A scenario that exceeds this is considered hung.
 const SCENARIO_TIMEOUT: Duration = Duration::from_secs(240);
@@ -29,6 +25,8 @@ pub fn block_on<T>(future: impl Future<Output = Result<T>>) -> Result<T> {
         .enable_all()
         .build()
         .context("cannot create a runtime")?;
+    // Without the future's type, tokio's code is compiled once instead of once for each test.
+    let future: Pin<&mut dyn Future<Output = Result<T>>> = pin!(future);
     runtime.block_on(future)
 }
 
@@ -55,10 +53,10 @@ pub fn configured_scenario<F>(
 ) where
     F: AsyncFnOnce(&mut Cluster) -> Result<()>,
 {
-    let _guard = ONE_AT_A_TIME.lock();
-    let started = Instant::now();
+    let mut started = Instant::now();
     let outcome = block_on(async {
         let mut cluster = Cluster::start_with_data(spec, configure).await?;
+        started = Instant::now();
         let timeout = if is_long_run() {
             SCENARIO_TIMEOUT * 4
         } else {

@@ -41,7 +41,7 @@ impl SlowDisk {
                 Ok(Some(disk))
             }
             Err(error) => {
-                println!("skipped: no C compiler found: {error}");
+                trimaran_test_support::skip(format!("no C compiler found: {error}"));
                 Ok(None)
             }
         }

@@ -7,8 +7,8 @@ use trimaran_tests::client::Login;
 use trimaran_tests::cluster::{ADMIN, ADMIN_PASSWORD, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 
-use crate::TIMEOUT;
-use crate::routes::cluster_id;
+use crate::access::TIMEOUT;
+use crate::access::routes::cluster_id;
 
 /// The kinds of caller, each of which may do what the previous one may.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,9 +11,9 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_tests::cluster::{Cluster, scenario};
 use trimaran_tests::until;
 
-use crate::TIMEOUT;
-use crate::routes::{cluster_id, get, send, url};
-use crate::tokens::TokenIssuer;
+use crate::access::TIMEOUT;
+use crate::access::routes::{cluster_id, get, send, url};
+use crate::access::tokens::TokenIssuer;
 
 #[test]
 fn open_streams_end_when_their_acl_is_removed() -> Result<()> {

@@ -1,29 +1,17 @@
 //! Checks that a cluster starts from the files in `deploy/`, with only the data directories
 //! overridden.
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, in_namespace};
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 
 #[test]
-fn a_cluster_starts_from_the_files_in_deploy() {
-    let ports = match fixed_ports() {
-        Ok(ports) => ports,
-        Err(error) => panic!("{error:#}"),
-    };
-    if let Some(port) = ports
-        .iter()
-        .find(|port| TcpListener::bind(("127.0.0.1", **port)).is_err())
-    {
-        eprintln!("skipped: port {port}, which a file in deploy/ uses, is already in use");
-        return;
-    }
-    // The empty cluster only serialises this test with the other scenarios.
-    scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| run().await);
+fn a_cluster_starts_from_the_files_in_deploy() -> Result<()> {
+    // The files have fixed ports.
+    in_namespace(6, async || run().await)
 }
 
 async fn run() -> Result<()> {
@@ -37,7 +25,7 @@ async fn run() -> Result<()> {
 
 async fn start_and_use(cluster: &mut Cluster) -> Result<()> {
     for name in cluster.names() {
-        let file = deploy_dir().join(format!("{name}.toml"));
+        let file = PathBuf::from(format!("../deploy/{name}.toml"));
         let addresses = addresses(name, &file)?;
         let node = cluster.node_mut(name)?;
         let data = node.data_path().display().to_string();
@@ -55,10 +43,6 @@ async fn start_and_use(cluster: &mut Cluster) -> Result<()> {
     workload.finish().await?;
     cluster.stop_all().await?;
     tokio::time::timeout(Duration::from_secs(1), async { cluster.check_health() }).await?
-}
-
-fn deploy_dir() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy")
 }
 
 /// Returns the client and inter-node addresses in a configuration file. A controller's address
@@ -94,22 +78,4 @@ fn addresses(name: NodeName, file: &Path) -> Result<(String, String)> {
             unquote(value("listeners.inter_node")?),
         ),
     })
-}
-
-fn fixed_ports() -> Result<Vec<u16>> {
-    let mut ports = Vec::new();
-    for id in 1..=3 {
-        for name in [NodeName::Controller(id), NodeName::Broker(id)] {
-            let file = deploy_dir().join(format!("{name}.toml"));
-            let (client, inter_node) = addresses(name, &file)?;
-            for address in [client, inter_node] {
-                let port = address
-                    .rsplit(':')
-                    .next()
-                    .context("an address without a port")?;
-                ports.push(port.parse()?);
-            }
-        }
-    }
-    Ok(ports)
 }

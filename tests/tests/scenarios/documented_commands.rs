@@ -2,9 +2,7 @@
 //! cluster.
 
 use anyhow::{Result, ensure};
-use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
-
-use super::dev_cluster::{Dev, has_kcat};
+use trimaran_tests::cluster::{Dev, has_kcat};
 
 const README: &str = include_str!("../../../README.md");
 const PAGES: [&str; 7] = [
@@ -20,22 +18,19 @@ const PAGES: [&str; 7] = [
 /// Errors that are expected when a command has nothing to do.
 const NOTHING_TO_DO: &[(&str, &str)] = &[("trimaran reassign cancel", "is not being moved")];
 
-#[test]
-fn every_documented_command_succeeds() {
-    // The empty cluster only serialises this test with the other scenarios.
-    scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| {
-        // Use one broker more than the replication factor, so that one can be drained.
-        let dev = Dev::start(&["--brokers", "4"])?;
-        let mut failures = Vec::new();
-        for command in commands() {
-            println!("$ {command}");
-            if let Err(error) = run(&dev, &command) {
-                failures.push(format!("{error:#}"));
-            }
+#[tokio::test]
+async fn every_documented_command_succeeds() -> Result<()> {
+    // Use one broker more than the replication factor, so that one can be drained.
+    let dev = Dev::start(3, 4, &[]).await?;
+    let mut failures = Vec::new();
+    for command in commands() {
+        println!("$ {command}");
+        if let Err(error) = run(&dev, &command) {
+            failures.push(format!("{error:#}"));
         }
-        ensure!(failures.is_empty(), "{}", failures.join("\n"));
-        Ok(())
-    });
+    }
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    dev.check_for_panics()
 }
 
 /// Returns the shell blocks of the README's Use section and of the documentation pages, followed by
@@ -101,7 +96,6 @@ fn before_placeholder(span: &str) -> &str {
 
 fn run(dev: &Dev, command: &str) -> Result<()> {
     if command.contains("kcat") && !has_kcat() {
-        eprintln!("skipped because kcat is not installed: {command}");
         return Ok(());
     }
     let output = dev.shell(command)?;

@@ -38,11 +38,11 @@ impl SmallDisk {
             Ok(output) if output.status.success() => Ok(Some(Self(at.to_owned()))),
             Ok(output) => {
                 let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-                println!("skipped: cannot mount a tmpfs: {reason}");
+                trimaran_test_support::skip(format!("cannot mount a tmpfs: {reason}"));
                 Ok(None)
             }
             Err(error) => {
-                println!("skipped: cannot run mount: {error}");
+                trimaran_test_support::skip(format!("cannot run mount: {error}"));
                 Ok(None)
             }
         }

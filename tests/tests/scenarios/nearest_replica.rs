@@ -9,10 +9,8 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::protocol::StrBytes;
 use trimaran_tests::client::KafkaConnection;
-use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, configured_scenario};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, configured_scenario, has_kcat};
 use trimaran_tests::until;
-
-use crate::dev_cluster::has_kcat;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPIC: &str = "near";
@@ -157,7 +155,6 @@ fn consumers_read_from_the_replica_in_their_rack() {
 /// Checks that kcat receives all six records from the broker in its rack.
 fn check_kcat(cluster: &Cluster, broker: u32) -> Result<()> {
     if !has_kcat() {
-        eprintln!("kcat is not installed, so its check is skipped");
         return Ok(());
     }
     let output = Command::new("timeout")

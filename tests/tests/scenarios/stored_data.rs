@@ -2,7 +2,7 @@
 //! `tests/data/stored` holds the archives and their acknowledged records.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use trimaran_api::controller::{BrokersResponse, FeaturesStatus, UpdateFeaturesResponse};
 use trimaran_tests::client::{Rest, end_offset};
-use trimaran_tests::cluster::{Cluster, ClusterSpec, find_binary, scenario};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, configured_scenario, find_binary};
 use trimaran_tests::until;
 use trimaran_types::{Offset, PartitionIndex};
 
@@ -67,23 +67,18 @@ fn format_2_opens_after_a_kill() {
     open(2, "killed");
 }
 
-/// Starts a cluster on an archive. The empty cluster of `scenario` provides only the runtime and the
-/// limit on parallel scenarios.
+/// Starts a cluster on an archive.
 fn open(format: u16, ending: &str) {
     let archive = &format!("format-{format}-{ending}.tar.gz");
-    scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| {
-        // The records and offsets are old, and must not expire before they are read.
-        let spec = ClusterSpec::three_and_three()
-            .broker_setting("log.initial.task.delay.ms", 86_400_000)
-            .broker_setting("offsets.retention.minutes", i32::MAX);
-        let mut cluster =
-            Cluster::start_with_data(&spec, |cluster| unpack(cluster, archive)).await?;
-        let outcome = read_and_write(&mut cluster, archive, format).await;
-        if outcome.is_err() {
-            cluster.keep_directory();
-        }
-        outcome.with_context(|| cluster.report())
-    });
+    // The records and offsets are old, and must not expire before they are read.
+    let spec = ClusterSpec::three_and_three()
+        .broker_setting("log.initial.task.delay.ms", 86_400_000)
+        .broker_setting("offsets.retention.minutes", i32::MAX);
+    configured_scenario(
+        &spec,
+        |cluster| unpack(cluster, archive),
+        async |cluster| read_and_write(cluster, archive, format).await,
+    );
 }
 
 async fn read_and_write(cluster: &mut Cluster, archive: &str, format: u16) -> Result<()> {
@@ -226,7 +221,7 @@ fn expected(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Vec<StoredReco
 }
 
 fn archives() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("data/stored")
+    PathBuf::from("data/stored")
 }
 
 /// Reads a partition up to `end`. Fails if its end offset is still below `end`.

@@ -4,10 +4,11 @@ use std::cell::Cell;
 
 use anyhow::Result;
 use rustix::process::Signal;
-use trimaran_tests::cluster::block_on;
+use trimaran_tests::cluster::{Server, block_on, in_namespace, local_address};
 
-use crate::support::client::{create_topic, expect_records, metadata, produce, wait_until_in_sync};
-use crate::support::{Server, in_namespace, local_address};
+use crate::server::support::client::{
+    create_topic, expect_records, metadata, produce, wait_until_in_sync,
+};
 
 // The ports are below the ephemeral range, so no other socket takes one while its node is down.
 const VOTERS: &str = "1@localhost:11093,2@localhost:12093,3@localhost:13093";
@@ -48,7 +49,7 @@ async fn start_three_combined_nodes() -> Result<Vec<Server>> {
 
 #[test]
 fn rolling_restart_of_combined_nodes_loses_no_record() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         let mut servers = start_three_combined_nodes().await?;
         let is_finished = Cell::new(false);
         let restarting = async {
@@ -81,7 +82,7 @@ fn rolling_restart_of_combined_nodes_loses_no_record() -> Result<()> {
 
 #[test]
 fn combined_nodes_that_stop_at_once_exit_with_status_0_and_keep_their_records() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         let mut servers = start_three_combined_nodes().await?;
         produce(SERVERS, "orders", "first").await?;
         for server in &mut servers {
@@ -99,7 +100,7 @@ fn combined_nodes_that_stop_at_once_exit_with_status_0_and_keep_their_records() 
 
 #[test]
 fn roles_run_in_separate_processes() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         let voter = "1@localhost:11093";
         let mut servers = [
             kafka_style_node(1, "controller", "CONTROLLER://localhost:11093", voter)?,

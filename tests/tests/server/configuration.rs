@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use anyhow::Result;
-use trimaran_tests::cluster::block_on;
+use trimaran_tests::cluster::{READY_LINE, Server, block_on, in_namespace, listening_addresses};
 
-use crate::support::client::{create_topic, expect_records, metadata, produce, wait_until_in_sync};
-use crate::support::{READY_LINE, Server, assert_contains, in_namespace, listening_addresses};
+use crate::server::support::assert_contains;
+use crate::server::support::client::{
+    create_topic, expect_records, metadata, produce, wait_until_in_sync,
+};
 
 /// The settings of the `server.properties` that Kafka ships, on loopback.
 const STOCK_FILE: &str = "\
@@ -42,7 +44,7 @@ log.retention.check.interval.ms=300000
 
 #[test]
 fn stock_file_works_and_each_skipped_setting_gets_one_line() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         let mut server = Server::unconfigured()?;
         std::fs::write(server.path("stock.properties"), STOCK_FILE)?;
         server.arguments.push("stock.properties".into());
@@ -106,7 +108,7 @@ fn cluster_id_variable_names_the_cluster() -> Result<()> {
 #[test]
 fn example_files_of_the_separate_programs_pass_check_config() -> Result<()> {
     block_on(async {
-        let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
+        let deploy = Path::new("../deploy").canonicalize()?;
         for role in ["broker", "controller"] {
             for id in 1..=3 {
                 let file = deploy.join(format!("{role}-{id}.toml"));
@@ -145,7 +147,7 @@ fn misspelt_variable_is_an_error_that_names_the_variable() -> Result<()> {
 
 #[test]
 fn variables_that_kubernetes_injects_are_ignored() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         let mut server = Server::unconfigured()?;
         // Kubernetes sets these for Services named `kafka` and `kafka-ui`.
         for (service, port) in [("KAFKA", "9092"), ("KAFKA_UI", "8080")] {
@@ -171,7 +173,7 @@ fn variables_that_kubernetes_injects_are_ignored() -> Result<()> {
 
 #[test]
 fn node_starts_if_its_advertised_name_does_not_resolve() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         let mut server = Server::unconfigured()?;
         server.set_variable("TRIMARAN_CONTAINER", true);
         server.set_variable("KAFKA_LOG_DIRS", server.path("data").display());
@@ -189,7 +191,7 @@ fn node_starts_if_its_advertised_name_does_not_resolve() -> Result<()> {
 
 #[test]
 fn plaintext_on_all_addresses_is_rejected_except_in_a_container() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         let mut server = Server::unconfigured()?;
         server.set("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093");
         server.set("advertised.listeners", "PLAINTEXT://localhost:9092");

@@ -10,10 +10,10 @@ use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
 use rustix::process::geteuid;
-use trimaran_tests::cluster::block_on;
+use trimaran_tests::cluster::{Server, block_on, in_namespace, local_address, run_command};
 
-use crate::support::client::{create_topic, expect_records, produce};
-use crate::support::{Server, assert_contains, in_namespace, local_address, run_command};
+use crate::server::support::assert_contains;
+use crate::server::support::client::{create_topic, expect_records, produce};
 
 /// The user that runs the server if the tests run as root, whom permissions do not restrict.
 const UNPRIVILEGED: u32 = 4242;
@@ -290,7 +290,7 @@ fn broker_starts_without_one_unwritable_log_directory() -> Result<()> {
 
 #[test]
 fn read_only_volume_is_reported_with_its_remedies() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         for mut server in all_programs()? {
             let data = server.path("data");
             fs::create_dir(&data)?;

@@ -3,16 +3,16 @@
 use std::process::Command;
 
 use anyhow::Result;
-use trimaran_tests::cluster::{block_on, find_binary};
-
-use crate::support::client::{create_topic, expect_records, produce};
-use crate::support::{
-    READY_LINE, Server, assert_contains, in_namespace, listening_addresses, local_address,
+use trimaran_tests::cluster::{
+    READY_LINE, Server, block_on, find_binary, in_namespace, listening_addresses, local_address,
 };
+
+use crate::server::support::assert_contains;
+use crate::server::support::client::{create_topic, expect_records, produce};
 
 #[test]
 fn node_without_configuration_is_durable_and_binds_only_loopback() -> Result<()> {
-    in_namespace(async || {
+    in_namespace(1, async || {
         let mut server = Server::unconfigured()?;
         server.start().await?;
         let addresses = listening_addresses()?;

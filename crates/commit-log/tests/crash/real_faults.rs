@@ -13,6 +13,7 @@ use trimaran_commit_log::{
     RetireReason, parse_partition_dir,
 };
 use trimaran_sim_disk::logs;
+use trimaran_test_support::skip;
 use trimaran_types::{LeaderEpoch, Offset};
 
 use crate::expectations::{PREALLOCATION, read_all, topic_id};
@@ -30,13 +31,6 @@ const JOURNAL: JournalLimits = JournalLimits {
     buffered_bytes_max: 100_000,
     logs_min: 1,
 };
-
-/// Reports a skipped test, or fails it if `TRIMARAN_REQUIRE_FAULTS=1`.
-fn skip(reason: &str) {
-    let is_required = std::env::var_os("TRIMARAN_REQUIRE_FAULTS").is_some_and(|value| value == "1");
-    assert!(!is_required, "TRIMARAN_REQUIRE_FAULTS=1, but {reason}");
-    println!("skipped: {reason}");
-}
 
 fn open(root: &Path) -> Result<(LogDir, Log), String> {
     let opened = logs::open_dir(Arc::new(RealDisk), root);
@@ -276,7 +270,7 @@ fn sweep(calls: &[&str], errno: &str, calls_min: usize) {
 
 fn sweep_syscalls(calls: &[&str], errno: &str, calls_min: usize, has_journal: bool) {
     if let Err(reason) = strace_works() {
-        return skip(&format!("strace cannot attach: {reason}"));
+        return skip(format!("strace cannot attach: {reason}"));
     }
     let sweep_call = |call: &&str| sweep_syscall(call, errno, has_journal);
     let injected: usize = calls.iter().map(sweep_call).sum();
@@ -384,11 +378,11 @@ pub(crate) fn command_with_tmpfs(size: &str, root: &Path) -> Option<Command> {
         }
         Ok(output) => {
             let reason = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            skip(&format!("cannot mount a private file system: {reason}"));
+            skip(format!("cannot mount a private file system: {reason}"));
             None
         }
         Err(error) => {
-            skip(&format!("cannot run unshare: {error}"));
+            skip(format!("cannot run unshare: {error}"));
             None
         }
     }

@@ -266,11 +266,11 @@ fn kafka_reads_every_kind_of_file() {
         "txnindex-checksums",
     ];
     assert!(ours.kinds.iter().eq(expected.iter()), "{ours:?}");
-    let check = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/kafka-dump/check");
+    let check = Path::new("../../tests/kafka-dump/check");
     let output = Command::new(check).arg(root.path()).output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     if output.status.code() == Some(CANNOT_RUN) {
-        println!("skipped: {errors}");
+        trimaran_test_support::skip(errors);
         return;
     }
     assert!(output.status.success(), "{errors}");

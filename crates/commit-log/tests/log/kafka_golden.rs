@@ -22,7 +22,7 @@ const BATCHES: i64 = 90;
 const LATER: Timestamp = Timestamp(NOW.0 + 30 * 24 * 3_600_000);
 
 fn golden() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
+    PathBuf::from("tests/golden")
 }
 
 /// Returns a rig with the settings that Kafka used for the log.

@@ -18,8 +18,7 @@ const WRITERS: [&str; 2] = ["java", "librdkafka"];
     reason = "the test reads its batches from files"
 )]
 fn read(writer: &str, codec: &str) -> RecordBatch {
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data");
-    let bytes = std::fs::read(format!("{dir}/{writer}-{codec}.batch")).unwrap();
+    let bytes = std::fs::read(format!("tests/data/{writer}-{codec}.batch")).unwrap();
     RecordBatch::parse(Bytes::from(bytes)).unwrap()
 }
 

@@ -10,7 +10,7 @@ use trimaran_tests::until;
 use super::case::{Case, Role};
 use super::client::Client;
 use super::{INTRUDER, Mode};
-use crate::TIMEOUT;
+use crate::access::TIMEOUT;
 
 /// The events of both brokers, by the name of the user.
 type Events = BTreeMap<String, Vec<Value>>;

@@ -13,7 +13,7 @@ use kafka_protocol::records::{
 use trimaran_security::acl::{self, CLUSTER_NAME, Operation, PatternType, ResourceType};
 
 use super::row::{Need, Permission, Row};
-use crate::message::text;
+use crate::access::message::text;
 
 /// The types of the resources that requests use, except subjects, which the Kafka protocol lacks.
 pub(super) const RESOURCE_TYPES: [ResourceType; 4] = [

@@ -13,8 +13,8 @@ use trimaran_tests::cluster::{Cluster, NodeName};
 
 use super::case::Resources;
 use super::row::{Consequence, HttpRequest, KafkaRequest, Need, Request, Row};
-use crate::message::{error_codes, message, numbers_after};
-use crate::routes::{Route, served_routes, url};
+use crate::access::message::{error_codes, message, numbers_after};
+use crate::access::routes::{Route, served_routes, url};
 
 /// One way to send a row's request.
 #[derive(Debug, Clone, Default)]

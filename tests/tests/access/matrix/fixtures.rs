@@ -17,10 +17,10 @@ use trimaran_tests::until;
 
 use super::case::{Case, RESOURCE_TYPES, Resources, new_acl};
 use super::{CONCURRENCY, NEIGHBOUR};
-use crate::TIMEOUT;
-use crate::message::{error_codes, message, text};
-use crate::routes::{cluster_id, get, send, url};
-use crate::tokens::TokenIssuer;
+use crate::access::TIMEOUT;
+use crate::access::message::{error_codes, message, text};
+use crate::access::routes::{cluster_id, get, send, url};
+use crate::access::tokens::TokenIssuer;
 
 /// A timeout that does not expire during the test.
 const LONG_MS: i32 = 600_000;

@@ -17,7 +17,7 @@ use super::fixtures::Fixture::{
 };
 use super::row::Consequence::DenialWith;
 use super::row::{KafkaRequest, Request, Row};
-use crate::message::{message, text};
+use crate::access::message::{message, text};
 
 const TIMEOUT_MS: i32 = 15_000;
 

@@ -22,7 +22,7 @@ use trimaran_security::acl::ResourceType;
 use trimaran_tests::client::Login;
 use trimaran_tests::cluster::{ADMIN, Cluster, scenario};
 
-use crate::tokens::TokenIssuer;
+use crate::access::tokens::TokenIssuer;
 use case::{Case, MISSING, Resources, Role};
 use client::{Client, Form, Outcome};
 use row::{Need, Request, Row};

@@ -8,8 +8,8 @@ use serde_json::Value;
 use trimaran_tests::client::Login;
 use trimaran_tests::cluster::{ADMIN, ADMIN_PASSWORD, Cluster};
 
-use crate::message::{error_codes, message};
-use crate::routes::get;
+use crate::access::message::{error_codes, message};
+use crate::access::routes::get;
 
 /// Returns one line for each part of the metadata, each group, and each end of each log. The logs
 /// include those in which the coordinators store groups, HTTP consumers and transactions.

@@ -14,10 +14,10 @@ use trimaran_tests::cluster::{ADMIN, ADMIN_PASSWORD, Cluster, NodeName};
 use trimaran_tests::until;
 
 use super::{Run, Source};
-use crate::TIMEOUT;
-use crate::message::{error_codes, message, text};
-use crate::routes::{cluster_id, url};
-use crate::tokens::TokenIssuer;
+use crate::access::TIMEOUT;
+use crate::access::message::{error_codes, message, text};
+use crate::access::routes::{cluster_id, url};
+use crate::access::tokens::TokenIssuer;
 
 /// The user whose SCRAM credentials the test chooses.
 pub(super) const SCRAM_USER: &str = "carol";

@@ -20,9 +20,9 @@ use reqwest::RequestBuilder;
 use trimaran_tests::cluster::{ADMIN_PASSWORD, Cluster, NodeName, scenario};
 use trimaran_tests::until;
 
-use crate::TIMEOUT;
-use crate::routes::get;
-use crate::tokens::TokenIssuer;
+use crate::access::TIMEOUT;
+use crate::access::routes::get;
+use crate::access::tokens::TokenIssuer;
 use search::Secrets;
 
 const PLANTED: &str = "the planted value";

@@ -6,8 +6,8 @@ use trimaran_tests::client::Login;
 use trimaran_tests::cluster::{Cluster, NodeName, find_binary};
 
 use super::{Run, Source, clients};
-use crate::TIMEOUT;
-use crate::tokens::TokenIssuer;
+use crate::access::TIMEOUT;
+use crate::access::tokens::TokenIssuer;
 
 const PASSWORD: &str = "TRIMARAN_PASSWORD";
 const TOKEN: &str = "TRIMARAN_TOKEN";

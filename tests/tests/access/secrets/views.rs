@@ -10,9 +10,9 @@ use trimaran_tests::cluster::{ADMIN, ADMIN_PASSWORD, Cluster, NodeName};
 
 use super::Run;
 use super::clients::{SCRAM_USER, call};
-use crate::inter_node::readable_paths;
-use crate::message::{message, text};
-use crate::routes::{cluster_id, get, served_routes};
+use crate::access::inter_node::readable_paths;
+use crate::access::message::{message, text};
+use crate::access::routes::{cluster_id, get, served_routes};
 
 const MEDIA_TYPES: [&str; 2] = ["application/json", headers::MSGPACK];
 

@@ -1,24 +1,17 @@
 //! `trimaran dev --secure`: the CLI, kcat and curl work with the files that it writes.
 
 use anyhow::{Result, ensure};
-use trimaran_tests::cluster::{Cluster, ClusterSpec, scenario};
+use trimaran_tests::cluster::{Dev, has_kcat};
 
 use super::words;
-use crate::dev_cluster::{Dev, has_kcat};
 
-const SIZE: &str = "--controllers 1 --brokers 1";
 const CLIENT_FILES: &str = ".trimaran-dev/client";
 const AS_ALICE: &str = "--user alice --password-file alice.password";
 const CHECK: &str = "trimaran acl check --principal alice --operation write --topic orders";
 
-#[test]
-fn secure_dev_cluster_enforces_acls_and_keeps_its_password() {
-    // The empty cluster only serialises this test with the other scenarios.
-    scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| run());
-}
-
-fn run() -> Result<()> {
-    let mut dev = Dev::start(&words(&format!("--secure {SIZE}")))?;
+#[tokio::test]
+async fn secure_dev_cluster_enforces_acls_and_keeps_its_password() -> Result<()> {
+    let mut dev = Dev::start(1, 1, &["--secure"]).await?;
     expect_output(&dev, "trimaran whoami", "User:admin")?;
     let curl = format!("curl -fsS -K {CLIENT_FILES}/curl.conf https://localhost:8082/v1/whoami");
     expect_output(&dev, &curl, "User:admin")?;
@@ -49,8 +42,6 @@ fn run() -> Result<()> {
             "echo from-admin | kcat -F {CLIENT_FILES}/kcat.conf -P -t orders"
         ))?;
         expect_failure(&dev, produce_with_kcat, "Topic authorization failed")?;
-    } else {
-        eprintln!("kcat is not installed, so its commands are skipped");
     }
 
     dev.run("trimaran acl add --principal alice --producer --topic ord --prefix")?;
@@ -67,14 +58,15 @@ fn run() -> Result<()> {
     let show_password = format!("cat {CLIENT_FILES}/admin.password");
     let password = dev.run(&show_password)?;
     // The folder remembers that it is secure.
-    dev.restart(&words(SIZE))?;
+    dev.restart().await?;
     ensure!(
         dev.run(&show_password)? == password,
         "the password has changed"
     );
     expect_output(&dev, &curl, "User:admin")?;
     dev.run(&produce_with_cli)?;
-    expect_output(&dev, "trimaran health --wait 60s", "HEALTHY")
+    expect_output(&dev, "trimaran health --wait 60s", "HEALTHY")?;
+    dev.check_for_panics()
 }
 
 fn expect_output(dev: &Dev, command: &str, text: &str) -> Result<()> {

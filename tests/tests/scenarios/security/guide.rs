@@ -1,10 +1,9 @@
 //! Runs the commands of the security guide, from an empty directory to a secured cluster.
 
 use anyhow::{Result, ensure};
-use trimaran_tests::cluster::{Cluster, ClusterSpec, free_port, scenario};
+use trimaran_tests::cluster::{Reservation, free_port, has_kcat, shell_in};
 
-use crate::dev_cluster::{has_kcat, shell_in};
-use crate::documented_commands::{inline_commands_in, scripts_in};
+use crate::scenarios::documented_commands::{inline_commands_in, scripts_in};
 
 const GUIDE: &str = include_str!("../../../../docs/security.md");
 const THREAT_MODEL: &str = include_str!("../../../../SECURITY.md");
@@ -16,38 +15,35 @@ const PROLOGUE: &str = "trap 'kill -KILL $(jobs -p) || true; wait' EXIT\nset -x\
 const EPILOGUE: &str = "grep 'reloaded TLS certificates' broker-1.log\ntrimaran health\n";
 
 #[test]
-fn guide_leads_from_an_empty_directory_to_a_secured_cluster() {
-    // The empty cluster only serialises this test with the other scenarios.
-    scenario(&ClusterSpec::new(0, 0), async |_: &mut Cluster| {
-        let dir = tempfile::tempdir()?;
-        let output = shell_in(dir.path(), &script()?)?;
-        let stdout = String::from_utf8_lossy(&output.stdout);
-        let log = |name: &str| std::fs::read_to_string(dir.path().join(name)).unwrap_or_default();
-        ensure!(
-            output.status.success(),
-            "{}{}{stdout}{}",
-            log("controller-1.log"),
-            log("broker-1.log"),
-            String::from_utf8_lossy(&output.stderr)
-        );
-        let end_offset = format!("\"end_offset\":{}", u8::from(has_kcat()));
-        for expected in [
-            "HEALTHY",
-            "ALLOWED",
-            &end_offset,
-            "\"resource_name\":\"payments\"",
-        ] {
-            ensure!(stdout.contains(expected), "no {expected} in {stdout}");
-        }
-        Ok(())
-    });
+fn guide_leads_from_an_empty_directory_to_a_secured_cluster() -> Result<()> {
+    let _reservation = Reservation::acquire(2);
+    let dir = tempfile::tempdir()?;
+    let output = shell_in(dir.path(), &script()?)?;
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let log = |name: &str| std::fs::read_to_string(dir.path().join(name)).unwrap_or_default();
+    ensure!(
+        output.status.success(),
+        "{}{}{stdout}{}",
+        log("controller-1.log"),
+        log("broker-1.log"),
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let end_offset = format!("\"end_offset\":{}", u8::from(has_kcat()));
+    for expected in [
+        "HEALTHY",
+        "ALLOWED",
+        &end_offset,
+        "\"resource_name\":\"payments\"",
+    ] {
+        ensure!(stdout.contains(expected), "no {expected} in {stdout}");
+    }
+    Ok(())
 }
 
 /// Returns the guide's shell blocks as one script that uses free ports.
 fn script() -> Result<String> {
     let mut script = PROLOGUE.to_owned();
     if !has_kcat() {
-        eprintln!("kcat is not installed, so its command is skipped");
         script.push_str("kcat() { cat; }\n");
     }
     let mut blocks: String = scripts_in(GUIDE).chain([EPILOGUE]).collect();

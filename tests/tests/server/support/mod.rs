@@ -1,13 +1,16 @@
-//! Starts servers, sends them Kafka requests, and isolates tests in namespaces.
+//! A Kafka client and assertions for the tests of `trimaran-server`.
 
 pub(crate) mod client;
-mod namespace;
-mod server;
 
 use std::time::Duration;
 
-pub(crate) use namespace::{in_namespace, listening_addresses, run_command};
-pub(crate) use server::{READY_LINE, Server, assert_contains, local_address};
-
 /// The limit on every wait. It is generous because a loaded machine must not fail a test.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Asserts that `text` contains each of `parts`.
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "'{part}' is missing from:\n{text}");
+    }
+}

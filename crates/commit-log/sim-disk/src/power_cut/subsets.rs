@@ -35,15 +35,9 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Raises the limits for long test runs and lowers them for debug builds.
+    /// Raises the limits for long test runs.
     fn scaled_for_run(self) -> Self {
-        if cfg!(debug_assertions) && !crate::is_long() {
-            Self {
-                exhaustive_trees_max: self.exhaustive_trees_max.min(1 << 5),
-                pairs_max: self.pairs_max.min(1),
-                random_subsets: self.random_subsets.min(1),
-            }
-        } else if crate::is_long() {
+        if crate::is_long() {
             Self {
                 exhaustive_trees_max: self.exhaustive_trees_max.max(1 << 14),
                 pairs_max: usize::MAX,

@@ -46,7 +46,7 @@ fn parse_errors(key: &str, value: &str) -> Vec<ConfigError> {
 
 /// Returns the string literals of the roles' parsers that have the form of a key.
 fn keys_in_parser_sources() -> BTreeSet<String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = Path::new("../..");
     let mut files = vec![root.join("crates/transport/src/tls/settings.rs")];
     for directory in ["broker/src/server/config", "controller/src/config"] {
         let entries = std::fs::read_dir(root.join(directory)).unwrap();

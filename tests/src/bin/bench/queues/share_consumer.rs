@@ -1,13 +1,12 @@
 //! Runs `ShareWorkers.java`, and starts the Apache Kafka cluster that it is compared on.
 
-use std::fs::File;
 use std::io::ErrorKind;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
-use trimaran_tests::cluster::{bound_command, free_port};
+use trimaran_tests::cluster::{Process, bound_command, free_port};
 
 use crate::options::Options;
 use crate::statistics::median;
@@ -116,7 +115,7 @@ impl Jars {
     }
 
     /// Formats the directory `data` and starts a node on it. Its other files are beside `data`.
-    fn start_kafka(&self, data: &Path, properties: &str) -> Result<KafkaNode> {
+    fn start_kafka(&self, data: &Path, properties: &str) -> Result<Process> {
         let file = data.with_extension("properties");
         std::fs::write(&file, properties)?;
         let output = self
@@ -125,22 +124,9 @@ impl Jars {
             .arg(&file)
             .output()?;
         ensure!(output.status.success(), "formatting failed: {output:?}");
-        let log = File::create(data.with_extension("log"))?;
         let mut command = self.java();
         command.arg("kafka.Kafka").arg(file);
-        command.stdout(log.try_clone()?).stderr(log);
-        Ok(KafkaNode(command.spawn()?))
-    }
-}
-
-/// A Kafka process, which is killed on drop.
-struct KafkaNode(Child);
-
-impl Drop for KafkaNode {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already ended.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        Process::spawn(command, &data.with_extension("log"))
     }
 }
 

@@ -1,6 +1,8 @@
-//! Checks that every workspace dependency has an explanatory comment and is used.
+//! Checks that every workspace dependency has an explanatory comment and is used, and that the
+//! programs and the tests share one build of it.
 
 use std::collections::BTreeSet;
+use std::process::Command;
 
 use super::workspace::{metadata, root};
 
@@ -41,6 +43,29 @@ fn every_listed_dependency_is_used_by_some_crate() {
     assert!(
         unused.is_empty(),
         "unused workspace dependencies: {unused:?}"
+    );
+}
+
+#[test]
+fn tests_enable_no_further_features_of_the_programs_dependencies() {
+    let packages_with_features = |edges: &str| -> BTreeSet<String> {
+        let output = Command::new(env!("CARGO"))
+            .args(["tree", "--workspace", "--locked", "--prefix=none"])
+            .args(["--format={p} {f}", "--edges", edges])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let text = String::from_utf8(output.stdout)
+            .unwrap()
+            .replace(" (*)", "");
+        text.lines().map(str::to_owned).collect()
+    };
+    let programs = packages_with_features("normal,build");
+    let tests = packages_with_features("normal,build,dev");
+    let compiled_twice: Vec<_> = programs.difference(&tests).collect();
+    assert!(
+        compiled_twice.is_empty(),
+        "a dev-dependency adds features to {compiled_twice:?}; enable them in tests/Cargo.toml too"
     );
 }
 

@@ -15,4 +15,3 @@ mod sizes;
 mod table;
 mod topic_admin;
 mod unavailable;
-mod wildcard_listeners;

@@ -270,8 +270,19 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {
+        name: "test-support",
+        internal: &[],
+        external: ExternalCrates::Only(&[]),
+    },
+    Rule {
+        name: "tidy",
+        internal: &[],
+        external: ExternalCrates::Only(&["cargo_metadata"]),
+    },
+    Rule {
         name: "tests",
         internal: &[
+            "test-support",
             "types",
             "security",
             "certificates",
@@ -338,20 +349,21 @@ fn forbidden_dependencies(
     for dependency in &package.dependencies {
         let name = dependency.name.as_str();
         let is_for_tests = dependency.kind == DependencyKind::Development;
-        let allowed = if is_for_tests && name == "trimaran-sim-disk" {
-            true
-        } else if internal.contains(name) {
-            rule.internal
-                .contains(&name.strip_prefix("trimaran-").unwrap_or(name))
-        } else if is_for_tests {
-            // A crate's tests may use any external crate.
-            true
-        } else {
-            match rule.external {
-                ExternalCrates::Only(these) => these.contains(&name),
-                ExternalCrates::AnyExcept(these) => !these.contains(&name),
-            }
-        };
+        let allowed =
+            if is_for_tests && ["trimaran-sim-disk", "trimaran-test-support"].contains(&name) {
+                true
+            } else if internal.contains(name) {
+                rule.internal
+                    .contains(&name.strip_prefix("trimaran-").unwrap_or(name))
+            } else if is_for_tests {
+                // A crate's tests may use any external crate.
+                true
+            } else {
+                match rule.external {
+                    ExternalCrates::Only(these) => these.contains(&name),
+                    ExternalCrates::AnyExcept(these) => !these.contains(&name),
+                }
+            };
         if !allowed {
             violations.push(format!("{} must not depend on {name}", rule.name));
         }

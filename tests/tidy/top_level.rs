@@ -1,10 +1,9 @@
 //! Detects stray files in the repository root.
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
 use std::process::Command;
 
-use super::workspace::{metadata, root};
+use super::workspace::{has_git_clone, metadata, root};
 
 /// The allowed top-level entries other than workspace members.
 const NON_CRATE_ENTRIES: &[&str] = &[
@@ -34,17 +33,13 @@ const NON_CRATE_ENTRIES: &[&str] = &[
 
 #[test]
 fn repository_root_has_no_stray_files() {
+    if !has_git_clone() {
+        return;
+    }
     let listed = Command::new("git")
         .args(["ls-files", "-z"])
         .current_dir(root())
         .output();
-    if listed
-        .as_ref()
-        .is_err_and(|it| it.kind() == ErrorKind::NotFound)
-    {
-        // Without git, the tracked files cannot be listed.
-        return;
-    }
     let listed = listed.expect("git should list the tracked files");
     assert!(listed.status.success(), "{listed:?}");
     let listed = String::from_utf8(listed.stdout).expect("file names should be UTF-8");

@@ -11,3 +11,4 @@ mod directories;
 mod file_defaults;
 mod single_node;
 mod support;
+mod wildcard_listeners;

@@ -1,56 +1,52 @@
 //! [`Server`]: a server process with its own temporary directory.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
-use trimaran_tests::cluster::{bound_command, find_binary, free_port};
-use trimaran_tests::until;
 
-use super::TIMEOUT;
+use super::process::{check_for_panic, read_log};
+use super::{Process, Reservation, bound_command, find_binary, free_port};
+
+/// The limit on every wait. It is generous because a loaded machine must not fail a test.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The text that `trimaran-server` logs once all its roles serve.
-pub(crate) const READY_LINE: &str = "Kafka Server started";
+pub const READY_LINE: &str = "Kafka Server started";
 
 /// Returns a loopback address with an unused port.
-pub(crate) fn local_address() -> Result<String> {
+pub fn local_address() -> Result<String> {
     Ok(format!("127.0.0.1:{}", free_port()?))
-}
-
-/// Asserts that `text` contains each of `parts`.
-#[track_caller]
-pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "'{part}' is missing from:\n{text}");
-    }
 }
 
 /// A server that can be started repeatedly. The public fields apply at the next start. Dropping it
 /// kills the process and prints its log, which the test runner shows if the test fails.
-pub(crate) struct Server {
+pub struct Server {
     /// The executable's name.
-    pub(crate) program: &'static str,
+    pub program: &'static str,
     /// The content of the properties file. If it is empty, the server gets no file.
-    pub(crate) properties: BTreeMap<String, String>,
-    pub(crate) arguments: Vec<String>,
+    pub properties: BTreeMap<String, String>,
+    /// The arguments after those that name the properties file.
+    pub arguments: Vec<String>,
     /// The whole environment, apart from `PATH`.
-    pub(crate) variables: BTreeMap<String, String>,
+    pub variables: BTreeMap<String, String>,
     /// The uid and gid to run as, if not this process's.
-    pub(crate) user: Option<u32>,
+    pub user: Option<u32>,
     /// The address at which clients reach the Kafka listener.
-    pub(crate) address: String,
+    pub address: String,
+    process: Option<Process>,
     directory: TempDir,
-    child: Option<Child>,
+    _reservation: Reservation,
 }
 
 impl Server {
     /// Returns a `trimaran-server` without any configuration.
-    pub(crate) fn unconfigured() -> Result<Self> {
+    pub fn unconfigured() -> Result<Self> {
         Ok(Self {
             program: "trimaran-server",
             properties: BTreeMap::new(),
@@ -59,12 +55,13 @@ impl Server {
             user: None,
             address: "localhost:9092".to_owned(),
             directory: tempfile::tempdir()?,
-            child: None,
+            process: None,
+            _reservation: Reservation::acquire(1),
         })
     }
 
     /// Returns a single combined node on free loopback ports, with its data in `self.path("data")`.
-    pub(crate) fn combined() -> Result<Self> {
+    pub fn combined() -> Result<Self> {
         let mut server = Self::unconfigured()?;
         let (kafka, controller) = (local_address()?, local_address()?);
         let (http, inter_node) = (local_address()?, local_address()?);
@@ -82,7 +79,7 @@ impl Server {
     }
 
     /// Returns a `trimaran-controller` that is the only voter, with its data in `self.path("data")`.
-    pub(crate) fn controller(address: &str) -> Result<Self> {
+    pub fn controller(address: &str) -> Result<Self> {
         let mut server = Self::unconfigured()?;
         server.program = "trimaran-controller";
         server.set("node.id", "1");
@@ -92,7 +89,7 @@ impl Server {
     }
 
     /// Returns a `trimaran-broker` on free loopback ports, with its data in `self.path("data")`.
-    pub(crate) fn broker(controller: &str) -> Result<Self> {
+    pub fn broker(controller: &str) -> Result<Self> {
         let mut server = Self::unconfigured()?;
         server.program = "trimaran-broker";
         server.address = local_address()?;
@@ -106,23 +103,23 @@ impl Server {
     }
 
     /// Returns a path in the server's temporary directory, which is also its working directory.
-    pub(crate) fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
     /// Sets a key of the properties file.
-    pub(crate) fn set(&mut self, key: &str, value: impl ToString) {
+    pub fn set(&mut self, key: &str, value: impl ToString) {
         self.properties.insert(key.to_owned(), value.to_string());
     }
 
     /// Sets an environment variable.
-    pub(crate) fn set_variable(&mut self, name: &str, value: impl ToString) {
+    pub fn set_variable(&mut self, name: &str, value: impl ToString) {
         self.variables.insert(name.to_owned(), value.to_string());
     }
 
     /// Starts the process with an empty log, and does not wait for it.
-    pub(crate) fn spawn(&mut self) -> Result<()> {
-        ensure!(self.child.is_none(), "the server is already running");
+    pub fn spawn(&mut self) -> Result<()> {
+        ensure!(self.process.is_none(), "the server is already running");
         let program = find_binary(self.program)?.canonicalize()?;
         let mut command = bound_command(&program);
         command.current_dir(self.directory.path());
@@ -144,27 +141,25 @@ impl Server {
             fs::write(self.path("server.properties"), lines.concat())?;
             command.args(["--config", "server.properties"]);
         }
-        let log = File::create(self.path("server.log"))?;
+        let log = self.path("server.log");
+        fs::write(&log, "")?;
         command
             .args(&self.arguments)
             .env_clear()
             .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
-            .envs(&self.variables)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log);
-        self.child = Some(command.spawn()?);
+            .envs(&self.variables);
+        self.process = Some(Process::spawn(command, &log)?);
         Ok(())
     }
 
     /// Starts the process and waits until it serves.
-    pub(crate) async fn start(&mut self) -> Result<()> {
+    pub async fn start(&mut self) -> Result<()> {
         self.spawn()?;
         self.wait_until_ready().await
     }
 
     /// Waits until the process serves. A `trimaran-controller` only has to listen.
-    pub(crate) async fn wait_until_ready(&mut self) -> Result<()> {
+    pub async fn wait_until_ready(&mut self) -> Result<()> {
         let text = match self.program {
             "trimaran-broker" => ": serving",
             "trimaran-controller" => "controller starts",
@@ -174,34 +169,28 @@ impl Server {
     }
 
     /// Waits until the log contains `text`, and fails at once if the process exits without it.
-    pub(crate) async fn wait_for_log(&mut self, text: &str) -> Result<()> {
+    pub async fn wait_for_log(&mut self, text: &str) -> Result<()> {
         let what = format!("the log line '{text}'");
-        let is_logged = until(&what, TIMEOUT, async || {
-            let has_exited = self.child()?.try_wait()?.is_some();
-            let is_logged = self.log().contains(text);
-            Ok((is_logged || has_exited).then_some(is_logged))
-        });
-        ensure!(is_logged.await?, "the server exited before '{text}'");
-        Ok(())
+        let log = self.path("server.log");
+        let poll = async || Ok(read_log(&log).contains(text).then_some(()));
+        self.process()?.wait_until(&what, TIMEOUT, poll).await
     }
 
     /// Sends a signal to the process.
-    pub(crate) fn signal(&mut self, signal: Signal) -> Result<()> {
-        Ok(kill_process(Pid::from_child(self.child()?), signal)?)
+    pub fn signal(&mut self, signal: Signal) -> Result<()> {
+        self.process()?.signal(signal)
     }
 
     /// Waits for the process to exit. Returns its status, or `None` if a signal ended it.
-    pub(crate) async fn wait_for_exit(&mut self) -> Result<Option<i32>> {
-        let exit = until("the server to exit", TIMEOUT, async || {
-            Ok(self.child()?.try_wait()?)
-        });
-        let status = exit.await?;
-        self.child = None;
+    pub async fn wait_for_exit(&mut self) -> Result<Option<i32>> {
+        let status = self.process()?.wait_for_exit("the server", TIMEOUT).await?;
+        self.process = None;
+        check_for_panic(&self.log())?;
         Ok(status.code())
     }
 
     /// Sends SIGTERM, and fails unless the process exits with status 0.
-    pub(crate) async fn stop(&mut self) -> Result<()> {
+    pub async fn stop(&mut self) -> Result<()> {
         self.signal(Signal::TERM)?;
         let status = self.wait_for_exit().await?;
         ensure!(status == Some(0), "the exit status is {status:?}");
@@ -209,13 +198,13 @@ impl Server {
     }
 
     /// Sends SIGKILL and waits for the process to exit.
-    pub(crate) async fn kill(&mut self) -> Result<()> {
+    pub async fn kill(&mut self) -> Result<()> {
         self.signal(Signal::KILL)?;
         self.wait_for_exit().await.map(drop)
     }
 
     /// Runs the process until it exits by itself with `expected`, and returns its output.
-    pub(crate) async fn run_until_exit(&mut self, expected: i32) -> Result<String> {
+    pub async fn run_until_exit(&mut self, expected: i32) -> Result<String> {
         self.spawn()?;
         let status = self.wait_for_exit().await?;
         ensure!(status == Some(expected), "the exit status is {status:?}");
@@ -223,29 +212,24 @@ impl Server {
     }
 
     /// Returns the standard output and standard error of the latest start.
-    pub(crate) fn log(&self) -> String {
-        fs::read_to_string(self.path("server.log")).unwrap_or_default()
+    pub fn log(&self) -> String {
+        read_log(&self.path("server.log"))
     }
 
     /// Returns the lines of the log that contain `text`.
-    pub(crate) fn log_lines(&self, text: &str) -> Vec<String> {
+    pub fn log_lines(&self, text: &str) -> Vec<String> {
         let log = self.log();
         let lines = log.lines().filter(|line| line.contains(text));
         lines.map(str::to_owned).collect()
     }
 
-    fn child(&mut self) -> Result<&mut Child> {
-        self.child.as_mut().context("the server is not running")
+    fn process(&mut self) -> Result<&mut Process> {
+        self.process.as_mut().context("the server is not running")
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            // The process may already have exited.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
         eprintln!("--- {} at {}\n{}", self.program, self.address, self.log());
     }
 }

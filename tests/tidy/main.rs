@@ -5,6 +5,7 @@
 //! commit message.
 
 mod arrows;
+mod build_scripts;
 mod dependencies;
 mod docs;
 mod function_lengths;

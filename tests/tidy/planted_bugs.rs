@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::workspace::root;
+use super::workspace::{has_git_clone, root};
 
 const BUGS_MIN: usize = 15;
 
@@ -45,6 +45,9 @@ fn apply_errors(patches: &str) -> Option<String> {
 
 #[test]
 fn planted_bugs_apply_together() {
+    if !has_git_clone() {
+        return;
+    }
     let mut patches = read(&root().join("tests/simulation/select-bug.patch"));
     assert_eq!(apply_errors(&patches), None, "update select-bug.patch");
     for (name, patch) in bugs() {
