@@ -22,7 +22,7 @@ async fn broker_state(cluster: &Cluster, index: usize, broker: u32) -> Option<(S
 
 #[tokio::test(flavor = "multi_thread")]
 async fn silent_broker_is_fenced_and_unfenced_by_next_heartbeat() {
-    let cluster = Cluster::start(3, "broker.session.timeout.ms = 400").await;
+    let cluster = Cluster::start_with_stable_leader("broker.session.timeout.ms = 3000").await;
     let broker_addresses = broker_addresses(2).await;
     let leader = cluster.leader().await;
     let first = cluster.join(leader, 1, broker_addresses[0]).await;
@@ -59,7 +59,7 @@ async fn silent_broker_is_fenced_and_unfenced_by_next_heartbeat() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_broker_process_is_fenced_immediately() {
-    let cluster = Cluster::start(3, "broker.session.timeout.ms = 60000").await;
+    let cluster = Cluster::start_with_stable_leader("broker.session.timeout.ms = 60000").await;
     let leader = cluster.leader().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -256,7 +256,7 @@ async fn bad_requests_return_descriptive_errors() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_changes_all_succeed() {
-    let cluster = Cluster::start(3, "broker.session.timeout.ms = 60000").await;
+    let cluster = Cluster::start_with_stable_leader("broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(1).await;
     let index = cluster.follower().await;
     cluster.join(index, 1, broker_addresses[0]).await;

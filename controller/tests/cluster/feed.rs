@@ -28,7 +28,7 @@ async fn fetch_page(cluster: &Cluster, index: usize, query: &str) -> MetadataLog
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaying_the_feed_builds_the_same_image() {
-    let cluster = Cluster::start(3, "broker.session.timeout.ms = 60000").await;
+    let cluster = Cluster::start_with_stable_leader("broker.session.timeout.ms = 60000").await;
     let broker_addresses = broker_addresses(3).await;
     let leader = cluster.leader().await;
     for broker in 1..=3 {

@@ -14,6 +14,8 @@ use trimaran_controller::{Controller, ControllerConfig};
 /// The time after which a waiting test fails.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
 
+const ELECTION_TIMEOUT: &str = "controller.quorum.election.timeout.ms";
+
 pub(crate) struct Cluster {
     pub(crate) controllers: Vec<Option<Controller>>,
     pub(crate) addresses: Vec<SocketAddr>,
@@ -65,9 +67,13 @@ pub(crate) fn config(
         .enumerate()
         .map(|(index, address)| format!("{}@{address}", index + 1))
         .collect();
+    let election_timeout = match settings.contains(ELECTION_TIMEOUT) {
+        true => String::new(),
+        false => format!("{ELECTION_TIMEOUT} = 500"),
+    };
     let text = format!(
         "node.id = {}\nmetadata.log.dir = '{}'\ncontroller.quorum.voters = '{}'\n\
-         controller.quorum.election.timeout.ms = 500\n{settings}\n",
+         {election_timeout}\n{settings}\n",
         index + 1,
         directory.display(),
         voters.join(",")
@@ -92,6 +98,12 @@ pub(crate) fn init_logging() {
 impl Cluster {
     pub(crate) async fn start(count: usize, settings: &str) -> Self {
         Self::start_with_client(count, settings, "http", http()).await
+    }
+
+    /// Starts three controllers for a test without a failover. A busy machine would otherwise cause
+    /// one, and the changes in flight would fail.
+    pub(crate) async fn start_with_stable_leader(settings: &str) -> Self {
+        Self::start(3, &format!("{ELECTION_TIMEOUT} = 10000\n{settings}")).await
     }
 
     pub(crate) async fn start_with_client(
