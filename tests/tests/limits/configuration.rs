@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, block_on, free_port};
+use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, Reservation, block_on, free_port};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -47,6 +47,8 @@ const ROWS: &[Row] = &[
 
 #[test]
 fn invalid_configuration_is_rejected_with_key_and_reason() {
+    // Without this, each case would wait for the budget again.
+    let _reservation = Reservation::acquire(1);
     let outcome = block_on(async {
         for (name, setting, fragments) in ROWS {
             let output = failed_start_log(*name, &[setting]).await?;
@@ -64,6 +66,8 @@ fn invalid_configuration_is_rejected_with_key_and_reason() {
 
 #[test]
 fn non_loopback_listener_requires_allow_insecure() {
+    // Without this, each case would wait for the budget again.
+    let _reservation = Reservation::acquire(1);
     let outcome = block_on(async {
         for (name, key) in [
             (CONTROLLER, "listeners"),
