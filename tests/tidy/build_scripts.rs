@@ -152,6 +152,24 @@ fn crate_that_contains_its_path_is_compiled_in_each_clone() {
 }
 
 #[test]
+fn clippy_uses_the_configuration_of_each_clone() {
+    let target = temporary_directory();
+    let checkouts = [("other", true), ("text", false)].map(|(disallowed, passes)| {
+        let checkout = Checkout::new(&target, "a");
+        checkout.write_main("{ let text = library::TEXT; text.len() }");
+        checkout.write(
+            "clippy.toml",
+            &format!("disallowed-names = ['{disallowed}']"),
+        );
+        (checkout, passes)
+    });
+    for (checkout, passes) in &checkouts {
+        let output = checkout.cached("cargo clippy -- -D clippy::disallowed_names");
+        assert_eq!(output.status.success(), *passes, "{output:?}");
+    }
+}
+
+#[test]
 fn test_report_counts_failures_skips_and_crashes() {
     let target = temporary_directory();
     let checkout = Checkout::new(&target, "a");
