@@ -49,7 +49,7 @@ FROM scratch
 COPY --from=system / /
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # Group 0 can write to the data directories, because OpenShift runs containers with an arbitrary user in that group.
-# /bitnami/kafka/data is the default data directory if a KAFKA_CFG_ variable is set.
+# /bitnami/kafka/data is the default data directory if it is on a volume.
 # Testcontainers' modules for Confluent's images call the files in /etc/confluent. The empty ones have nothing to do,
 # because the server reads the variables itself.
 RUN groupadd --gid 1000 trimaran \

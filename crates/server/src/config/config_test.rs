@@ -12,6 +12,10 @@ impl Host for FakeHost {
         self.0.iter().any(|it| Path::new(it) == path)
     }
 
+    fn is_on_volume(&self, path: &Path) -> bool {
+        path.starts_with("/var/lib/kafka/data") || self.0.iter().any(|it| path.starts_with(it))
+    }
+
     fn is_own_name(&self, name: &str) -> bool {
         name == "broker"
     }
@@ -398,7 +402,7 @@ fn metadata_directory_cannot_abandon_an_existing_log() {
 }
 
 #[test]
-fn bitnami_variables_select_its_volume_unless_the_data_is_elsewhere() {
+fn container_uses_the_mounted_volume_unless_the_data_is_elsewhere() {
     let directory = |variable, files| {
         metadata_directory(load_on(&[IN_CONTAINER, variable], &FakeHost(files)).unwrap())
     };
@@ -406,7 +410,10 @@ fn bitnami_variables_select_its_volume_unless_the_data_is_elsewhere() {
         "/bitnami/kafka/data/controller",
         "/var/lib/kafka/data/controller",
     );
-    assert_eq!(directory("KAFKA_CFG_NODE_ID=0", &[]), bitnami);
+    for variable in ["KAFKA_CFG_NODE_ID=0", "KAFKA_NODE_ID=0"] {
+        assert_eq!(directory(variable, &[]), apache);
+        assert_eq!(directory(variable, &["/bitnami"]), bitnami);
+    }
     assert_eq!(
         directory("KAFKA_NODE_ID=0", &["/bitnami/kafka/data/meta.properties"]),
         bitnami
@@ -476,5 +483,33 @@ fn security_settings_without_effect_are_skipped() {
     assert_rejected(
         &["KAFKA_SSL_CLIENT_AUTH=required"],
         "only to listeners with TLS",
+    );
+}
+
+#[test]
+fn mounted_file_does_not_abandon_the_data_in_the_default_directory() {
+    let abandoned = |files| {
+        topology::abandoned_directory(("log.dirs", "/new"), Platform::Container, &FakeHost(files))
+    };
+    const OLD: &str = "/bitnami/kafka/data/meta.properties";
+    assert_eq!(abandoned(&[OLD]), Some("/bitnami/kafka/data"));
+    assert_eq!(abandoned(&[OLD, "/new/meta.properties"]), None);
+    assert_eq!(abandoned(&[]), None);
+}
+
+#[test]
+fn container_reads_bitnamis_file_and_warns_of_a_directory_without_a_volume() {
+    let host = FakeHost(&["/bitnami/kafka/config/server.properties"]);
+    let error = load_on(&[IN_CONTAINER], &host).unwrap_err().to_string();
+    assert!(
+        error.starts_with("cannot use /bitnami/kafka/config/"),
+        "{error}"
+    );
+    let config = load_on(&[IN_CONTAINER, "KAFKA_LOG_DIRS=/tmp/logs"], &FakeHost(&[])).unwrap();
+    assert!(
+        config
+            .notes()
+            .iter()
+            .any(|it| it.starts_with("/tmp/logs is not on a volume"))
     );
 }

@@ -12,6 +12,8 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) trait Host {
     /// Returns whether `path` exists.
     fn exists(&self, path: &Path) -> bool;
+    /// Returns whether `path` is on another mount than the root directory. It need not exist.
+    fn is_on_volume(&self, path: &Path) -> bool;
 
     /// Returns whether `name` resolves to an address of this machine other than loopback.
     fn is_own_name(&self, name: &str) -> bool;
@@ -23,6 +25,12 @@ pub(super) struct ThisMachine;
 impl Host for ThisMachine {
     fn exists(&self, path: &Path) -> bool {
         path.exists()
+    }
+
+    fn is_on_volume(&self, path: &Path) -> bool {
+        let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+        let mut points = mounts.lines().filter_map(|line| line.split(' ').nth(4));
+        points.any(|point| point != "/" && path.starts_with(point.replace("\\040", " ")))
     }
 
     fn is_own_name(&self, name: &str) -> bool {

@@ -35,6 +35,18 @@ const CONTAINER_VARIABLE: &str = "TRIMARAN_CONTAINER";
 /// The file that the apache/kafka image reads if it is mounted.
 const CONTAINER_FILE: &str = "/mnt/shared/config/server.properties";
 
+/// The other places at which users of Apache's, Confluent's and Bitnami's images mount their file, in
+/// ascending order of precedence.
+const OTHER_CONTAINER_FILES: [&str; 7] = [
+    "/opt/kafka/config/server.properties",
+    "/opt/kafka/config/kraft/server.properties",
+    "/etc/kafka/server.properties",
+    "/opt/bitnami/kafka/config/server.properties",
+    "/opt/bitnami/kafka/config/kraft/server.properties",
+    "/bitnami/kafka/config/kraft/server.properties",
+    "/bitnami/kafka/config/server.properties",
+];
+
 /// The places that settings come from, in ascending order of precedence.
 #[derive(Default)]
 pub struct Sources {
@@ -107,16 +119,7 @@ impl NodeConfig {
 
     fn load_on(sources: &Sources, host: &dyn Host) -> Result<Self, InvalidConfig> {
         let platform = Platform::detect(sources);
-        let mounted = Some(Path::new(CONTAINER_FILE));
-        let mounted = mounted.filter(|it| platform.is_container() && host.exists(it));
-        let mut values = Values::default();
-        let mut notes = Vec::new();
-        if let Some(path) = sources.file.as_deref().or(mounted) {
-            let unusable = |error| InvalidConfig(format!("cannot use {}: {error}", path.display()));
-            for (key, value) in trimaran_config::read_file(path).map_err(unusable)? {
-                values.set(&key, value, Source::File);
-            }
-        }
+        let (mut values, mut notes) = read_files(sources.file.as_deref(), platform, host)?;
         if !sources.ignores_variables {
             let read_file = |path: &Path| std::fs::read_to_string(path);
             let environment = environment::read(&sources.variables, &read_file);
@@ -143,6 +146,47 @@ impl NodeConfig {
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
+}
+
+/// Reads the file that the command line names, or else every file that is mounted into the container.
+/// Also returns notes for the operator.
+fn read_files(
+    named: Option<&Path>,
+    platform: Platform,
+    host: &dyn Host,
+) -> Result<(Values, Vec<String>), InvalidConfig> {
+    let (mut values, mut notes) = (Values::default(), Vec::new());
+    let mounted = OTHER_CONTAINER_FILES
+        .iter()
+        .chain([&CONTAINER_FILE])
+        .map(Path::new);
+    let mounted =
+        mounted.filter(|it| platform.is_container() && named != Some(it) && host.exists(it));
+    for path in mounted.chain(named) {
+        let file = path.display();
+        if named.is_some_and(|it| it != path) {
+            notes.push(format!(
+                "skipped {file}: the command line names another file"
+            ));
+            continue;
+        }
+        // Earlier releases did not read the other files, and stored their data in the default directory.
+        let may_abandon_data = named.is_none() && path != Path::new(CONTAINER_FILE);
+        let unusable = |error| InvalidConfig(format!("cannot use {file}: {error}"));
+        for (key, value) in trimaran_config::read_file(path).map_err(unusable)? {
+            if may_abandon_data
+                && let Some(directory) =
+                    topology::abandoned_directory((&key, &value), platform, host)
+            {
+                notes.push(format!(
+                    "skipped {key} in {file}: the data is in {directory}; move it to {value}"
+                ));
+            } else {
+                values.set(&key, value, Source::File);
+            }
+        }
+    }
+    Ok((values, notes))
 }
 
 /// Returns one line for each reason, because Kubernetes injects dozens of variables for one reason.

@@ -31,6 +31,9 @@ pub(super) fn configure(
     let topology = Topology::take(&mut values, roles, &listeners, platform, host);
     let mut topology = topology.map_err(one)?;
     notes.insert(0, topology.describe());
+    if platform.is_container() {
+        notes.extend(topology.describe_volatile_directories(host));
+    }
     let logging = take_logging(&mut values, &mut topology.broker).map_err(one)?;
     let is_consent_waived = platform.is_container() && !values.has(ALLOW_INSECURE);
     if let Some(entry) = values.take(ALLOW_INSECURE) {

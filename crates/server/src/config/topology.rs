@@ -194,6 +194,23 @@ impl Topology {
         Ok(())
     }
 
+    /// Returns a warning for each data directory that would be lost with the container.
+    pub(super) fn describe_volatile_directories(&self, host: &dyn Host) -> Vec<String> {
+        let logs = self
+            .broker
+            .get("log.dirs")
+            .filter(|_| self.roles.has_broker());
+        let metadata = self
+            .controller
+            .get(METADATA_DIRECTORY)
+            .filter(|_| self.roles.has_controller());
+        let directories = logs.into_iter().flat_map(elements).chain(metadata);
+        let volatile = directories.filter(|it| !host.is_on_volume(Path::new(it)));
+        volatile
+            .map(|it| format!("{it} is not on a volume, so its data is lost with the container"))
+            .collect()
+    }
+
     /// Describes the roles and directories, which may be defaults that the operator did not write.
     pub(super) fn describe(&self) -> String {
         let id = self.broker.get("node.id").unwrap_or_default();
@@ -217,20 +234,41 @@ impl Topology {
     }
 }
 
-/// Returns the default of `log.dirs`. In a container, a directory with data is preferred, so that
-/// renaming the variables does not start an empty cluster.
+/// Returns the default of `log.dirs`. In a container, it is the directory that has data, or else the one
+/// with a volume. The image declares a volume for Apache's directory, so only one for Bitnami's shows
+/// the user's choice.
 fn default_directory(platform: Platform, host: &dyn Host) -> &'static str {
-    let [preferred, other] = match platform {
+    let candidates = match platform {
         Platform::Machine => return DATA_DIRECTORY,
         Platform::Container => [CONTAINER_DATA_DIRECTORY, BITNAMI_DATA_DIRECTORY],
         Platform::BitnamiContainer => [BITNAMI_DATA_DIRECTORY, CONTAINER_DATA_DIRECTORY],
     };
-    let has_data = |it: &str| host.exists(&Path::new(it).join("meta.properties"));
-    if has_data(other) && !has_data(preferred) {
-        other
-    } else {
-        preferred
+    match candidates.into_iter().find(|it| has_data(host, it)) {
+        Some(directory) => directory,
+        None if host.is_on_volume(Path::new(BITNAMI_DATA_DIRECTORY)) => BITNAMI_DATA_DIRECTORY,
+        None => CONTAINER_DATA_DIRECTORY,
     }
+}
+
+fn has_data(host: &dyn Host, directory: &str) -> bool {
+    let files = ["meta.properties", "controller/meta.properties"];
+    files
+        .iter()
+        .any(|file| host.exists(&Path::new(directory).join(file)))
+}
+
+/// Returns the default directory if it has data, and the setting would replace it with empty ones.
+pub(super) fn abandoned_directory(
+    (key, value): (&str, &str),
+    platform: Platform,
+    host: &dyn Host,
+) -> Option<&'static str> {
+    if !["log.dirs", "log.dir", METADATA_DIRECTORY].contains(&key)
+        || elements(value).any(|it| has_data(host, it))
+    {
+        return None;
+    }
+    Some(default_directory(platform, host)).filter(|it| has_data(host, it))
 }
 
 /// Takes `node.id`. Only a node that names no other voter has a default.
