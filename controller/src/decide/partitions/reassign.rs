@@ -16,8 +16,7 @@ use trimaran_api::controller::{
 };
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{
-    BrokerRegistration, ChangeReason, MetadataImage, MetadataRecord, MetadataVersion, PartitionRef,
-    PartitionState,
+    ChangeReason, MetadataImage, MetadataRecord, MetadataVersion, PartitionRef, PartitionState,
 };
 use trimaran_types::limits::REPLICATION_FACTOR_MAX;
 use trimaran_types::{BrokerId, KafkaError, PartitionEpoch, PartitionIndex, TopicName};
@@ -238,7 +237,7 @@ fn check_target(
     Ok(())
 }
 
-/// Checks that `broker` can host a new replica of the partition.
+/// Checks that `broker` can host a new replica of the partition. As in Kafka, it need not be running.
 fn check_receiver(
     view: &MetadataImage,
     full_replicas: &FullReplicas,
@@ -246,13 +245,8 @@ fn check_receiver(
     name: &str,
 ) -> Result<(), DecisionError> {
     let registered = view.brokers.get(broker);
-    let broker_matches = |test: fn(&BrokerRegistration) -> bool| registered.is_some_and(test);
-    let cause = if broker_matches(|registration| registration.directories.is_empty()) {
+    let cause = if registered.is_some_and(|it| it.directories.is_empty()) {
         "has no online log directory"
-    } else if broker_matches(|registration| registration.fenced) {
-        "is fenced; start it first"
-    } else if broker_matches(|registration| registration.in_controlled_shutdown) {
-        "is shutting down; start it again first"
     } else if view.is_cordoned(broker) {
         "is cordoned and gets no new replicas"
     } else if full_replicas.is_full(view, broker) {

@@ -116,7 +116,7 @@ fn cluster_default(view: &MetadataImage, key: &str, built_in: i64) -> i64 {
         .unwrap_or(built_in)
 }
 
-/// Returns the brokers that can host new replicas. Fenced brokers may be followers.
+/// Returns the brokers that can host new replicas. Fenced and stopping brokers may be followers.
 fn usable_brokers(view: &MetadataImage) -> Vec<UsableBroker> {
     view.brokers
         .iter()
@@ -124,7 +124,7 @@ fn usable_brokers(view: &MetadataImage) -> Vec<UsableBroker> {
         .map(|broker| UsableBroker {
             id: broker.broker_id,
             rack: broker.rack.clone(),
-            fenced: broker.fenced,
+            fenced: !broker.is_active(),
         })
         .collect()
 }

@@ -6,12 +6,10 @@ use crate::{BrokerRegistration, MetadataImage};
 /// The replication factor if the cluster sets no `default.replication.factor`.
 const BUILT_IN: i64 = 3;
 
-/// Whether new replicas may be placed on the broker. A fenced broker qualifies, because it catches up
-/// when it returns.
+/// Whether new replicas may be placed on the broker. A fenced or stopping broker qualifies, because
+/// it catches up when it returns.
 pub fn can_take_replicas(image: &MetadataImage, broker: &BrokerRegistration) -> bool {
-    !broker.in_controlled_shutdown
-        && !broker.directories.is_empty()
-        && !image.is_cordoned(broker.broker_id)
+    !broker.directories.is_empty() && !image.is_cordoned(broker.broker_id)
 }
 
 /// Returns the replication factor for a new topic that does not specify one.
