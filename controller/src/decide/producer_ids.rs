@@ -1,5 +1,7 @@
 //! [`allocate_producer_ids`]: allocates a block of ids that a broker assigns to idempotent producers.
 
+use std::ops::Range;
+
 use trimaran_api::controller::{ProducerIdBlock, ProducerIdsRequest};
 use trimaran_metadata::record::ProducerIds;
 use trimaran_metadata::{MetadataImage, MetadataRecord};
@@ -12,16 +14,25 @@ use super::{Decision, DecisionError};
 /// when it stops.
 const BLOCK_SIZE: u64 = 1_000;
 
-/// Allocates the next block to a broker. Ids are never reused.
+/// The range of a cluster's first id. Kafka counts from 0, and a producer that moves here from another
+/// cluster keeps its id. If a local producer had the same one, their batches would pass for duplicates.
+/// The upper bound keeps ids exact as JSON numbers.
+const FIRST_IDS: Range<u64> = 1 << 40..1 << 52;
+
+/// Allocates the next block to a broker. Ids are never reused. The random `seed` selects the first block.
 ///
 /// # Errors
 /// Fails if the broker is not registered with this epoch, or if the ids are exhausted.
 pub(crate) fn allocate_producer_ids(
     view: &MetadataImage,
     request: &ProducerIdsRequest,
+    seed: u64,
 ) -> Result<Decision<ProducerIdBlock>, DecisionError> {
     registration_with_epoch(view, request.broker_id, request.broker_epoch)?;
-    let first = view.producer_ids.next_producer_id;
+    let first = match view.producer_ids.next_producer_id {
+        0 => FIRST_IDS.start + seed % (FIRST_IDS.end - FIRST_IDS.start),
+        next => next,
+    };
     let next = first.saturating_add(BLOCK_SIZE);
     if next > ProducerId::FIRST_KEY_DERIVED.0.unsigned_abs() {
         let message = format!("no producer ids are left after {first}");
@@ -54,7 +65,7 @@ mod tests {
                 broker_id: BrokerId(broker),
                 broker_epoch: world.epoch(broker),
             };
-            let decision = allocate_producer_ids(&world.image, &request).unwrap();
+            let decision = allocate_producer_ids(&world.image, &request, 7).unwrap();
             let block = world.commit(decision);
             assert_eq!((block.first, block.end), (next, next + BLOCK_SIZE));
             next = block.end;
@@ -63,7 +74,7 @@ mod tests {
             broker_id: BrokerId(1),
             broker_epoch: BrokerEpoch(0),
         };
-        let error = allocate_producer_ids(&world.image, &stale).unwrap_err();
+        let error = allocate_producer_ids(&world.image, &stale, 7).unwrap_err();
         assert_eq!(error.error, KafkaError::StaleBrokerEpoch);
     }
 }
