@@ -50,7 +50,7 @@ enum QuorumCommand {
         #[arg(value_name = "N")]
         controller: u64,
     },
-    /// Recover from one surviving controller after a majority is permanently lost. Shows the data
+    /// Recover after a majority of the controllers, or all of them, are permanently lost. Shows the data
     /// loss and prompts for confirmation.
     Recover(RecoverArguments),
 }
@@ -59,11 +59,11 @@ enum QuorumCommand {
 /// directory.
 #[derive(Debug, Args)]
 struct RecoverArguments {
-    /// The surviving controller's metadata.log.dir on this machine. The controller must be stopped.
+    /// The metadata.log.dir of a stopped controller on this machine. With --image, it may be empty.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// The log directory of a stopped broker, whose metadata is used if it is newer. May be
-    /// repeated.
+    /// The log directory of a stopped broker, or a file from 'trimaran metadata save'. May be
+    /// repeated; the most recent metadata is used.
     #[arg(long = "image", value_name = "LOG_DIR")]
     images: Vec<PathBuf>,
     /// Skip the confirmation prompt.

@@ -139,11 +139,32 @@ impl SnapshotBody {
     /// # Errors
     /// Fails like [`Self::chunk`], or if the length or checksum does not match.
     pub fn read_all_blocking(&self) -> Result<Vec<u8>, SnapshotReadError> {
-        let mut bytes = Vec::new();
-        for number in 0..self.pointer.chunks {
-            bytes.extend_from_slice(&self.chunk_blocking(number)?);
-        }
-        let (length, checksum) = (bytes.len() as u64, crc32c::crc32c(&bytes));
+        self.read_chunks_blocking(|chunks| chunks.collect::<Vec<_>>().concat())
+    }
+
+    /// Passes the chunks to `read` one at a time, and returns its result once their length and checksum are
+    /// verified. Blocks the calling thread.
+    ///
+    /// # Errors
+    /// Fails like [`Self::read_all_blocking`].
+    pub fn read_chunks_blocking<T>(
+        &self,
+        read: impl FnOnce(&mut dyn Iterator<Item = Vec<u8>>) -> T,
+    ) -> Result<T, SnapshotReadError> {
+        let (mut length, mut checksum, mut status) = (0, 0, Ok(()));
+        let chunks = (0..self.pointer.chunks).map_while(|number| {
+            let chunk = self
+                .chunk_blocking(number)
+                .map_err(|error| status = Err(error))
+                .ok()?;
+            length += chunk.len() as u64;
+            checksum = crc32c::crc32c_append(checksum, &chunk);
+            Some(chunk)
+        });
+        let mut chunks = chunks.fuse();
+        let result = read(&mut chunks);
+        chunks.for_each(drop);
+        status?;
         if length != self.pointer.length || checksum != self.pointer.checksum {
             let sequence = self.pointer.sequence;
             return Err(SnapshotReadError::Mismatch {
@@ -152,7 +173,7 @@ impl SnapshotBody {
                 checksum,
             });
         }
-        Ok(bytes)
+        Ok(result)
     }
 
     /// Runs [`Self::read_all_blocking`] on a blocking thread.

@@ -229,6 +229,41 @@ impl MetadataDirectory {
         Self::open(path, node_id, None)
     }
 
+    /// Locks a directory that need not exist or have an identity yet. Blocks.
+    ///
+    /// # Errors
+    /// Fails if it holds the data of another product or role, or if its controller is running.
+    pub(crate) fn create_and_lock(path: &Path) -> Result<File, DirectoryError> {
+        check_data_directory(path, DirectoryRole::Controller)?;
+        create_private_directory(path).map_err(io_error("create", path))?;
+        sync_parents(path, |parent| File::open(parent)?.sync_all())
+            .map_err(io_error("sync the parents of", path))?;
+        lock(path)
+    }
+
+    /// Gives the directory a new identity in `cluster_id`, and deletes its log. Blocks.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub(crate) fn reset(&mut self, cluster_id: ClusterId) -> Result<(), DirectoryError> {
+        self.store(MetaProperties {
+            cluster_id: Some(cluster_id),
+            ..MetaProperties::generated(self.properties.node_id)
+        })?;
+        let log = self.raft_path();
+        for removed in [
+            fs::remove_file(log.with_extension("synced-end")),
+            fs::remove_dir_all(&log),
+        ] {
+            if let Err(cause) = removed
+                && cause.kind() != io::ErrorKind::NotFound
+            {
+                return Err(io_error("delete", &log)(cause));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the identity of the directory.
     pub(crate) fn properties(&self) -> &MetaProperties {
         &self.properties

@@ -68,7 +68,7 @@ mod tests {
             broker_id: BrokerId(2),
             broker_epoch: world.epoch(2),
         };
-        let block = allocate_producer_ids(&world.image, &request).unwrap();
+        let block = allocate_producer_ids(&world.image, &request, 7).unwrap();
         world.commit(block);
         let before = &world.image;
         let after = build_recovery_snapshot(before, 40, 9).image().unwrap();

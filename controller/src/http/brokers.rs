@@ -429,8 +429,9 @@ pub(super) async fn alter_configs(State(app): State<Arc<App>>, request: Request)
 pub(super) async fn producer_ids(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
     on_leader(&app, request, ADMIN_WAIT, |call| async move {
         let request: ProducerIdsRequest = call.message()?;
+        let seed: u64 = rand::random();
         let proposal = call.propose(Confirm::Quorum, move |view| {
-            allocate_producer_ids(view, &request)
+            allocate_producer_ids(view, &request, seed)
         });
         call.respond(&proposal.await?)
     })

@@ -220,16 +220,18 @@ pub(super) async fn snapshot(
     node.snapshots()
         .check_history(&head.meta)
         .map_err(raft_stopped_error)?;
-    let image = read_image(&body).await.map_err(|error| {
-        tracing::error!(
-            %error,
-            "cannot read a metadata snapshot from the active controller, which will resend it"
-        );
-        HttpError::from(ApiError::kafka(
-            KafkaError::CorruptMessage,
-            error.to_string(),
-        ))
-    })?;
+    let image = read_image(&body, &node.published().image())
+        .await
+        .map_err(|error| {
+            tracing::error!(
+                %error,
+                "cannot read a metadata snapshot from the active controller, which will resend it"
+            );
+            HttpError::from(ApiError::kafka(
+                KafkaError::CorruptMessage,
+                error.to_string(),
+            ))
+        })?;
     tracing::info!(bytes = head.length, last = ?head.meta.last_log_id, "received a snapshot");
     let data = ImageSnapshot {
         body,

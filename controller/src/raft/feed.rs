@@ -82,6 +82,7 @@ pub(crate) async fn read_page(node: &RaftNode, query: &MetadataLogQuery) -> Resu
         entries: Vec::new(),
         next: from,
         applied_end,
+        history: node.published().image().history(),
         snapshot: None,
     };
     let mut page = Page {
@@ -186,9 +187,9 @@ pub(crate) async fn image_at(node: &RaftNode, index: u64) -> Result<MetadataImag
         .as_ref()
         .map_or(0, |stored| stored.meta.last_log_id.map_or(0, |id| id.index));
     let image = match stored {
-        Some(stored) if earliest_index <= index => {
-            read_image(&stored.body).await.map_err(storage_error)?
-        }
+        Some(stored) if earliest_index <= index => read_image(&stored.body, &current_image)
+            .await
+            .map_err(storage_error)?,
         // Nothing has been purged yet, so replay from the first entry.
         _ if node.log_start() == 0 && node.published().readable_log_start() == 0 => {
             MetadataImage::default()

@@ -202,7 +202,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let is_from_leader = snapshot.image.is_some();
         let image = match snapshot.image {
             Some(image) => image,
-            None => read_image(&snapshot.body).await?,
+            None => read_image(&snapshot.body, &self.image).await?,
         };
         if image.position.index != meta.last_log_id.map_or(0, |log_id| log_id.index) {
             return Err(io::Error::new(
@@ -242,17 +242,20 @@ fn current_snapshot(
     })
 }
 
-/// Reads and decodes the image in a stored snapshot on a blocking thread.
+/// Reads and decodes the image in a stored snapshot on a blocking thread. It shares the texts
+/// of its schemas with `known`.
 ///
 /// # Errors
 /// Fails if the snapshot is missing or corrupt, or contains a record that this build does not
 /// support.
-pub(crate) async fn read_image(body: &SnapshotBody) -> Result<MetadataImage, io::Error> {
-    let body = body.clone();
+pub(crate) async fn read_image(
+    body: &SnapshotBody,
+    known: &MetadataImage,
+) -> Result<MetadataImage, io::Error> {
+    let (body, known) = (body.clone(), known.clone());
     trimaran_runtime::spawn_blocking(move || {
-        let bytes = body.read_all_blocking().map_err(io::Error::other)?;
-        Snapshot::decode(&bytes)
-            .and_then(|snapshot| snapshot.image())
+        body.read_chunks_blocking(|chunks| Snapshot::image_from_parts(chunks, &known))
+            .map_err(io::Error::other)?
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     })
     .await
@@ -266,16 +269,35 @@ pub(crate) struct ImageSnapshotBuilder {
     snapshots: SnapshotStore<TypeConfig, StoredCodec>,
 }
 
+impl ImageSnapshotBuilder {
+    /// Encodes and stores the image one part at a time, and makes it the current snapshot.
+    async fn save(&self) -> Result<SnapshotBody, io::Error> {
+        let image = self.image.clone();
+        let parts =
+            trimaran_runtime::spawn_blocking(move || Snapshot::from_image(&image).into_parts());
+        let (mut parts, mut writer) = (
+            parts.await.map_err(io::Error::other)?,
+            self.snapshots.writer(),
+        );
+        while let (Some(part), rest) =
+            trimaran_runtime::spawn_blocking(move || (parts.next(), parts))
+                .await
+                .map_err(io::Error::other)?
+        {
+            writer.write(&part.map_err(io::Error::other)?).await?;
+            parts = rest;
+        }
+        let body = writer.finish().await?;
+        self.snapshots.switch_to(&self.meta, &body).await?;
+        Ok(body)
+    }
+}
+
 impl RaftSnapshotBuilder<TypeConfig> for ImageSnapshotBuilder {
     type SnapshotData = ImageSnapshot;
 
     async fn build_snapshot(&mut self) -> Result<ImageRaftSnapshot, io::Error> {
-        let image = self.image.clone();
-        let bytes = trimaran_runtime::spawn_blocking(move || Snapshot::from_image(&image).encode())
-            .await
-            .map_err(io::Error::other)?
-            .map_err(io::Error::other)?;
-        match self.snapshots.save(&self.meta, &bytes).await {
+        match self.save().await {
             Ok(body) => Ok(RaftSnapshot {
                 meta: self.meta.clone(),
                 snapshot: ImageSnapshot { body, image: None },

@@ -6,18 +6,23 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use serde::Serialize;
 use tokio::runtime::Runtime;
 
 use super::offline::{Recovery, RecoveryError};
+use super::restore::MetadataCopy;
+
+const NEXT_STEPS: &str = "Start it, then add other controllers, each with an empty directory: \
+    trimaran quorum add N@HOST:PORT";
 
 /// The arguments of the `recover` command.
 #[derive(Debug, Clone, Args)]
 pub struct RecoverArguments {
-    /// The metadata.log.dir of the surviving controller, which must be stopped.
+    /// The metadata.log.dir of a stopped controller. With --image, it may be empty.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// The log directory of a stopped broker, whose metadata is used if it is newer. May be
-    /// repeated.
+    /// The log directory of a stopped broker, or a file from 'trimaran metadata save'. May be
+    /// repeated; the most recent metadata is used.
     #[arg(long = "image", value_name = "LOG_DIR")]
     images: Vec<PathBuf>,
     /// Do not ask for confirmation.
@@ -45,28 +50,50 @@ pub fn recover(runtime: &Runtime, arguments: RecoverArguments) -> ExitCode {
 
 /// Runs the command. Returns false if the operator declined.
 async fn run(arguments: RecoverArguments) -> Result<bool, RecoveryError> {
-    let recovery = Recovery::open(arguments.directory, &arguments.images).await?;
-    let report = recovery.report();
-    let id = report.controller_id;
-    if arguments.json {
-        let text = serde_json::to_string_pretty(report).map_err(io::Error::from)?;
-        println!("{text}");
-    } else {
-        println!("{}", report.text());
+    let (directory, images) = (&arguments.directory, &arguments.images);
+    match (
+        Recovery::open(directory.clone(), images).await,
+        images.split_first(),
+    ) {
+        (Err(error), Some((first, others))) if error.is_log_absent() => {
+            let copy = MetadataCopy::newest(first, others)?;
+            let report = copy.report();
+            if !arguments.approve(&report, &report.text())? {
+                return Ok(arguments.dry_run);
+            }
+            copy.stage(directory)?;
+            eprintln!("This controller is now the only voter. {NEXT_STEPS}");
+        }
+        (opened, _) => {
+            let (recovery, report) = opened?;
+            if !arguments.approve(&report, &report.text())? {
+                return Ok(arguments.dry_run);
+            }
+            recovery.execute().await?;
+            let id = report.controller_id;
+            eprintln!("Controller {id} is now the only voter. {NEXT_STEPS}");
+        }
     }
-    if arguments.dry_run {
-        return Ok(true);
-    }
-    if !arguments.yes && !is_confirmed()? {
-        eprintln!("recovery cancelled; nothing was changed");
-        return Ok(false);
-    }
-    recovery.execute().await?;
-    eprintln!(
-        "Controller {id} is now the only voter. Start it, then add other controllers, each with \
-         an empty directory: trimaran quorum add N@HOST:PORT"
-    );
     Ok(true)
+}
+
+impl RecoverArguments {
+    /// Prints a report, and returns whether to proceed.
+    fn approve(&self, report: &impl Serialize, text: &str) -> io::Result<bool> {
+        if self.json {
+            println!("{}", serde_json::to_string_pretty(report)?);
+        } else {
+            println!("{text}");
+        }
+        if self.dry_run {
+            return Ok(false);
+        }
+        let is_approved = self.yes || is_confirmed()?;
+        if !is_approved {
+            eprintln!("recovery cancelled; nothing was changed");
+        }
+        Ok(is_approved)
+    }
 }
 
 fn is_confirmed() -> Result<bool, io::Error> {

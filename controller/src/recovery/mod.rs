@@ -1,5 +1,5 @@
 //! Offline recovery of a quorum that has permanently lost its majority, from one surviving
-//! controller.
+//! controller (`offline`) or, without one, from a copy of the metadata (`restore`).
 //!
 //! An operator runs it on the stopped controller's directory. Changes that only the others had are
 //! lost: `Recovery` reports what remains and proceeds after confirmation.
@@ -11,6 +11,8 @@
 
 mod command;
 mod offline;
+mod restore;
 
 pub use command::{RecoverArguments, recover};
 pub use offline::RecoveryError;
+pub(crate) use restore::restore_staged;

@@ -1,9 +1,9 @@
 //! [`Recovery`]: inspects a stopped controller's directory and makes it a single-voter quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
-use std::{fs, io};
 
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 use openraft::type_config::TypeConfigExt as _;
@@ -11,13 +11,14 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use openraft::{Entry, EntryPayload, LogId, Membership, Vote};
 use serde::Serialize;
 use trimaran_api::controller::BootstrapVoter;
-use trimaran_metadata::{ImageFile, MetadataImage, SnapshotError};
+use trimaran_metadata::{History, MetadataImage, SnapshotError};
 use trimaran_raft_store::{
     OpenError, StoreOptions, StoredLogId, StoredMembership, StoredMeta, WriteError,
 };
 use trimaran_types::{ClusterId, ControllerId, DirectoryId, Timestamp};
 use uuid::Uuid;
 
+use super::restore::MetadataCopy;
 use crate::bootstrap::{DirectoryError, MetadataDirectory};
 use crate::decide::build_recovery_snapshot;
 use crate::raft::{ControllerNode, Store, TypeConfig, read_image, replay_to};
@@ -26,8 +27,9 @@ use crate::raft::{ControllerNode, Store, TypeConfig, read_image, replay_to};
 /// in the log for a while.
 const BLANK_ENTRIES: u64 = 1_000;
 
-/// The path of a broker's image file, relative to its log directory.
-const BROKER_IMAGE_PATH: &str = "metadata/image-checkpoint";
+/// Added to the term of a copy of the metadata. Brokers adopt a diverged history only if its term is
+/// above their own, which may have risen since the copy was made.
+const TERM_GAP: u64 = 1_000_000;
 
 /// The state read from the directory.
 struct StoredState {
@@ -53,13 +55,15 @@ pub(super) struct Recovery {
     last: StoredLogId,
     /// Whether an earlier run was interrupted after it replaced the metadata.
     is_resuming: bool,
-    report: RecoveryReport,
 }
 
 impl Recovery {
     /// Inspects the directory `path` of a stopped controller, and the broker images in the log
     /// directories `images`, without changing them.
-    pub(super) async fn open(path: PathBuf, images: &[PathBuf]) -> Result<Self, RecoveryError> {
+    pub(super) async fn open(
+        path: PathBuf,
+        images: &[PathBuf],
+    ) -> Result<(Self, RecoveryReport), RecoveryError> {
         let opening = trimaran_runtime::spawn_blocking(move || {
             let directory = MetadataDirectory::open_existing(&path)?;
             let properties = directory.properties();
@@ -116,23 +120,42 @@ impl Recovery {
             };
             (node, LogId { leader_id, index })
         };
-        Ok(Self {
+        let image = stored.image;
+        let recovery = Self {
             directory,
             store,
-            image: stored.image,
+            image,
             node,
             last,
             is_resuming,
-            report,
+        };
+        Ok((recovery, report))
+    }
+
+    /// Prepares to continue from `image` in a directory that has no log. Blocks.
+    pub(super) fn from_image(
+        directory: MetadataDirectory,
+        image: MetadataImage,
+        address: String,
+    ) -> Result<Self, RecoveryError> {
+        Ok(Self {
+            store: Store::open(&directory.raft_path(), StoreOptions::default())?,
+            node: ControllerNode {
+                address,
+                directory_id: directory.properties().directory_id,
+            },
+            last: LogId {
+                leader_id: CommittedLeaderId::new(image.position.term + TERM_GAP),
+                index: image.position.index + 1,
+            },
+            directory,
+            image,
+            is_resuming: false,
         })
     }
 
-    pub(super) fn report(&self) -> &RecoveryReport {
-        &self.report
-    }
-
     /// Makes the controller the only voter. Safe to run again after an interruption.
-    pub(super) async fn execute(mut self) -> Result<(), RecoveryError> {
+    pub(super) async fn execute(mut self) -> Result<MetadataDirectory, RecoveryError> {
         let own_id = self.directory.properties().node_id;
         let mut log = self.store.log();
         if !self.is_resuming {
@@ -154,15 +177,17 @@ impl Recovery {
         self.store.close().await?;
         let mut properties = self.directory.properties().clone();
         properties.directory_id = self.node.directory_id;
+        properties.is_raft_initialized = true;
         properties.metadata_version = self.image.metadata_version();
         properties.voters = vec![BootstrapVoter {
             controller_id: own_id,
             address: self.node.address.clone(),
             directory_id: self.node.directory_id,
         }];
-        let storing = trimaran_runtime::spawn_blocking(move || self.directory.store(properties));
-        storing.await.map_err(|_| RecoveryError::Interrupted)??;
-        Ok(())
+        let storing = trimaran_runtime::spawn_blocking(move || {
+            self.directory.store(properties).map(|()| self.directory)
+        });
+        Ok(storing.await.map_err(|_| RecoveryError::Interrupted)??)
     }
 
     async fn replace_metadata(&self) -> Result<(), RecoveryError> {
@@ -194,7 +219,7 @@ async fn read_stored_state(
     let (mut voters, mut image) = match &current {
         Some(current) => (
             current.meta.last_membership.clone(),
-            read_image(&current.body).await?,
+            read_image(&current.body, &MetadataImage::default()).await?,
         ),
         None => (
             StoredMembership::<TypeConfig>::default(),
@@ -240,17 +265,17 @@ fn use_broker_image_if_newer(
     cluster_id: ClusterId,
     log_dir: &Path,
 ) -> Result<(), RecoveryError> {
-    let path = if log_dir.is_dir() {
-        log_dir.join(BROKER_IMAGE_PATH)
-    } else {
-        log_dir.to_owned()
-    };
-    let bytes = fs::read(&path).map_err(|cause| RecoveryError::image(&path, cause))?;
-    let file = ImageFile::open(&bytes).map_err(|cause| RecoveryError::image(&path, cause))?;
-    if file.cluster_id != cluster_id {
-        return Err(RecoveryError::other_cluster(&path, file.cluster_id));
+    let copy = MetadataCopy::read(log_dir)?;
+    let history = stored.image.history();
+    let is_new_log = history == History::Empty || copy.image.is_foreign(history);
+    let topics = stored.image.topics.len();
+    if is_new_log && topics == 0 && stored.image.schemas.is_empty() {
+        return Err(RecoveryError::NewLog);
     }
-    let image = file.image()?;
+    let MetadataCopy { path, image, .. } = copy.of_cluster(cluster_id)?;
+    if is_new_log {
+        return Err(RecoveryError::NewLogInUse { topics });
+    }
     if image.has_blank_credentials() {
         let cause = "it lacks the users' credentials, as every file from 'trimaran metadata save' \
                      does; use the log directory of a broker";
@@ -293,8 +318,21 @@ pub enum RecoveryError {
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     /// The controller has not taken part in a quorum yet.
-    #[error("controller {0} has never been part of a quorum; there is nothing to recover from")]
+    #[error(
+        "controller {0} has never been part of a quorum; pass a copy of the metadata with --image"
+    )]
     NeverInitialised(ControllerId),
+    /// The directory has a log without topics, which the controller started after it lost its disk.
+    #[error("the controller has started a new metadata log")]
+    NewLog,
+    /// The directory has another log than the copy, and topics were created in it.
+    #[error(
+        "the controller has started a new metadata log, which is in use with {topics} topics; to give it up, move the directory's content away and run this command again"
+    )]
+    NewLogInUse {
+        /// The number of topics.
+        topics: usize,
+    },
     /// The metadata log cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -334,15 +372,21 @@ pub enum RecoveryError {
 }
 
 impl RecoveryError {
-    fn image(path: &Path, cause: impl ToString) -> Self {
+    /// Returns whether the directory has no log that a recovery would have to keep.
+    pub(super) fn is_log_absent(&self) -> bool {
+        match self {
+            Self::Directory(DirectoryError::Io { cause, .. }) => {
+                cause.kind() == io::ErrorKind::NotFound
+            }
+            other => matches!(other, Self::NeverInitialised(_) | Self::NewLog),
+        }
+    }
+
+    pub(super) fn image(path: &Path, cause: impl ToString) -> Self {
         Self::Image {
             path: path.display().to_string(),
             cause: cause.to_string(),
         }
-    }
-
-    fn other_cluster(path: &Path, cluster_id: ClusterId) -> Self {
-        Self::image(path, format!("it belongs to cluster {cluster_id}"))
     }
 }
 

@@ -5,6 +5,7 @@ use trimaran_transport::{BindError, TlsError};
 
 use crate::bootstrap::{AdoptError, BootstrapError, DirectoryError};
 use crate::raft::RaftStartError;
+use crate::recovery::RecoveryError;
 
 /// The exit status for a configuration or directory that an operator must fix; clap uses it for
 /// usage errors too. A service manager must not restart the process on it
@@ -36,6 +37,9 @@ impl ServeError {
 /// Why a controller did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// The copy of the metadata that `recover` has placed in the directory cannot be restored.
+    #[error(transparent)]
+    Restore(#[from] Box<RecoveryError>),
     /// Its directory cannot be used.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
@@ -66,7 +70,7 @@ impl StartError {
         match self {
             Self::Directory(error) => error.needs_operator(),
             Self::Bind(error) => error.needs_operator(),
-            Self::Tls(_) | Self::AuditLog { .. } => true,
+            Self::Restore(_) | Self::Tls(_) | Self::AuditLog { .. } => true,
             Self::Interrupted => false,
         }
     }

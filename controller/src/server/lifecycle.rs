@@ -22,6 +22,7 @@ use crate::bootstrap::{BootstrapState, MetadataDirectory, Storage, bootstrap_clu
 use crate::config::{ControllerConfig, controller_name};
 use crate::http::{AccessControl, App, readiness_reasons, router};
 use crate::raft::SyncTimes;
+use crate::recovery::restore_staged;
 
 /// The kind of shutdown that was requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,6 +114,10 @@ impl Controller {
         })
         .await
         .map_err(|_| StartError::Interrupted)??;
+        let directory = match directory.storage() {
+            Storage::FileSystem => restore_staged(&config, directory).await.map_err(Box::new)?,
+            Storage::Memory(_) => directory,
+        };
         let address = listener.local_addr().map_err(|cause| BindError::Address {
             address: config.listen_address.to_string(),
             cause: cause.to_string(),

@@ -17,6 +17,7 @@
 mod delta;
 mod directory_choice;
 mod entry;
+mod history;
 mod image;
 mod image_file;
 mod metadata_version;
@@ -24,11 +25,13 @@ pub mod record;
 mod replay;
 pub mod settings;
 mod snapshot;
+mod snapshot_parts;
 mod snapshot_replay;
 
 pub use delta::{BrokerDelta, ImageDelta, PartitionDelta};
 pub use directory_choice::directory_for;
 pub use entry::{EntryError, MetadataEntry};
+pub use history::History;
 pub use image::{
     BrokerRegistration, BrokersImage, ConfigsImage, FeaturesImage, ImagePosition, InvalidImage,
     InvalidPartition, MIN_INSYNC_REPLICAS_DEFAULT, MetadataImage, PartitionLastChange,

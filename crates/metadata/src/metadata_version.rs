@@ -30,14 +30,18 @@ impl MetadataVersion {
     pub const V5: Self = Self(5);
     /// Adds queues (share groups) and group settings.
     pub const V6: Self = Self(6);
+
+    /// Identifies the history of the metadata log, and scopes idempotency keys by principal.
+    pub const V7: Self = Self(7);
     /// The newest level that this release supports.
-    pub const LATEST: Self = Self::V6;
+    pub const LATEST: Self = Self::V7;
 
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {
         FeatureLevel {
             name: Self::FEATURE.to_owned(),
             level: self.0,
+            origin: None,
         }
     }
 }

@@ -203,6 +203,7 @@ fn record(image: &MetadataImage, choice: Choice) -> MetadataRecord {
         }
         .into(),
         _ => FeatureLevel {
+            origin: None,
             name: format!("feature-{}", b % 2),
             level: u16::from(c % 3),
         }

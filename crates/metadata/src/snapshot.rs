@@ -6,6 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::MetadataVersion;
 use crate::entry::{EntryError, decode_formatted, require_supported_records};
 use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef};
 use crate::record::{
@@ -107,6 +108,10 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
             FeatureLevel {
                 name: name.to_owned(),
                 level,
+                origin: image
+                    .features
+                    .history_origin()
+                    .filter(|_| name == MetadataVersion::FEATURE),
             }
             .into(),
         );

@@ -56,6 +56,7 @@ const ROUTES: &[(Method, &str, Caller)] = &[
     (Method::POST, "/v1/group-operations/correct-leases", Caller::Broker),
     (Method::POST, "/v1/group-operations/release-leases", Caller::Broker),
     (Method::POST, "/v1/group-operations/requeue-records", Caller::Broker),
+    (Method::POST, "/v1/group-operations/seek-queue", Caller::Broker),
     (Method::POST, "/v1/group-operations/describe-queue", Caller::Broker),
     (Method::GET, "/v1/unknown", Caller::Broker),
 ];

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::SnapshotPointer;
 use trimaran_api::rpc::CallError;
-use trimaran_metadata::MetadataImage;
+use trimaran_metadata::{History, MetadataImage};
 use trimaran_types::{Backoff, ClusterId, KafkaError};
 
 use super::checkpoint::Schedule;
@@ -166,6 +166,9 @@ impl MetadataFollower {
             Err(error) => return self.on_failure(&error).await,
         };
         self.check_cluster(&address, page.cluster_id)?;
+        if !self.check_history(&address, page.history).await? {
+            return Ok(());
+        }
         if !self.verified.may_replay(&image, &address, from) {
             return Ok(());
         }
@@ -229,6 +232,35 @@ impl MetadataFollower {
                 Ok(())
             }
         }
+    }
+
+    /// Returns whether a controller's log may continue this broker's image. After the loss of all
+    /// controllers, that image may be the last copy of the metadata, so another log never replaces it.
+    async fn check_history(
+        &mut self,
+        address: &str,
+        history: History,
+    ) -> Result<bool, FollowerError> {
+        let image = self.current();
+        if image.is_foreign(history) {
+            let error = FollowerError::ForeignHistory {
+                address: address.to_owned(),
+            };
+            if !self.status.borrow().is_caught_up {
+                return Err(error);
+            }
+            let problem = Some(error.to_string());
+            if self.status.borrow().problem != problem {
+                tracing::error!("{error}");
+                self.status.send_modify(|status| status.problem = problem);
+            }
+        } else if history != History::Empty || image.history() == History::Empty {
+            return Ok(true);
+        }
+        self.verified.clear();
+        self.start.controllers.mark_failed(address);
+        tokio::time::sleep(FORK_PAUSE).await;
+        Ok(false)
     }
 
     fn on_success(&mut self, address: &str, applied_end: u64, newer_image: Option<MetadataImage>) {
@@ -403,7 +435,9 @@ impl MetadataFollower {
             }
         };
         self.check_cluster(address, loaded.cluster_id)?;
-        if loaded.image.position.index > self.current().position.index {
+        if self.check_history(address, loaded.image.history()).await?
+            && loaded.image.position.index > self.current().position.index
+        {
             self.on_success(address, applied_end, Some(loaded.image));
         }
         Ok(())
@@ -507,6 +541,16 @@ pub enum FollowerError {
         local_cluster_id: ClusterId,
         /// The cluster id reported by the controller.
         controller_cluster_id: ClusterId,
+    },
+    /// The controllers have this broker's cluster id, but have started a new metadata log.
+    #[error(
+        "the controller at {address} has started a new metadata log, as it does with an empty disk. \
+         This broker keeps its own metadata and all its logs. Restore the controllers' disks, or stop \
+         all nodes and run: trimaran quorum recover CONTROLLER_DIR --image BROKER_LOG_DIR"
+    )]
+    ForeignHistory {
+        /// The controller's address.
+        address: String,
     },
     /// A controller rejected the request because of its cluster id.
     #[error("{message}")]

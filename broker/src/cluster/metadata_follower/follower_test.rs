@@ -51,6 +51,7 @@ fn page(indices: std::ops::Range<u64>, applied_end: u64) -> MetadataLogPage {
 
 fn page_of_term(term: u64, indices: std::ops::Range<u64>, applied_end: u64) -> MetadataLogPage {
     MetadataLogPage {
+        history: trimaran_metadata::History::Unknown,
         cluster_id: cluster(1),
         next: indices.end,
         entries: indices.map(|index| blank(index, term)).collect(),

@@ -8,8 +8,8 @@
 //!
 //! - lags behind this broker, so that the image never moves backwards;
 //! - has no quorum and no new entries;
-//! - belongs to another cluster. If the broker has not caught up yet, this is a fatal error
-//!   instead.
+//! - belongs to another cluster, or has started a new metadata log. If the broker has not caught up
+//!   yet, this is a fatal error instead.
 //!
 //! The follower does not replay entries from a controller whose history has diverged from its own.
 //! If the quorum has adopted that history, a broker that has not opened its logs yet reloads its

@@ -69,6 +69,7 @@ mod tests {
 
     fn page(index: u64, topic_id: TopicId) -> MetadataLogPage {
         MetadataLogPage {
+            history: trimaran_metadata::History::Unknown,
             cluster_id: ClusterId::from_uuid(uuid::Uuid::from_u128(1)),
             entries: vec![FeedEntry {
                 index,

@@ -261,6 +261,7 @@ mod tests {
     fn page(entries: Vec<FeedEntry>, applied_end: u64) -> MetadataLogPage {
         let next = entries.last().map_or(1, |entry| entry.index + 1);
         MetadataLogPage {
+            history: trimaran_metadata::History::Unknown,
             cluster_id: ClusterId::from_uuid(uuid::Uuid::from_u128(1)),
             entries,
             next,

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use trimaran_metadata::MetadataRecord;
+use trimaran_metadata::{History, MetadataRecord};
 use trimaran_types::{ClusterId, MetadataOffset, Timestamp};
 
 use super::{BrokerStatus, FeaturesStatus, QuorumStatus};
@@ -72,6 +72,10 @@ pub struct MetadataLogPage {
     pub next: u64,
     /// First index that this controller has not applied.
     pub applied_end: u64,
+    /// Tells this log apart from an earlier one with the same cluster id.
+    #[serde(default)]
+    #[schemars(with = "serde_json::Value")]
+    pub history: History,
     /// Set instead of `entries` if the requested index was purged, or is beyond any entry that this
     /// controller has had.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -3,11 +3,16 @@
 use imbl::OrdMap;
 use serde::Serialize;
 
+use crate::MetadataVersion;
+use crate::record::{ChangeOrigin, FeatureLevel};
+
 /// The enabled features and their levels.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct FeaturesImage {
     levels: OrdMap<String, u16>,
+    #[serde(skip)]
+    history_origin: Option<ChangeOrigin>,
 }
 
 impl FeaturesImage {
@@ -23,11 +28,21 @@ impl FeaturesImage {
             .map(|(name, level)| (name.as_str(), *level))
     }
 
-    pub(crate) fn set(&mut self, name: &str, level: u16) {
-        if level == 0 {
-            self.levels.remove(name);
+    /// Returns the change that brought `metadata.version` to 7 or above. Its time and position
+    /// identify the [`History`](crate::History) of the metadata log.
+    pub const fn history_origin(&self) -> Option<ChangeOrigin> {
+        self.history_origin
+    }
+
+    pub(crate) fn replay(&mut self, record: &FeatureLevel, origin: ChangeOrigin) {
+        if record.level == 0 {
+            self.levels.remove(&record.name);
         } else {
-            self.levels.insert(name.to_owned(), level);
+            self.levels.insert(record.name.clone(), record.level);
+        }
+        if record.name == MetadataVersion::FEATURE {
+            let first = self.history_origin.or(record.origin).unwrap_or(origin);
+            self.history_origin = (record.level >= MetadataVersion::V7.0).then_some(first);
         }
     }
 }

@@ -107,7 +107,7 @@ metadata_records! {
     /// A block of producer ids was allocated.
     ProducerIds = 0;
     /// A feature's level was set.
-    FeatureLevel = 0;
+    FeatureLevel = 1;
     /// Advances the log without changing any metadata.
     NoOp = 0;
     /// An ACL was created.
@@ -142,7 +142,8 @@ impl MetadataRecord {
             Self::RegisterBroker(record) if !record.listeners.is_empty() => 2,
             Self::RegisterBroker(record) if record.kafka_address.is_some() => 1,
             Self::Config(record) if matches!(record.resource_type, ConfigResourceType::Group) => 1,
-            Self::RegisterBroker(_) | Self::Config(_) => 0,
+            Self::FeatureLevel(record) if record.origin.is_some() => 1,
+            Self::RegisterBroker(_) | Self::Config(_) | Self::FeatureLevel(_) => 0,
             _ => self.record_type().version_max(),
         }
     }
@@ -177,6 +178,7 @@ impl MetadataRecord {
                 _,
             ) => MetadataVersion::V5,
             (RecordType::Config, 1) => MetadataVersion::V6,
+            (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             _ => MetadataVersion::V1,
         }
     }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::ChangeOrigin;
+
 /// A feature's level was set (Kafka's `FeatureLevelRecord`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -10,4 +12,7 @@ pub struct FeatureLevel {
     pub name: String,
     /// The new level; 0 disables the feature.
     pub level: u16,
+    /// Only in snapshots, since version 1: the change that brought `metadata.version` to 7 or above.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<ChangeOrigin>,
 }

@@ -338,6 +338,7 @@ fn earlier_samples() -> Vec<(&'static str, MetadataRecord)> {
         (
             "feature-level",
             FeatureLevel {
+                origin: None,
                 name: "metadata.version".to_owned(),
                 level: 1,
             }

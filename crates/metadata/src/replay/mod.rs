@@ -212,7 +212,7 @@ impl MetadataImage {
             MetadataRecord::Config(record) => cluster::configure(self, record),
             MetadataRecord::ProducerIds(record) => cluster::allocate_producer_ids(self, record),
             MetadataRecord::FeatureLevel(record) => {
-                self.features.set(&record.name, record.level);
+                self.features.replay(record, origin);
                 if self.metadata_version() < MetadataVersion::V5 {
                     self.schemas.clear_retired_ids();
                 }

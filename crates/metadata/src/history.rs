@@ -1,0 +1,82 @@
+//! [`History`]: tells apart two metadata logs that have the same cluster id.
+//!
+//! Controllers that lose their disks start a new log, and a configured `cluster.id` stays the same.
+//! Indexes and terms repeat too, so only the time of an early entry distinguishes the two logs.
+
+use serde::{Deserialize, Serialize};
+use trimaran_types::MetadataOffset;
+
+use crate::MetadataImage;
+use crate::record::ChangeOrigin;
+
+/// The identity of a metadata log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum History {
+    /// The log is below `metadata.version` 7, or an earlier release serves it.
+    #[default]
+    Unknown,
+    /// The log has no records yet.
+    Empty,
+    /// The log has been at `metadata.version` 7 or above since this change.
+    Since(ChangeOrigin),
+}
+
+impl MetadataImage {
+    /// Returns the identity of the log that this image was replayed from.
+    pub fn history(&self) -> History {
+        match self.features.history_origin() {
+            Some(origin) => History::Since(origin),
+            None if self.position.next_offset == MetadataOffset::ZERO => History::Empty,
+            None => History::Unknown,
+        }
+    }
+
+    /// Returns whether `other` is another log: this image has passed its origin without replaying it.
+    pub fn is_foreign(&self, other: History) -> bool {
+        matches!(other, History::Since(origin) if origin.offset < self.position.next_offset)
+            && other != self.history()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trimaran_types::Timestamp;
+
+    use super::*;
+    use crate::{MetadataEntry, MetadataVersion, Snapshot};
+
+    fn set_level(image: &MetadataImage, level: MetadataVersion, time: i64) -> MetadataImage {
+        let entry = MetadataEntry {
+            term: 1,
+            base_offset: image.position.next_offset,
+            timestamp: Timestamp(time),
+            records: vec![level.record().into()],
+        };
+        image.apply(image.position.index + 1, 1, &entry).0
+    }
+
+    #[test]
+    fn a_new_log_is_foreign_at_every_level_but_an_upgrade_is_not() {
+        let empty = MetadataImage::default();
+        let old = set_level(&empty, MetadataVersion::V6, 1);
+        let upgraded = set_level(&old, MetadataVersion::V7, 2);
+        let [first, second] = [3, 4].map(|time| set_level(&empty, MetadataVersion::V7, time));
+        for image in [&old, &upgraded, &first] {
+            assert!(image.is_foreign(second.history()));
+            assert!(!image.is_foreign(image.history()));
+            assert!(!empty.is_foreign(image.history()));
+        }
+        assert!(!old.is_foreign(upgraded.history()));
+        assert!(!upgraded.is_foreign(old.history()));
+    }
+
+    #[test]
+    fn snapshots_keep_the_history_until_a_downgrade() {
+        let image = set_level(&MetadataImage::default(), MetadataVersion::V7, 5);
+        let bytes = Snapshot::from_image(&image).encode().unwrap();
+        assert_eq!(Snapshot::decode(&bytes).unwrap().image().unwrap(), image);
+        let downgraded = Snapshot::from_image(&set_level(&image, MetadataVersion::V6, 6));
+        assert_eq!(downgraded.records, [MetadataVersion::V6.record().into()]);
+    }
+}
