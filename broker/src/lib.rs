@@ -11,11 +11,12 @@
 //! - `peer` routes partition requests, and holds the client and the server between brokers.
 //! - `cluster` maintains the metadata image and the session with the controllers.
 //!
-//! `response_body` and `wall_clock` belong to no layer, and any layer may use them. The replicas
-//! themselves are in the `trimaran-data-plane` crate.
+//! `fan_out`, `response_body` and `wall_clock` belong to no layer, and any layer may use them. The
+//! replicas themselves are in the `trimaran-data-plane` crate.
 
 mod cluster;
 mod coordinators;
+mod fan_out;
 mod inter_node;
 mod kafka;
 mod ops;

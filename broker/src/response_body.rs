@@ -12,8 +12,7 @@ use trimaran_api::ApiError;
 use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 use trimaran_types::limits::BATCH_BYTES_DEFAULT;
 
-/// Maximum size of a chunk passed to the connection. The remaining bytes stay charged to the budget
-/// until the client has read that chunk.
+/// Maximum size of a chunk passed to the connection, which may copy it.
 const CHUNK_BYTES_MAX: usize = 256 * 1024;
 
 /// A response above this size may exceed the whole budget. Only a batch above the default size limit makes
@@ -29,7 +28,9 @@ pub(crate) fn reserve_response(
     bytes: usize,
 ) -> Result<ByteShare, ApiError> {
     let mut share = budget.share();
-    let is_reserved = match bytes > LARGE_RESPONSE_BYTES {
+    let is_reserved = match bytes > LARGE_RESPONSE_BYTES
+        || (bytes > budget.capacity() && bytes <= budget.bytes_max())
+    {
         true => share.try_grow_large(bytes),
         false => share.grow(bytes),
     };
@@ -41,16 +42,30 @@ pub(crate) fn reserve_response(
     Err(ApiError::throttled(message))
 }
 
-/// Creates a body that releases `share` as its bytes are sent, and releases the remainder if the
-/// connection breaks.
+/// Creates a body that holds `share` until its last chunk is sent or dropped, because every chunk keeps
+/// the whole buffer allocated.
 pub(crate) fn budgeted_body(bytes: Bytes, share: ByteShare) -> Body {
-    Body::new(BudgetedBody { bytes, share })
+    let bytes = Bytes::from_owner(BudgetedBytes {
+        bytes,
+        _share: share,
+    });
+    Body::new(BudgetedBody { bytes })
+}
+
+struct BudgetedBytes {
+    bytes: Bytes,
+    _share: ByteShare,
+}
+
+impl AsRef<[u8]> for BudgetedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 #[derive(Debug)]
 struct BudgetedBody {
     bytes: Bytes,
-    share: ByteShare,
 }
 
 impl HttpBody for BudgetedBody {
@@ -66,7 +81,7 @@ impl HttpBody for BudgetedBody {
             return Poll::Ready(None);
         }
         let chunk = this.bytes.split_to(this.bytes.len().min(CHUNK_BYTES_MAX));
-        this.share.shrink_to(this.bytes.len());
+
         Poll::Ready(Some(Ok(Frame::data(chunk))))
     }
 
@@ -93,9 +108,11 @@ mod tests {
         let mut body = budgeted_body(bytes.clone(), share());
         assert_eq!(body.size_hint().exact(), Some(bytes.len() as u64));
         let first = body.frame().await.unwrap().unwrap().into_data().unwrap();
-        assert_eq!(budget.used_bytes(), bytes.len() - first.len());
+
         assert!(reserve_response(&budget, bytes.len()).is_err());
         drop(body);
+        assert_eq!(budget.used_bytes(), bytes.len());
+        drop(first);
         assert_eq!(budget.used_bytes(), 0);
         let collected = budgeted_body(bytes.clone(), share())
             .collect()

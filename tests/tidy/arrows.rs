@@ -283,6 +283,7 @@ const RULES: &[Rule] = &[
         name: "tests",
         internal: &[
             "test-support",
+            "kafka-wire",
             "types",
             "security",
             "certificates",

@@ -22,7 +22,7 @@ const COMMIT_LOG: Layering = Layering {
 const BROKER: Layering = Layering {
     directory: "broker/src",
     layers: &[
-        &["wall_clock", "response_body"],
+        &["wall_clock", "response_body", "fan_out"],
         &["cluster"],
         &["peer"],
         &["coordinators"],
@@ -51,7 +51,7 @@ const CONTROLLER: Layering = Layering {
 const FRONT_ENDS: &[&str] = &["kafka", "rest", "inter_node"];
 
 /// The broker's modules that a front end may use.
-const FRONT_END_MODULES: &[&str] = &["ops", "wall_clock", "response_body"];
+const FRONT_END_MODULES: &[&str] = &["ops", "wall_clock", "response_body", "fan_out"];
 
 /// Crates and types below `ops`, with which a front end could bypass the operations.
 const BELOW_OPS: &[&str] = &[

@@ -69,13 +69,15 @@
  *   oldest_age_seconds: number | null, acknowledged: Int, redelivered: Int, dead_lettered: Int, discarded: Int,
  *   expired: Int}} QueueCounts
  * @typedef {{topic: string, awaiting_redrive: Int | null, error: string | null}} DeadLetterStatus
- * @typedef {{group: string, topics: string[], totals: QueueCounts, dead_letters: DeadLetterStatus | null}} QueueSummary
- * @typedef {{topic: string, partition: number, start_offset: Int, counts: QueueCounts}} QueuePartition
+ * @typedef {{group: string, topics: string[], totals: QueueCounts, dead_letters: DeadLetterStatus | null,
+ *   problems: string[]}} QueueSummary
+ * @typedef {{topic: string, partition: number, start_offset: Int, counts: QueueCounts, problems: string[]}} QueuePartition
  * @typedef {{member_id: string, client_id: string, host: string, topics: string[]}} QueueMember
  * @typedef {{group: string, members: QueueMember[], totals: QueueCounts, dead_letters: DeadLetterStatus | null,
  *   partitions: QueuePartition[]}} Queue
  * @typedef {{name: string, value: string, default_value: string, is_default: boolean, description: string}} QueueSetting
- * @typedef {{requeued: number, appended: number, skipped: number, remaining: number}} RedriveOutcome
+ * @typedef {{requeued: number, appended: number, skipped: number, remaining: number, kept: number,
+ *   kept_cause?: string}} RedriveOutcome
  *
  * @typedef {{topic_name: string, partition_id: number, adding_replicas: number[], removing_replicas: number[],
  *   bytes_left?: Int | null, bytes_total?: Int | null, seconds_left?: number | null}} Reassignment

@@ -10,6 +10,7 @@ import { DialogButton, FormDialog } from "../ui/dialog.js";
 import { Card, Empty, loaded, Notice, Page, Stats, Tabs } from "../ui/layout.js";
 import { figures, table } from "../ui/table.js";
 import { QueueSettings } from "./queue-settings.js";
+import { PROBLEMS } from "./queues.js";
 
 /** @typedef {import("../core/types.js").Queue} Queue */
 
@@ -35,11 +36,13 @@ function RedriveDialog({ name, topic }) {
   const redrive = async () => {
     const body = { max_records: Number(values.limit) };
     /** @type {import("../core/types.js").RedriveOutcome} */
-    const { requeued, appended, skipped, remaining } = await request("POST", path`/v1/queues/${name}/redrive`, body);
+    const outcome = await request("POST", path`/v1/queues/${name}/redrive`, body);
+    const { requeued, appended, skipped, remaining, kept, kept_cause } = outcome;
     const notes = [
       appended > 0 && `${integer(appended)} appended as copies`,
       skipped > 0 && `${integer(skipped)} skipped`,
       remaining > 0 && `${integer(remaining)} remaining`,
+      kept > 0 && `${integer(kept)} kept: ${kept_cause}`,
     ].filter(Boolean);
     return `Sent back ${counted(requeued + appended, "dead letter")}${notes.length > 0 ? ` (${notes.join(", ")})` : ""}.`;
   };
@@ -73,6 +76,13 @@ function deadLetterWarning({ totals, dead_letters }) {
 }
 
 /** @param {Queue} queue */
+function problemWarnings({ partitions }) {
+  return Object.entries(PROBLEMS)
+    .filter(([problem]) => partitions.some((partition) => partition.problems.includes(problem)))
+    .map(([, [label, explanation]]) => html`<${Notice} tone="warning"><strong>${label}:</strong> ${explanation}<//>`);
+}
+
+/** @param {Queue} queue */
 function deadLetterCard({ group, totals, dead_letters }) {
   const actions =
     dead_letters &&
@@ -85,7 +95,7 @@ function deadLetterCard({ group, totals, dead_letters }) {
   const { discarded, expired } = totals;
   return html`<${Card} title="Dead letters" actions=${actions} padded>
     <p>${destination}</p>
-    ${discarded > 0 && html`<p>The queue discarded ${counted(discarded, "record")} while it had no dead-letter topic.</p>`}
+    ${discarded > 0 && html`<p>The queue discarded ${counted(discarded, "record")} while it had no dead-letter topic. While their topic has them, <code>trimaran queue seek --to discarded</code> delivers them again.</p>`}
     ${expired > 0 && html`<p>Retention deleted ${counted(expired, "unfinished record")}.</p>`}
   <//>`;
 }
@@ -165,7 +175,7 @@ export function QueuePage({ name, tab }) {
   return html`<${Page} title=${name} parent=${["Queues", "queues"]} actions=${actions}>
     ${loaded(
       resource,
-      (queue) => html`${deadLetterWarning(queue)}
+      (queue) => html`${deadLetterWarning(queue)}${problemWarnings(queue)}
         <${Stats} items=${figuresOf(queue)} />
         <${Tabs} label="Queue" current=${tab} tabs=${tabs} />
         ${tab === "settings" ? html`<${QueueSettings} name=${name} />` : progress(queue)}`,

@@ -15,14 +15,22 @@ const EXPLANATION =
   "Any number of workers share a queue, and acknowledge each record by itself. Failed records are retried. " +
   "A queue appears when a worker first receives from a topic, over HTTP or with a Kafka share consumer.";
 
+/** @type {Record<string, [label: string, explanation: string]>} */
+export const PROBLEMS = {
+  stalled: ["Stalled", "So many records are unfinished that no new one is delivered."],
+  discarding: ["Discarding", "Records were discarded within the last hour, because there is no dead-letter topic."],
+  expiring: ["Expiring", "Unfinished records were deleted from their topic. Add workers, or raise the retention."],
+};
+
+/** @param {QueueSummary} queue */
+function nameWithProblems({ group, problems }) {
+  const labels = problems.flatMap((problem) => PROBLEMS[problem]?.[0] ?? []);
+  return html`<a href=${href("queues", group)}>${group}</a>${labels.map((label) => html`${" "}<${Badge} tone="warning">${label}<//>`)}`;
+}
+
 /** @type {import("../ui/table.js").Column<QueueSummary>[]} */
 const COLUMNS = [
-  {
-    label: "Queue",
-    kind: "wrap",
-    sort: (queue) => queue.group,
-    cell: (queue) => html`<a href=${href("queues", queue.group)}>${queue.group}</a>`,
-  },
+  { label: "Queue", kind: "wrap", sort: (queue) => queue.group, cell: nameWithProblems },
   { label: "Topics", kind: "wrap muted", cell: topicNames },
   figures("Backlog", (queue) => queue.totals.backlog, integer),
   figures("In flight", (queue) => queue.totals.in_flight, integer),

@@ -26,7 +26,7 @@ use crate::ops::forwarding::{Forwarded, GroupOperation};
 use crate::ops::groups::{
     ClearOffsets, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
 };
-use crate::ops::queues::{CorrectLeases, DescribeQueue, Exchange, ReleaseAll, Requeue};
+use crate::ops::queues::{CorrectLeases, DescribeQueue, Exchange, ReleaseAll, Requeue, SeekQueue};
 use crate::ops::{App, ByteShare, Ops, RequestContext};
 
 /// Maximum size of a forwarded request, which may be larger than the client's body.
@@ -54,6 +54,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<ReleaseAll>())
         .merge(route::<Requeue>())
         .merge(route::<DescribeQueue>())
+        .merge(route::<SeekQueue>())
         .route(&group_operation_path(Consume::NAME), post(consume))
 }
 

@@ -63,18 +63,18 @@ pub(super) fn dispatch<'a, R, F>(
     handler: impl FnOnce(&'a Context, Request<R>) -> F + Send + 'a,
 ) -> BoxFuture<'a, Result<Response, NoResponse>>
 where
-    R: ApiRequest + Send + 'a,
+    R: ApiRequest + Send + 'static,
     F: Future<Output: HandlerOutput<R::Response> + Send> + Send + 'a,
 {
     let (header, bytes) = (request.header.response_header(), request.bytes);
-    let request = request.decode::<R>(context);
+
     Box::pin(async move {
-        let request = request?;
+        let (request, share) = request.admit::<R>(context).await?;
         let meter = context
             .usage
             .start(&context.ops, &request.context, R::KEY, bytes);
         let (output, throttle_time) = meter.run(pin!(handler(context, request))).await;
-        Response::encode::<R>(header, output, throttle_time)
+        Response::encode::<R>(header, output, throttle_time)?.charge(context, share)
     })
 }
 

@@ -96,7 +96,8 @@ async fn handle_requests(
     stop: CancellationToken,
 ) {
     let address = context.address;
-    let mut share = context.app.body_budget.share();
+    let budget = context.app.body_memory(&context.principal);
+    let mut share = budget.share();
     let mut in_flight = FuturesOrdered::new();
     let mut previous_produce: Option<AppendsQueued> = None;
     loop {
@@ -121,7 +122,7 @@ async fn handle_requests(
                 break;
             }
         };
-        let share = std::mem::replace(&mut share, context.app.body_budget.share());
+        let share = std::mem::replace(&mut share, budget.share());
         match incoming {
             _ if !session.admits(&incoming, address) => break,
             Ok(ParsedRequest::Supported(api, mut request)) if api.key == ApiKey::Produce => {

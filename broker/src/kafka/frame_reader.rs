@@ -19,8 +19,12 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const LENGTH_BYTES: usize = 4;
 /// The initial buffer size, which holds most requests.
 const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
-/// The buffer for a larger request grows by this much at a time, as its bytes arrive.
+/// The buffer for a larger request grows by at most this much at a time, as its bytes arrive.
 const BUFFER_STEP_BYTES: usize = 1024 * 1024;
+
+/// Each step is also at most this multiple of the bytes that have arrived, so that a length alone
+/// reserves nothing.
+const STEP_PER_RECEIVED_BYTE: usize = 16;
 
 /// Requests of a login up to this size need no memory share, so that clients that exhaust the budget
 /// cannot prevent ordinary logins. The limit on connections bounds their memory.
@@ -116,7 +120,8 @@ impl FrameReader {
         let frame_bytes = frame_bytes.ok_or_else(|| FrameError::from_invalid_length(length))?;
         loop {
             let received_bytes = (self.bytes.len() - LENGTH_BYTES).min(frame_bytes);
-            let target_bytes = frame_bytes.min(received_bytes + BUFFER_STEP_BYTES);
+            let step = (received_bytes * STEP_PER_RECEIVED_BYTE).clamp(1, BUFFER_STEP_BYTES);
+            let target_bytes = frame_bytes.min(received_bytes + step);
             if target_bytes > self.reserved_bytes {
                 let reservation = share.grow_with_overdraft(target_bytes - self.reserved_bytes);
                 let reservation = tokio::time::timeout(READ_TIMEOUT, reservation).await;

@@ -17,6 +17,7 @@ mod apis;
 mod connection;
 mod frame_reader;
 mod login;
+mod memory;
 mod request;
 mod response;
 mod usage;

@@ -11,12 +11,14 @@ use trimaran_security::Principal;
 use trimaran_transport::Peer;
 
 use super::apis::{Api, find_api};
+use super::memory::{self, Reservation};
 use super::records::FetchSession;
+use super::response::NoResponse;
 use super::usage::Usage;
 use crate::ops::queues::ShareConnection;
 use crate::ops::records::produce::BatchPipeline;
 use crate::ops::security::ListenerSecurity;
-use crate::ops::{App, AppendOrder, ClientListener, Ops, RequestContext};
+use crate::ops::{App, AppendOrder, ByteShare, ClientListener, Ops, RequestContext};
 
 /// The state that is available to every handler on one connection.
 #[derive(Debug)]
@@ -118,17 +120,43 @@ pub(super) fn parse(frame: Bytes) -> Result<ParsedRequest, DecodeError> {
 }
 
 impl EncodedRequest {
-    /// Decodes the body, and starts the request's timeout.
+    /// Decodes the body within the principal's memory, and starts the request's timeout.
+    pub(super) async fn admit<R: ApiRequest + 'static>(
+        mut self,
+        context: &Context,
+    ) -> Result<(Request<R>, Option<ByteShare>), NoResponse> {
+        let (version, mut reader) = (self.header.api_version, self.body.clone());
+        let mut body = R::decode(&mut reader, version)?;
+        let bytes = reader.decoded_bytes() + memory::check_descriptions(&body)?;
+        let share = match memory::try_reserve(context, bytes) {
+            Reservation::Granted(share) => share,
+            Reservation::Unavailable => {
+                // Only the encoded form is charged while the request waits.
+                drop(body);
+                let share = Box::pin(memory::reserve(context, bytes)).await?;
+                body = R::decode(&mut self.body, version)?;
+                Some(share)
+            }
+        };
+        Ok((self.with_body(body, context), share))
+    }
+
+    /// Decodes the body of a request in a login, which has its own limits.
     pub(super) fn decode<R: ApiRequest>(
-        self,
+        mut self,
         context: &Context,
     ) -> Result<Request<R>, DecodeError> {
-        Ok(Request {
+        let body = R::decode(&mut self.body, self.header.api_version)?;
+        Ok(self.with_body(body, context))
+    }
+
+    fn with_body<R>(self, body: R, context: &Context) -> Request<R> {
+        Request {
             version: self.header.api_version,
-            body: self.header.decode_body(self.body)?,
+            body,
             context: request_context(context, self.header),
             append_order: self.append_order,
-        })
+        }
     }
 }
 

@@ -10,6 +10,8 @@ use trimaran_kafka_wire::{ApiRequest, DecodeError, Frame, ResponseHeader, encode
 use trimaran_transport::ClientStream;
 use trimaran_types::KafkaError;
 
+use super::memory::{self, Reservation};
+use super::request::Context;
 use crate::ops::ByteShare;
 use crate::ops::records::FileRange;
 
@@ -20,7 +22,9 @@ pub(super) struct Response {
     /// The records that fill the gaps of `frame`, in order.
     file_ranges: Vec<FileRange>,
     /// The response's share of the memory budget, released on drop.
-    _share: Option<ByteShare>,
+    share: Option<ByteShare>,
+    /// The share for everything but records.
+    work_share: Option<ByteShare>,
 }
 
 impl Response {
@@ -28,8 +32,28 @@ impl Response {
         Self {
             frame,
             file_ranges: Vec::new(),
-            _share: share,
+            share,
+            work_share: None,
         }
+    }
+
+    /// Charges the response to its principal until the client has read it, in place of the request.
+    pub(super) fn charge(
+        mut self,
+        context: &Context,
+        mut request_share: Option<ByteShare>,
+    ) -> Result<Self, NoResponse> {
+        let bytes = self.frame.remaining();
+        // Records have their own share, and the request's covers the fields around them.
+        if self.share.is_some() || request_share.as_mut().is_some_and(|it| it.resize(bytes)) {
+            self.work_share = request_share;
+            return Ok(self);
+        }
+        drop(request_share);
+        let Reservation::Granted(work_share) = memory::try_reserve(context, bytes) else {
+            return Err(NoResponse::MemoryExhausted(bytes));
+        };
+        Ok(Self { work_share, ..self })
     }
 
     /// Writes the response. After an error the connection is unusable.
@@ -120,6 +144,14 @@ pub(super) enum NoResponse {
     /// The request cannot be parsed, so the broker closes the connection.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
+    /// The request exceeds a limit for which its response has no error code.
+    #[error("the request has more than {limit} {items}")]
+    TooMany { items: &'static str, limit: usize },
+    /// The principal's other requests and unread responses leave no memory for this one.
+    #[error(
+        "no {0} bytes of memory: the user's other requests and unread responses fill its share"
+    )]
+    MemoryExhausted(usize),
     /// The broker does not support the request's API key or version.
     #[error(
         "unsupported request: API key {key}, version {version}; supported versions: {supported:?}"

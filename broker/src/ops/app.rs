@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use trimaran_api::rest::WriteOutcome;
 use trimaran_data_plane::byte_budget::ByteBudget;
+use trimaran_security::Principal;
 use trimaran_types::KafkaError;
 
 use super::{OpError, OpResult, Ops, RequestsConfig};
@@ -25,6 +26,8 @@ pub(crate) struct App {
     pub body_budget: Arc<ByteBudget>,
     /// Memory budget for responses that contain records.
     pub response_budget: Arc<ByteBudget>,
+    /// Memory budget for decoded requests, and for responses without records.
+    work_budget: Arc<ByteBudget>,
     /// Memory budget for the fetch sessions of Kafka clients.
     pub fetch_session_budget: Arc<ByteBudget>,
     /// The authoriser settings and the audit log.
@@ -33,6 +36,10 @@ pub(crate) struct App {
 }
 
 impl App {
+    /// A request or response up to this size is not charged to [`App::work_memory`], so that heartbeats
+    /// never wait for memory. The limit on connections bounds their total.
+    pub(crate) const UNCHARGED_BYTES_MAX: usize = 32 * 1024;
+
     /// Creates the state without the operations. Until they are set, all requests except health
     /// checks are rejected.
     pub(crate) fn new(
@@ -47,10 +54,38 @@ impl App {
             metrics,
             body_budget: ByteBudget::new(config.body_bytes_max),
             response_budget: ByteBudget::new(config.response_bytes_max),
+            work_budget: ByteBudget::new(config.work_bytes_max),
             fetch_session_budget: ByteBudget::new(config.fetch_session_bytes_max),
             security: Arc::new(security),
             ops: OnceLock::new(),
         }
+    }
+
+    /// Returns a principal's part of the memory for request bodies.
+    pub(crate) fn body_memory(&self, principal: &Principal) -> Arc<ByteBudget> {
+        self.account(&self.body_budget, principal)
+    }
+
+    /// Returns a principal's part of the memory for responses with records.
+    pub(crate) fn response_memory(&self, principal: &Principal) -> Arc<ByteBudget> {
+        self.account(&self.response_budget, principal)
+    }
+
+    /// Returns a principal's part of the memory for decoded requests and for other responses.
+    pub(crate) fn work_memory(&self, principal: &Principal) -> Arc<ByteBudget> {
+        self.account(&self.work_budget, principal)
+    }
+
+    /// Returns a principal's part of a budget. Without logins and ACLs, all clients share all of it.
+    pub(super) fn account(
+        &self,
+        budget: &Arc<ByteBudget>,
+        principal: &Principal,
+    ) -> Arc<ByteBudget> {
+        if self.security.mode == AuthorizerMode::Off && *principal == Principal::anonymous() {
+            return Arc::clone(budget);
+        }
+        budget.account(principal.as_str())
     }
 
     /// Sets the operations, once the broker knows its cluster and has opened its logs. Only the first

@@ -18,8 +18,8 @@ use crate::cluster::ControllerClient;
 use crate::cluster::producer_ids::ProducerIds;
 use crate::coordinators::groups::Coordinators;
 use crate::coordinators::transactions::TransactionCoordinators;
-use crate::ops::groups::NextRecordTimestamps;
-use crate::ops::queues::{LongPollSlots, ShareSessions};
+use crate::ops::groups::UnreadScans;
+use crate::ops::queues::{LongPollSlots, ShareSessions, UnrelatedCounts};
 use crate::ops::records::fetch::ReplicaSelector;
 use crate::ops::records::produce::{LocalBroker, Sticky};
 use crate::ops::schemas::RegistryState;
@@ -52,6 +52,10 @@ pub struct RequestsConfig {
     /// The memory limit for all fetch sessions, above which clients fetch without a session. 64 MiB
     /// are enough for about 100,000 partitions.
     pub fetch_session_bytes_max: usize,
+    /// The memory for decoded requests, and for responses without records.
+    pub work_bytes_max: usize,
+    /// The memory for decompressing and converting batches.
+    pub codec_bytes_max: u64,
     /// `replica.selector.class`: the replica to which a leader sends consumers; by default, itself.
     pub replica_selector: ReplicaSelector,
     /// `fetch.zero.copy.enable`: whether verified records are sent to plaintext Kafka consumers with
@@ -132,7 +136,7 @@ pub(crate) struct Ops {
     /// Tracks the current partition for records without a key.
     sticky: Arc<Sticky>,
     /// The metrics page's cache of the timestamps of the records that groups will read next.
-    pub(super) next_record_timestamps: Arc<Mutex<NextRecordTimestamps>>,
+    pub(super) unread_scans: Arc<Mutex<UnreadScans>>,
     /// Allocates ids for idempotent producers.
     producer_ids: Arc<ProducerIds>,
     /// What clients have used of their quotas.
@@ -143,6 +147,8 @@ pub(crate) struct Ops {
     pub(super) registry: Arc<RegistryState>,
     /// Limits the workers that wait at the coordinators of their queues.
     pub(super) long_polls: Arc<LongPollSlots>,
+    /// How many records of dead-letter topics are not their queues' letters.
+    pub(super) unrelated_counts: Arc<UnrelatedCounts>,
     /// The share sessions of the Kafka workers that fetch from this broker.
     pub(super) share_sessions: Arc<Mutex<ShareSessions>>,
 }
@@ -150,20 +156,23 @@ pub(crate) struct Ops {
 impl Ops {
     /// Creates the operations from their components.
     pub(crate) fn new(parts: OpsParts) -> Self {
+        let registry = Arc::new(RegistryState::within(parts.requests.codec_bytes_max));
+        let codecs = CodecWork::within(parts.requests.codec_bytes_max);
         let ops = Self {
             parts: Arc::new(parts),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
             summaries: Arc::new(Semaphore::new(SUMMARIES_MAX)),
             disk_usage_query: Arc::new(Semaphore::new(1)),
-            codecs: CodecWork::default(),
+            codecs,
             sticky: Arc::default(),
-            next_record_timestamps: Arc::default(),
+            unread_scans: Arc::default(),
             producer_ids: Arc::default(),
             throttles: Arc::default(),
             clients: Arc::default(),
-            registry: Arc::default(),
+            registry,
             long_polls: Arc::default(),
+            unrelated_counts: Arc::default(),
             share_sessions: Arc::default(),
         };
         ops.share_acl_policy();

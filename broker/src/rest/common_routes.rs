@@ -151,7 +151,7 @@ fn log_dir_json(dir: &DataDirStatus) -> serde_json::Value {
 
 /// Responds with this broker's problems.
 async fn problems(State(app): State<Arc<App>>, context: RequestContext) -> HttpResult {
-    let problems = app.describe_local_problems(&context)?;
+    let problems = app.describe_local_problems(&context).await?;
     Ok(Json(ProblemsResponse { problems }).into_response())
 }
 

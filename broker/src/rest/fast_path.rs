@@ -8,6 +8,7 @@
 //! skips no check. A produce request that needs any special handling still goes through the router.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -16,15 +17,16 @@ use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, Request, header};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::future::RouteFuture;
 use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, Either};
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use tower::Service as TowerService;
 use trimaran_api::headers;
+use trimaran_security::quota::QuotaKind;
 
 use super::authentication::{Authenticator, Identity, abort_stream_at, is_open};
 use super::content_type::{EmbeddedFormat, set_v2_error_content_type};
+use super::memory::{self, ResponseKind};
 use super::{RestCompat, console, request_body, usage, v2};
 use crate::ops::App;
 use crate::ops::security::ListenerSecurity;
@@ -37,8 +39,7 @@ const UNAUTHENTICATED: &str = "unauthenticated";
 /// The route under which requests of clients that are over a quota are counted.
 const THROTTLED: &str = "throttled";
 
-type ResponseFuture =
-    Either<BoxFuture<'static, Result<Response, Infallible>>, RouteFuture<Infallible>>;
+type ResponseFuture = BoxFuture<'static, Result<Response, Infallible>>;
 
 /// The service that a client listener runs. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -126,7 +127,7 @@ impl ClientRoutes {
             return self.route(request, expires_at);
         };
         let mut routes = self.clone();
-        Either::Left(Box::pin(async move {
+        Box::pin(async move {
             let serve = |request| {
                 routes
                     .route(request, expires_at)
@@ -141,23 +142,37 @@ impl ClientRoutes {
                     .count_request(THROTTLED, rejection.status());
                 *rejection
             }))
-        }))
+        })
     }
 
     /// Passes a request to its handler. A streamed response ends at `expires_at`.
     fn route(&mut self, request: Request<Body>, expires_at: Option<Instant>) -> ResponseFuture {
+        let listener = Arc::clone(&self.listener);
+        let principal = request
+            .extensions()
+            .get()
+            .map(Identity::principal)
+            .cloned()
+            .unwrap_or_default();
         if self.is_fast_path(&request) {
-            return Either::Left(Box::pin(produce(Arc::clone(&self.listener), request)));
+            return Box::pin(async move {
+                let response = pin!(produce(&listener, request));
+                Ok(memory::serve(&listener.app, principal, ResponseKind::Outcome, response).await)
+            });
         }
-        let response = self.router.call(request);
-        let Some(expires_at) = expires_at else {
-            return Either::Right(response);
+        let kind = match usage::byte_quota(request.method(), request.uri().path()) {
+            Some(QuotaKind::ConsumerByteRate) => ResponseKind::Records,
+            _ if request.method().is_safe() => ResponseKind::Repeatable,
+            _ => ResponseKind::Outcome,
         };
-        Either::Left(Box::pin(async move {
-            Ok(response
-                .await?
-                .map(|body| abort_stream_at(expires_at, body)))
-        }))
+        let response = self.router.call(request).map(|Ok(response)| response);
+        Box::pin(async move {
+            let response = memory::serve(&listener.app, principal, kind, response).await;
+            Ok(match expires_at {
+                Some(expires_at) => response.map(|body| abort_stream_at(expires_at, body)),
+                None => response,
+            })
+        })
     }
 
     /// Returns whether the request qualifies for the fast path: a plain `POST /topics/{topic}` that
@@ -173,16 +188,13 @@ impl ClientRoutes {
 }
 
 /// Serves a request on the fast path.
-async fn produce(
-    listener: Arc<ListenerState>,
-    request: Request<Body>,
-) -> Result<Response, Infallible> {
+async fn produce(listener: &ListenerState, request: Request<Body>) -> Response {
     let (head, body) = request.into_parts();
     let topic = plain_topic(head.uri.path()).unwrap_or_default();
     let result = v2::produce(&listener.app, (topic, None), &head, body).await;
     let response = set_v2_error_content_type(result.into_response());
     listener.app.metrics.count_request(TOPIC, response.status());
-    Ok(response)
+    response
 }
 
 /// Returns the topic name of a `/topics/{topic}` path, if it contains no escapes.
@@ -204,7 +216,7 @@ impl TowerService<Request<Body>> for ClientRoutes {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         match self.authenticator().known_identity(&request) {
             Some(identity) => self.serve(request, identity),
-            None => Either::Left(Box::pin(self.clone().log_in_and_serve(request))),
+            None => Box::pin(self.clone().log_in_and_serve(request)),
         }
     }
 }

@@ -21,13 +21,14 @@ use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use trimaran_api::{ApiError, ErrorBody, headers, paths, rpc};
 use trimaran_transport::Peer;
+use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use super::authentication::anonymous_routes;
 use super::client_router::coordinated_routes;
 use super::error::HttpResult;
 use super::params::validate_path;
 use super::record_stream::StreamFormat;
-use super::{Caller, HttpError, request_body};
+use super::{Caller, HttpError, memory, request_body};
 use crate::ops::consumers::CreateConsumer;
 use crate::ops::forwarding::{
     GroupOperation as _, RESPONSE_TIMEOUT, RelayOutcome, STREAM_IDLE_TIMEOUT, STREAM_TIMEOUT,
@@ -70,7 +71,13 @@ pub(super) async fn route_to_coordinator(
     let result = async {
         let caller = Caller::from_request_parts(&mut parts, &routes.app).await?;
         validate_path(&caller.ops, &params)?;
-        let body = request_body::read(&routes.app.body_budget, &parts.headers, body).await?;
+        let body = request_body::read_up_to(
+            REQUEST_BODY_BYTES_MAX,
+            &routes.app.body_memory(&memory::principal()),
+            &parts.headers,
+            body,
+        )
+        .await?;
         reset_headers_for_utf8(&mut parts.headers);
         if !caller.ops.needs_raw_relay() {
             let request = Request::from_parts(parts, Body::from(body.bytes.clone()));

@@ -36,6 +36,7 @@ mod error;
 mod fast_path;
 pub(crate) mod group_forwarding;
 mod group_settings;
+mod memory;
 mod openapi;
 mod params;
 mod queues;

@@ -1,5 +1,5 @@
 //! `/v1/queues`: workers lease records and acknowledge them by their receipts, and operators inspect,
-//! redrive and delete queues. The handlers for a queue's settings are in `group_settings`.
+//! move, redrive and delete queues. The handlers for a queue's settings are in `group_settings`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse as _;
 use axum::routing::{get, post};
 use trimaran_api::rest::queues::{
-    ExtendBody, LEASE_MS_MAX, LEASE_MS_MIN, QUEUE_RECORDS_MAX, ReceiptsBody, ReceiveBody,
-    RedriveBody, ReleaseBody,
+    ExtendBody, LEASE_MS_MAX, LEASE_MS_MIN, QUEUE_RECORDS_MAX, QueuePosition, QueuePurgeBody,
+    QueueSeekBody, ReceiptsBody, ReceiveBody, RedriveBody, ReleaseBody,
 };
 use trimaran_api::{ApiError, paths};
 use trimaran_types::limits::LONG_POLL_MS_MAX;
@@ -43,6 +43,8 @@ pub(super) fn routes() -> Routes {
         .route(paths::QUEUE_RELEASE, post(release))
         .route(paths::QUEUE_REJECT, post(reject))
         .route(paths::QUEUE_REDRIVE, post(redrive))
+        .route(paths::QUEUE_SEEK, post(seek))
+        .route(paths::QUEUE_PURGE, post(purge))
         .route(
             paths::QUEUE_SETTINGS,
             get(group_settings::get).put(group_settings::update),
@@ -145,8 +147,33 @@ async fn redrive(
 ) -> HttpResult {
     let group = group_id(path.at(0))?;
     check_range("max_records", body.max_records, 1, QUEUE_RECORDS_MAX)?;
-    let records_max = body.max_records.unwrap_or(QUEUE_RECORDS_MAX);
-    json_response(&ops.redrive(&context, &app, &group, records_max).await?)
+
+    json_response(&ops.redrive(&context, &app, &group, body).await?)
+}
+
+async fn seek(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    StrictBody(body): StrictBody<QueueSeekBody>,
+) -> HttpResult {
+    json_response(
+        &ops.seek_queue(&context, &group_id(path.at(0))?, body)
+            .await?,
+    )
+}
+
+async fn purge(
+    caller: Caller,
+    path: PathParams,
+    OptionalStrictBody(QueuePurgeBody { topic }): OptionalStrictBody<QueuePurgeBody>,
+) -> HttpResult {
+    let body = QueueSeekBody {
+        to: QueuePosition::Latest,
+        topic,
+        partition: None,
+        dry_run: false,
+    };
+    seek(caller, path, StrictBody(body)).await
 }
 
 /// Rejects the value of an optional field if it is outside `min..=max`.

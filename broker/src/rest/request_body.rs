@@ -17,7 +17,8 @@ use trimaran_api::ApiError;
 use trimaran_rest_body::TextDecoder;
 use trimaran_types::limits::REQUEST_BODY_BYTES_MAX;
 
-use crate::ops::{ByteBudget, ByteShare};
+use super::memory;
+use crate::ops::{App, ByteBudget, ByteShare};
 
 /// How long a body may take to arrive.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,13 +42,16 @@ impl BufferedBody {
     }
 }
 
-/// Reads the body of a request that carries no records.
+/// Reads the JSON body of a request that carries no records, and reserves the memory for parsing it.
 pub(super) async fn read(
-    budget: &Arc<ByteBudget>,
+    app: &App,
     headers: &HeaderMap,
     body: Body,
 ) -> Result<BufferedBody, ApiError> {
-    read_up_to(REQUEST_BODY_BYTES_MAX, budget, headers, body).await
+    let budget = app.body_memory(&memory::principal());
+    let body = read_up_to(REQUEST_BODY_BYTES_MAX, &budget, headers, body).await?;
+    memory::reserve_for_json(app, &body.bytes)?;
+    Ok(body)
 }
 
 /// Reads a body of at most `bytes_max`. A body that declares a greater length is rejected without being read.
@@ -142,7 +146,7 @@ fn charge_budget(
     if buffered.saturating_add(additional) > bytes_max {
         return Err(too_large(bytes_max));
     }
-    if share.grow(additional) {
+    if share.grow_part(additional) {
         return Ok(());
     }
     Err(ApiError::throttled(

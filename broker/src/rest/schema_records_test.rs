@@ -45,6 +45,7 @@ fn with_schema(broker: TestBroker) -> TestBroker {
         deleted: false,
     };
     let level = FeatureLevel {
+        origin: None,
         name: MetadataVersion::FEATURE.to_owned(),
         level: MetadataVersion::V5.0,
     };

@@ -15,6 +15,7 @@ use super::v3::strict_body::StrictBody;
 use super::{Caller, HttpResult};
 use crate::ops::App;
 use crate::response_body::{budgeted_body, reserve_response};
+use crate::rest::memory;
 
 /// Returns the search route.
 pub(super) fn routes() -> Routes {
@@ -29,7 +30,7 @@ async fn search(
 ) -> HttpResult {
     let topic = topic_name(path.at(0))?;
     let json = ops.search_records(&context, &app, &topic, request).await?;
-    let share = reserve_response(&app.response_budget, json.len())?;
+    let share = reserve_response(&app.response_memory(&memory::principal()), json.len())?;
     let body = budgeted_body(json.into(), share);
     Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
 }

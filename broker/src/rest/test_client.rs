@@ -33,8 +33,7 @@ use crate::coordinators::transactions::{
 use crate::ops::security::{AuthorizerMode, ListenerSecurity, Security};
 use crate::ops::status::metrics::Metrics;
 use crate::ops::status::readiness::{Phase, Readiness};
-use crate::ops::{App, Ops};
-use crate::ops::{OpsParts, RequestsConfig, TopicDefaults};
+use crate::ops::{App, Ops, OpsParts, RequestsConfig, TopicDefaults};
 use crate::peer::PeerClient;
 use crate::peer::routing::PartitionRouter;
 use crate::peer::routing::fake::{FakePartitions, image, uuid, with_topic};
@@ -134,6 +133,7 @@ impl TestBroker {
     /// Adds a topic with one partition, and upgrades to the `metadata.version` that queues need.
     pub(crate) fn with_queue_topic(self, topic: &str) -> Self {
         let level = FeatureLevel {
+            origin: None,
             name: MetadataVersion::FEATURE.to_owned(),
             level: MetadataVersion::V6.0,
         };
@@ -233,6 +233,8 @@ impl TestBroker {
             body_bytes_max: 64 * 1024 * 1024,
             response_bytes_max: 64 * 1024 * 1024,
             fetch_session_bytes_max: 64 * 1024 * 1024,
+            work_bytes_max: 512 * 1024 * 1024,
+            codec_bytes_max: u64::MAX,
             replica_selector: crate::ops::records::fetch::ReplicaSelector::Leader,
             zero_copy: false,
         };

@@ -158,7 +158,7 @@ async fn admit(
 }
 
 /// Returns the quota that applies to the records of a route, if it transfers records.
-fn byte_quota(method: &Method, path: &str) -> Option<QuotaKind> {
+pub(super) fn byte_quota(method: &Method, path: &str) -> Option<QuotaKind> {
     let path = path.strip_prefix("/kafka").unwrap_or(path);
     let segments: Vec<&str> = path.trim_end_matches('/').split('/').skip(1).collect();
     let is_post = method == Method::POST;

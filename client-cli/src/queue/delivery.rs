@@ -32,6 +32,8 @@ pub(super) struct Delivery {
     #[serde(default)]
     headers: Vec<RecordHeaderV2>,
     format: QueueFormat,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    key_format: Option<QueueFormat>,
     pub(super) delivery_count: u16,
     pub(super) receipt: String,
 }
@@ -50,7 +52,7 @@ impl Delivery {
         let Some(value) = &self.value else {
             return Ok(Vec::new());
         };
-        let text = self.text(value);
+        let text = Self::text(value, self.format);
         if self.format != QueueFormat::Binary {
             return Ok(text.into_bytes());
         }
@@ -69,23 +71,29 @@ impl Delivery {
 
     /// Formats the record as one line of a table.
     pub(super) fn row(&self) -> String {
-        let cell = |field: &RawValue| match self.format {
-            QueueFormat::Binary => format!("base64:{}", escape_controls(&self.text(field))),
-            _ => escape_controls(&self.text(field)),
+        let cell = |field: &RawValue, format| match format {
+            QueueFormat::Binary => {
+                format!("base64:{}", escape_controls(&Self::text(field, format)))
+            }
+            _ => escape_controls(&Self::text(field, format)),
         };
         line([
             &self.partition.to_string(),
             &self.offset.to_string(),
             &self.delivery_count.to_string(),
             &self.receipt,
-            &or_dash(self.key.as_deref().map(cell)),
-            &or_dash(self.value.as_deref().map(cell)),
+            &or_dash(
+                self.key
+                    .as_deref()
+                    .map(|it| cell(it, self.key_format.unwrap_or(self.format))),
+            ),
+            &or_dash(self.value.as_deref().map(|it| cell(it, self.format))),
         ])
     }
 
     /// Returns the JSON text of a key or value, or the content of its string in the other formats.
-    fn text(&self, field: &RawValue) -> String {
-        let is_string = matches!(self.format, QueueFormat::Text | QueueFormat::Binary);
+    fn text(field: &RawValue, format: QueueFormat) -> String {
+        let is_string = matches!(format, QueueFormat::Text | QueueFormat::Binary);
         match serde_json::from_str::<String>(field.get()) {
             Ok(content) if is_string => content,
             _ => field.get().to_owned(),

@@ -1,10 +1,12 @@
 //! `trimaran queue list` and `describe`: show the state of queues.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use trimaran_api::paths;
 use trimaran_api::rest::queues::{
-    DeadLetterStatus, QueueCounts, QueueDescription, QueueMember, QueuePartition, QueueSummary,
+    DeadLetterStatus, QueueCounts, QueueDescription, QueueMember, QueuePartition, QueueProblem,
+    QueueSummary,
 };
 
 use super::values::Group;
@@ -34,11 +36,12 @@ pub(super) fn format_queues(queues: &[QueueSummary]) -> String {
         row.extend(count_cells(&queue.totals));
         let letters = queue.dead_letters.as_ref();
         row.push(or_dash(letters.and_then(|it| it.awaiting_redrive)));
+        row.push(format_problems(&queue.problems));
         row
     };
     let mut header = vec!["GROUP", "TOPICS", "MEMBERS"];
     header.extend(COUNTS);
-    header.push("DEAD-LETTERS");
+    header.extend(["DEAD-LETTERS", "PROBLEMS"]);
     table(&header, queues.iter().map(row).collect())
 }
 
@@ -49,7 +52,8 @@ pub(super) fn format_description(queue: &QueueDescription) -> String {
     let mut sections = vec![format!(
         "Queue: {}  Coordinator: broker {}  Kafka members: {}\n\
          Backlog: {backlog}  In flight: {in_flight}  Delayed: {delayed}  Oldest: {oldest}\n\
-         Acknowledged: {}  Redelivered: {}  Dead-lettered: {}  Discarded: {}  Expired: {}\n{}",
+         Acknowledged: {}  Redelivered: {}  Dead-lettered: {}  Discarded: {}  Expired: {}\n\
+         Skipped: {}  Purged: {}  Requeued: {}\n{}",
         printable(&queue.group),
         queue.coordinator,
         queue.members.len(),
@@ -58,6 +62,9 @@ pub(super) fn format_description(queue: &QueueDescription) -> String {
         totals.dead_lettered,
         totals.discarded,
         totals.expired,
+        totals.skipped,
+        totals.purged,
+        totals.requeued,
         format_dead_letters(queue.dead_letters.as_ref(), totals.dead_letters_pending),
     )];
     if !queue.members.is_empty() {
@@ -67,6 +74,7 @@ pub(super) fn format_description(queue: &QueueDescription) -> String {
     if !queue.partitions.is_empty() {
         let mut header = vec!["TOPIC", "PARTITION", "START", "NEXT"];
         header.extend(COUNTS);
+        header.push("PROBLEMS");
         let rows = queue.partitions.iter().map(partition_row).collect();
         sections.push(table(&header, rows));
     }
@@ -105,7 +113,13 @@ fn partition_row(partition: &QueuePartition) -> Vec<String> {
         partition.next_offset.to_string(),
     ];
     row.extend(count_cells(&partition.counts));
+    row.push(format_problems(&partition.problems));
     row
+}
+
+fn format_problems(problems: &BTreeSet<QueueProblem>) -> String {
+    let names: Vec<_> = problems.iter().map(|it| it.name()).collect();
+    or_dash((!names.is_empty()).then(|| names.join(",")))
 }
 
 fn count_cells(counts: &QueueCounts) -> [String; 4] {

@@ -7,6 +7,7 @@ mod exec;
 mod receipts;
 mod receive;
 mod redrive;
+mod seek;
 mod settings;
 mod values;
 mod worker;
@@ -14,7 +15,7 @@ mod worker;
 use clap::Subcommand;
 use reqwest::Method;
 use trimaran_api::paths;
-use trimaran_api::rest::queues::QueueList;
+use trimaran_api::rest::queues::{QueueList, QueuePosition};
 use trimaran_types::KafkaError;
 
 use dead_letters::DeadLettersArguments;
@@ -24,6 +25,7 @@ use redrive::RedriveArguments;
 use settings::SettingsArguments;
 use values::{Group, parse_delay, parse_lease};
 
+use self::seek::{SeekArguments, parse_position};
 use crate::confirmation::confirm;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
@@ -76,6 +78,16 @@ pub(crate) enum QueueCommand {
     DeadLetters(DeadLettersArguments),
     /// Send the current dead letters back to their queue.
     Redrive(RedriveArguments),
+    /// Deliver all records from a position on, such as those that were discarded.
+    Seek {
+        #[command(flatten)]
+        selection: SeekArguments,
+        /// The position: discarded, earliest, latest, an offset, an ISO 8601 time, or one such as -1h.
+        #[arg(long, value_parser = parse_position, allow_hyphen_values = true)]
+        to: QueuePosition,
+    },
+    /// Give up a queue's backlog. The records stay in their topics.
+    Purge(SeekArguments),
     /// Show or change a queue's settings.
     Settings(SettingsArguments),
     /// Delete an idle queue with its acknowledgements. Its records and settings are kept.
@@ -115,6 +127,12 @@ impl QueueCommand {
             Self::Reject(receipts) => receipts.run(Action::Reject, connection, printer).await,
             Self::DeadLetters(arguments) => arguments.run(connection, printer).await,
             Self::Redrive(arguments) => arguments.run(connection, printer).await,
+            Self::Seek { selection, to } => selection.run(to, connection, printer).await,
+            Self::Purge(selection) => {
+                selection
+                    .run(QueuePosition::Latest, connection, printer)
+                    .await
+            }
             Self::Settings(arguments) => arguments.run(connection, printer).await,
             Self::Delete { group, yes } => delete(connection, &group, yes, printer).await,
         };
@@ -141,14 +159,7 @@ async fn delete(
 ) -> Result {
     if !is_confirmed {
         let effect = "its workers may then receive acknowledged records again";
-        match confirm(&format!("Delete queue '{group}', although {effect}?")) {
-            Some(true) => {}
-            Some(false) => return Err(Failure::failed("nothing was deleted")),
-            None => {
-                let message = format!("deleting queue '{group}' needs confirmation: {effect}");
-                return Err(Failure::usage(message).try_next("the same command with --yes"));
-            }
-        }
+        require_confirmation(["Delete", "deleting", "deleted"], group, effect)?;
     }
     connection
         .send_mutation::<(), ()>(Method::DELETE, &group.path(paths::QUEUE), None)
@@ -156,4 +167,20 @@ async fn delete(
     printer.result(&serde_json::json!({ "deleted": group.as_str() }), |_| {
         format!("queue '{group}' was deleted")
     })
+}
+
+/// Asks before a change with `effect`. The first argument has three forms of the change's verb.
+fn require_confirmation(
+    [imperative, gerund, participle]: [&str; 3],
+    group: &Group,
+    effect: &str,
+) -> Result {
+    match confirm(&format!("{imperative} queue '{group}', although {effect}?")) {
+        Some(true) => Ok(()),
+        Some(false) => Err(Failure::failed(format!("nothing was {participle}"))),
+        None => {
+            let message = format!("{gerund} queue '{group}' needs confirmation: {effect}");
+            Err(Failure::usage(message).try_next("the same command with --yes"))
+        }
+    }
 }

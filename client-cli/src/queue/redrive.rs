@@ -8,7 +8,7 @@ use trimaran_api::rest::queues::{RedriveBody, RedriveOutcome};
 use super::values::Group;
 use crate::connection::{Connection, MUTATION_TIMEOUT};
 use crate::failure::{Failure, Result};
-use crate::output::{Printer, progress_bar};
+use crate::output::{Printer, printable, progress_bar};
 
 /// The most dead letters per request, which determines how often the progress is updated.
 const STEP_RECORDS_MAX: u32 = 1_000;
@@ -26,6 +26,10 @@ pub(crate) struct RedriveArguments {
     /// The most dead letters to process. Default: all that exist at the start.
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     max_records: Option<u64>,
+    /// Also send back letters that a client or an earlier release wrote. Anyone with Write on the
+    /// dead-letter topic can write such a letter.
+    #[arg(long)]
+    trust_headers: bool,
 }
 
 impl RedriveArguments {
@@ -39,7 +43,7 @@ impl RedriveArguments {
         // The requests before a failure stay in effect, so their sums are printed too.
         if result.is_ok() || processed(&sums) > 0 {
             let printed = printer.result(&sums, format_sums);
-            return result.and(printed);
+            return result.and(printed).and(check_none_kept(&sums));
         }
         result
     }
@@ -63,6 +67,7 @@ impl RedriveArguments {
             let count = u32::try_from(count).unwrap_or(u32::MAX);
             let body = RedriveBody {
                 max_records: Some(count.min(STEP_RECORDS_MAX)),
+                trust_headers: self.trust_headers,
             };
             let sending = connection.post_at_most_once(&path, &body, MUTATION_TIMEOUT);
             let step: RedriveOutcome = sending.await?;
@@ -74,6 +79,7 @@ impl RedriveArguments {
             sums.appended += step.appended;
             sums.skipped += step.skipped;
             sums.remaining = remaining;
+            (sums.kept, sums.kept_cause) = (step.kept, step.kept_cause);
             if remaining == before {
                 let message = format!(
                     "{remaining} dead letters are not available; another redrive may hold them"
@@ -88,6 +94,20 @@ impl RedriveArguments {
 
 const fn processed(outcome: &RedriveOutcome) -> u64 {
     outcome.requeued + outcome.appended + outcome.skipped
+}
+
+fn check_none_kept(sums: &RedriveOutcome) -> Result {
+    let Some(cause) = &sums.kept_cause else {
+        return Ok(());
+    };
+    let message = format!(
+        "{} dead letters are kept for a later redrive: {}",
+        sums.kept,
+        printable(cause)
+    );
+    Err(Failure::failed(message).try_next(
+        "remove the cause, or give them up: trimaran queue purge GROUP --topic DEAD_LETTERS",
+    ))
 }
 
 fn format_sums(sums: &RedriveOutcome) -> String {

@@ -147,6 +147,10 @@ pub const QUEUE_RELEASE: &str = "/v1/queues/{group}/release";
 pub const QUEUE_REJECT: &str = "/v1/queues/{group}/reject";
 /// `POST` sends dead letters back to their queue.
 pub const QUEUE_REDRIVE: &str = "/v1/queues/{group}/redrive";
+/// `POST`: moves a queue to another position in a topic.
+pub const QUEUE_SEEK: &str = "/v1/queues/{group}/seek";
+/// `POST`: gives up a queue's backlog.
+pub const QUEUE_PURGE: &str = "/v1/queues/{group}/purge";
 /// `GET` returns the settings of a queue, and `PUT` changes some of them.
 pub const QUEUE_SETTINGS: &str = "/v1/queues/{group}/settings";
 

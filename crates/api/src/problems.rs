@@ -36,6 +36,10 @@ pub mod kinds {
     pub const SECURITY_MIGRATION: &str = "security-migration";
     /// A setting of the broker needs a higher `metadata.version` than the cluster has.
     pub const METADATA_VERSION: &str = "metadata-version";
+    /// Logs that the broker no longer serves are kept on its disks.
+    pub const SET_ASIDE_LOGS: &str = "set-aside-logs";
+    /// A queue has discarded records, has lost them to retention, or cannot make progress.
+    pub const QUEUE: &str = "queue";
     /// The broker keeps logging the same warning or error.
     pub const RECURRING_LOG_LINE: &str = "recurring-log-line";
     /// The broker is in service but did not respond to the request for its problems.

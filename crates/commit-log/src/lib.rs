@@ -64,5 +64,5 @@ pub use segment::damage::Damage;
 pub use segment::epochs::{EpochCache, EpochStart, StaleEpoch};
 pub use segment::open_files::OpenFiles;
 pub use segment::producers::{
-    PRODUCERS_MAX, ProducerPosition, ProducerStateError, Sequence, SnapshotProducer,
+    LOOKUP_EPOCH, PRODUCERS_MAX, ProducerPosition, ProducerStateError, Sequence, SnapshotProducer,
 };

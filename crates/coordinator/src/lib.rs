@@ -76,7 +76,7 @@ pub use pattern::{InvalidPattern, Pattern};
 pub use settings::CoordinatorSettings;
 pub use share::{
     AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
-    Disposition, Holder, Lease, LogBounds, OffsetRange, ShareGroupDescription, ShareGroups,
+    Disposition, Holder, Lease, LogBounds, Losses, OffsetRange, ShareGroupDescription, ShareGroups,
     ShareHeartbeat, ShareHeartbeatReply, ShareMember, SharePartitionDescription, ShareTotals,
     UNFINISHED_RECORDS_MAX,
 };

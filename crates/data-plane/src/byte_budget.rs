@@ -1,17 +1,35 @@
 //! [`ByteBudget`]: limits the memory that one kind of data may occupy (P-BOUND).
+//!
+//! Each principal reserves through its own account, which may hold three times the bytes that remain
+//! free. One account can therefore fill three quarters of a budget, and no number of them all of it
+//! (P-SHARE).
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// How long a partial reservation waits before it may exceed the budget.
 const OVERDRAFT_DELAY: Duration = Duration::from_secs(1);
 
-/// A byte limit from which callers reserve shares.
+/// How many bytes an account may hold for each byte of the budget that is free.
+const HELD_PER_FREE_BYTE: usize = 3;
+
+/// A byte limit from which callers reserve shares, or one principal's account in such a limit.
 #[derive(Debug)]
 pub struct ByteBudget {
+    pool: Arc<Pool>,
+    /// For an account, the bytes that it holds.
+    account_bytes: Option<AtomicUsize>,
+    accounts: Mutex<HashMap<String, Arc<Self>>>,
+}
+
+/// What a budget and its accounts have in common.
+#[derive(Debug)]
+struct Pool {
     used_bytes: AtomicUsize,
     bytes_max: usize,
     /// Notified when bytes are released.
@@ -36,28 +54,74 @@ pub struct ByteShare {
 impl ByteBudget {
     /// Creates a budget of `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self {
+        let pool = Pool {
             used_bytes: AtomicUsize::new(0),
             bytes_max,
             freed: Notify::new(),
             overdraft: Arc::new(Semaphore::new(1)),
             large_slot: Arc::new(Semaphore::new(1)),
+        };
+        Arc::new(Self {
+            pool: Arc::new(pool),
+            account_bytes: None,
+            accounts: Mutex::default(),
         })
     }
 
+    /// Returns the account of `owner` in this budget.
+    pub fn account(&self, owner: &str) -> Arc<Self> {
+        let mut accounts = self.accounts.lock();
+        if let Some(account) = accounts.get(owner) {
+            return Arc::clone(account);
+        }
+        if accounts.len() == accounts.capacity() {
+            accounts.retain(|_, account| Arc::strong_count(account) > 1);
+        }
+        let account = Arc::new(Self {
+            pool: Arc::clone(&self.pool),
+            account_bytes: Some(AtomicUsize::new(0)),
+            accounts: Mutex::default(),
+        });
+        accounts.insert(owner.to_owned(), Arc::clone(&account));
+        account
+    }
+
+    /// Returns the most bytes that [`ByteShare::grow`] can ever reserve.
+    pub fn capacity(&self) -> usize {
+        self.allowance(0, 0)
+    }
+
+    /// Returns how many more bytes may be reserved while the budget holds `used`, and this account `own`.
+    fn allowance(&self, used: usize, own: usize) -> usize {
+        let free = self.pool.bytes_max.saturating_sub(used);
+        match self.account_bytes {
+            Some(_) => {
+                free.saturating_mul(HELD_PER_FREE_BYTE).saturating_sub(own)
+                    / (HELD_PER_FREE_BYTE + 1)
+            }
+            None => free,
+        }
+    }
+
+    fn own_bytes(&self) -> usize {
+        self.account_bytes
+            .as_ref()
+            .map_or(0, |it| it.load(Ordering::Relaxed))
+    }
+
     /// The size of the budget.
-    pub const fn bytes_max(&self) -> usize {
-        self.bytes_max
+    pub fn bytes_max(&self) -> usize {
+        self.pool.bytes_max
     }
 
     /// Returns the number of reserved bytes.
     pub fn used_bytes(&self) -> usize {
-        self.used_bytes.load(Ordering::Relaxed)
+        self.pool.used_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns the number of available bytes.
     pub fn free_bytes(&self) -> usize {
-        self.bytes_max.saturating_sub(self.used_bytes())
+        self.allowance(self.used_bytes(), self.own_bytes())
     }
 
     /// Creates an empty share.
@@ -74,25 +138,41 @@ impl ByteBudget {
 impl ByteShare {
     /// Reserves `more` bytes if they are available, and returns whether it did.
     pub fn grow(&mut self, more: usize) -> bool {
-        let bytes_max = self.budget.bytes_max;
-        self.reserve_if(more, |_, after| after <= bytes_max)
+        self.reserve_if(more, |budget, used| {
+            more <= budget.allowance(used, budget.own_bytes())
+        })
+    }
+
+    /// Like [`ByteShare::grow`], for the next part of an item whose size the caller limits. An item that
+    /// only its account is too small for takes the slot for large items.
+    pub fn grow_part(&mut self, more: usize) -> bool {
+        let (total, budget) = (self.bytes.saturating_add(more), &self.budget);
+        let is_large = total > budget.capacity() && total <= budget.bytes_max();
+        self.large_slot.is_some() || self.grow(more) || (is_large && self.try_grow_large(more))
+    }
+
+    /// Counts bytes that are allocated already and cannot be given up, even beyond the budget.
+    pub fn charge(&mut self, more: usize) {
+        self.reserve_if(more, |_, _| true);
     }
 
     /// Admits a large item without starving small ones. The item is charged to the budget if half of the budget
     /// stays free. Otherwise it takes the single slot outside the budget. Returns `false` if that slot is taken.
     pub fn try_grow_large(&mut self, more: usize) -> bool {
-        let half = self.budget.bytes_max / 2;
-        if self.reserve_if(more, |_, after| after <= half) {
+        let half = self.budget.pool.bytes_max / 2;
+        if self.reserve_if(more, |_, used| used.saturating_add(more) <= half) {
             return true;
         }
-        let slot = Arc::clone(&self.budget.large_slot).try_acquire_owned();
+        let slot = Arc::clone(&self.budget.pool.large_slot).try_acquire_owned();
         slot.map(|slot| self.large_slot = Some(slot)).is_ok()
     }
 
     /// Like [`ByteShare::try_grow_large`], but waits for the slot. The share must not hold a large item yet.
     pub async fn grow_large(&mut self, more: usize) {
         if !self.try_grow_large(more) {
-            let slot = Arc::clone(&self.budget.large_slot).acquire_owned().await;
+            let slot = Arc::clone(&self.budget.pool.large_slot)
+                .acquire_owned()
+                .await;
             self.large_slot = slot.ok();
         }
     }
@@ -100,12 +180,12 @@ impl ByteShare {
     /// Waits until `more` bytes are free and takes them. An item larger than the whole budget waits for the slot for
     /// large items instead.
     pub async fn grow_when_free(&mut self, more: usize) {
-        if more > self.budget.bytes_max {
+        if more > self.budget.capacity() {
             return self.grow_large(more).await;
         }
         let budget = Arc::clone(&self.budget);
         loop {
-            let freed = budget.freed.notified();
+            let freed = budget.pool.freed.notified();
             tokio::pin!(freed);
             // Register before checking, so that no notification is missed.
             freed.as_mut().enable();
@@ -118,42 +198,42 @@ impl ByteShare {
 
     /// Reserves `more` bytes for the next part of a message that is useful only when complete. To
     /// prevent a deadlock between partial reservations, one share at a time may exceed the budget
-    /// after a delay.
+    /// after a delay. Those bytes are not counted, so that a sender that then stalls blocks no other.
     pub async fn grow_with_overdraft(&mut self, more: usize) {
         if self.bytes == 0 {
             return self.grow_when_free(more).await;
         }
         if self.overdraft.is_none() {
-            let overdraft = Arc::clone(&self.budget.overdraft);
+            let overdraft = Arc::clone(&self.budget.pool.overdraft);
             let acquire_overdraft = async {
                 tokio::time::sleep(OVERDRAFT_DELAY).await;
                 overdraft.acquire_owned().await
             };
             tokio::select! {
-                biased;
-                () = self.grow_when_free(more) => return,
-                permit = acquire_overdraft => self.overdraft = permit.ok(),
-            }
+            biased;
+            () = self.grow_when_free(more) => {}
+            permit = acquire_overdraft => self.overdraft = permit.ok(), }
         }
-        self.reserve_if(more, |_, _| true);
     }
 
     /// Like [`ByteShare::grow`], but always succeeds while the budget is unused, so that an item
     /// larger than the whole budget can still proceed.
     pub fn grow_within_or_alone(&mut self, more: usize) -> bool {
-        let bytes_max = self.budget.bytes_max;
-        self.reserve_if(more, |used, after| used == 0 || after <= bytes_max)
+        self.grow(more) || self.reserve_if(more, |_, used| used == 0)
     }
 
-    fn reserve_if(&mut self, more: usize, is_allowed: impl Fn(usize, usize) -> bool) -> bool {
+    fn reserve_if(&mut self, more: usize, is_allowed: impl Fn(&ByteBudget, usize) -> bool) -> bool {
         let fits = |used: usize| {
             let after = used.checked_add(more)?;
-            is_allowed(used, after).then_some(after)
+            is_allowed(&self.budget, used).then_some(after)
         };
-        let used_bytes = &self.budget.used_bytes;
+        let used_bytes = &self.budget.pool.used_bytes;
         let result = used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits);
         if result.is_ok() {
             self.bytes = self.bytes.saturating_add(more);
+            if let Some(account) = &self.budget.account_bytes {
+                account.fetch_add(more, Ordering::Relaxed);
+            }
         }
         result.is_ok()
     }
@@ -171,11 +251,15 @@ impl ByteShare {
         }
         let released = self.bytes.saturating_sub(remaining);
         self.budget
+            .pool
             .used_bytes
             .fetch_sub(released, Ordering::Relaxed);
         self.bytes -= released;
+        if let Some(account) = &self.budget.account_bytes {
+            account.fetch_sub(released, Ordering::Relaxed);
+        }
         if released > 0 {
-            self.budget.freed.notify_waiters();
+            self.budget.pool.freed.notify_waiters();
         }
     }
 }
@@ -265,5 +349,21 @@ mod tests {
         drop(large);
         assert!(second.grow_within_or_alone(10));
         assert!(!second.grow_within_or_alone(1));
+    }
+
+    #[test]
+    fn each_account_leaves_a_quarter_of_the_free_bytes_to_the_others() {
+        let budget = ByteBudget::new(6_400);
+        let mut shares = Vec::new();
+        for (owner, expected) in [("a", 4_800), ("b", 1_200), ("c", 300)] {
+            let mut share = budget.account(owner).share();
+            assert!(share.grow(expected));
+            assert!(!budget.account(owner).share().grow(1));
+            shares.push(share);
+        }
+        shares.clear();
+        let mut large = budget.account("c").share();
+        assert!((0..64).all(|_| large.grow_part(100)));
+        assert_eq!(budget.account("a").free_bytes(), 1_200);
     }
 }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
+use trimaran_types::limits::BATCH_BYTES_MAX;
 
 use crate::blocking::{self, BlockingTaskError};
 
@@ -16,6 +17,9 @@ const JSON_BYTES_PER_CODEC_BYTE: usize = 16;
 /// The maximum number of concurrent jobs per CPU core.
 const RUNNING_PER_CORE_MAX: usize = 2;
 
+/// The memory of a job on the largest batch: its records, and their form in JSON or another codec.
+const JOB_BYTES_MAX: u64 = 3 * BATCH_BYTES_MAX as u64;
+
 /// Limits concurrent codec jobs. Clones are cheap and share the limit.
 #[derive(Debug, Clone)]
 pub struct CodecWork {
@@ -24,14 +28,21 @@ pub struct CodecWork {
 
 impl Default for CodecWork {
     fn default() -> Self {
-        let cores = trimaran_runtime::parallelism();
-        Self {
-            permits: Arc::new(Semaphore::new(cores * RUNNING_PER_CORE_MAX)),
-        }
+        Self::within(u64::MAX)
     }
 }
 
 impl CodecWork {
+    /// Allows as many jobs as the processors can run and `memory_bytes` can hold, and at least one. The
+    /// size of a batch after decompression is unknown in advance, so each job counts as the largest.
+    pub fn within(memory_bytes: u64) -> Self {
+        let by_memory = usize::try_from(memory_bytes / JOB_BYTES_MAX).unwrap_or(usize::MAX);
+        let jobs = by_memory.clamp(1, trimaran_runtime::parallelism() * RUNNING_PER_CORE_MAX);
+        Self {
+            permits: Arc::new(Semaphore::new(jobs)),
+        }
+    }
+
     /// Converts a JSON size to the equivalent cost in codec bytes.
     pub const fn json_effort(bytes: usize) -> usize {
         bytes / JSON_BYTES_PER_CODEC_BYTE

@@ -80,6 +80,7 @@ impl LogRetention {
 impl DirRetention {
     async fn run(mut self, initial_delay: Duration, interval: Duration) {
         let mut next_round = Instant::now() + initial_delay;
+        let mut recount = None;
         loop {
             self.fill_reserve().await;
             let wake_at = self
@@ -97,6 +98,13 @@ impl DirRetention {
             if Instant::now() >= next_round {
                 self.apply_retention(handles).await;
                 next_round = Instant::now() + interval;
+                // The count covers all directories, so a hung one must not be waited for.
+                if recount.as_ref().is_none_or(JoinHandle::is_finished) {
+                    let replicas = Arc::clone(&self.replicas);
+                    recount = Some(trimaran_runtime::spawn_blocking(move || {
+                        replicas.dirs().recount_set_aside()
+                    }));
+                }
             } else if !triggered.records_deleted.is_empty() {
                 handles.retain(|handle| triggered.records_deleted.contains(&handle.id()));
                 self.apply_retention(handles).await;

@@ -81,6 +81,7 @@ mod tests {
         };
         for (entries, applied_end, next) in [(1, 9, Some(5)), (1, 5, None), (0, 9, None)] {
             let page = MetadataLogPage {
+                history: trimaran_metadata::History::Unknown,
                 cluster_id: ClusterId::from_uuid(uuid::Uuid::from_u128(2)),
                 entries: vec![entry.clone(); entries],
                 next: 5,

@@ -79,9 +79,23 @@ macro_rules! apis {
         }
 
         impl AnyRequest {
-            pub(crate) fn decode(header: &RequestHeader, body: Reader) -> Result<Self, DecodeError> {
+            /// Generates a request with one long array, and returns it with that array's name, or
+            /// `None` if the request has fewer arrays.
+            #[cfg(any(test, feature = "samples"))]
+            pub fn inflated(
+                header: &RequestHeader,
+                inflation: &crate::Inflation,
+            ) -> Option<(Self, &'static str)> {
                 match header.api_key {
-                    $(ApiKey::$name => header.decode_body(body).map(Self::$name),)*
+                    $(ApiKey::$name => inflation
+                        .generate(header.api_version)
+                        .map(|(request, array)| (Self::$name(request), array)),)*
+                }
+            }
+
+            pub(crate) fn decode(header: &RequestHeader, body: &mut Reader) -> Result<Self, DecodeError> {
+                match header.api_key {
+                    $(ApiKey::$name => Codec::decode(body, header.api_version).map(Self::$name),)*
                 }
             }
 

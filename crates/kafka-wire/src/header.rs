@@ -104,8 +104,8 @@ fn response_header_has_tags(api_key: ApiKey, version: i16) -> bool {
 /// # Errors
 /// Fails if the request is unsupported or malformed, or exceeds the decoder's bounds.
 pub fn decode_request(frame: Bytes) -> Result<(RequestHeader, AnyRequest), DecodeError> {
-    let (header, body) = RequestHeader::decode(frame)?;
-    let request = AnyRequest::decode(&header, body)?;
+    let (header, mut body) = RequestHeader::decode(frame)?;
+    let request = AnyRequest::decode(&header, &mut body)?;
     Ok((header, request))
 }
 

@@ -30,6 +30,8 @@ pub mod topics;
 pub mod transactions;
 
 pub use api_key::{AnyRequest, ApiKey, ApiRequest};
+#[cfg(any(test, feature = "samples"))]
+pub use codec::sample::{Inflation, limit_usage};
 pub use codec::{Codec, DecodeError, Frame, Gap, Reader, Records, SecretBytes, Writer};
 pub use error_code::ErrorCode;
 pub use header::{

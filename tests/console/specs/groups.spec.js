@@ -157,6 +157,13 @@ test("a queue shows its progress, and is redriven, configured and deleted @short
   await submit(page);
   await expect(limit).toContainText(/5\s*Default/);
 
+  await cluster.call("PUT", `${url}/settings`, { "errors.deadletterqueue.topic.name": null });
+  await cluster.call("POST", `${url}/reject`, { receipts: [receipts[5]] });
+  await expect(page.getByRole("status").filter({ hasText: "Records were discarded" })).toBeVisible();
+  await link(page, "Queues").first().click();
+  await expect(rows(page, "Queues").locator("td").first()).toHaveText(`${name} Discarding`);
+  await link(page, name).click();
+
   // The queue's page may poll once more before it closes.
   expectedFailures.push(404);
   await button(page, "Delete queue").click();

@@ -14,7 +14,8 @@ pub struct JsonResponse {
 }
 
 impl JsonResponse {
-    pub(super) async fn read(response: reqwest::Response) -> reqwest::Result<Self> {
+    /// Reads a whole response.
+    pub async fn read(response: reqwest::Response) -> reqwest::Result<Self> {
         let status = response.status().as_u16();
         let bytes = response.bytes().await?;
         Ok(Self {

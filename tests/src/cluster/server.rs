@@ -107,6 +107,27 @@ impl Server {
         self.directory.path().join(name)
     }
 
+    /// Returns the address of the HTTP listener of [`Self::combined`].
+    pub fn http_address(&self) -> Result<&str> {
+        let mut listeners = self
+            .properties
+            .get("listeners")
+            .into_iter()
+            .flat_map(|it| it.split(','));
+        listeners
+            .find_map(|it| it.strip_prefix("HTTP://"))
+            .context("no HTTP listener")
+    }
+
+    /// Returns the id of the running process.
+    pub fn process_id(&self) -> Result<u32> {
+        Ok(self
+            .process
+            .as_ref()
+            .context("the server does not run")?
+            .id())
+    }
+
     /// Sets a key of the properties file.
     pub fn set(&mut self, key: &str, value: impl ToString) {
         self.properties.insert(key.to_owned(), value.to_string());

@@ -105,7 +105,7 @@ impl CoordinatedState for Shard {
         self.start_consumers();
         self.with_queues(|queues, context| {
             queues.groups.start(context);
-            queues.apply_image(context);
+            queues.apply_image(context, context.image);
         });
     }
 
@@ -119,7 +119,7 @@ impl CoordinatedState for Shard {
             return;
         }
         let old = std::mem::replace(&mut self.image, Arc::clone(image));
-        self.with_queues(Queues::apply_image);
+        self.with_queues(|queues, context| queues.apply_image(context, &old));
         if self.groups.groups().next().is_none() {
             self.resolved_patterns.clear();
             return;

@@ -81,7 +81,7 @@ pub(super) fn find_topic<'a>(image: &'a MetadataImage, name: &str) -> Option<&'a
 }
 
 /// Returns the topic's maximum batch size.
-pub(super) fn batch_bytes_max(image: &MetadataImage, name: &str) -> usize {
+pub(crate) fn batch_bytes_max(image: &MetadataImage, name: &str) -> usize {
     let name = TopicName::new(name).expect("a valid name");
     partition::batch_bytes_max(image, &name)
 }

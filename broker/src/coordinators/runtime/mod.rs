@@ -20,7 +20,7 @@ pub(crate) use coordinators::{CoordinatorLocation, Coordinators};
 pub(crate) use error::CoordinationError;
 pub(crate) use handle::{Handle, Request};
 pub(crate) use internal_topic::{
-    InternalTopicConfig, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, internal_topic_kind,
+    InternalTopicConfig, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, batch_bytes_max, internal_topic_kind,
 };
 pub(crate) use owner::LoadingGauge;
 pub(crate) use partition_log::{LogRecord, PendingWrite};

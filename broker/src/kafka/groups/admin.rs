@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use trimaran_kafka_wire::groups::consumer_group_describe::{
     self, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
 };
@@ -20,6 +19,7 @@ use trimaran_kafka_wire::groups::list_groups::{
 };
 use trimaran_types::KafkaError;
 
+use crate::fan_out::join_bounded;
 use crate::kafka::error::admin_error;
 use crate::kafka::fields::{NO_OPERATIONS, wire_partition_index};
 use crate::kafka::{Context, Request, ResponseError};
@@ -99,7 +99,7 @@ pub(super) async fn describe(
     let names = request.body.groups.iter();
     let groups = names.map(|name| describe_classic(&context.ops, &request, name));
     DescribeGroupsResponse {
-        groups: join_all(groups).await,
+        groups: join_bounded(groups).await,
         ..Default::default()
     }
 }
@@ -200,7 +200,8 @@ pub(super) async fn describe_consumer_groups(
 ) -> ConsumerGroupDescribeResponse {
     let (caller, body) = (&request.context, request.body);
     let names = body.group_ids.iter();
-    let results = join_all(names.map(|name| find_consumer_group(&context.ops, caller, name))).await;
+    let results =
+        join_bounded(names.map(|name| find_consumer_group(&context.ops, caller, name))).await;
     let operations = |group: &str| match body.include_authorized_operations {
         true => context.ops.group_operations(caller, group),
         false => NO_OPERATIONS,
@@ -303,7 +304,7 @@ pub(super) async fn delete(
     let deletions = names
         .iter()
         .map(|name| delete_group(&context.ops, caller, name));
-    let results = join_all(deletions).await;
+    let results = join_bounded(deletions).await;
     // Kafka sends no message with the errors of classic and consumer groups.
     let results = names.into_iter().zip(results);
     let results = results.map(|(group_id, result)| delete_groups::ResponseGroup {

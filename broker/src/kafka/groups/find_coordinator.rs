@@ -1,12 +1,12 @@
 //! `FindCoordinator` (10): returns the coordinator of a group or transactional id. The first
 //! request creates the internal topic that stores the coordinator state.
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::groups::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
 use trimaran_types::KafkaError;
 
+use crate::fan_out::join_bounded;
 use crate::kafka::cluster::BrokerAddresses;
 use crate::kafka::error::error_fields;
 use crate::kafka::fields::wire_broker_id;
@@ -33,7 +33,7 @@ pub(super) async fn handle(
     let look_up = |key| look_up(&context.ops, caller, kind.clone(), key);
     if request.version >= FIRST_BATCHED_VERSION {
         return FindCoordinatorResponse {
-            coordinators: join_all(body.coordinator_keys.into_iter().map(look_up)).await,
+            coordinators: join_bounded(body.coordinator_keys.into_iter().map(look_up)).await,
             ..Default::default()
         };
     }

@@ -1,11 +1,11 @@
 //! Committed offsets: `OffsetCommit` (8), `OffsetFetch` (9) and `OffsetDelete` (47).
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::groups::offset_commit::{self, OffsetCommitRequest, OffsetCommitResponse};
 use trimaran_kafka_wire::groups::offset_delete::{self, OffsetDeleteRequest, OffsetDeleteResponse};
 use trimaran_kafka_wire::groups::offset_fetch::{self, OffsetFetchRequest, OffsetFetchResponse};
 use trimaran_types::KafkaError;
 
+use crate::fan_out::join_bounded;
 use crate::kafka::error::{admin_error, legacy_commit_error, member_error};
 use crate::kafka::partition_offsets::{committer, name_and_id, offset_to_commit, offset_topic};
 use crate::kafka::{Context, Request};
@@ -85,7 +85,7 @@ pub(super) async fn fetch(
     if request.version >= BATCHED_FETCH_FROM {
         let groups = body.groups.iter();
         return OffsetFetchResponse {
-            groups: join_all(groups.map(|group| fetch_group(context, &request, group))).await,
+            groups: join_bounded(groups.map(|group| fetch_group(context, &request, group))).await,
             ..Default::default()
         };
     }

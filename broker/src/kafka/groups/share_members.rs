@@ -1,6 +1,5 @@
 //! `ShareGroupHeartbeat` (76) and `ShareGroupDescribe` (77): the members of share groups (KIP-932).
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::share::share_group_describe::{
     DescribedGroup, Member, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
@@ -9,6 +8,7 @@ use trimaran_kafka_wire::share::share_group_heartbeat::{
 };
 
 use super::{admin, consumer_heartbeat};
+use crate::fan_out::join_bounded;
 use crate::kafka::error::admin_error;
 use crate::kafka::fields::NO_OPERATIONS;
 use crate::kafka::{Context, Request};
@@ -55,7 +55,8 @@ pub(super) async fn describe(
 ) -> ShareGroupDescribeResponse {
     let (caller, body) = (&request.context, request.body);
     let names = body.group_ids.iter();
-    let results = join_all(names.map(|name| context.ops.describe_share_group(caller, name))).await;
+    let results =
+        join_bounded(names.map(|name| context.ops.describe_share_group(caller, name))).await;
     let operations = |group: &str| match body.include_authorized_operations {
         true => context.ops.group_operations(caller, group),
         false => NO_OPERATIONS,

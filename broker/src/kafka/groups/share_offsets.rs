@@ -1,7 +1,6 @@
 //! The start offsets of share groups: `DescribeShareGroupOffsets` (90), `AlterShareGroupOffsets` (91)
 //! and `DeleteShareGroupOffsets` (92).
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::share::alter_share_group_offsets::{
     self as alter, AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
 };
@@ -14,6 +13,7 @@ use trimaran_kafka_wire::share::describe_share_group_offsets::{
 use trimaran_types::{KafkaError, Offset, TopicId};
 use uuid::Uuid;
 
+use crate::fan_out::join_bounded;
 use crate::kafka::error::admin_error;
 use crate::kafka::{Context, Request};
 use crate::ops::queues::SharePosition;
@@ -31,7 +31,7 @@ pub(super) async fn describe_offsets(
         .into_iter()
         .map(|group| describe_group(&context.ops, caller, group));
     DescribeShareGroupOffsetsResponse {
-        groups: join_all(groups).await,
+        groups: join_bounded(groups).await,
         ..Default::default()
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::records::delete_records::{
     DeleteRecordsRequest, DeleteRecordsResponse, ResponsePartition, ResponseTopic,
 };
@@ -11,6 +10,7 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, Offset};
 
 use super::fields::{duration, recoverable};
+use crate::fan_out::join_bounded;
 use crate::kafka::fields::parse_partition;
 use crate::kafka::{Context, Request};
 use crate::ops::records::{DeleteBefore, DeleteRecords, Route};
@@ -35,26 +35,23 @@ pub(super) async fn handle(
     deletions.retain(|_, offsets| !offsets.is_empty());
     let timeout = duration(request.body.timeout_ms);
     let (ops, caller) = (&*context.ops, &request.context);
-    let mut pending = Vec::new();
-    for (topic, offsets) in &deletions {
+    let pending = deletions.iter().flat_map(|(topic, offsets)| {
         // A denial takes precedence over an invalid name or index.
         let authorized = ops.reject_if_denied(caller, Operation::Delete, Resource::topic(topic));
         let authorized = authorized.map_err(|denial| denial.code);
-        for (&index, &offset) in offsets {
-            pending.push(async move {
-                let result = match authorized {
-                    Ok(()) => delete(ops, caller, (topic, index), offset, timeout).await,
-                    Err(denial) => Err(denial),
-                };
-                ResponsePartition {
-                    partition_index: index,
-                    low_watermark: result.map_or(-1, |log_start| log_start.0),
-                    error_code: (&result).into(),
-                }
-            });
-        }
-    }
-    let mut results = join_all(pending).await.into_iter();
+        offsets.iter().map(move |(&index, &offset)| async move {
+            let result = match authorized {
+                Ok(()) => delete(ops, caller, (topic, index), offset, timeout).await,
+                Err(denial) => Err(denial),
+            };
+            ResponsePartition {
+                partition_index: index,
+                low_watermark: result.map_or(-1, |log_start| log_start.0),
+                error_code: (&result).into(),
+            }
+        })
+    });
+    let mut results = join_bounded(pending).await.into_iter();
     let topics = deletions.into_iter().map(|(name, offsets)| ResponseTopic {
         name,
         partitions: results.by_ref().take(offsets.len()).collect(),

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join_all;
 use trimaran_api::replica::TimestampQuery;
 use trimaran_kafka_wire::records::list_offsets::{self, ListOffsetsRequest, ListOffsetsResponse};
 use trimaran_kafka_wire::records::offset_for_leader_epoch::{
@@ -12,6 +11,7 @@ use trimaran_kafka_wire::records::offset_for_leader_epoch::{
 use trimaran_types::{KafkaError, LeaderEpoch, Timestamp};
 
 use super::fields::{CONSUMER_ID, decode_isolation, recoverable};
+use crate::fan_out::join_bounded;
 use crate::kafka::{Context, Request};
 use crate::ops::records::{
     AuthorizedTopic, ListedOffset, OffsetReader, OffsetSpec, ReplicaAddress,
@@ -46,20 +46,20 @@ pub(super) async fn list_offsets(
     let authorized: Vec<_> = (topics.keys())
         .map(|name| context.ops.authorize_offset_queries(caller, name))
         .collect();
-    let mut pending = Vec::new();
-    for (topic, partitions) in authorized.iter().zip(topics.values()) {
-        for (index, query) in partitions {
-            pending.push(async move {
+    let pending = authorized
+        .iter()
+        .zip(topics.values())
+        .flat_map(|(topic, partitions)| {
+            partitions.iter().map(move |(index, query)| async move {
                 let address = replica_address(topic, *index, query.current_epoch)?;
                 let reader = reader.ok_or(KafkaError::UnknownServerError)?;
                 let listed = context
                     .ops
                     .list_offset(caller, address, query.spec?, reader);
                 listed.await.map_err(|error| recoverable(error.code))
-            });
-        }
-    }
-    let mut results = join_all(pending).await.into_iter();
+            })
+        });
+    let mut results = join_bounded(pending).await.into_iter();
     let topics = topics.into_iter().map(|(name, partitions)| {
         let results = partitions.into_keys().zip(results.by_ref());
         list_offsets::ResponseTopic {
@@ -146,13 +146,16 @@ pub(super) async fn offset_for_leader_epoch(
     let authorized: Vec<_> = (topics.iter())
         .map(|topic| ops.authorize_epoch_queries(caller, &topic.topic))
         .collect();
-    let mut pending = Vec::new();
-    for (topic, requested) in authorized.iter().zip(&topics) {
-        for partition in &requested.partitions {
-            pending.push(epoch_end(ops, caller, topic, partition));
-        }
-    }
-    let mut results = join_all(pending).await.into_iter();
+    let pending = authorized
+        .iter()
+        .zip(&topics)
+        .flat_map(|(topic, requested)| {
+            requested
+                .partitions
+                .iter()
+                .map(move |it| epoch_end(ops, caller, topic, it))
+        });
+    let mut results = join_bounded(pending).await.into_iter();
     let topics = (topics.into_iter()).map(|topic| offset_for_leader_epoch::ResponseTopic {
         partitions: results.by_ref().take(topic.partitions.len()).collect(),
         topic: topic.topic,

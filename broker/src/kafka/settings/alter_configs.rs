@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::settings::alter_configs::{
     AlterConfigsRequest, AlterConfigsResponse, ResponseResource,
 };
@@ -15,6 +14,7 @@ use trimaran_security::acl::Operation;
 use trimaran_types::KafkaError;
 
 use super::config_resource::{ConfigResource, TOPIC};
+use crate::fan_out::join_bounded;
 use crate::kafka::error::error_fields;
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::settings::{SettingEdit, SettingOperation, SettingsResource};
@@ -37,21 +37,21 @@ pub(super) async fn replace(
     });
     let resources: Vec<_> = resources.collect();
     let duplicates = &find_duplicates(&resources);
-    let mut changes = Vec::new();
-    for (&resource, requested) in resources.iter().zip(&body.resources) {
+    let pairs = resources.iter().zip(&body.resources);
+    let changes = pairs.map(|(&resource, requested)| {
         let configs = requested.configs.iter();
         let names = configs.clone().map(|it| (&*it.name, it.value.is_none()));
         let target = validate(resource, duplicates, names)
             .and_then(|()| authorize_target(ops, caller, resource));
         let settings = configs.filter_map(|it| Some((it.name.clone(), it.value.clone()?)));
         let settings: BTreeMap<_, _> = settings.collect();
-        changes.push(async move {
+        async move {
             let target = target?;
             let replaced = ops.replace_settings(caller, &target, settings, body.validate_only);
             replaced.await.map_err(|error| resource.error(error))
-        });
-    }
-    let results = join_all(changes).await;
+        }
+    });
+    let results = join_bounded(changes).await;
     AlterConfigsResponse {
         responses: to_responses(&resources, &results),
         ..Default::default()
@@ -69,8 +69,8 @@ pub(super) async fn incremental(
     });
     let resources: Vec<_> = resources.collect();
     let duplicates = &find_duplicates(&resources);
-    let mut changes = Vec::new();
-    for (&resource, requested) in resources.iter().zip(&body.resources) {
+    let pairs = resources.iter().zip(&body.resources);
+    let changes = pairs.map(|(&resource, requested)| {
         let configs = requested.configs.iter();
         let lacks_value = |it: &RequestConfig| it.config_operation != DELETE && it.value.is_none();
         let names = configs.clone().map(|it| (&*it.name, lacks_value(it)));
@@ -82,14 +82,14 @@ pub(super) async fn incremental(
             Ok(edits) => (edits, Ok(())),
             Err(error) => (Vec::new(), Err(error)),
         };
-        changes.push(async move {
+        async move {
             let target = target?;
             let edited = ops.edit_settings(caller, &target, edits, body.validate_only);
             edited.await.map_err(|error| resource.error(error))?;
             parsed
-        });
-    }
-    let results = join_all(changes).await;
+        }
+    });
+    let results = join_bounded(changes).await;
     IncrementalAlterConfigsResponse {
         responses: to_responses(&resources, &results),
         ..Default::default()

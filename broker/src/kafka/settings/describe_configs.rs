@@ -1,7 +1,6 @@
 //! `DescribeConfigs` (32): the effective settings of topics, brokers and groups, with their sources and
 //! the values that they override.
 
-use futures_util::future::join_all;
 use trimaran_api::rest::{ConfigSource, ConfigSynonym, SettingData};
 use trimaran_kafka_wire::settings::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig,
@@ -11,6 +10,7 @@ use trimaran_metadata::settings::{ValueType, broker_setting, descriptions, value
 use trimaran_security::acl::Operation;
 
 use super::config_resource::ConfigResource;
+use crate::fan_out::join_bounded;
 use crate::kafka::error::error_fields;
 use crate::kafka::fields::{source_id, topic_value};
 use crate::kafka::{Context, Request, ResponseError};
@@ -41,7 +41,7 @@ pub(super) async fn handle(
         }
     });
     DescribeConfigsResponse {
-        results: join_all(results).await,
+        results: join_bounded(results).await,
         ..Default::default()
     }
 }

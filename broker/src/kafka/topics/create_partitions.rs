@@ -1,6 +1,5 @@
 //! `CreatePartitions` (37): adds partitions to topics. Each topic succeeds or fails independently.
 
-use futures_util::future::join_all;
 use trimaran_api::controller::AddPartitionsRequest;
 use trimaran_kafka_wire::topics::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, RequestTopic, ResponseTopic,
@@ -9,6 +8,7 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicName};
 
 use super::distinct_topics;
+use crate::fan_out::join_bounded;
 use crate::kafka::error::error_fields;
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::cluster::parse_broker_ids;
@@ -47,7 +47,7 @@ pub(super) async fn handle(
         }
     });
     CreatePartitionsResponse {
-        results: join_all(results.collect::<Vec<_>>()).await,
+        results: join_bounded(results).await,
         ..Default::default()
     }
 }

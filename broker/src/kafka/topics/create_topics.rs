@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::join_all;
 use trimaran_api::controller::{ConfigEntry, CreateTopicRequest, TopicStatus};
 use trimaran_api::rest::SettingData;
 use trimaran_kafka_wire::topics::create_topics::{
@@ -13,6 +12,7 @@ use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
 use super::distinct_topics;
+use crate::fan_out::join_bounded;
 use crate::kafka::error::error_fields;
 use crate::kafka::fields::{source_id, topic_value};
 use crate::kafka::{Context, Request, ResponseError};
@@ -46,7 +46,7 @@ pub(super) async fn handle(
         to_response(ops, caller, topic, &result)
     });
     CreateTopicsResponse {
-        topics: join_all(results.collect::<Vec<_>>()).await,
+        topics: join_bounded(results).await,
         ..Default::default()
     }
 }

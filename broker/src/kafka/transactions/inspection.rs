@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::future::join_all;
 use trimaran_kafka_wire::ErrorCode;
 use trimaran_kafka_wire::transactions::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, DescribedTransaction,
@@ -15,6 +14,7 @@ use trimaran_kafka_wire::transactions::list_transactions::{
 use trimaran_types::{KafkaError, ProducerId};
 
 use super::error_code;
+use crate::fan_out::join_bounded;
 use crate::kafka::fields::wire_partition_index;
 use crate::kafka::{Context, Request};
 use crate::ops::transactions::{Transaction, TransactionFilter, TransactionState};
@@ -27,7 +27,7 @@ pub(super) async fn describe_transactions(
     let (ops, caller) = (&context.ops, &request.context);
     let ids = request.body.transactional_ids.into_iter();
     DescribeTransactionsResponse {
-        transaction_states: join_all(ids.map(|id| describe(ops, caller, id))).await,
+        transaction_states: join_bounded(ids.map(|id| describe(ops, caller, id))).await,
         ..Default::default()
     }
 }

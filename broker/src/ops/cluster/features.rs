@@ -84,12 +84,31 @@ impl Ops {
         context: &RequestContext,
         request: &UpdateFeaturesRequest,
     ) -> OpResult<UpdateFeaturesResponse> {
-        let result = self.post_change(context, paths::FEATURES, request).await;
+        let result = match Box::pin(self.check_queues_survive(request)).await {
+            Ok(()) => self.post_change(context, paths::FEATURES, request).await,
+            Err(error) => Err(error),
+        };
         if !request.validate_only {
             let (cluster, details) = (Resource::CLUSTER, json!(request));
             self.audit_change(context, "update_features", cluster, details, &result);
         }
         result
+    }
+
+    /// Rejects a downgrade that would disable existing queues, which the controllers do not know of.
+    async fn check_queues_survive(&self, request: &UpdateFeaturesRequest) -> OpResult<()> {
+        let disables_queues = request.allow_downgrade
+            && self.image().metadata_version() >= MetadataVersion::V6
+            && request
+                .metadata_version
+                .is_some_and(|it| it < MetadataVersion::V6);
+        let context = RequestContext::internal(self.request_timeout());
+        if disables_queues && !self.list_queues(&context).await?.queues.is_empty() {
+            let message = "queues need metadata.version 6; delete them before the downgrade \
+                           (trimaran queue list)";
+            return Err(OpError::new(KafkaError::FeatureUpdateFailed, message));
+        }
+        Ok(())
     }
 
     /// Applies all updates or none. Only `metadata.version` has more than one level.

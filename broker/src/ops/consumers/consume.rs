@@ -269,7 +269,10 @@ async fn decode_outcome(
         return Ok(result.map(ConsumeOutcome::Rejected));
     };
     if kind == RecordStream::NAME {
-        let (client, budget) = (context.connection.clone(), Arc::clone(&app.response_budget));
+        let (client, budget) = (
+            context.connection.clone(),
+            app.response_memory(&context.principal),
+        );
         let stream = RecordStream::from_frames(response.into_body(), client, budget);
         return Ok(Ok(ConsumeOutcome::Stream(stream)));
     }

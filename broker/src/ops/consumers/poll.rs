@@ -108,7 +108,12 @@ impl ConsumerPoll<'_> {
             self.consumer.recheck_read(&plan.topics)?;
             if guard.is_none() {
                 self.finish_empty().await?;
-                return Ok((b"[]".to_vec(), self.app.response_budget.share()));
+                return Ok((
+                    b"[]".to_vec(),
+                    self.app
+                        .response_memory(&self.consumer.context.principal)
+                        .share(),
+                ));
             }
             // The request that held `poll_lock` may have moved the positions.
             plan = self.next_plan().await?;
@@ -295,7 +300,11 @@ impl ConsumerPoll<'_> {
     async fn deliver(&self, collected: CollectedRecords) -> OpResult<(Vec<u8>, ByteShare)> {
         let mut json = b"[]".to_vec();
         let bytes = collected.pages.iter().map(|(_, page)| page.len()).sum();
-        let share = reserve_response(&self.app.response_budget, bytes).map_err(OpError::relayed)?;
+        let share = reserve_response(
+            &self.app.response_memory(&self.consumer.context.principal),
+            bytes,
+        )
+        .map_err(OpError::relayed)?;
         if collected.advance.is_empty() {
             return Ok((json, share));
         }

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use trimaran_api::replica::{Isolation, PartitionOffsets, ReadQuery};
+use trimaran_api::replica::PartitionOffsets;
 use trimaran_coordinator::GroupId;
 use trimaran_metadata::MetadataImage;
-use trimaran_records::split;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, Offset, Timestamp, TopicIdPartition, TopicPartition};
 
@@ -58,6 +57,9 @@ pub(crate) struct PartitionLag {
     pub committed_offset: Option<Offset>,
     /// The offset after the last readable record.
     pub high_watermark: Option<Offset>,
+    /// The offsets between those two that are known to have no record. Earlier releases omit it.
+    #[serde(default)]
+    pub empty_offsets: i64,
     /// The age of the next record, in seconds.
     pub seconds: Option<f64>,
     /// The member to which the partition is assigned.
@@ -67,7 +69,10 @@ pub(crate) struct PartitionLag {
 impl PartitionLag {
     /// Returns the number of records that remain to be read.
     pub(crate) fn records(&self) -> Option<i64> {
-        Some(lag_in_records(self.high_watermark?, self.committed_offset?))
+        Some(lag_in_records(
+            self.high_watermark?,
+            self.committed_offset?.plus(self.empty_offsets),
+        ))
     }
 }
 
@@ -151,6 +156,7 @@ fn unmeasured_lags(ops: &Ops, group: GroupSnapshot) -> Vec<PartitionLag> {
         partition: partition.clone(),
         committed_offset: group.offsets.get(partition).map(|it| it.next_offset),
         high_watermark: None,
+        empty_offsets: 0,
         seconds: None,
         consumer: consumers.get(partition).map(|member| MemberIdentity {
             member_id: member.member.to_string(),
@@ -171,10 +177,15 @@ async fn measure(ops: &Ops, mut lag: PartitionLag) -> PartitionLag {
     };
     lag.high_watermark = Some(bounds.high_watermark);
     if let Some(committed_offset) = lag.committed_offset {
-        lag.seconds = match first_unconsumed_offset(&bounds, committed_offset) {
-            None => Some(0.0),
-            Some(offset) => record_timestamp(ops, id, offset).await.map(age_seconds),
-        };
+        lag.empty_offsets = lag_in_records(bounds.log_start, committed_offset);
+        lag.seconds = Some(0.0);
+        if let Some(offset) = first_unconsumed_offset(&bounds, committed_offset) {
+            let scan = ops.scan_unread(id, offset).await;
+            lag.empty_offsets = lag
+                .empty_offsets
+                .saturating_add(scan.map_or(0, |it| it.empty_offsets));
+            lag.seconds = scan.and_then(|it| it.age_seconds(bounds.high_watermark));
+        }
     }
     lag
 }
@@ -184,7 +195,7 @@ async fn measure(ops: &Ops, mut lag: PartitionLag) -> PartitionLag {
     clippy::cast_precision_loss,
     reason = "f64 represents thousands of years in milliseconds exactly"
 )]
-pub(in crate::ops) fn age_seconds(timestamp: Timestamp) -> f64 {
+pub(super) fn age_seconds(timestamp: Timestamp) -> f64 {
     let ms = wall_clock::now().0.saturating_sub(timestamp.0);
     ms.max(0) as f64 / 1_000.0
 }
@@ -197,7 +208,7 @@ pub(in crate::ops) fn lag_in_records(high_watermark: Offset, next: Offset) -> i6
 /// Returns the offset of the first record that the group has not consumed, or `None` if it has
 /// consumed all.
 pub(super) fn first_unconsumed_offset(bounds: &PartitionOffsets, next: Offset) -> Option<Offset> {
-    (next < bounds.high_watermark).then(|| next.max(bounds.log_start))
+    Some(next.max(bounds.log_start)).filter(|first| *first < bounds.high_watermark)
 }
 
 /// Returns a partition's id and its leader, or `None` if it does not exist or has no leader.
@@ -207,33 +218,4 @@ pub(super) fn leadership(
 ) -> Option<(TopicIdPartition, BrokerId)> {
     let id = image.resolve_partition_id(partition)?;
     Some((id, image.partition(id)?.leader?))
-}
-
-/// Returns the timestamp of the record at `offset`, or of the next record that still exists. The
-/// result is `None` if there is no such record or the read fails.
-pub(in crate::ops) async fn record_timestamp(
-    ops: &Ops,
-    id: TopicIdPartition,
-    offset: Offset,
-) -> Option<Timestamp> {
-    let query = ReadQuery {
-        offset,
-        bytes_max: 1,
-        bytes_min: 1,
-        wait_ms: 0,
-        isolation: Isolation::ReadUncommitted,
-    };
-    let read = ops.router().read(id, query).await.ok()?;
-    for batch in split(read.bytes).flatten() {
-        let header = *batch.header();
-        let Ok(views) = batch.record_views() else {
-            // For a compressed batch, its maximum timestamp is a good enough approximation.
-            return Some(header.max_timestamp);
-        };
-        let mut remaining = views.flatten().filter(|record| record.offset >= offset);
-        if let Some(record) = remaining.next() {
-            return Some(record.timestamp);
-        }
-    }
-    None
 }

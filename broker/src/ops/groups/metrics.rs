@@ -8,11 +8,10 @@ use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use tokio::time::{sleep, timeout};
 use trimaran_api::replica::PartitionOffsets;
-use trimaran_types::{BrokerId, Offset, Timestamp, TopicIdPartition, TopicPartition};
+use trimaran_types::{BrokerId, Offset, TopicIdPartition, TopicPartition};
 
-use super::lag::{
-    age_seconds, first_unconsumed_offset, lag_in_records, leadership, record_timestamp,
-};
+use super::lag::{first_unconsumed_offset, lag_in_records, leadership};
+use super::unread::UnreadScan;
 use crate::coordinators::groups::{ConsumerLag, GroupMetrics, GroupSnapshot, SnapshotGroups};
 use crate::ops::Ops;
 
@@ -27,8 +26,8 @@ const PARTITIONS_MAX: usize = 10_000;
 /// `PARTITIONS_MAX`, because every metric line repeats the name.
 const NAME_BYTES_PER_WEIGHT: usize = 256;
 
-/// The timestamps of the records that groups will read next, by partition and offset.
-pub(crate) type NextRecordTimestamps = BTreeMap<(TopicPartition, Offset), Timestamp>;
+/// The scans of the last scrape, by partition and position.
+pub(crate) type UnreadScans = BTreeMap<(TopicPartition, Offset), UnreadScan>;
 
 impl Ops {
     /// Collects the current metrics of the groups that this broker coordinates.
@@ -50,17 +49,22 @@ impl Ops {
         }
         limit_reported_groups(&mut groups);
         let bounds = log_bounds(self, &groups).await;
-        let timestamps = next_record_timestamps(self, &groups, &bounds).await;
+        let scans = unread_scans(self, &groups, &bounds).await;
         for group in &groups {
             metrics.add_group(group, |partition, next| {
                 let bounds = bounds.get(partition)?;
-                let records = lag_in_records(bounds.high_watermark, next);
-                let seconds = match first_unconsumed_offset(bounds, next) {
-                    None => Some(0.0),
-                    Some(offset) => timestamps
-                        .get(&(partition.clone(), offset))
-                        .map(|at| age_seconds(*at)),
+                let Some(first) = first_unconsumed_offset(bounds, next) else {
+                    return Some(ConsumerLag {
+                        records: 0,
+                        seconds: Some(0.0),
+                    });
                 };
+                let scan = scans.get(&(partition.clone(), first));
+                let records = lag_in_records(
+                    bounds.high_watermark,
+                    first.plus(scan.map_or(0, |it| it.empty_offsets)),
+                );
+                let seconds = scan.and_then(|it| it.age_seconds(bounds.high_watermark));
                 Some(ConsumerLag { records, seconds })
             });
         }
@@ -103,31 +107,36 @@ async fn log_bounds(
         .collect()
 }
 
-/// Returns the timestamps of the records that these groups will read next. Results are cached
+/// Scans the records that these groups will read next. Results are cached
 /// between scrapes, so an idle group causes no reads.
-async fn next_record_timestamps(
+async fn unread_scans(
     ops: &Ops,
     groups: &[GroupSnapshot],
     bounds: &BTreeMap<TopicPartition, PartitionOffsets>,
-) -> NextRecordTimestamps {
+) -> UnreadScans {
     let offsets = groups.iter().flat_map(|group| &group.offsets);
     let required = offsets.filter_map(|(partition, committed)| {
         let first = first_unconsumed_offset(bounds.get(partition)?, committed.next_offset)?;
         Some((partition.clone(), first))
     });
     let required: BTreeSet<_> = required.collect();
-    let mut cached = ops.next_record_timestamps.lock().clone();
-    cached.retain(|key, _| required.contains(key));
+    let mut cached = ops.unread_scans.lock().clone();
+    cached.retain(|key, scan| {
+        required.contains(key)
+            && bounds
+                .get(&key.0)
+                .is_some_and(|it| scan.is_current(it.high_watermark))
+    });
     let missing = required.into_iter().filter(|key| !cached.contains_key(key));
-    let query = |id, offset| record_timestamp(ops, id, offset);
+    let query = |id, offset| ops.scan_unread(id, offset);
     let responses = query_leaders(ops, missing.collect::<Vec<_>>(), query).await;
     cached.extend(responses);
-    ops.next_record_timestamps.lock().clone_from(&cached);
+    ops.unread_scans.lock().clone_from(&cached);
     cached
 }
 
 /// Sends one query per partition to its leader. Responses that do not arrive in time are omitted.
-async fn query_leaders<Q, A, F>(
+pub(in crate::ops) async fn query_leaders<Q, A, F>(
     ops: &Ops,
     requests: impl IntoIterator<Item = (TopicPartition, Q)>,
     query: impl Fn(TopicIdPartition, Q) -> F + Sync,

@@ -14,6 +14,7 @@ mod list;
 mod metrics;
 mod offsets;
 mod partitions;
+mod unread;
 
 #[cfg(test)]
 mod access_test;
@@ -29,10 +30,11 @@ pub(in crate::ops) use coordinator::client_identity;
 pub(crate) use coordinator::{CoordinatorKind, parse_group_id, parse_group_id_allowing_empty};
 pub(in crate::ops) use describe::resolve_ids;
 pub(crate) use describe::{AssignedTopic, DescribedGroup, DescribedMember};
+pub(in crate::ops) use lag::lag_in_records;
 pub(crate) use lag::{MeasureLag, PartitionLag};
-pub(in crate::ops) use lag::{age_seconds, lag_in_records, record_timestamp};
 pub(in crate::ops) use list::{is_listed, share_group_state};
-pub(crate) use metrics::NextRecordTimestamps;
+pub(crate) use metrics::UnreadScans;
+pub(in crate::ops) use metrics::query_leaders;
 pub(crate) use offsets::{
     ClearOffsets, ListOffsets, OffsetCommitRequest, OffsetFetchRequest, SetOffsets,
 };

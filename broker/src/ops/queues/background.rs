@@ -12,7 +12,9 @@ use trimaran_types::{Backoff, Offset, Timestamp};
 
 use super::isolation;
 use super::reading::readable_end;
-use crate::coordinators::groups::queues::{ObserveLog, QueueTask, QueueTaskKind};
+use crate::coordinators::groups::queues::{
+    ObserveLog, QueueTask, QueueTaskKind, UNREAD_RECORDS_LOW,
+};
 use crate::ops::records::ReadStart;
 use crate::ops::{OpResult, Ops};
 use crate::wall_clock;
@@ -92,7 +94,7 @@ impl Ops {
                 start = Some(self.start_offset(task, starts_at_earliest, bounds).await?);
                 continue;
             };
-            if unread > 0 {
+            if unread >= UNREAD_RECORDS_LOW {
                 // Following a busy partition would read it a second time, so wait until it matters.
                 let interval = Duration::from_millis(REPORT_INTERVAL_MS);
                 let _ = tokio::time::timeout(interval, demand.notified()).await;

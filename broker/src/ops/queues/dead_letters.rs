@@ -5,28 +5,25 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, RequiredAcks};
-use trimaran_coordinator::{DeadLetter, DeadLetterCause, Disposition, Lease, OffsetRange};
+use trimaran_coordinator::{DeadLetter, Disposition, Lease, OffsetRange};
 use trimaran_data_plane::partition::batch_bytes_max;
-use trimaran_records::{BatchBuilder, Record, RecordBatch, TimestampType};
+use trimaran_records::{BatchBuilder, BatchProducer, Record, RecordBatch, TimestampType};
+use trimaran_rest_body::{Draft, DraftHeader};
 use trimaran_types::limits::{READ_BYTES_MAX, RECORD_HEADERS_MAX};
 use trimaran_types::{
     Backoff, KafkaError, Offset, PartitionIndex, Timestamp, TopicIdPartition, TopicName,
 };
 
+use super::letters::{HEADER_PREFIX, Header, letter_headers, letter_producer};
 use super::reading::{DECODED_BYTES_MAX, ReadLimits};
 use crate::coordinators::groups::queues::{FinishDeadLetters, NextDeadLetters, QueueTask};
 use crate::ops::records::errors::append_error;
 use crate::ops::topics::check_writable;
-use crate::ops::{OpError, OpResult, Ops};
+use crate::ops::{OpError, OpResult, Ops, RequestContext};
 use crate::wall_clock;
 
-/// The prefix of the headers that describe a dead letter. All but `topic.id` are Kafka's (KIP-1191).
-pub(super) const HEADER_PREFIX: &str = "__dlq.errors.";
 /// Delays after dead letters could not be stored.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(50, 5_000);
-
-/// A header's name and value.
-pub(super) type Header = (String, Option<Vec<u8>>);
 
 impl Ops {
     /// Stores the dead letters of one partition until the coordinator stops the task.
@@ -89,15 +86,31 @@ impl Ops {
         copies_records: bool,
     ) -> OpResult<Vec<OffsetRange>> {
         let target = self.corresponding_partition(topic, task.partition.partition)?;
+        if self.is_compacted(topic) {
+            let message = format!(
+                "the topic {topic} is compacted, so letters would replace each other; set cleanup.policy=delete"
+            );
+            return Err(OpError::new(KafkaError::InvalidConfig, message));
+        }
         let ranges = letters.iter().map(|it| it.range);
         let (mut records, unread_from) = match copies_records {
             true => self.read_records(task.partition, ranges.collect()).await?,
             false => (BTreeMap::new(), None),
         };
+        if let Some(cause) = self
+            .check_copies(topic, records.values().collect())
+            .await?
+            .into_iter()
+            .flatten()
+            .next()
+        {
+            return Err(OpError::new(KafkaError::InvalidRecord, cause));
+        }
         let image = self.image();
         let source = image.topics.get(task.partition.topic_id);
         let source = source.map_or("", |it| it.name.as_str());
-        let mut writer = BatchWriter::new(batch_bytes_max(&image, topic));
+        let mut writer =
+            BatchWriter::new(batch_bytes_max(&image, topic), || Some(letter_producer()));
         let mut stored = Vec::new();
         for letter in &letters {
             let end = unread_from.map_or(letter.range.end, |it| it.min(letter.range.end));
@@ -117,6 +130,27 @@ impl Ops {
         }
         self.append_batches_of(target, writer).await?;
         Ok(stored)
+    }
+
+    pub(super) fn is_compacted(&self, topic: &TopicName) -> bool {
+        self.with_image(|image| {
+            image
+                .effective_config_on_broker(self.broker_id(), topic, "cleanup.policy")
+                .is_some_and(|it| it.contains("compact"))
+        })
+    }
+
+    /// Returns, for each record, why the schema validation of `topic` would reject it from a producer.
+    pub(super) async fn check_copies(
+        &self,
+        topic: &TopicName,
+        records: Vec<&Record>,
+    ) -> OpResult<Vec<Option<String>>> {
+        let drafts: Vec<_> = records.into_iter().map(to_draft).collect();
+        let context = RequestContext::internal(self.request_timeout());
+        let mut causes = self.validate_drafts(&context, topic, &drafts).await?;
+        causes.resize(drafts.len(), None);
+        Ok(causes)
     }
 
     /// Reads the records at `ranges` that still exist. If it cannot read all at once, it also returns the
@@ -193,34 +227,31 @@ impl Ops {
     }
 }
 
-fn letter_headers(
-    task: &QueueTask,
-    topic: &str,
-    offset: Offset,
-    letter: &DeadLetter,
-) -> Vec<Header> {
-    let message = match letter.cause {
-        DeadLetterCause::Rejected => "a worker rejected the record",
-        DeadLetterCause::DeliveryLimit => "the record reached the delivery limit",
-    };
-    let headers = [
-        ("topic", topic.to_owned()),
-        ("topic.id", task.partition.topic_id.to_string()),
-        ("partition", task.partition.partition.to_string()),
-        ("offset", offset.to_string()),
-        ("group", task.group.to_string()),
-        ("delivery.count", letter.delivery_count.to_string()),
-        ("message", message.to_owned()),
-    ];
-    let header = |(name, value): (&str, String)| {
-        (format!("{HEADER_PREFIX}{name}"), Some(value.into_bytes()))
-    };
-    headers.into_iter().map(header).collect()
-}
-
 pub(super) fn too_large(topic: &TopicName) -> OpError {
     let message = format!("the record exceeds max.message.bytes of the topic {topic}; raise it");
     OpError::new(KafkaError::MessageTooLarge, message)
+}
+
+fn to_draft(record: &Record) -> Draft<'_> {
+    let headers = record.headers.iter().map(|header| DraftHeader {
+        name: String::from_utf8_lossy(&header.key),
+        value: header.value.as_deref().map(<[u8]>::to_vec),
+    });
+    Draft {
+        partition: None,
+        key: record.key.as_deref().map(Into::into),
+        value: record.value.as_deref().map(Into::into),
+        headers: headers.collect(),
+        timestamp: None,
+    }
+}
+
+fn new_batch(bytes_max: usize, producer: Option<BatchProducer>) -> BatchBuilder {
+    let builder = BatchBuilder::with_bytes_max(TimestampType::CreateTime, bytes_max);
+    match producer {
+        Some(producer) => builder.producer(producer),
+        None => builder,
+    }
 }
 
 /// Packs records into batches of a limited size.
@@ -228,17 +259,20 @@ pub(super) fn too_large(topic: &TopicName) -> OpError {
 pub(super) struct BatchWriter {
     bytes_max: usize,
     timestamp: Timestamp,
+    /// Returns the producer of the next batch.
+    producer: fn() -> Option<BatchProducer>,
     full: Vec<RecordBatch>,
     open: BatchBuilder,
 }
 
 impl BatchWriter {
-    pub(super) fn new(bytes_max: usize) -> Self {
+    pub(super) fn new(bytes_max: usize, producer: fn() -> Option<BatchProducer>) -> Self {
         Self {
             bytes_max,
             timestamp: wall_clock::now(),
             full: Vec::new(),
-            open: BatchBuilder::with_bytes_max(TimestampType::CreateTime, bytes_max),
+            producer,
+            open: new_batch(bytes_max, producer()),
         }
     }
 
@@ -264,7 +298,7 @@ impl BatchWriter {
         if self.open.push(self.timestamp, key, value, &headers).is_ok() {
             return true;
         }
-        let next = BatchBuilder::with_bytes_max(TimestampType::CreateTime, self.bytes_max);
+        let next = new_batch(self.bytes_max, (self.producer)());
         self.full
             .extend(std::mem::replace(&mut self.open, next).build());
         self.open.push(self.timestamp, key, value, &headers).is_ok()

@@ -13,14 +13,15 @@ use trimaran_api::rest::queues::{
     DeadLetterStatus, QueueCounts, QueueDescription, QueueList, QueueMember, QueuePartition,
     QueueSummary,
 };
-use trimaran_coordinator::{GroupId, OffsetRange, SharePartitionDescription};
+use trimaran_coordinator::{GroupId, SharePartitionDescription};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{Offset, TopicIdPartition, TopicName};
 
+use super::problems;
 use crate::coordinators::groups::CoordinatorHandle;
 use crate::coordinators::groups::queues::{QueueSnapshot, SnapshotQueue, SnapshotQueues};
 use crate::ops::forwarding::GroupOperation;
-use crate::ops::groups::{age_seconds, is_listed, is_topic_visible, record_timestamp};
+use crate::ops::groups::{is_listed, is_topic_visible};
 use crate::ops::security::Access;
 use crate::ops::{OpResult, Ops, RequestContext};
 
@@ -28,6 +29,15 @@ use crate::ops::{OpResult, Ops, RequestContext};
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most partitions of a queue, and the most queues, that are measured concurrently.
 const CONCURRENCY: usize = 32;
+
+/// What a description requests from the leaders.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// Only the bounds of the logs.
+    Offsets,
+    /// Also records, for the age of the oldest one and the number of dead letters.
+    Records,
+}
 
 /// Describes a queue at its coordinator, with all its topics.
 #[derive(Debug, Serialize, Deserialize)]
@@ -55,7 +65,9 @@ impl GroupOperation for DescribeQueue {
     ) -> OpResult<QueueDescription> {
         let group = self.group.clone();
         let snapshot = coordinator.send(SnapshotQueue { group }).await?;
-        Ok(ops.measure(snapshot, Instant::now() + LEADER_TIMEOUT).await)
+        Ok(ops
+            .measure(snapshot, Instant::now() + LEADER_TIMEOUT, Detail::Records)
+            .await)
     }
 }
 
@@ -136,7 +148,22 @@ impl Ops {
         let coordinators = self.groups().all_local();
         let queries = coordinators.iter().map(|it| it.send(SnapshotQueues));
         let snapshots = try_join_all(queries.collect::<Vec<_>>()).await?;
-        Ok(self.measure_all(snapshots.concat(), LEADER_TIMEOUT).await)
+        Ok(self
+            .measure_all(snapshots.concat(), LEADER_TIMEOUT, Detail::Records)
+            .await)
+    }
+
+    /// Returns the queues of this broker's coordinators, except for those that do not respond in time.
+    pub(super) async fn snapshot_responsive_queues(&self, timeout: Duration) -> Vec<QueueSnapshot> {
+        let coordinators = self.groups().all_local();
+        let queries = coordinators
+            .iter()
+            .map(|it| tokio::time::timeout(timeout, it.send(SnapshotQueues)));
+        let results = join_all(queries).await.into_iter();
+        results
+            .filter_map(|result| result.ok()?.ok())
+            .flatten()
+            .collect()
     }
 
     /// Adds the values that the leaders report within `timeout` to each snapshot.
@@ -144,29 +171,44 @@ impl Ops {
         &self,
         snapshots: Vec<QueueSnapshot>,
         timeout: Duration,
+        detail: Detail,
     ) -> Vec<QueueDescription> {
         let deadline = Instant::now() + timeout;
-        let queues = snapshots.into_iter().map(|it| self.measure(it, deadline));
+        let queues = snapshots
+            .into_iter()
+            .map(|it| self.measure(it, deadline, detail));
         let queues: Vec<_> = queues.collect();
         stream::iter(queues).buffered(CONCURRENCY).collect().await
     }
 
-    async fn measure(&self, snapshot: QueueSnapshot, deadline: Instant) -> QueueDescription {
+    async fn measure(
+        &self,
+        snapshot: QueueSnapshot,
+        deadline: Instant,
+        detail: Detail,
+    ) -> QueueDescription {
         let (image, group) = (self.image(), snapshot.description);
         let dead_letter_topic = self.share_settings(&group.group).dead_letter_topic;
+        let is_blocked = snapshot.dead_letter_error.is_some();
         let partitions = group.partitions.iter().filter_map(|state| {
             let topic = image.topics.get(state.partition.topic_id)?.name.clone();
             let is_source = Some(&topic) != dead_letter_topic.as_ref();
-            is_source.then(|| self.measure_partition(topic, *state, deadline))
+            is_source.then(|| self.measure_partition(topic, (*state, is_blocked), deadline, detail))
         });
         let partitions = stream::iter(partitions.collect::<Vec<_>>());
         let mut partitions: Vec<_> = partitions.buffered(CONCURRENCY).collect().await;
         partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         let mut dead_letters = None;
         if let Some(topic) = dead_letter_topic {
-            let counting = self.count_dead_letters(&topic, &group.partitions);
+            let counts = match detail {
+                Detail::Offsets => None,
+                Detail::Records => {
+                    Box::pin(self.count_dead_letters(&group, &topic, deadline)).await
+                }
+            };
             dead_letters = Some(DeadLetterStatus {
-                awaiting_redrive: timeout_at(deadline, counting).await.ok().flatten(),
+                awaiting_redrive: counts.map(|(own, _)| own),
+                unrelated: counts.map_or(0, |(_, unrelated)| unrelated),
                 topic,
                 error: snapshot.dead_letter_error,
             });
@@ -190,8 +232,9 @@ impl Ops {
     async fn measure_partition(
         &self,
         topic: TopicName,
-        state: SharePartitionDescription,
+        (state, is_blocked): (SharePartitionDescription, bool),
         deadline: Instant,
+        detail: Detail,
     ) -> QueuePartition {
         let mut counts = QueueCounts {
             backlog: None,
@@ -204,17 +247,25 @@ impl Ops {
             dead_lettered: state.totals.dead_lettered,
             discarded: state.totals.discarded,
             expired: state.totals.expired,
+            skipped: state.totals.skipped,
+            purged: state.totals.purged,
+            requeued: state.totals.requeued,
         };
+        let mut log = None;
         let querying = async {
-            let Some((log_start, end)) = self.log_range(state.partition).await else {
+            log = self.log_range(state.partition).await;
+            let Some((log_start, end)) = log else {
                 return;
             };
+            counts.expired += state.unnoticed_expired(log_start);
             counts.backlog = Some(state.backlog(log_start, end));
             let oldest = state.start_offset.max(log_start);
             counts.oldest_age_seconds = match oldest < end {
-                true => record_timestamp(self, state.partition, oldest)
+                true if detail == Detail::Offsets => None,
+                true => self
+                    .scan_unread(state.partition, oldest)
                     .await
-                    .map(age_seconds),
+                    .and_then(|it| it.age_seconds(end)),
                 false => Some(0.0),
             };
         };
@@ -225,31 +276,8 @@ impl Ops {
             start_offset: state.start_offset,
             next_offset: state.next_offset,
             counts,
+            problems: problems::of_partition(&state, log, is_blocked),
         }
-    }
-
-    /// Returns the number of records in `topic` that no redrive has processed.
-    async fn count_dead_letters(
-        &self,
-        topic: &TopicName,
-        progress: &[SharePartitionDescription],
-    ) -> Option<u64> {
-        let image = self.image();
-        let topic = image.topics.by_name(topic)?;
-        let topic_id = topic.topic_id;
-        let counts = topic.partitions().map(|(partition, _)| async move {
-            let id = TopicIdPartition {
-                topic_id,
-                partition,
-            };
-            let (log_start, end) = self.log_range(id).await?;
-            Some(match progress.iter().find(|it| it.partition == id) {
-                Some(state) => state.backlog(log_start, end),
-                None => OffsetRange::new(log_start, end).count(),
-            })
-        });
-        let counts: Vec<_> = counts.collect();
-        join_all(counts).await.into_iter().sum()
     }
 
     /// Returns the log start offset and the high watermark, unless the leader is unavailable.
@@ -273,11 +301,13 @@ fn hide_topics(access: &Access<'_>, queue: &mut QueueDescription) {
 
 fn summarise(access: &Access<'_>, mut queue: QueueDescription) -> QueueSummary {
     hide_topics(access, &mut queue);
+    let problems = problems::of_queue(&queue);
     let topics: BTreeSet<_> = queue.partitions.into_iter().map(|it| it.topic).collect();
     QueueSummary {
         group: queue.group,
         topics: topics.into_iter().collect(),
         members: queue.members.len(),
+        problems,
         totals: queue.totals,
         dead_letters: queue.dead_letters,
     }

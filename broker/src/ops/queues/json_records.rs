@@ -14,6 +14,7 @@ use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicName};
 
 use super::leases::require_read;
+use super::letters::OWN_DEAD_LETTERS;
 use super::reading::{Corrections, LeasedBatches};
 use super::receipts::Receipt;
 use super::receive::Receive;
@@ -64,9 +65,7 @@ impl Ops {
             .as_ref()
             == Some(&request.topic)
         {
-            let message = "this is the queue's own dead-letter topic; receive from it with another \
-                           group, or use redrive";
-            return Err(OpError::new(KafkaError::InvalidRequest, message));
+            return Err(OpError::new(KafkaError::InvalidRequest, OWN_DEAD_LETTERS));
         }
         let deadline = Instant::now() + request.wait;
         loop {
@@ -136,7 +135,10 @@ impl Ops {
             encoding.await.map_err(OpError::from)
         };
         let mut result = encoded.flatten().and_then(|response| {
-            let share = reserve_response(&app.response_budget, response.json.len());
+            let share = reserve_response(
+                &app.response_memory(&context.principal),
+                response.json.len(),
+            );
             Ok((response, share.map_err(OpError::relayed)?))
         });
         let corrections = match &mut result {
@@ -240,27 +242,43 @@ impl ResponseEncoder {
         Ok((sent, Disposition::Missing))
     }
 
-    /// Writes a record in the requested format, or in base64 if it does not have that format. An error
+    /// Writes a record in the requested format, or in base64 if its value does not have it. An error
     /// would keep the worker from ever receiving, and so from rejecting, the record.
     fn write_record(
         &self,
         out: &mut Vec<u8>,
         record: &RecordView<'_>,
         (partition, delivery_count): (TopicIdPartition, u16),
-        schemas: Option<&mut RecordSchemas>,
+        mut schemas: Option<&mut RecordSchemas>,
     ) -> OpResult<()> {
         let location = (&self.request.topic, partition.partition);
-        let (requested, mut name) = json_encoder(self.request.format);
-        let start = out.len();
-        match requested.encode_record(out, location, record, schemas) {
-            Err(error) if error.reason == Some(Reason::FormatMismatch) => {
-                out.truncate(start);
-                let binary;
-                (binary, name) = json_encoder(QueueFormat::Binary);
-                binary.encode_record(out, location, record, None)?;
+        let (requested, binary) = (self.request.format, QueueFormat::Binary);
+        let is_text = record
+            .key
+            .is_some_and(|key| std::str::from_utf8(key).is_ok());
+        let mut fallbacks = [
+            (requested, if is_text { QueueFormat::Text } else { binary }),
+            (binary, binary),
+        ]
+        .into_iter();
+        let (start, mut formats) = (out.len(), (requested, requested));
+        let (name, key_name) = loop {
+            let ((encoder, name), (of_key, key_name)) =
+                (json_encoder(formats.0), json_encoder(formats.1));
+            match encoder.encode_record(
+                out,
+                location,
+                (record, of_key.format),
+                schemas.as_deref_mut(),
+            ) {
+                Ok(()) => break (name, key_name),
+                Err(error) if error.reason == Some(Reason::FormatMismatch) => {
+                    formats = fallbacks.next().ok_or(error)?
+                }
+                Err(error) => return Err(error),
             }
-            result => result?,
-        }
+            out.truncate(start);
+        };
         let receipt = Receipt {
             partition,
             offset: record.offset,
@@ -270,6 +288,10 @@ impl ResponseEncoder {
         out.pop();
         out.extend_from_slice(br#","format":""#);
         out.extend_from_slice(name.as_bytes());
+        if key_name != name {
+            out.extend_from_slice(br#"","key_format":""#);
+            out.extend_from_slice(key_name.as_bytes());
+        }
         out.extend_from_slice(br#"","delivery_count":"#);
         number_text::push(out, delivery_count.into());
         out.extend_from_slice(br#","receipt":""#);

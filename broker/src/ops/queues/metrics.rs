@@ -4,21 +4,20 @@
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use tokio::time::timeout;
-use trimaran_api::rest::queues::{QueueCounts, QueueDescription};
+use trimaran_api::rest::queues::{QueueCounts, QueueDescription, QueueProblem};
 
-use crate::coordinators::groups::queues::{QueueSnapshot, SnapshotQueues};
+use super::describe::Detail;
+use crate::coordinators::groups::queues::QueueSnapshot;
 use crate::ops::Ops;
 
 /// Timeout for the queries to the coordinators, and again for those to the leaders.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum number of queue partitions that are reported. Each has ten series.
+/// Maximum number of queue partitions that are reported. Each has 13 series.
 const PARTITIONS_MAX: usize = 3_000;
 /// Each multiple of this length in a queue's name makes its partitions count once more against
 /// `PARTITIONS_MAX`, because every metric line repeats the name.
@@ -50,7 +49,7 @@ const GAUGES: [PartitionMetric<Option<u64>>; 4] = [
     ),
 ];
 
-const COUNTERS: [PartitionMetric<u64>; 5] = [
+const COUNTERS: [PartitionMetric<u64>; 8] = [
     (
         "acknowledged_records",
         "Records that a worker acknowledged",
@@ -75,6 +74,21 @@ const COUNTERS: [PartitionMetric<u64>; 5] = [
         "expired_records",
         "Unfinished records that retention deleted",
         |counts| counts.expired,
+    ),
+    (
+        "skipped_records",
+        "Offsets without a record to deliver: compacted or aborted records, and markers",
+        |counts| counts.skipped,
+    ),
+    (
+        "purged_records",
+        "Unfinished records that a purge or a seek moved past",
+        |counts| counts.purged,
+    ),
+    (
+        "requeued_records",
+        "Finished records that a redrive or a seek returned to the backlog",
+        |counts| counts.requeued,
     ),
 ];
 
@@ -101,15 +115,9 @@ impl Ops {
     ///
     /// It reads as the broker itself. The metrics page checks the permission of its caller.
     pub(crate) async fn queue_metrics(&self) -> QueueMetrics {
-        let coordinators = self.groups().all_local();
-        let queries = coordinators
-            .iter()
-            .map(|coordinator| timeout(TIMEOUT, coordinator.send(SnapshotQueues)));
-        let results = join_all(queries).await;
-        let successful = results.into_iter().filter_map(|result| result.ok()?.ok());
-        let mut snapshots: Vec<QueueSnapshot> = successful.flatten().collect();
+        let mut snapshots = self.snapshot_responsive_queues(TIMEOUT).await;
         limit_reported_queues(&mut snapshots);
-        let queues = Box::pin(self.measure_all(snapshots, TIMEOUT)).await;
+        let queues = Box::pin(self.measure_all(snapshots, TIMEOUT, Detail::Records)).await;
         QueueMetrics { queues }
     }
 }
@@ -137,6 +145,7 @@ impl QueueMetrics {
 
     fn register_queues(&self, registry: &mut Registry) {
         let members = Family::<QueueLabels, Gauge<u64, AtomicU64>>::default();
+        let stalled = Family::<QueueLabels, Gauge<u64, AtomicU64>>::default();
         let awaiting_redrive = Family::<QueueLabels, Gauge<u64, AtomicU64>>::default();
         for queue in &self.queues {
             let labels = QueueLabels {
@@ -144,6 +153,13 @@ impl QueueMetrics {
             };
             let member_count = queue.members.len() as u64;
             members.get_or_create(&labels).set(member_count);
+            let partitions = queue
+                .partitions
+                .iter()
+                .filter(|it| it.problems.contains(&QueueProblem::Stalled));
+            stalled
+                .get_or_create(&labels)
+                .set(partitions.count() as u64);
             let dead_letters = queue.dead_letters.as_ref();
             if let Some(count) = dead_letters.and_then(|it| it.awaiting_redrive) {
                 awaiting_redrive.get_or_create(&labels).set(count);
@@ -151,7 +167,9 @@ impl QueueMetrics {
         }
         let help = "Kafka clients in the queue's share group; HTTP workers are not members";
         registry.register("members", help, members);
-        let help = "Records of the dead-letter topic that no redrive of the queue has processed";
+        let help = "Partitions that deliver no new records, because too many are unfinished";
+        registry.register("stalled_partitions", help, stalled);
+        let help = "Dead letters of the queue that no redrive has sent back";
         registry.register("dead_letters_awaiting_redrive", help, awaiting_redrive);
     }
 
@@ -211,11 +229,13 @@ mod tests {
             members: Vec::new(),
             totals: counts,
             dead_letters: Some(DeadLetterStatus {
+                unrelated: 0,
                 topic: TopicName::new("dead").unwrap(),
                 awaiting_redrive,
                 error: None,
             }),
             partitions: vec![QueuePartition {
+                problems: [QueueProblem::Stalled].into(),
                 topic: TopicName::new("t").unwrap(),
                 partition: PartitionIndex(3),
                 start_offset: Offset::ZERO,
@@ -233,6 +253,9 @@ mod tests {
     #[test]
     fn each_count_is_exported_under_its_name() {
         let counts = QueueCounts {
+            skipped: 21,
+            purged: 22,
+            requeued: 23,
             backlog: Some(10),
             in_flight: 1,
             delayed: 2,

@@ -6,18 +6,21 @@
 //!
 //! Reading order: `leases` (the calls to the coordinator), `receive`, `reading`, `receipts` and
 //! `json_records` (HTTP), `share_sessions`, `share_fetch`, `share_groups` and `share_offsets` (Kafka),
-//! `background`, `dead_letters`, `redrive`, `describe`.
+//! `background`, `letters`, `dead_letters`, `redrive`, `seek`, `describe`, `problems`.
 
 mod background;
 mod dead_letters;
 mod describe;
 mod json_records;
 mod leases;
+mod letters;
 mod metrics;
+mod problems;
 mod reading;
 mod receipts;
 mod receive;
 mod redrive;
+mod seek;
 mod share_fetch;
 mod share_groups;
 mod share_offsets;
@@ -33,7 +36,9 @@ use super::{OpError, OpResult, Ops};
 pub(crate) use describe::DescribeQueue;
 pub(crate) use json_records::ReceiveJson;
 pub(crate) use leases::CorrectLeases;
+pub(crate) use letters::UnrelatedCounts;
 pub(crate) use receive::LongPollSlots;
+pub(crate) use seek::SeekQueue;
 pub(crate) use share_fetch::{Dispositions, ShareFetch, SharePartitionOutcome, ShareRequest};
 pub(crate) use share_groups::ShareGroupHeartbeat;
 pub(crate) use share_offsets::SharePosition;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use trimaran_api::replica::{Isolation, ReadQuery};
 use trimaran_coordinator::{Disposition, Lease, OffsetRange};
-use trimaran_records::{DecompressLimits, Record, RecordBatch, decompress, split};
+use trimaran_records::{DecompressLimits, FilteredBatch, Record, RecordBatch, decompress, split};
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use crate::ops::records::Records;
@@ -25,6 +25,9 @@ const GAP_READ_BYTES: usize = 1024 * 1024;
 pub(super) const DECODED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The most reads that follow a gap beyond the leased offsets.
 const GAP_READS_MAX: usize = 16;
+
+/// A smaller batch is sent whole, even if most of it is not leased.
+const TRIMMED_BYTES_MIN: usize = 64 * 1024;
 
 /// What the coordinator must learn about leased offsets of a partition that a worker does not receive.
 pub(super) type Corrections = (TopicIdPartition, Vec<(OffsetRange, Disposition)>);
@@ -219,7 +222,47 @@ impl LeaseScan {
     }
 }
 
+/// Returns a batch with only the records at `leased`, if that is smaller than `batch`.
+fn trim(batch: &RecordBatch, leased: &[OffsetRange]) -> Option<RecordBatch> {
+    let mut trimmed = FilteredBatch::new(batch.header());
+    for record in decompress(batch, &DecompressLimits::default())
+        .ok()?
+        .views()
+    {
+        let record = record.ok()?;
+        let Some(range) = leased.get(leased.partition_point(|it| it.end <= record.offset)) else {
+            break;
+        };
+        if range.first <= record.offset {
+            trimmed.push(&record);
+        }
+        if trimmed.records().len() >= batch.bytes().len() / 2 {
+            return None;
+        }
+    }
+    trimmed.build().ok()
+}
+
 impl Ops {
+    /// Removes other workers' records from large batches, which would otherwise be sent once for each lease.
+    pub(super) async fn trim_batches(&self, read: &mut LeasedBatches) {
+        for mut batch in std::mem::take(&mut read.batches) {
+            let extent = OffsetRange::new(batch.header().base_offset, batch.header().next_offset());
+            let leased: Vec<_> = read.leases_within(extent).collect();
+            if batch.bytes().len() >= TRIMMED_BYTES_MIN
+                && leased.iter().map(|it| it.count()).sum::<u64>() < extent.count() / 2
+            {
+                let whole = batch.clone();
+                let trimmed = self
+                    .codecs()
+                    .run(usize::MAX, move || trim(&whole, &leased))
+                    .await;
+                batch = trimmed.ok().flatten().unwrap_or(batch);
+            }
+            read.batches.push(batch);
+        }
+    }
+
     /// Reads the batches of `leases`, which belong to `partition` and are in offset order.
     pub(super) async fn read_leases(
         &self,

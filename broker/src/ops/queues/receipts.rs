@@ -111,6 +111,7 @@ impl Ops {
             holder: receipt.holder,
             ranges: vec![(OffsetRange::single(receipt.offset), disposition)],
             ignores_finished_prefix: false,
+            is_repeatable: true,
         });
         let acknowledgements = acknowledgements.collect();
         let results = self.acknowledge(context, group, acknowledgements).await?;
@@ -156,10 +157,17 @@ fn failure(receipt: &str, error: AcknowledgeError) -> FailedReceipt {
     FailedReceipt {
         receipt: receipt.to_owned(),
         cause: match error {
-            AcknowledgeError::Finished(_) => ReceiptFailure::Finished,
+            AcknowledgeError::Finished(_)
+            | AcknowledgeError::Accepted(_)
+            | AcknowledgeError::GivenUp(_) => ReceiptFailure::Finished,
             AcknowledgeError::NotLeased(_) => ReceiptFailure::LeaseEnded,
             AcknowledgeError::NotDelivered(_) => ReceiptFailure::NotDelivered,
             AcknowledgeError::RenewDisabled => ReceiptFailure::ExtensionDisabled,
+        },
+        acknowledged: match error {
+            AcknowledgeError::Accepted(_) => Some(true),
+            AcknowledgeError::GivenUp(_) => Some(false),
+            _ => None,
         },
         message: error.to_string(),
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -17,6 +16,7 @@ use super::leases::{Acknowledged, CorrectLeases};
 use super::reading::{Corrections, LeasedBatches, ReadLimits};
 use super::{Exchange, isolation};
 use crate::coordinators::groups::queues::LeaseRequest;
+use crate::fan_out::join_bounded;
 use crate::ops::{App, ByteShare, OpError, OpResult, Ops, RequestContext};
 use crate::response_body::reserve_response;
 
@@ -131,7 +131,7 @@ impl Ops {
             acknowledged: Vec::new(),
             partitions: Vec::new(),
             lease_ms: request.lease_ms.unwrap_or(settings.lock_duration_ms),
-            share: app.response_budget.share(),
+            share: app.response_memory(&context.principal).share(),
         };
         let result = self
             .receive_into(&mut received, context, app, &mut request)
@@ -241,13 +241,14 @@ impl Ops {
         let reads = by_partition.into_iter().filter_map(|leases| {
             Some(self.read_leases(leases.first()?.partition, leases.to_vec(), limits))
         });
-        let mut partitions = join_all(reads.collect::<Vec<_>>()).await;
+        let mut partitions = join_bounded(reads).await;
         let topics = partitions.iter().map(|it| it.partition.topic_id);
         let admitted = self
             .recheck_read(context, &request.group, topics)
             .and_then(|()| {
                 let bytes = partitions.iter().map(LeasedBatches::bytes).sum();
-                reserve_response(&app.response_budget, bytes).map_err(OpError::relayed)
+                reserve_response(&app.response_memory(&context.principal), bytes)
+                    .map_err(OpError::relayed)
             });
         let (mut corrections, mut has_progress) = (Vec::new(), false);
         for read in &mut partitions {
@@ -304,6 +305,7 @@ impl Ops {
             holder,
             ranges,
             ignores_finished_prefix: true,
+            is_repeatable: false,
         });
         let corrections: Vec<_> = corrections.collect();
         if corrections.is_empty() {

@@ -18,6 +18,7 @@ use trimaran_types::{KafkaError, PartitionIndex, TopicIdPartition};
 
 use super::ReleaseAll;
 use super::leases::Acknowledged;
+use super::letters::OWN_DEAD_LETTERS;
 use super::reading::LeasedBatches;
 use super::receive::{Receive, Received};
 use super::share_groups::check_member_id;
@@ -138,7 +139,8 @@ impl Ops {
         } else {
             Vec::new()
         };
-        let resolved = self.resolve_share_partitions(context, listed.iter().chain(&fetched));
+        let resolved =
+            self.resolve_share_partitions(context, &key.0, listed.iter().chain(&fetched));
         let mut outcome = self.empty_outcome(&key.0, listed);
         let is_pure_fetch =
             request.partitions.is_empty() && fetch.records_max > 0 && request.epoch != CLOSE_EPOCH;
@@ -193,7 +195,7 @@ impl Ops {
                 .lock()
                 .advance(&key, request.epoch, &BTreeSet::new(), &[]);
         let (group, holder) = (key.0, session?.holder);
-        let resolved = self.resolve_share_partitions(context, request.partitions.keys());
+        let resolved = self.resolve_share_partitions(context, &group, request.partitions.keys());
         let mut outcome = self.empty_outcome(&group, request.partitions.keys().copied());
         let acknowledgements =
             outcome.accept_acknowledgements(&resolved, holder, request.partitions);
@@ -275,10 +277,12 @@ impl Ops {
     fn resolve_share_partitions<'a>(
         &self,
         context: &RequestContext,
+        group: &GroupId,
         keys: impl Iterator<Item = &'a PartitionKey>,
     ) -> Resolved {
         let (access, image) = (self.access(context), self.image());
         let (mut topics, mut resolved) = (BTreeMap::new(), Resolved::new());
+        let dead_letter_topic = self.share_settings(group).dead_letter_topic;
         for &(topic_id, index) in keys {
             let topic = topics.entry(topic_id).or_insert_with(|| {
                 let authorized = TopicRef::Id(topic_id).authorize(&access, &image, Operation::Read);
@@ -290,6 +294,13 @@ impl Ops {
                 })
             });
             let id = topic.clone().and_then(|topic| {
+                if dead_letter_topic.as_ref() == Some(&topic.name) {
+                    // Clients report this code to the application, and neither retry nor fail the consumer.
+                    return Err(OpError::new(
+                        KafkaError::TopicAuthorizationFailed,
+                        OWN_DEAD_LETTERS,
+                    ));
+                }
                 let partition = u32::try_from(index).ok().map(PartitionIndex);
                 let partition = partition.filter(|it| topic.partition(*it).is_some());
                 let id = partition.map(|partition| TopicIdPartition {
@@ -385,7 +396,7 @@ impl Ops {
         let partitions = receive.partitions.clone();
         let result = Box::pin(self.receive_batches(context, app, receive)).await;
         outcome.record_acknowledged(&acknowledged, result.as_ref().map(|it| &it.acknowledged));
-        let received = match result {
+        let mut received = match result {
             Ok(received) => received,
             // The next fetch tries again, and reports a permission that was revoked during this one.
             Err(error) if error.is_retriable || is_denial(&error) => {
@@ -408,6 +419,9 @@ impl Ops {
                 .map(LeasedBatches::all_unsent)
                 .collect();
             return self.send_corrections(group, holder, unsent).await;
+        }
+        for read in &mut received.partitions {
+            self.trim_batches(read).await;
         }
         let bytes = received.partitions.iter().map(LeasedBatches::bytes).sum();
         let leases = received.partitions.iter().flat_map(|it| &it.leases);
@@ -464,6 +478,7 @@ impl ShareOutcome {
                     holder,
                     ranges,
                     ignores_finished_prefix: true,
+                    is_repeatable: false,
                 }),
                 (Err(error), _) | (_, Err(error)) => {
                     self.partitions.entry(key).or_default().acknowledge_error = Some(error);

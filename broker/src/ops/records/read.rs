@@ -199,7 +199,10 @@ impl Ops {
         let mut records = records?;
         let (high_watermark, fetched_bytes) = (records.high_watermark, records.bytes.len());
         let capacity = 64 + fetched_bytes + fetched_bytes / 2;
-        let share = reserve_response(&app.response_budget, fetched_bytes + capacity);
+        let share = reserve_response(
+            &app.response_memory(&context.principal),
+            fetched_bytes + capacity,
+        );
         let _share = share.map_err(OpError::relayed)?;
         let (codec_effort, mut end) = scan_batch_headers(&records.bytes);
         if let Some(limit) = read.end {

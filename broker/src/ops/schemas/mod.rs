@@ -64,6 +64,14 @@ pub(super) struct RegistryState {
 }
 
 impl RegistryState {
+    /// Creates the state, with as many concurrent jobs as `memory_bytes` can hold.
+    pub(super) fn within(memory_bytes: u64) -> Self {
+        Self {
+            work: CodecWork::within(memory_bytes),
+            ..Self::default()
+        }
+    }
+
     /// Waits for the lock with which conflicting registrations of a subject take turns.
     async fn lock_subject(&self, subject: &SubjectName) -> MutexGuard<'_, ()> {
         let index = usize::from(self.hasher.hash_one(subject).to_le_bytes()[0]) % SUBJECT_LOCKS;

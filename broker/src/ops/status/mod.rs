@@ -72,12 +72,12 @@ impl App {
     ///
     /// # Errors
     /// Fails if the caller lacks the permission.
-    pub(crate) fn describe_local_problems(
+    pub(crate) async fn describe_local_problems(
         &self,
         context: &RequestContext,
     ) -> OpResult<Vec<Problem>> {
         self.require_describe(context)?;
-        Ok(self.local_problems())
+        Ok(self.local_problems().await)
     }
 
     /// Renders the metrics for a caller with Describe on the cluster. They include all topics and
@@ -119,8 +119,13 @@ impl App {
     }
 
     /// Returns the current problems of this broker, the most severe first.
-    pub(crate) fn local_problems(&self) -> Vec<Problem> {
-        self.problems.current()
+    pub(crate) async fn local_problems(&self) -> Vec<Problem> {
+        let mut problems = self.problems.current();
+        if let Some(ops) = self.ops() {
+            problems.extend(Box::pin(ops.queue_problems()).await);
+        }
+        problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+        problems
     }
 
     /// Renders the current metrics as OpenMetrics text.
@@ -165,7 +170,7 @@ mod tests {
             denied
         );
         assert_eq!(
-            app.describe_local_problems(&alice).unwrap_err().code,
+            app.describe_local_problems(&alice).await.unwrap_err().code,
             denied
         );
         let reasons = app.readiness_report_for(&alice, Probe::Serving).reasons;
@@ -173,7 +178,7 @@ mod tests {
 
         broker.allow("alice", Operation::Describe, Resource::CLUSTER);
         assert!(app.authorized_metrics_page(&alice).await.is_ok());
-        assert!(app.describe_local_problems(&alice).is_ok());
+        assert!(app.describe_local_problems(&alice).await.is_ok());
         assert_eq!(
             app.readiness_report_for(&alice, Probe::Serving).reasons,
             ["/data/1 has failed"]

@@ -1,7 +1,7 @@
 //! Summarises all consumer groups. Each broker reports the committed offsets of its groups together
 //! with its high watermarks, so the lag of all groups needs one request per broker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -13,7 +13,7 @@ use trimaran_api::rest::summary::{GroupSummary, GroupSummaryList};
 use trimaran_data_plane::blocking::run_with_permit;
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{Offset, PartitionIndex, TopicName};
+use trimaran_types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 use super::leader_logs::{LeaderLog, LeaderLogs};
 use super::reports::Reports;
@@ -21,13 +21,18 @@ use super::{acquire, run_blocking};
 use crate::coordinators::groups::{
     CoordinationError, GroupSnapshot, SnapshotGroups, offsets_topic,
 };
-use crate::ops::groups::{DescribedGroup, is_listed, is_topic_visible, lag_in_records};
+use crate::ops::groups::{
+    DescribedGroup, is_listed, is_topic_visible, lag_in_records, query_leaders,
+};
 use crate::ops::security::Access;
 use crate::ops::{OpResult, Ops, RequestContext};
 
 /// How long a report waits for a coordinator, which may be loading. The remainder of the report's
 /// timeout is for sending the other coordinators' groups.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// The most positions from which a summary reads the log.
+const SCANS_MAX: usize = 256;
 
 /// A broker's part of the summary of the groups.
 #[derive(Debug, Serialize, Deserialize)]
@@ -59,10 +64,56 @@ impl Ops {
         let permit = acquire(&self.summaries).await?;
         let (image, local) = (self.image(), self.report_groups());
         let reports = self.collect_reports(&image, |_| true, paths::GROUP_REPORT, local);
-        let reports = reports.await;
+        let mut reports = reports.await;
+        Box::pin(self.skip_empty_offsets(&image, &mut reports)).await;
         let (ops, context) = (self.clone(), context.clone());
         let merge = move || merge_reports(&image, &ops.access(&context), reports);
         Ok(run_with_permit(permit, merge).await?)
+    }
+
+    /// Moves committed offsets past those that have no record. It reads only from the positions with the
+    /// least lag, where a transaction marker would make a finished group appear to be behind.
+    async fn skip_empty_offsets(&self, image: &MetadataImage, reports: &mut Reports<GroupReport>) {
+        let logs = reports
+            .by_broker
+            .iter()
+            .map(|(broker, it)| (*broker, it.leader_logs.clone()));
+        let logs = LeaderLogs::merge(image, logs);
+        let groups = reports
+            .by_broker
+            .iter_mut()
+            .flat_map(|(_, it)| &mut it.groups);
+        let mut lagging = Vec::new();
+        for (name, offsets) in groups.flat_map(|it| &mut it.topics) {
+            let topic = image.topics.by_name(name);
+            for (index, next) in offsets {
+                let Some(log) = topic.and_then(|it| logs.get(it, *index)) else {
+                    continue;
+                };
+                *next = log.log_start.max(*next);
+                if *next < log.high_watermark {
+                    let partition = TopicPartition {
+                        topic: name.clone(),
+                        partition: *index,
+                    };
+                    lagging.push((lag_in_records(log.high_watermark, *next), partition, next));
+                }
+            }
+        }
+        lagging.sort_by_key(|(lag, ..)| *lag);
+        let nearest = lagging.iter().take(SCANS_MAX);
+        let positions: BTreeSet<_> = nearest
+            .map(|(_, partition, next)| (partition.clone(), **next))
+            .collect();
+        let scans = query_leaders(self, positions, |id, offset| self.scan_unread(id, offset)).await;
+        let scans = BTreeMap::from_iter(scans);
+        for (_, partition, next) in lagging {
+            *next = next.plus(
+                scans
+                    .get(&(partition, *next))
+                    .map_or(0, |it| it.empty_offsets),
+            );
+        }
     }
 
     /// Reports the groups that this broker coordinates, and the logs that it leads.
@@ -143,7 +194,10 @@ impl GroupOffsets {
             };
             for (partition, next_offset) in offsets {
                 total_lag = total_lag.zip(logs.get(topic, partition)).map(|(sum, log)| {
-                    sum.saturating_add(lag_in_records(log.high_watermark, next_offset))
+                    sum.saturating_add(lag_in_records(
+                        log.high_watermark,
+                        next_offset.max(log.log_start),
+                    ))
                 });
             }
             topics.push(name);

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use serde::Deserialize;
 use serde_json::json;
 use trimaran_api::paths;
@@ -14,6 +13,7 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicId, TopicName};
 
 use super::describe::find_by_name;
+use crate::fan_out::join_bounded;
 use crate::ops::records::denied_topic_id;
 use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, Reason, RequestContext};
@@ -100,7 +100,7 @@ impl Ops {
                 Err(error) => (topic, Err(error)),
             }
         });
-        results.extend(join_all(deletions).await);
+        results.extend(join_bounded(deletions).await);
         Ok(results)
     }
 

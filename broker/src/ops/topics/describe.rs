@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use futures_util::future::join_all;
 use trimaran_metadata::{BrokersImage, MetadataImage, PartitionState, TopicImage};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 
 use crate::coordinators::runtime::internal_topic_kind;
+use crate::fan_out::join_bounded;
 use crate::ops::records::{TopicRef, wait_for_failover, wait_for_failure_notice};
 use crate::ops::security::Access;
 use crate::ops::{OpResult, Ops, RequestContext};
@@ -198,7 +198,7 @@ impl Ops {
                 TopicRef::Id(_) => Ok(()),
             }
         });
-        let lookups = join_all(lookups.collect::<Vec<_>>()).await;
+        let lookups = join_bounded(lookups).await;
         if query.may_follow_disconnect {
             wait_for_failure_notice().await;
         }

@@ -1,7 +1,6 @@
 //! The producer state of this broker's replicas, with which operators find and abort hanging
 //! transactions.
 
-use futures_util::future::join_all;
 use serde_json::json;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_commit_log::SnapshotProducer;
@@ -13,6 +12,7 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicIdPartition, TopicName};
 
 use super::{TopicPartitions, TopicResults, flatten, group_by_topic, parse_partition, same_result};
+use crate::fan_out::join_bounded;
 use crate::ops::groups::partition_details;
 use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
@@ -44,18 +44,20 @@ impl Ops {
         context: &RequestContext,
         topics: &[TopicPartitions],
     ) -> Vec<TopicResults<OpResult<Vec<SnapshotProducer>>>> {
-        let (access, mut lookups) = (self.access(context), Vec::new());
-        for TopicPartitions { topic, partitions } in topics {
-            let admitted = admit_topic(&access, topic);
-            for index in partitions {
-                let admitted = admitted.clone();
-                lookups.push(async move {
-                    admitted?;
-                    self.replica_producers(topic, *index).await
-                });
-            }
-        }
-        group_by_topic(topics, join_all(lookups).await)
+        let access = self.access(context);
+        let lookups = topics
+            .iter()
+            .flat_map(|TopicPartitions { topic, partitions }| {
+                let admitted = admit_topic(&access, topic);
+                partitions.iter().map(move |index| {
+                    let admitted = admitted.clone();
+                    async move {
+                        admitted?;
+                        self.replica_producers(topic, *index).await
+                    }
+                })
+            });
+        group_by_topic(topics, join_bounded(lookups).await)
     }
 
     async fn replica_producers(&self, topic: &str, index: i32) -> OpResult<Vec<SnapshotProducer>> {
@@ -83,7 +85,7 @@ impl Ops {
                 .map(|it| same_result(&it.topics, Err(error.code)))
                 .collect();
         }
-        join_all(markers.iter().map(|it| self.write_marker(context, it))).await
+        join_bounded(markers.iter().map(|it| self.write_marker(context, it))).await
     }
 
     async fn write_marker(
@@ -102,11 +104,10 @@ impl Ops {
         } else {
             marker.to_batch(producer, epoch)
         };
-        let mut appends = Vec::new();
-        for partition in flatten(&request.topics) {
-            appends.push(self.append_marker(context, partition, batch.clone()));
-        }
-        let results = join_all(appends).await;
+        let appends = flatten(&request.topics)
+            .into_iter()
+            .map(|it| self.append_marker(context, it, batch.clone()));
+        let results = join_bounded(appends).await;
         self.audit_marker(context, request, &results);
         group_by_topic(&request.topics, results)
     }

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use futures_util::future::join_all;
 use trimaran_coordinator::{
     EndTransaction, Initialize, ProducerIdentity, TransactionError, TransactionVersion,
 };
@@ -24,6 +23,7 @@ use crate::coordinators::transactions::{
     AddPartitions, AddedBy, CheckPartition, ConnectionId, InitProducer, PrepareEnd,
     TransactionShard, retry_concurrent_transactions,
 };
+use crate::fan_out::join_bounded;
 use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
@@ -178,7 +178,7 @@ impl Ops {
     ) -> OpResult<Vec<Vec<TopicResults>>> {
         self.access(context)
             .require(Operation::ClusterAction, Resource::CLUSTER)?;
-        Ok(join_all(requests.iter().map(|it| self.add_or_verify(it))).await)
+        Ok(join_bounded(requests.iter().map(|it| self.add_or_verify(it))).await)
     }
 
     async fn add_or_verify(&self, request: &LeaderPartitions) -> Vec<TopicResults> {
@@ -241,7 +241,7 @@ impl Ops {
             let checked = coordinator.send(request).await;
             checked.map_err(|error| producer_error(&error).code)
         };
-        join_all(partitions.into_iter().map(check)).await
+        join_bounded(partitions.into_iter().map(check)).await
     }
 
     /// Commits or aborts a transaction, and returns the producer's next id and epoch. It returns

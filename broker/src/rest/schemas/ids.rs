@@ -1,21 +1,27 @@
 //! `/schemas`: schemas by id and GUID, and the search across subjects.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use axum::extract::State;
 use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
-use trimaran_api::rest::schemas::{SchemaData, SubjectVersionData, error_codes};
+use trimaran_api::rest::schemas::{SubjectVersionData, error_codes};
 use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaType, SubjectName};
 
 use super::request::{Page, deleted_versions, flag, subject_prefix};
-use super::response::{schema_data, version_data, with_format};
+use super::response::{SchemaResponse, schema_data, version_data, with_format};
+use crate::ops::App;
 use crate::ops::schemas::{SchemaKey, SchemaSearch};
 use crate::rest::cluster_changes::json_response;
 use crate::rest::params::{PathParams, QueryArgs};
-use crate::rest::{Caller, HttpError, HttpResult};
+use crate::rest::{Caller, HttpError, HttpResult, memory};
 
 /// The maximum number of schemas in the response to a search.
 const SEARCH_RESULTS_MAX: usize = 1_000;
+
+/// The maximum size of their texts, in bytes.
+const SEARCH_BYTES_MAX: usize = 48 * 1024 * 1024;
 
 /// Lists the formats.
 pub(super) async fn types(_: Caller) -> HttpResult {
@@ -23,7 +29,11 @@ pub(super) async fn types(_: Caller) -> HttpResult {
 }
 
 /// Lists versions with their schemas.
-pub(super) async fn search(Caller { ops, context, .. }: Caller, query: QueryArgs) -> HttpResult {
+pub(super) async fn search(
+    State(app): State<Arc<App>>,
+    Caller { ops, context, .. }: Caller,
+    query: QueryArgs,
+) -> HttpResult {
     let page = Page::from_query(&query)?;
     let search = SchemaSearch {
         subject_prefix: subject_prefix(&query),
@@ -33,7 +43,17 @@ pub(super) async fn search(Caller { ops, context, .. }: Caller, query: QueryArgs
         limit: page.limit.min(SEARCH_RESULTS_MAX),
     };
     let versions = ops.search_schemas(&context, search).await?;
-    // The texts can add up to many megabytes.
+    let definitions = versions.iter().map(|it| &it.schema.definition);
+    let texts = definitions.flat_map(|it| it.metadata.iter().chain(&it.rule_set).chain([&it.text]));
+    let bytes: usize = texts.map(|it| it.len()).sum();
+    if bytes > SEARCH_BYTES_MAX {
+        let message = format!(
+            "the schemas have {bytes} bytes, and a response may have {SEARCH_BYTES_MAX}; request fewer with 'offset' and 'limit'"
+        );
+        return Err(ApiError::new(error_codes::SCHEMA_TOO_LARGE, message).into());
+    }
+    // The texts are copied, and then escaped.
+    memory::reserve(&app, 3 * bytes)?;
     let response = trimaran_runtime::spawn_blocking(move || {
         json_response(&versions.iter().map(version_data).collect::<Vec<_>>())
     });
@@ -51,9 +71,9 @@ pub(super) async fn by_id(caller: Caller, path: PathParams, query: QueryArgs) ->
             .find_visible_version(&caller.context, &subject, id))
         .await
     {
-        data.subject = Some(subject.to_string());
-        data.version = Some(entry.version.0);
-        data.deleted = entry.deleted;
+        data.fields.subject = Some(subject.to_string());
+        data.fields.version = Some(entry.version.0);
+        data.fields.deleted = entry.deleted;
     }
     json_response(&data)
 }
@@ -69,14 +89,14 @@ pub(super) async fn by_guid(caller: Caller, path: PathParams, query: QueryArgs) 
 pub(super) async fn text(caller: Caller, path: PathParams, query: QueryArgs) -> HttpResult {
     let key = SchemaKey::Id(schema_id(&path)?);
     let data = describe(&caller, key, &query).await?;
-    Ok(data.schema.into_response())
+    Ok(data.fields.schema.into_response())
 }
 
 async fn describe(
     Caller { ops, context, .. }: &Caller,
     key: SchemaKey,
     query: &QueryArgs,
-) -> Result<SchemaData, HttpError> {
+) -> Result<SchemaResponse, HttpError> {
     let stored = ops.describe_schema(context, key).await?;
     Ok(with_format(schema_data(&stored), &stored, ops, query).await?)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::extract::{FromRequest, Request};
+use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use serde::de::DeserializeOwned;
@@ -10,11 +10,13 @@ use serde_json::Value;
 use trimaran_api::ApiError;
 use trimaran_api::rest::schemas::{MEDIA_TYPE, ReferenceData, SchemaBody, error_codes};
 use trimaran_rest_body::json_error;
+use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::schemas::{SchemaVersion, SubjectName};
 
 use crate::ops::App;
 use crate::ops::schemas::{DeletedVersions, SchemaSubmission, SubmittedReference, VersionSelector};
-use crate::rest::params::{QueryArgs, bad_request};
+use crate::rest::caller::Caller;
+use crate::rest::params::{PathParams, QueryArgs, bad_request};
 use crate::rest::{HttpError, request_body};
 
 /// The media types of request bodies. Those of HTML forms are absent, because any web page can make a
@@ -39,7 +41,7 @@ impl<T: DeserializeOwned + Send> FromRequest<Arc<App>> for RegistryBody<T> {
             request_body::discard(body);
             return Err(error.into());
         }
-        let body = request_body::read(&app.body_budget, &parts.headers, body).await?;
+        let body = request_body::read(app, &parts.headers, body).await?;
         let parsed = serde_json::from_slice(&body.bytes).map_err(|error| {
             let response = json_error::invalid_json(&error);
             match error.is_data() {
@@ -48,6 +50,37 @@ impl<T: DeserializeOwned + Send> FromRequest<Arc<App>> for RegistryBody<T> {
             }
         });
         Ok(Self(parsed?))
+    }
+}
+
+/// Extracts a schema for the subject in the path. It reads the body only if the caller has Write on
+/// that subject, or Read unless `IS_WRITE`.
+pub(super) struct Submitted<const IS_WRITE: bool>(pub(super) SchemaBody);
+
+impl<const IS_WRITE: bool> FromRequest<Arc<App>> for Submitted<IS_WRITE> {
+    type Rejection = HttpError;
+
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
+        let (mut parts, body) = request.into_parts();
+        let path = PathParams::from_request_parts(&mut parts, app).await?;
+        let Caller { ops, context, .. } = Caller::without_links(&parts, app)?;
+        let operation = if IS_WRITE {
+            Operation::Write
+        } else {
+            Operation::Read
+        };
+        let admitted = subject(path.at(0)).and_then(|it| {
+            Ok(ops.reject_if_denied(&context, operation, Resource::subject(it.as_str()))?)
+        });
+        if let Err(error) = admitted {
+            request_body::discard(body);
+            return Err(error.into());
+        }
+        Ok(Self(
+            RegistryBody::from_request(Request::from_parts(parts, body), app)
+                .await?
+                .0,
+        ))
     }
 }
 

@@ -2,11 +2,11 @@
 
 use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
-use trimaran_api::rest::schemas::{CompatibilityData, SchemaBody, SchemaData, error_codes};
+use trimaran_api::rest::schemas::{CompatibilityData, SchemaBody, error_codes};
 use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaVersion};
 
-use super::request::{self, Page, RegistryBody, deleted_versions, flag, subject_prefix};
-use super::response::formatted_version;
+use super::request::{self, Page, Submitted, deleted_versions, flag, subject_prefix};
+use super::response::{SchemaResponse, formatted_version};
 use crate::ops::schemas::ImportedIdentity;
 use crate::rest::cluster_changes::json_response;
 use crate::rest::params::{PathParams, QueryArgs, bad_request};
@@ -35,7 +35,7 @@ pub(super) async fn register(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
     query: QueryArgs,
-    RegistryBody(body): RegistryBody<SchemaBody>,
+    Submitted(body): Submitted<true>,
 ) -> HttpResult {
     let (subject, identity) = (request::subject(path.at(0))?, imported_identity(&body)?);
     let submission = request::submission(body, &query)?;
@@ -64,7 +64,7 @@ pub(super) async fn look_up(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
     query: QueryArgs,
-    RegistryBody(body): RegistryBody<SchemaBody>,
+    Submitted(body): Submitted<false>,
 ) -> HttpResult {
     let subject = request::subject(path.at(0))?;
     let submission = request::submission(body, &query)?;
@@ -99,14 +99,14 @@ pub(super) async fn version(caller: Caller, path: PathParams, query: QueryArgs) 
 /// Returns only the text of a version.
 pub(super) async fn version_text(caller: Caller, path: PathParams, query: QueryArgs) -> HttpResult {
     let data = describe_version(&caller, &path, &query).await?;
-    Ok(data.schema.into_response())
+    Ok(data.fields.schema.into_response())
 }
 
 async fn describe_version(
     Caller { ops, context, .. }: &Caller,
     path: &PathParams,
     query: &QueryArgs,
-) -> Result<SchemaData, HttpError> {
+) -> Result<SchemaResponse, HttpError> {
     let (subject, selector) = (request::subject(path.at(0))?, request::version(path.at(1))?);
     let version = ops.describe_subject_version(context, &subject, selector, flag(query, "deleted"));
     let version = version.await?;
@@ -153,7 +153,7 @@ pub(super) async fn check(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
     query: QueryArgs,
-    RegistryBody(body): RegistryBody<SchemaBody>,
+    Submitted(body): Submitted<false>,
 ) -> HttpResult {
     let subject = request::subject(path.at(0))?;
     let selector = match path.at(1) {

@@ -131,7 +131,13 @@ impl Caller {
         };
         match bytes_max {
             Ok(bytes_max) => {
-                request_body::read_up_to(bytes_max, &app.body_budget, headers, body).await
+                request_body::read_up_to(
+                    bytes_max,
+                    &app.body_memory(&self.context.principal),
+                    headers,
+                    body,
+                )
+                .await
             }
             Err(denial) => {
                 request_body::discard(body);

@@ -19,7 +19,7 @@ use crate::ops::records::{ReadPosition, ReadStart};
 use crate::response_body::{budgeted_body, reserve_response};
 use crate::rest::content_type::EmbeddedFormat;
 use crate::rest::params::{PathParams, QueryArgs, bad_request, partition_index, topic_name};
-use crate::rest::{Caller, HttpResult};
+use crate::rest::{Caller, HttpResult, memory};
 
 /// Default time to wait for a record, in milliseconds.
 const TIMEOUT_MS_DEFAULT: u64 = 1_000;
@@ -86,7 +86,7 @@ pub(super) fn budgeted_response(
     json: Vec<u8>,
     content_type: &'static str,
 ) -> Result<Response, ApiError> {
-    let share = reserve_response(&app.response_budget, json.len())?;
+    let share = reserve_response(&app.response_memory(&memory::principal()), json.len())?;
     let body = budgeted_body(json.into(), share);
     Ok(([(CONTENT_TYPE, content_type)], body).into_response())
 }

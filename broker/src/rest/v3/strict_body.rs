@@ -39,7 +39,7 @@ impl<T: DeserializeOwned + Default + Send> FromRequest<Arc<App>> for OptionalStr
 
     async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
         let (parts, body) = request.into_parts();
-        let body = request_body::read(&app.body_budget, &parts.headers, body).await?;
+        let body = request_body::read(app, &parts.headers, body).await?;
         if body.bytes.trim_ascii().is_empty() {
             return Ok(Self(T::default()));
         }
@@ -56,7 +56,7 @@ pub(super) async fn read<T: DeserializeOwned>(
     body: Body,
 ) -> Result<T, ApiError> {
     check_content_type(headers)?;
-    let body = request_body::read(&app.body_budget, headers, body).await?;
+    let body = request_body::read(app, headers, body).await?;
     parse(&body.bytes)
 }
 

@@ -232,6 +232,8 @@ fn requests_config(
             64 * 1024 * MIB,
         )?,
         fetch_session_bytes_max: resources.budget(64 * MIB, MIB),
+        work_bytes_max: resources.budget(512 * MIB, 32 * MIB),
+        codec_bytes_max: resources.memory_bytes.map_or(u64::MAX, |it| it / 2),
         replica_selector: settings
             .optional("replica.selector.class")?
             .unwrap_or_default(),

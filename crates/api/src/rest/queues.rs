@@ -1,6 +1,8 @@
 //! Messages of `/v1/queues`: workers lease records from a share group, and acknowledge each by its
 //! receipt.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{BrokerId, Offset, PartitionIndex, Timestamp, TopicName};
@@ -84,9 +86,12 @@ pub struct LeasedRecord {
     /// The headers, with their values in base64.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<RecordHeaderV2>,
-    /// The representation of the key and the value. It is `binary` if they do not have the requested
-    /// one.
+    /// The representation of the value, and by default of the key. It is `binary` if the value does not
+    /// have the requested one.
     pub format: QueueFormat,
+    /// The representation of a key that does not have `format`: `text`, or else `binary`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_format: Option<QueueFormat>,
     /// The number of deliveries, including this one.
     pub delivery_count: u16,
     /// Identifies this delivery in later requests.
@@ -152,6 +157,10 @@ pub struct FailedReceipt {
     pub receipt: String,
     /// The cause.
     pub cause: ReceiptFailure,
+    /// With the cause `finished`, whether a worker has acknowledged the record. It is absent if the queue
+    /// no longer knows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<bool>,
     /// The cause in words.
     pub message: String,
 }
@@ -178,10 +187,13 @@ pub struct RedriveBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10_000))]
     pub max_records: Option<u32>,
+    /// Whether to send back letters that a client or an earlier release wrote, although ACLs are enforced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub trust_headers: bool,
 }
 
 /// Response to `POST /v1/queues/{group}/redrive`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RedriveOutcome {
     /// Records that this group receives again at their original offsets.
     pub requeued: u64,
@@ -193,6 +205,105 @@ pub struct RedriveOutcome {
     pub skipped: u64,
     /// The dead letters that existed at the start of the request and were not processed.
     pub remaining: u64,
+    /// Dead letters that could not be sent back. The next redrive tries them again.
+    #[serde(default)]
+    pub kept: u64,
+    /// Why the first of them could not be sent back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_cause: Option<String>,
+}
+
+/// Body of `POST /v1/queues/{group}/seek`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct QueueSeekBody {
+    /// The new position. All records from there on are delivered, including those that were acknowledged.
+    pub to: QueuePosition,
+    /// The topic. The default is every topic that the queue reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic: Option<TopicName>,
+    /// The partition of that topic. The default is all of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition: Option<PartitionIndex>,
+    /// Whether to only return the new positions.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// Body of `POST /v1/queues/{group}/purge`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct QueuePurgeBody {
+    /// The topic, which may be the dead-letter topic. The default is every topic that the queue reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic: Option<TopicName>,
+}
+
+/// A position in a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum QueuePosition {
+    /// The first record of the log.
+    Earliest,
+    /// The end of the log.
+    Latest,
+    /// The first record that was discarded since the last seek. A partition without one is left as it is.
+    Discarded,
+    /// An offset within the log.
+    Offset(Offset),
+    /// The first record at or after this time, in milliseconds since 1970.
+    Timestamp(Timestamp),
+}
+
+/// Response to `POST /v1/queues/{group}/seek` and `…/purge`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct QueueMoves {
+    /// The partitions in which the queue was moved.
+    pub partitions: Vec<QueueMove>,
+}
+
+/// The change of a queue's first unfinished offset in one partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct QueueMove {
+    /// The topic.
+    pub topic: TopicName,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The previous offset, or `null` if the queue had not begun to read the partition.
+    pub before: Option<Offset>,
+    /// The new offset.
+    pub after: Offset,
+}
+
+/// Something that an operator of a queue should know.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum QueueProblem {
+    /// So many records are unfinished that no new one is delivered.
+    Stalled,
+    /// Dead letters cannot be stored.
+    Blocked,
+    /// Records were discarded within the last hour.
+    Discarding,
+    /// Unfinished records were deleted within the last hour, or since a worker last asked for records.
+    Expiring,
+    /// Records were discarded earlier, and are still in their topic.
+    Recoverable,
+}
+
+impl QueueProblem {
+    /// Returns the name that JSON uses.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Stalled => "stalled",
+            Self::Blocked => "blocked",
+            Self::Discarding => "discarding",
+            Self::Expiring => "expiring",
+            Self::Recoverable => "recoverable",
+        }
+    }
 }
 
 /// Response to `GET /v1/queues`.
@@ -211,6 +322,9 @@ pub struct QueueSummary {
     pub topics: Vec<TopicName>,
     /// The number of Kafka clients. HTTP workers are not members.
     pub members: usize,
+    /// The problems of all partitions.
+    #[serde(default)]
+    pub problems: BTreeSet<QueueProblem>,
     /// The sums over all partitions.
     pub totals: QueueCounts,
     /// The dead-letter topic, if the group has one.
@@ -252,9 +366,12 @@ pub struct QueueMember {
 pub struct DeadLetterStatus {
     /// The topic.
     pub topic: TopicName,
-    /// Its records that no redrive of this group has processed. `null` if the topic does not exist or
+    /// This group's dead letters that no redrive has sent back. `null` if the topic does not exist or
     /// one of its leaders did not respond.
     pub awaiting_redrive: Option<u64>,
+    /// The other offsets of the topic that the next redrive passes, such as other groups' letters.
+    #[serde(default)]
+    pub unrelated: u64,
     /// Why dead letters cannot be stored at the moment.
     pub error: Option<String>,
 }
@@ -272,6 +389,9 @@ pub struct QueuePartition {
     pub next_offset: Offset,
     /// The numbers of records.
     pub counts: QueueCounts,
+    /// The current problems.
+    #[serde(default)]
+    pub problems: BTreeSet<QueueProblem>,
 }
 
 /// The numbers of records in a queue, or in one of its partitions.
@@ -297,8 +417,17 @@ pub struct QueueCounts {
     pub dead_lettered: u64,
     /// Records that were given up while the group had no dead-letter topic.
     pub discarded: u64,
-    /// Unfinished offsets that retention deleted.
+    /// Unfinished offsets that retention or an unclean election deleted.
     pub expired: u64,
+    /// Offsets without a record to deliver: compacted and aborted records, and transaction markers.
+    #[serde(default)]
+    pub skipped: u64,
+    /// Unfinished offsets that a purge or a seek moved past.
+    #[serde(default)]
+    pub purged: u64,
+    /// Finished offsets that a redrive or a seek returned to the backlog.
+    #[serde(default)]
+    pub requeued: u64,
 }
 
 impl QueueCounts {
@@ -324,6 +453,9 @@ impl QueueCounts {
             dead_lettered: sum.dead_lettered + it.dead_lettered,
             discarded: sum.discarded + it.discarded,
             expired: sum.expired + it.expired,
+            skipped: sum.skipped + it.skipped,
+            purged: sum.purged.saturating_add(it.purged),
+            requeued: sum.requeued.saturating_add(it.requeued),
         })
     }
 }

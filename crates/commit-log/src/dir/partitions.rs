@@ -205,6 +205,11 @@ impl LogDir {
         self.count_retired(RetireReason::Stray)
     }
 
+    /// Counts the logs that were retired as distrusted and still exist.
+    pub fn distrusted_logs(&self) -> Result<usize, LogDirError> {
+        self.count_retired(RetireReason::Distrusted)
+    }
+
     fn count_retired(&self, reason: RetireReason) -> Result<usize, LogDirError> {
         let entries = self.context.disk.list(&self.logs_dir);
         let entries = entries.map_err(io_error_at(&self.logs_dir))?;

@@ -29,6 +29,10 @@ impl<'a> Reader<'a> {
         Self(bytes)
     }
 
+    pub(super) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     fn take(&mut self, length: usize) -> DecodeResult<&'a [u8]> {
         let (taken, rest) = self
             .0

@@ -5,10 +5,8 @@ use trimaran_types::{MonotonicTime, Offset, PartitionIndex, Timestamp, TopicIdPa
 
 use super::reader::{DecodeError, Reader};
 use super::writer::Writer;
-use crate::share::{RecordState, Run};
-use crate::{
-    DeadLetterCause, EncodedRecord, GroupId, Holder, OffsetRange, ShareTotals, SkippedRecord,
-};
+use crate::share::{Outcomes, Progress, RecordState, Run};
+use crate::{DeadLetterCause, EncodedRecord, GroupId, Holder, OffsetRange, SkippedRecord};
 
 /// The two bytes that take the place of Kafka's key version.
 const KEY_VERSION: [u8; 2] = *b"TQ";
@@ -32,7 +30,7 @@ pub(crate) enum ShareRecord {
     /// The group epoch.
     Group(Option<i32>),
     /// The first offset that was never leased, and the counters.
-    Progress(TopicIdPartition, Option<(Offset, ShareTotals)>),
+    Progress(TopicIdPartition, Option<Progress>),
     /// The unfinished records in one slot. Their monotonic deadlines are not stored.
     Slot(TopicIdPartition, i8, Vec<Run>),
 }
@@ -55,6 +53,7 @@ impl ShareRecord {
                 key.i8(PROGRESS);
                 write_partition(&mut key, *partition);
                 progress
+                    .as_ref()
                     .inspect(|it| write_progress(&mut value, it))
                     .is_some()
             }
@@ -124,31 +123,100 @@ fn read_partition(key: &mut Reader<'_>) -> Result<TopicIdPartition, DecodeError>
     })
 }
 
-fn write_progress(value: &mut Writer, (next_offset, totals): &(Offset, ShareTotals)) {
-    value.i64(next_offset.0);
+fn write_progress(value: &mut Writer, progress: &Progress) {
+    let Progress {
+        totals,
+        losses,
+        outcomes,
+        ..
+    } = progress;
+    value.i64(progress.next_offset.0);
     let counters = [
         totals.accepted,
         totals.redelivered,
         totals.dead_lettered,
         totals.discarded,
         totals.expired,
+        // Earlier releases ignore everything from here on.
+        totals.skipped,
+        totals.purged,
+        totals.requeued,
     ];
     for counter in counters {
         value.i64(counter.cast_signed());
     }
+    value.varint(progress.initial_partitions);
+    write_range(
+        value,
+        losses
+            .discarded
+            .unwrap_or(OffsetRange::new(Offset::ZERO, Offset::ZERO)),
+    );
+    for time in [losses.discarded_at, losses.expired_at] {
+        value.i64(time.map_or(-1, |it| it.0));
+    }
+    value.i64(outcomes.known_from.0);
+    value.array_length(outcomes.exceptions.len());
+    for (range, holder) in &outcomes.exceptions {
+        write_range(value, *range);
+        value.i8(holder.is_some().into());
+        if let Some(holder) = holder {
+            value.i64(holder.0.cast_signed());
+        }
+    }
 }
 
-fn read_progress(value: &mut Reader<'_>) -> Result<(Offset, ShareTotals), DecodeError> {
-    let next_offset = Offset(value.i64()?);
-    let mut counter = || value.i64().map(i64::cast_unsigned);
-    let totals = ShareTotals {
-        accepted: counter()?,
-        redelivered: counter()?,
-        dead_lettered: counter()?,
-        discarded: counter()?,
-        expired: counter()?,
-    };
-    Ok((next_offset, totals))
+fn read_progress(value: &mut Reader<'_>) -> Result<Progress, DecodeError> {
+    let mut progress = Progress::starting_at(Offset(value.i64()?), 0);
+    let Progress {
+        totals,
+        losses,
+        outcomes,
+        initial_partitions,
+        ..
+    } = &mut progress;
+    for counter in [
+        &mut totals.accepted,
+        &mut totals.redelivered,
+        &mut totals.dead_lettered,
+        &mut totals.discarded,
+        &mut totals.expired,
+    ] {
+        *counter = value.i64()?.cast_unsigned();
+    }
+    if value.is_empty() {
+        return Ok(progress);
+    }
+    for counter in [
+        &mut totals.skipped,
+        &mut totals.purged,
+        &mut totals.requeued,
+    ] {
+        *counter = value.i64()?.cast_unsigned();
+    }
+    *initial_partitions = value.varint()?;
+    losses.discarded = Some(read_range(value)?).filter(|it| it.count() > 0);
+    for time in [&mut losses.discarded_at, &mut losses.expired_at] {
+        *time = Some(Timestamp(value.i64()?)).filter(|it| it.0 >= 0);
+    }
+    *outcomes = Outcomes::known_from(Offset(value.i64()?));
+    for _ in 0..value.array_length()? {
+        let range = read_range(value)?;
+        let holder = (value.i8()? != 0).then(|| value.i64()).transpose()?;
+        outcomes
+            .exceptions
+            .push_back((range, holder.map(|it| Holder(it.cast_unsigned()))));
+    }
+    Ok(progress)
+}
+
+fn write_range(value: &mut Writer, range: OffsetRange) {
+    value.i64(range.first.0);
+    value.i64(range.end.0);
+}
+
+fn read_range(value: &mut Reader<'_>) -> Result<OffsetRange, DecodeError> {
+    Ok(OffsetRange::new(Offset(value.i64()?), Offset(value.i64()?)))
 }
 
 fn write_run(value: &mut Writer, run: &Run) {

@@ -145,6 +145,7 @@ impl Queue {
             holder,
             ranges: ranges.collect(),
             ignores_finished_prefix: false,
+            is_repeatable: false,
         }
     }
 

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_metadata::ShareGroupSettings;
-use trimaran_types::{MonotonicTime, Offset, TopicId, TopicIdPartition};
+use trimaran_metadata::{MetadataImage, ShareGroupSettings};
+use trimaran_types::{MonotonicTime, Offset, PartitionIndex, TopicId, TopicIdPartition};
 
 use super::members::Members;
-use super::partition::{Rules, SharePartition};
+use super::messages::{DELAYED_RECORDS_MAX, UNFINISHED_RECORDS_MAX};
+use super::partition::{Progress, Rules, SharePartition};
 use super::storage::Storage;
 use super::{
     AcknowledgeError, Acknowledgement, Acquire, DeadLetter, Holder, Lease, LogBounds, OffsetRange,
@@ -14,6 +15,9 @@ use super::{
 };
 use crate::timers::Timers;
 use crate::{Context, GroupError, GroupId, MemberEpoch};
+
+/// An upper bound on the stored size of an unfinished record, in bytes.
+const STORED_RECORD_BYTES_MAX: u64 = 32;
 
 /// The state of one share group.
 #[derive(Debug, Default)]
@@ -26,6 +30,27 @@ pub(super) struct ShareGroup {
     acquisitions: usize,
 }
 
+impl ShareGroup {
+    /// Returns, for each of the group's topics, the number of partitions that are older than the group's
+    /// use of the topic.
+    fn known_partition_counts(
+        &self,
+        image: &MetadataImage,
+        previous: &MetadataImage,
+    ) -> BTreeMap<TopicId, u32> {
+        let subscribed = self.members.by_id.values().flat_map(|it| &it.topics);
+        let subscribed = subscribed.filter_map(|name| Some(image.topics.by_name(name)?.topic_id));
+        let mut counts: BTreeMap<_, _> = subscribed
+            .map(|it| (it, partition_count(previous, it)))
+            .collect();
+        for (id, state) in &self.partitions {
+            let count = counts.entry(id.topic_id).or_insert(u32::MAX);
+            *count = state.progress.initial_partitions.min(*count);
+        }
+        counts
+    }
+}
+
 /// A group's members (`None`) or one of its partitions: the unit of timers and of writes.
 pub(super) type Part = (GroupId, Option<TopicIdPartition>);
 
@@ -35,9 +60,27 @@ pub struct ShareGroups {
     pub(super) by_id: BTreeMap<GroupId, ShareGroup>,
     pub(super) storage: Storage,
     timers: Timers<Part>,
+    /// The number of delayed records in each partition that hold up no others.
+    pub(super) delayed_max: u64,
 }
 
 impl ShareGroups {
+    /// Allows as many delayed records as fit into one batch of this size, in which the state of a
+    /// partition must be written.
+    pub fn set_batch_bytes_max(&mut self, bytes: usize) {
+        let records = bytes as u64 / STORED_RECORD_BYTES_MAX;
+        self.delayed_max = records
+            .saturating_sub(UNFINISHED_RECORDS_MAX)
+            .min(DELAYED_RECORDS_MAX);
+        for state in self
+            .by_id
+            .values_mut()
+            .flat_map(|it| it.partitions.values_mut())
+        {
+            state.delayed_max = self.delayed_max;
+        }
+    }
+
     /// Returns whether `group` is a share group.
     pub fn contains(&self, group: &GroupId) -> bool {
         self.by_id.contains_key(group)
@@ -126,8 +169,10 @@ impl ShareGroups {
     ) -> bool {
         let settings = ShareGroupSettings::of(context.image, id.as_str());
         let state = self.partition(id, partition);
-        state.is_some_and(|it| it.next_leasable(&settings).is_some())
-            && has_leader(context, partition)
+        state.is_some_and(|it| {
+            it.next_leasable(Rules::new(context, &settings, partition))
+                .is_some()
+        }) && has_leader(context, partition)
     }
 
     /// Returns the number of readable offsets that were never leased, or `None` if the group has no
@@ -176,13 +221,68 @@ impl ShareGroups {
         bounds: LogBounds,
         start: Option<Offset>,
     ) {
-        if let (Some(group), Some(start)) = (self.by_id.get_mut(id), start)
+        if let Some(start) = start {
+            self.begin_reading(context, (id, partition), start.max(bounds.log_start));
+        }
+        self.update(context, id, partition, |state, rules| {
+            state.observe(rules, bounds)
+        });
+    }
+
+    /// Starts the groups at offset 0 in the partitions that were added to the topics that they read, or
+    /// that appeared since the image `previous` while a member was subscribed. `share.auto.offset.reset`
+    /// would skip the records that precede a worker's first request (KAFKA-20742).
+    pub fn adopt_new_partitions(&mut self, context: Context<'_>, previous: &MetadataImage) {
+        let mut added = Vec::new();
+        for (id, group) in &self.by_id {
+            for (topic_id, known) in group.known_partition_counts(context.image, previous) {
+                let indexes = (known..partition_count(context.image, topic_id)).map(PartitionIndex);
+                let partitions = indexes.map(|partition| TopicIdPartition {
+                    topic_id,
+                    partition,
+                });
+                added.extend(
+                    partitions
+                        .filter(|it| !group.partitions.contains_key(it))
+                        .map(|it| (id.clone(), it)),
+                );
+            }
+        }
+        for (id, partition) in added {
+            self.begin_reading(context, (&id, partition), Offset::ZERO);
+        }
+    }
+
+    /// Sets the start offset in an existing partition, unless the group has one.
+    fn begin_reading(
+        &mut self,
+        context: Context<'_>,
+        (id, partition): (&GroupId, TopicIdPartition),
+        start: Offset,
+    ) {
+        if let Some(group) = self.by_id.get_mut(id)
             && context.image.partition(partition).is_some()
         {
-            let state = group.partitions.entry(partition);
-            state.or_insert_with(|| SharePartition::starting_at(start.max(bounds.log_start)));
+            let progress =
+                Progress::starting_at(start, partition_count(context.image, partition.topic_id));
+            group
+                .partitions
+                .entry(partition)
+                .or_insert(SharePartition::new(progress, self.delayed_max));
+            self.mark_changed((id.clone(), Some(partition)));
         }
-        self.update(context, id, partition, |state, _| state.observe(bounds));
+    }
+
+    /// Finishes every offset before `offset`, and delivers all others anew, even while the group has
+    /// workers. It ends the partition's leases.
+    pub fn seek(
+        &mut self,
+        context: Context<'_>,
+        key: (&GroupId, TopicIdPartition),
+        offset: Offset,
+    ) {
+        self.begin_reading(context, key, offset);
+        self.update(context, key.0, key.1, |state, _| state.reset(offset));
     }
 
     /// Returns the first records that wait for their dead letters, at most `records_max`.
@@ -206,9 +306,9 @@ impl ShareGroups {
         ranges: &[OffsetRange],
         are_stored: bool,
     ) {
-        self.update(context, group, partition, |state, _| {
+        self.update(context, group, partition, |state, rules| {
             for range in ranges {
-                state.finish_dead_letters(*range, are_stored);
+                state.finish_dead_letters(rules, *range, are_stored);
             }
         });
     }
@@ -221,7 +321,9 @@ impl ShareGroups {
         (group, partition): (&GroupId, TopicIdPartition),
         offset: Offset,
     ) -> bool {
-        let result = self.update(context, group, partition, |state, _| state.requeue(offset));
+        let result = self.update(context, group, partition, |state, rules| {
+            state.requeue(rules, offset)
+        });
         result.unwrap_or(false)
     }
 
@@ -232,24 +334,33 @@ impl ShareGroups {
     /// The group has members.
     pub fn reset_offsets(
         &mut self,
+        context: Context<'_>,
         id: &GroupId,
         offsets: &[(TopicIdPartition, Offset)],
     ) -> Result<(), GroupError> {
         self.create(id);
         let group = self.without_members(id)?;
-        let (cleared, offsets): (Vec<_>, Vec<_>) =
-            offsets.iter().copied().partition(|it| it.1 < Offset::ZERO);
-        for &(partition, offset) in &offsets {
-            let state = group.partitions.entry(partition);
-            let state = state.or_insert_with(|| SharePartition::starting_at(offset));
-            state.reset(offset);
+        let cleared: BTreeSet<_> = offsets
+            .iter()
+            .filter(|it| it.1 < Offset::ZERO)
+            .map(|it| it.0)
+            .collect();
+        // A partition without a start offset must not pass for one that was just added.
+        let topics: BTreeSet<_> = cleared.iter().map(|it| it.topic_id).collect();
+        let siblings = group
+            .partitions
+            .keys()
+            .filter(|it| topics.contains(&it.topic_id));
+        for partition in siblings.copied().collect::<Vec<_>>() {
+            let count = partition_count(context.image, partition.topic_id);
+            self.update(context, id, partition, |state, _| {
+                state.progress.initial_partitions = count
+            });
         }
-        for (partition, _) in offsets {
-            self.mark_changed((id.clone(), Some(partition)));
+        for (partition, offset) in offsets.iter().filter(|it| it.1 >= Offset::ZERO) {
+            self.seek(context, (id, *partition), *offset);
         }
-        self.remove_partitions(id, |partition| {
-            cleared.iter().any(|(it, _)| it == partition)
-        });
+        self.remove_partitions(id, |partition| cleared.contains(partition));
         Ok(())
     }
 
@@ -385,4 +496,9 @@ impl ShareGroups {
 fn has_leader(context: Context<'_>, partition: TopicIdPartition) -> bool {
     let state = context.image.partition(partition);
     state.is_some_and(|state| state.leader.is_some())
+}
+
+fn partition_count(image: &MetadataImage, topic: TopicId) -> u32 {
+    let count = image.topics.get(topic).map_or(0, |it| it.partition_count());
+    u32::try_from(count).unwrap_or(u32::MAX)
 }

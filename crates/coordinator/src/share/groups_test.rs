@@ -113,7 +113,9 @@ fn group_with_members_cannot_be_reset_or_deleted() {
     let (id, partition) = (group("g"), queue.partition);
     let topics = BTreeSet::from([partition.topic_id]);
     let results = [
-        queue.groups.reset_offsets(&id, &[(partition, Offset(5))]),
+        queue.run(|groups, context, _| {
+            groups.reset_offsets(context, &id, &[(partition, Offset(5))])
+        }),
         queue.groups.delete_offsets(&id, &topics).map(drop),
         queue.groups.delete(&id),
     ];
@@ -130,7 +132,9 @@ fn reset_ends_leases_and_delivers_finished_records_again() {
     queue.apply(A, 2..4, Disposition::Accept);
     queue.write();
     let offsets = [(queue.partition, Offset(3))];
-    queue.groups.reset_offsets(&group("g"), &offsets).unwrap();
+    queue
+        .run(|groups, context, _| groups.reset_offsets(context, &group("g"), &offsets))
+        .unwrap();
     assert_eq!(queue.ms_until_deadline(), None);
     queue.write();
     queue.fail_over();
@@ -147,7 +151,9 @@ fn reset_to_a_negative_offset_removes_the_start_offset() {
     queue.write();
     let (id, partition) = (group("g"), queue.partition);
     let offsets = [(partition, Offset(-1))];
-    queue.groups.reset_offsets(&id, &offsets).unwrap();
+    queue
+        .run(|groups, context, _| groups.reset_offsets(context, &id, &offsets))
+        .unwrap();
     queue.write();
     queue.fail_over();
     assert_eq!(queue.groups.unread_count(&id, partition), None);

@@ -1,14 +1,16 @@
 //! The requests, results and descriptions of share groups.
 
 use serde::{Deserialize, Serialize};
-use trimaran_types::{KafkaError, Offset, TopicIdPartition};
+use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition};
 
 use super::ShareMember;
 use crate::GroupId;
 
-/// The most records of a partition that may be unfinished: leased, released, delayed, or waiting
-/// for their dead letter. It bounds the state, however far apart their offsets are.
+/// The most records of a partition that may be leased, released, or waiting for their dead letter. It
+/// bounds the state, however far apart their offsets are.
 pub const UNFINISHED_RECORDS_MAX: u64 = 20_000;
+/// The most delayed records of a partition that do not count towards [`UNFINISHED_RECORDS_MAX`].
+pub(super) const DELAYED_RECORDS_MAX: u64 = 100_000;
 /// The longest delay of a released record, in milliseconds.
 pub const DELAY_MS_MAX: u32 = 24 * 60 * 60 * 1_000;
 
@@ -112,6 +114,10 @@ pub struct Acknowledgement {
     pub ranges: Vec<(OffsetRange, Disposition)>,
     /// Whether offsets before the first unfinished one are ignored, as in Kafka, or are an error.
     pub ignores_finished_prefix: bool,
+    /// Whether accepting a single record again succeeds, and the error for any other finished record says
+    /// how it ended. Earlier releases neither set it nor know those errors.
+    #[serde(default)]
+    pub is_repeatable: bool,
 }
 
 /// The reason why an acknowledgement was rejected. The state is unchanged.
@@ -120,6 +126,12 @@ pub enum AcknowledgeError {
     /// The record will not be delivered again.
     #[error("the record at offset {0} was already acknowledged or given up")]
     Finished(Offset),
+    /// The record was accepted, but not by a request like this one.
+    #[error("the record at offset {0} was already acknowledged")]
+    Accepted(Offset),
+    /// The record was finished without being accepted.
+    #[error("the record at offset {0} was already given up, and no worker has acknowledged it")]
+    GivenUp(Offset),
     /// The record is unfinished, but the holder has no lease on it.
     #[error(
         "the lease on the record at offset {0} has expired or was released, so the record is \
@@ -141,9 +153,11 @@ impl AcknowledgeError {
     pub const fn kafka_error(self) -> KafkaError {
         match self {
             Self::NotDelivered(_) => KafkaError::InvalidRequest,
-            Self::Finished(_) | Self::NotLeased(_) | Self::RenewDisabled => {
-                KafkaError::InvalidRecordState
-            }
+            Self::Finished(_)
+            | Self::Accepted(_)
+            | Self::GivenUp(_)
+            | Self::NotLeased(_)
+            | Self::RenewDisabled => KafkaError::InvalidRecordState,
         }
     }
 }
@@ -190,8 +204,25 @@ pub struct ShareTotals {
     pub dead_lettered: u64,
     /// Records that were given up while the group had no dead-letter topic.
     pub discarded: u64,
-    /// Unfinished offsets that retention deleted.
+    /// Unfinished offsets that retention or an unclean election deleted.
     pub expired: u64,
+    /// Offsets without a record to deliver: compacted and aborted records, and transaction markers.
+    pub skipped: u64,
+    /// Unfinished offsets that an operator moved past.
+    pub purged: u64,
+    /// Finished offsets that a redrive or a seek made unfinished again.
+    pub requeued: u64,
+}
+
+/// What a partition has lost since an operator last moved the group in it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Losses {
+    /// The lowest and the highest offset that were discarded.
+    pub discarded: Option<OffsetRange>,
+    /// When a record was last discarded.
+    pub discarded_at: Option<Timestamp>,
+    /// When an unfinished record last expired.
+    pub expired_at: Option<Timestamp>,
 }
 
 /// A snapshot of a group's progress in one partition.
@@ -213,9 +244,19 @@ pub struct SharePartitionDescription {
     pub dead: u64,
     /// The counters.
     pub totals: ShareTotals,
+    /// The recent losses.
+    pub losses: Losses,
+    /// Whether so many records are unfinished that no new one can be leased.
+    pub is_full: bool,
 }
 
 impl SharePartitionDescription {
+    /// Returns the number of offsets that retention has deleted, but that `totals` does not include yet,
+    /// because the coordinator follows a log only while workers request it.
+    pub const fn unnoticed_expired(&self, log_start: Offset) -> u64 {
+        OffsetRange::new(self.next_offset, log_start).count()
+    }
+
     /// Returns the number of unfinished offsets in a log with these bounds.
     pub fn backlog(&self, log_start: Offset, high_watermark: Offset) -> u64 {
         let never_leased = OffsetRange::new(self.next_offset.max(log_start), high_watermark);

@@ -8,11 +8,12 @@
 //! receive assignments, and join again after a failover.
 //!
 //! Reading order: `messages`, `runs` (the unfinished records of a partition), `partition` (their
-//! transitions), `members`, `groups`, `storage`.
+//! transitions), `outcomes`, `members`, `groups`, `storage`.
 
 mod groups;
 mod members;
 mod messages;
+mod outcomes;
 mod partition;
 mod runs;
 mod storage;
@@ -32,7 +33,9 @@ pub use groups::ShareGroups;
 pub use members::{ShareHeartbeat, ShareHeartbeatReply, ShareMember};
 pub use messages::{
     AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
-    Disposition, Holder, Lease, LogBounds, OffsetRange, ShareGroupDescription,
+    Disposition, Holder, Lease, LogBounds, Losses, OffsetRange, ShareGroupDescription,
     SharePartitionDescription, ShareTotals, UNFINISHED_RECORDS_MAX,
 };
+pub(crate) use outcomes::Outcomes;
+pub(crate) use partition::Progress;
 pub(crate) use runs::{RecordState, Run};

@@ -50,6 +50,8 @@ type Choice = (u8, u8, u8, u8);
 struct Model {
     has_dead_letter_topic: bool,
     next: i64,
+    /// The number of leased offsets that were used again after the log had lost its end.
+    truncated: i64,
     /// The delivery count and the state of each unfinished offset.
     unfinished: BTreeMap<i64, (u16, RecordState)>,
     accepted: BTreeSet<i64>,
@@ -132,7 +134,7 @@ impl Model {
         for offset in offsets.clone() {
             match disposition {
                 Disposition::Missing => {
-                    self.skip(offset, Some(holder));
+                    self.totals.skipped += u64::from(self.skip(offset, Some(holder)));
                 }
                 Disposition::Unsent => {}
                 _ => self.check(holder, offset)?,
@@ -175,7 +177,10 @@ impl Model {
                 self.totals.accepted += 1;
                 return;
             }
-            Disposition::Gap | Disposition::Missing | Disposition::Expired => return,
+            Disposition::Gap | Disposition::Missing | Disposition::Expired => {
+                self.totals.skipped += 1;
+                return;
+            }
             Disposition::Reject => RecordState::Dead(DeadLetterCause::Rejected),
             Disposition::Release { .. } if count == DELIVERIES_MAX => {
                 RecordState::Dead(DeadLetterCause::DeliveryLimit)
@@ -222,6 +227,8 @@ impl Model {
             let is_skipped = self.skip(offset, None);
             self.totals.expired += u64::from(is_skipped);
         }
+        self.totals.expired += self.unfinished.range(log.end..).count() as u64;
+        self.truncated += (self.next - log.end).max(0);
         self.next = self.next.min(log.end);
         self.unfinished.retain(|offset, _| *offset < log.end);
         self.accepted.retain(|offset| *offset < log.end);
@@ -359,6 +366,7 @@ impl History {
     fn requeue(&mut self) {
         if let Some(offset) = self.model.given_up.pop_last() {
             assert!(self.queue.requeue(offset));
+            self.model.totals.requeued += 1;
             let record = (0, RecordState::Available);
             self.model.unfinished.insert(offset, record);
         }
@@ -402,6 +410,18 @@ impl History {
         assert_eq!(state.start_offset.0, start);
         let total = state.available + state.leased + state.delayed + state.dead;
         assert_eq!(total, u64::try_from(unfinished.len()).unwrap());
+        let totals = state.totals;
+        let finished = totals.accepted
+            + totals.dead_lettered
+            + totals.discarded
+            + totals.expired
+            + totals.skipped;
+        let offsets = (model.next + model.truncated - FIRST_OFFSET).unsigned_abs();
+        assert_eq!(
+            finished + total,
+            offsets + totals.requeued,
+            "an offset is in no total"
+        );
         let deadlines = unfinished.values().filter_map(|it| deadline_of(it.1));
         assert_eq!(self.queue.groups.next_deadline(), deadlines.min());
     }

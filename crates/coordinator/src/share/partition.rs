@@ -6,6 +6,8 @@
 use trimaran_metadata::ShareGroupSettings;
 use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 
+use super::messages::Losses;
+use super::outcomes::{Outcome, Outcomes};
 use super::runs::{RecordState, Run, Runs};
 use super::{
     AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
@@ -73,53 +75,88 @@ impl<'a> Rules<'a> {
     }
 }
 
+/// What is stored of a partition besides its unfinished records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The first offset that was never leased.
+    pub(crate) next_offset: Offset,
+    pub(crate) totals: ShareTotals,
+    /// The topic's partition count when the group began to read this partition, or 0 if an earlier release
+    /// stored the progress.
+    pub(crate) initial_partitions: u32,
+    pub(crate) losses: Losses,
+    pub(crate) outcomes: Outcomes,
+}
+
+impl Progress {
+    pub(crate) fn starting_at(next_offset: Offset, initial_partitions: u32) -> Self {
+        Self {
+            next_offset,
+            totals: ShareTotals::default(),
+            initial_partitions,
+            losses: Losses::default(),
+            outcomes: Outcomes::known_from(next_offset),
+        }
+    }
+}
+
 /// A share group's progress in one partition.
 #[derive(Debug)]
 pub(super) struct SharePartition {
-    /// The first offset that was never leased.
-    pub(super) next_offset: Offset,
+    pub(super) progress: Progress,
     pub(super) runs: Runs,
-    pub(super) totals: ShareTotals,
-    /// The `next_offset` and `totals` in the log.
-    pub(super) stored: Option<(Offset, ShareTotals)>,
+    /// The progress in the log.
+    pub(super) stored: Option<Progress>,
     /// The end of the readable records, as last reported. It is not persisted.
     readable_end: Offset,
+    /// The number of delayed records that hold up no others.
+    pub(super) delayed_max: u64,
 }
 
 impl SharePartition {
-    pub(super) fn starting_at(next_offset: Offset) -> Self {
+    pub(super) fn new(progress: Progress, delayed_max: u64) -> Self {
         Self {
-            next_offset,
+            progress,
             runs: Runs::default(),
-            totals: ShareTotals::default(),
             stored: None,
             readable_end: Offset::ZERO,
+            delayed_max,
         }
     }
 
+    /// Returns how many more records may become unfinished.
+    fn free_entries(&self) -> u64 {
+        let counts = self.runs.counts();
+        UNFINISHED_RECORDS_MAX.saturating_sub(counts.total() - counts.delayed.min(self.delayed_max))
+    }
+
     pub(super) fn has_changed(&self) -> bool {
-        self.runs.has_changed() || self.stored != Some((self.next_offset, self.totals))
+        self.runs.has_changed() || self.stored.as_ref() != Some(&self.progress)
     }
 
     fn start_offset(&self) -> Offset {
         let first = self.runs.iter().next();
-        first.map_or(self.next_offset, |run| run.range.first)
+        first.map_or(self.progress.next_offset, |run| run.range.first)
     }
 
     /// Returns the number of readable offsets that were never leased.
     pub(super) const fn unread_count(&self) -> u64 {
-        OffsetRange::new(self.next_offset, self.readable_end).count()
+        OffsetRange::new(self.progress.next_offset, self.readable_end).count()
     }
 
     /// Returns the records that the next lease may contain.
-    pub(super) fn next_leasable(&self, settings: &ShareGroupSettings) -> Option<Run> {
-        let counts = self.runs.counts();
-        let free_locks = u64::from(settings.record_locks_max).saturating_sub(counts.leased);
+    pub(super) fn next_leasable(&self, rules: Rules<'_>) -> Option<Run> {
+        // A redrive holds the letters that it cannot send back while it continues with the others.
+        let locks_max = if rules.is_dead_letter_topic {
+            u64::MAX
+        } else {
+            rules.settings.record_locks_max.into()
+        };
+        let free_locks = locks_max.saturating_sub(self.runs.counts().leased);
         let run = self.runs.first_available().unwrap_or_else(|| {
-            let free_entries = UNFINISHED_RECORDS_MAX.saturating_sub(counts.total());
-            let unread = OffsetRange::new(self.next_offset, self.readable_end);
+            let unread = OffsetRange::new(self.progress.next_offset, self.readable_end);
             Run {
-                range: truncate(unread, free_entries),
+                range: truncate(unread, self.free_entries()),
                 delivery_count: 0,
                 state: RecordState::Available,
             }
@@ -137,7 +174,7 @@ impl SharePartition {
         leases: &mut Vec<Lease>,
     ) {
         while *remaining > 0
-            && let Some(run) = self.next_leasable(rules.settings)
+            && let Some(run) = self.next_leasable(rules)
         {
             if rules.is_delivered_alone(run.delivery_count) {
                 if !leases.is_empty() {
@@ -147,13 +184,13 @@ impl SharePartition {
             }
             let range = truncate(run.range, *remaining);
             *remaining -= range.count();
-            if range.first < self.next_offset {
+            if range.first < self.progress.next_offset {
                 self.runs.remove(range);
             } else {
-                self.next_offset = range.end;
+                self.progress.next_offset = range.end;
             }
             if run.delivery_count > 0 {
-                self.totals.redelivered += range.count();
+                self.progress.totals.redelivered += range.count();
             }
             let delivery_count = run.delivery_count.saturating_add(1);
             self.runs.insert(Run {
@@ -183,14 +220,24 @@ impl SharePartition {
         request: &Acknowledgement,
     ) -> Result<(), AcknowledgeError> {
         for (range, disposition) in &request.ranges {
-            self.check(rules, request, *range, *disposition)?;
+            match self.check(rules, request, *range, *disposition) {
+                Err(AcknowledgeError::Finished(offset))
+                    if request.is_repeatable && range.count() == 1 =>
+                {
+                    self.check_repetition(offset, request.holder, *disposition)?
+                }
+                result => result?,
+            }
         }
         let is_own = |state: RecordState| state.is_leased_by(request.holder);
         for (range, disposition) in &request.ranges {
             match disposition {
-                Disposition::Missing => drop(self.skip(*range, Some(request.holder))),
+                Disposition::Missing => {
+                    self.progress.totals.skipped += self.skip(*range, Some(request.holder))
+                }
                 Disposition::Expired => {
-                    self.totals.expired += self.skip(*range, Some(request.holder));
+                    let count = self.skip(*range, Some(request.holder));
+                    self.count_expired(rules, count);
                 }
                 _ => {
                     for run in self.runs.take(*range, is_own) {
@@ -232,22 +279,66 @@ impl SharePartition {
         }
         if position >= range.end {
             Ok(())
-        } else if position < self.next_offset {
+        } else if position < self.progress.next_offset {
             Err(AcknowledgeError::Finished(position))
         } else {
             Err(AcknowledgeError::NotDelivered(position))
         }
     }
 
+    /// Checks that a request for a finished record repeats the one that accepted it.
+    fn check_repetition(
+        &self,
+        offset: Offset,
+        holder: Holder,
+        disposition: Disposition,
+    ) -> Result<(), AcknowledgeError> {
+        match self.progress.outcomes.of(offset) {
+            None => Err(AcknowledgeError::Finished(offset)),
+            Some(Outcome::GivenUp) => Err(AcknowledgeError::GivenUp(offset)),
+            Some(Outcome::AcceptedBy(other)) if other != holder => {
+                Err(AcknowledgeError::Accepted(offset))
+            }
+            Some(_) if disposition == Disposition::Accept => Ok(()),
+            Some(_) => Err(AcknowledgeError::Accepted(offset)),
+        }
+    }
+
+    const fn count_expired(&mut self, rules: Rules<'_>, count: u64) {
+        if count > 0 {
+            self.progress.totals.expired += count;
+            self.progress.losses.expired_at = Some(rules.wall_time);
+        }
+    }
+
+    fn discard(&mut self, rules: Rules<'_>, range: OffsetRange) {
+        self.progress.totals.discarded += range.count();
+        let losses = &mut self.progress.losses;
+        let earlier = losses.discarded.unwrap_or(range);
+        losses.discarded = Some(OffsetRange::new(
+            earlier.first.min(range.first),
+            earlier.end.max(range.end),
+        ));
+        losses.discarded_at = Some(rules.wall_time);
+    }
+
     /// Applies `disposition` to a leased run that has been removed from `runs`.
     fn dispose(&mut self, rules: Rules<'_>, mut run: Run, disposition: Disposition) {
         let count = run.range.count();
         run.state = match (disposition, run.state) {
-            (Disposition::Accept, _) => {
-                self.totals.accepted += count;
+            (Disposition::Accept, state) => {
+                if let RecordState::Leased { holder, .. } = state {
+                    self.progress
+                        .outcomes
+                        .accept(run.range, holder, run.delivery_count);
+                }
+                self.progress.totals.accepted += count;
                 return;
             }
-            (Disposition::Gap | Disposition::Missing | Disposition::Expired, _) => return,
+            (Disposition::Gap | Disposition::Missing | Disposition::Expired, _) => {
+                self.progress.totals.skipped += count;
+                return self.note_skipped(run);
+            }
             (Disposition::Reject, _) => RecordState::Dead(DeadLetterCause::Rejected),
             (Disposition::Release { .. }, _) if rules.is_exhausted(run.delivery_count) => {
                 RecordState::Dead(DeadLetterCause::DeliveryLimit)
@@ -279,10 +370,20 @@ impl SharePartition {
         };
         let stores_dead_letters =
             rules.settings.dead_letter_topic.is_some() && !rules.is_dead_letter_topic;
-        if matches!(run.state, RecordState::Dead(_)) && !stores_dead_letters {
-            self.totals.discarded += count;
-        } else {
-            self.runs.insert(run);
+        if matches!(run.state, RecordState::Dead(_)) {
+            self.progress.outcomes.give_up(run.range);
+            if !stores_dead_letters {
+                return self.discard(rules, run.range);
+            }
+        }
+        self.runs.insert(run);
+    }
+
+    /// Records the outcome of offsets whose records have vanished, if a worker received them earlier.
+    fn note_skipped(&mut self, run: Run) {
+        let is_leased = matches!(run.state, RecordState::Leased { .. });
+        if run.delivery_count > u16::from(is_leased) {
+            self.progress.outcomes.give_up(run.range);
         }
     }
 
@@ -294,10 +395,11 @@ impl SharePartition {
             RecordState::Leased { holder: it, .. } => Some(it) == holder,
             RecordState::Dead(_) => false,
         });
-        let mut count = skipped.iter().map(|run| run.range.count()).sum();
-        if (range.first..range.end).contains(&self.next_offset) {
-            count += OffsetRange::new(self.next_offset, range.end).count();
-            self.next_offset = range.end;
+        let mut count = count_offsets(&skipped);
+        skipped.into_iter().for_each(|run| self.note_skipped(run));
+        if (range.first..range.end).contains(&self.progress.next_offset) {
+            count += OffsetRange::new(self.progress.next_offset, range.end).count();
+            self.progress.next_offset = range.end;
         }
         count
     }
@@ -325,14 +427,31 @@ impl SharePartition {
     }
 
     /// Follows the log: it grows, retention deletes its start, and an unclean election its end.
-    pub(super) fn observe(&mut self, bounds: LogBounds) {
+    pub(super) fn observe(&mut self, rules: Rules<'_>, bounds: LogBounds) {
         self.readable_end = bounds.readable_end;
-        self.totals.expired += self.skip(OffsetRange::new(Offset::ZERO, bounds.log_start), None);
-        if let Some(log_end) = bounds.log_end.filter(|end| *end < self.next_offset) {
-            self.runs
-                .take(OffsetRange::new(log_end, ALL_OFFSETS.end), |_| true);
-            self.next_offset = log_end;
+        let mut expired = self.skip(OffsetRange::new(Offset::ZERO, bounds.log_start), None);
+        if let Some(log_end) = bounds
+            .log_end
+            .filter(|end| *end < self.progress.next_offset)
+        {
+            expired += count_offsets(
+                &self
+                    .runs
+                    .take(OffsetRange::new(log_end, ALL_OFFSETS.end), |_| true),
+            );
+            self.continue_at(log_end);
         }
+        self.count_expired(rules, expired);
+    }
+
+    fn continue_at(&mut self, offset: Offset) {
+        let progress = &mut self.progress;
+        let known_from = progress
+            .outcomes
+            .known_from
+            .max(progress.next_offset)
+            .max(offset);
+        (progress.next_offset, progress.outcomes) = (offset, Outcomes::known_from(known_from));
     }
 
     /// Returns the first records that wait for their dead letters, at most `records_max`.
@@ -353,30 +472,37 @@ impl SharePartition {
     }
 
     /// Gives up the records of `range` that wait for their dead letters.
-    pub(super) fn finish_dead_letters(&mut self, range: OffsetRange, are_stored: bool) {
-        let finished = self
+    pub(super) fn finish_dead_letters(
+        &mut self,
+        rules: Rules<'_>,
+        range: OffsetRange,
+        are_stored: bool,
+    ) {
+        for run in self
             .runs
-            .take(range, |state| matches!(state, RecordState::Dead(_)));
-        let count: u64 = finished.iter().map(|run| run.range.count()).sum();
-        if are_stored {
-            self.totals.dead_lettered += count;
-        } else {
-            self.totals.discarded += count;
+            .take(range, |state| matches!(state, RecordState::Dead(_)))
+        {
+            if are_stored {
+                self.progress.totals.dead_lettered += run.range.count();
+            } else {
+                self.discard(rules, run.range);
+            }
         }
     }
 
     /// Makes a record that was given up available again, with no deliveries. Returns `false` if the
     /// partition has too many unfinished records.
-    pub(super) fn requeue(&mut self, offset: Offset) -> bool {
+    pub(super) fn requeue(&mut self, rules: Rules<'_>, offset: Offset) -> bool {
         let range = OffsetRange::single(offset);
         // The dead letter exists, although the coordinator has not learnt that yet.
-        self.finish_dead_letters(range, true);
-        if offset >= self.next_offset || self.runs.within(range).next().is_some() {
+        self.finish_dead_letters(rules, range, true);
+        if offset >= self.progress.next_offset || self.runs.within(range).next().is_some() {
             return true;
         }
-        if self.runs.counts().total() >= UNFINISHED_RECORDS_MAX {
+        if self.free_entries() == 0 {
             return false;
         }
+        self.progress.totals.requeued = self.progress.totals.requeued.saturating_add(1);
         self.runs.insert(Run {
             range,
             delivery_count: 0,
@@ -385,10 +511,25 @@ impl SharePartition {
         true
     }
 
-    /// Forgets all unfinished records, and continues at `offset`.
+    /// Finishes every offset before `offset`, and makes all others new. It ends all leases.
     pub(super) fn reset(&mut self, offset: Offset) {
-        self.runs.take(ALL_OFFSETS, |_| true);
-        self.next_offset = offset;
+        let next = self.progress.next_offset;
+        let before = count_offsets(
+            &self
+                .runs
+                .take(OffsetRange::new(Offset::ZERO, offset), |_| true),
+        );
+        let after = count_offsets(&self.runs.take(ALL_OFFSETS, |_| true));
+        // Kafka's clients may set any offset, up to the largest.
+        let totals = &mut self.progress.totals;
+        totals.purged = totals
+            .purged
+            .saturating_add(before + OffsetRange::new(next, offset).count());
+        totals.requeued = totals
+            .requeued
+            .saturating_add(OffsetRange::new(offset, next).count() - after);
+        self.progress.losses = Losses::default();
+        self.continue_at(offset);
     }
 
     pub(super) fn describe(&self, partition: TopicIdPartition) -> SharePartitionDescription {
@@ -396,12 +537,14 @@ impl SharePartition {
         SharePartitionDescription {
             partition,
             start_offset: self.start_offset(),
-            next_offset: self.next_offset,
+            next_offset: self.progress.next_offset,
             available: counts.available,
             leased: counts.leased,
             delayed: counts.delayed,
             dead: counts.dead,
-            totals: self.totals,
+            totals: self.progress.totals,
+            losses: self.progress.losses,
+            is_full: self.free_entries() == 0 && counts.available == 0,
         }
     }
 }
@@ -410,4 +553,8 @@ impl SharePartition {
 fn truncate(range: OffsetRange, count_max: u64) -> OffsetRange {
     let count = range.count().min(count_max).cast_signed();
     OffsetRange::new(range.first, range.first.plus(count))
+}
+
+fn count_offsets(runs: &[Run]) -> u64 {
+    runs.iter().map(|run| run.range.count()).sum()
 }

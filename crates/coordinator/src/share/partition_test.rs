@@ -5,7 +5,9 @@ use std::ops::Range;
 use trimaran_metadata::record::{ChangeReason, PartitionChange};
 use trimaran_types::{Offset, PartitionIndex};
 
-use super::AcknowledgeError::{Finished, NotDelivered, NotLeased, RenewDisabled};
+use super::AcknowledgeError::{
+    Accepted, Finished, GivenUp, NotDelivered, NotLeased, RenewDisabled,
+};
 use super::Disposition::{Accept, Expired, Gap, Missing, Reject, Renew, Unsent};
 use super::fixture_test::{
     A, B, BACKOFF, BACKOFF_MAX, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, LEASE_MS, LOCKS_MAX, Queue,
@@ -428,4 +430,66 @@ fn requests_rotate_over_the_partitions_that_have_a_leader() {
     assert!(queue.acquire(A, 99).is_empty());
     let leases = queue.acquire_from(&both, A, 99);
     assert_eq!((leases.len(), leases[0].partition), (1, both[0]));
+}
+
+#[test]
+fn delayed_records_hold_up_new_ones_only_beyond_their_own_limit() {
+    for (batch_bytes, limit) in [(9 << 20, 120_000), (1 << 20, 32_768)] {
+        let mut queue = Queue::new(0..200_000, &[]);
+        queue.groups.set_batch_bytes_max(batch_bytes);
+        while let Some((offsets, _)) = queue.acquire(A, 2_000).pop() {
+            queue.apply(A, offsets, release_after(1_000));
+        }
+        assert_eq!(
+            (queue.state().delayed, queue.state().is_full),
+            (limit, true)
+        );
+    }
+}
+
+#[test]
+fn repeated_acceptance_succeeds_only_for_the_holder_that_accepted_even_after_a_failover() {
+    let mut queue = Queue::new(0..1_000, &[]);
+    queue.acquire(A, 3);
+    queue.apply(A, 0..1, Accept);
+    queue.apply(A, 1..2, Reject);
+    queue.apply(A, 2..3, RELEASE);
+    queue.acquire(B, 200);
+    queue.apply(B, 2..3, Accept);
+    queue.write();
+    queue.fail_over();
+    let accept = |queue: &mut Queue, holder, offset: i64| {
+        let mut request = queue.acknowledgement(holder, &[(offset..offset + 1, Accept)]);
+        request.is_repeatable = true;
+        queue.send(&request)
+    };
+    assert_eq!(accept(&mut queue, A, 0), Ok(()));
+    assert_eq!(accept(&mut queue, A, 1), Err(GivenUp(Offset(1))));
+    assert_eq!(accept(&mut queue, A, 2), Err(Accepted(Offset(2))));
+    assert_eq!(accept(&mut queue, B, 2), Ok(()));
+    assert_eq!(queue.state().totals.accepted, 2);
+    for offset in (4..200).step_by(2) {
+        queue.apply(B, offset..offset + 1, Reject);
+    }
+    assert_eq!(accept(&mut queue, A, 1), Err(Finished(Offset(1))));
+}
+
+#[test]
+fn seek_counts_the_offsets_that_it_finishes_and_reopens() {
+    let mut queue = Queue::new(0..100, &[]);
+    queue.acquire(A, 10);
+    queue.apply(A, 5..8, Reject);
+    assert_eq!(queue.state().losses.discarded.unwrap().first, Offset(5));
+    for (offset, purged, requeued) in [(2, 2, 3), (100, 100, 3)] {
+        queue.run(|groups, context, key| groups.seek(context, key, Offset(offset)));
+        let state = queue.state();
+        assert_eq!(
+            (
+                state.totals.purged,
+                state.totals.requeued,
+                state.losses.discarded
+            ),
+            (purged, requeued, None)
+        );
+    }
 }

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use trimaran_types::{Offset, TopicIdPartition};
 
 use super::groups::Part;
-use super::partition::SharePartition;
-use super::{RecordState, Run, ShareGroups, ShareTotals};
+use super::partition::{Progress, SharePartition};
+use super::{RecordState, Run, ShareGroups};
 use crate::records::share::{self, ShareRecord};
 use crate::{Context, EncodedRecord, GroupId, SkippedRecord};
 
 /// The latest records of one partition, during a replay.
 #[derive(Debug, Default)]
 struct ReplayedPartition {
-    progress: Option<(Offset, ShareTotals)>,
+    progress: Option<Progress>,
     slots: BTreeMap<i8, Vec<Run>>,
 }
 
@@ -98,16 +98,26 @@ impl ShareGroups {
     /// Starts coordinating after the last record is replayed. Every lease starts again with its
     /// full duration, because this broker's clock cannot tell how much of it has passed.
     pub fn start(&mut self, context: Context<'_>) {
-        for ((id, partition), replayed) in std::mem::take(&mut self.storage.replayed) {
-            let Some((next_offset, totals)) = replayed.progress else {
+        let mut highest_partitions = BTreeMap::new();
+        for ((id, partition), replayed) in
+            std::mem::take(&mut self.storage.replayed).into_iter().rev()
+        {
+            let Some(mut progress) = replayed.progress else {
                 if !replayed.slots.is_empty() {
                     let slots = replayed.slots.into_keys();
                     self.storage.delete_slots(&id, partition, slots);
                 }
                 continue;
             };
-            let mut state = SharePartition::starting_at(next_offset);
-            (state.totals, state.stored) = (totals, replayed.progress);
+            // Earlier releases did not store the count. The highest partition that was read stands in for it.
+            let highest = *highest_partitions
+                .entry((id.clone(), partition.topic_id))
+                .or_insert(partition.partition);
+            if progress.initial_partitions == 0 {
+                progress.initial_partitions = highest.0.saturating_add(1);
+            }
+            let mut state = SharePartition::new(progress.clone(), self.delayed_max);
+            state.stored = Some(progress);
             for run in replayed.slots.into_values().flatten() {
                 state.runs.insert(restart_timer(context, run));
             }
@@ -147,10 +157,10 @@ impl ShareGroups {
                 && let Some(state) = group.partitions.get_mut(&partition)
                 && state.has_changed()
             {
-                state.stored = Some((state.next_offset, state.totals));
+                state.stored = Some(state.progress.clone());
                 let slots = state.runs.take_changed_slots().into_iter();
                 let slots = slots.map(|(slot, runs)| ShareRecord::Slot(partition, slot, runs));
-                let records = slots.chain([ShareRecord::Progress(partition, state.stored)]);
+                let records = slots.chain([ShareRecord::Progress(partition, state.stored.clone())]);
                 writes.push(records.map(|record| record.encode(&id)).collect());
             }
         }

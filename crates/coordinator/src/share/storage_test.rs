@@ -7,7 +7,7 @@ use trimaran_types::{MonotonicTime, Offset, PartitionIndex, Timestamp, TopicId, 
 use uuid::Uuid;
 
 use super::fixture_test::{A, B, DEAD_LETTER_TOPIC, LEASE_MS, Queue, range, release_after};
-use super::{DeadLetterCause, Disposition, Holder, RecordState, Run, ShareTotals};
+use super::{DeadLetterCause, Disposition, Holder, Progress, RecordState, Run, ShareTotals};
 use crate::EncodedRecord;
 use crate::records::share::ShareRecord;
 use crate::test_world::group;
@@ -31,7 +31,11 @@ fn from_hex(text: &str) -> Vec<u8> {
 fn assert_bytes(record: ShareRecord, tombstone: ShareRecord, key: &str, value: &str) {
     let (key, value) = (from_hex(&format!("{KEY_PREFIX} {key}")), from_hex(value));
     for length in 0..value.len() {
-        assert!(ShareRecord::decode(&key, Some(&value[..length])).is_err());
+        let is_earlier_form = matches!(record, ShareRecord::Progress(..)) && length == 50;
+        assert_eq!(
+            ShareRecord::decode(&key, Some(&value[..length])).is_ok(),
+            is_earlier_form
+        );
     }
     for (record, value) in [(record, Some(value)), (tombstone, None)] {
         let key = key.clone();
@@ -49,20 +53,51 @@ fn group_record_matches_its_golden_bytes() {
 }
 
 #[test]
-fn progress_record_matches_its_golden_bytes() {
-    let totals = ShareTotals {
+fn progress_record_extends_the_golden_bytes_of_earlier_releases() {
+    let key = format!("01 {PARTITION_BYTES}");
+    let earlier = "0000 000000000000012c
+         0000000000000001 0000000000000002 0000000000000003 0000000000000004 0000000000000005";
+    let mut progress = Progress::starting_at(Offset(300), 0);
+    progress.totals = ShareTotals {
         accepted: 1,
         redelivered: 2,
         dead_lettered: 3,
         discarded: 4,
         expired: 5,
+        ..ShareTotals::default()
     };
+    let decoded = ShareRecord::decode(
+        &from_hex(&format!("{KEY_PREFIX} {key}")),
+        Some(&from_hex(earlier)),
+    );
+    assert_eq!(
+        decoded.unwrap().1,
+        ShareRecord::Progress(PARTITION, Some(progress.clone()))
+    );
+
+    progress.totals = ShareTotals {
+        skipped: 6,
+        purged: 7,
+        requeued: 8,
+        ..progress.totals
+    };
+    progress.initial_partitions = 9;
+    progress.losses.discarded = Some(range(10..11));
+    progress.losses.discarded_at = Some(Timestamp(12));
+    progress.outcomes.exceptions =
+        [(range(10..11), None), (range(13..14), Some(Holder(15)))].into();
+    let value = format!(
+        "{earlier} 0000000000000006 0000000000000007 0000000000000008 09
+         000000000000000a 000000000000000b 000000000000000c ffffffffffffffff
+         000000000000012c 00000002
+         000000000000000a 000000000000000b 00
+         000000000000000d 000000000000000e 01 000000000000000f"
+    );
     assert_bytes(
-        ShareRecord::Progress(PARTITION, Some((Offset(300), totals))),
+        ShareRecord::Progress(PARTITION, Some(progress)),
         ShareRecord::Progress(PARTITION, None),
-        &format!("01 {PARTITION_BYTES}"),
-        "0000 000000000000012c
-         0000000000000001 0000000000000002 0000000000000003 0000000000000004 0000000000000005",
+        &key,
+        &value,
     );
 }
 

@@ -106,6 +106,8 @@ pub struct DataDirs {
     damaged_logs: AtomicU64,
     /// The last count of stray logs.
     strays: AtomicU64,
+    /// The last count of distrusted logs.
+    distrusted_logs: AtomicU64,
 }
 
 impl DataDirs {
@@ -151,6 +153,7 @@ impl DataDirs {
             dir_failed,
             damaged_logs: AtomicU64::new(0),
             strays: AtomicU64::new(0),
+            distrusted_logs: AtomicU64::new(0),
         })
     }
 
@@ -192,8 +195,23 @@ impl DataDirs {
         self.strays.load(Ordering::Relaxed)
     }
 
-    /// Recounts the quarantined logs.
+    /// Returns the number of distrusted logs at the last count.
+    pub fn distrusted_logs_kept(&self) -> u64 {
+        self.distrusted_logs.load(Ordering::Relaxed)
+    }
+
+    /// Recounts the logs that were set aside, if there were any, because an operator may have deleted
+    /// them. Blocks.
+    pub(crate) fn recount_set_aside(&self) {
+        if self.strays_kept() + self.damaged_logs_kept() + self.distrusted_logs_kept() > 0 {
+            self.count_damaged();
+            self.count_strays();
+        }
+    }
+
+    /// Recounts the distrusted and the quarantined logs, and returns the number of the latter.
     pub(super) fn count_damaged(&self) -> usize {
+        self.count(LogDir::distrusted_logs, &self.distrusted_logs);
         self.count(LogDir::damaged_logs, &self.damaged_logs)
     }
 

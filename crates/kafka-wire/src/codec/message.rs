@@ -68,12 +68,12 @@ macro_rules! messages {
             }
         }
 
-        #[cfg(test)]
+        #[cfg(any(test, feature = "samples"))]
         impl $crate::codec::sample::Sample for $name {
             fn fill(&mut self, sampler: &mut $crate::codec::sample::Sampler) {$(
                 if messages!(@within sampler.version, [$($versions)?]) {
                     let may_keep_default = messages!(@within sampler.version, [$($nullable)?]);
-                    sampler.fill_field(&mut self.$field, may_keep_default);
+                    sampler.fill_field(stringify!($field), &mut self.$field, may_keep_default);
                 }
             )+}
         }

@@ -9,7 +9,7 @@ mod frame;
 mod message;
 mod reader;
 mod records;
-#[cfg(test)]
+#[cfg(any(test, feature = "samples"))]
 pub(crate) mod sample;
 mod secret_bytes;
 mod writer;

@@ -11,6 +11,13 @@ use super::Codec;
 /// large cluster's busiest consumer. The limit is needed because a one-byte element can take a
 /// hundred bytes in memory.
 const ELEMENTS_MAX: usize = 500_000;
+
+/// The limit of [`Reader::decoded_bytes`].
+const DECODED_BYTES_MAX: usize = 160 * 1024 * 1024;
+/// The estimated memory for an array element, its result and its part of the response.
+const BYTES_PER_ELEMENT: usize = 256;
+/// The estimated number of copies of a string, in keys, error messages and the response.
+const COPIES_PER_STRING: usize = 4;
 /// The longest string. Kafka applies this limit in flexible versions too.
 const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
@@ -29,6 +36,11 @@ pub enum DecodeError {
     /// The arrays have more elements than any client needs.
     #[error("the request has more than {ELEMENTS_MAX} elements")]
     TooManyElements,
+    /// The elements and their names would take too much memory.
+    #[error(
+        "the request's elements and names need more than {DECODED_BYTES_MAX} bytes of memory; split the request"
+    )]
+    TooLarge,
     /// The request's API key or version is not declared.
     #[error("unsupported request: API key {key}, version {version}")]
     Unsupported {
@@ -45,11 +57,14 @@ pub enum DecodeError {
 }
 
 /// Decodes the fields of a message in order.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Reader {
     remaining: Bytes,
     is_flexible: bool,
     elements_left: usize,
+    decoded_bytes: usize,
+    /// The length of the strings that were read in the enclosing structs and in the current one.
+    enclosing_text_bytes: usize,
 }
 
 impl Reader {
@@ -59,12 +74,37 @@ impl Reader {
             remaining,
             is_flexible,
             elements_left: ELEMENTS_MAX,
+            decoded_bytes: 0,
+            enclosing_text_bytes: 0,
         }
     }
 
     /// Switches the encoding, for reading the body after the header.
     pub(crate) const fn set_flexible(&mut self, is_flexible: bool) {
         self.is_flexible = is_flexible;
+        self.enclosing_text_bytes = 0;
+    }
+
+    /// Estimates the memory that handling the fields read so far takes, apart from byte arrays. An element
+    /// counts together with the names that enclose it, as a partition does with the name of its topic.
+    pub const fn decoded_bytes(&self) -> usize {
+        self.decoded_bytes
+    }
+
+    #[cfg(any(test, feature = "samples"))]
+    pub(super) const fn limit_usage(&self) -> [(usize, usize); 2] {
+        [
+            (ELEMENTS_MAX - self.elements_left, ELEMENTS_MAX),
+            (self.decoded_bytes, DECODED_BYTES_MAX),
+        ]
+    }
+
+    const fn count_decoded(&mut self, bytes: usize) -> Result<(), DecodeError> {
+        self.decoded_bytes += bytes;
+        if self.decoded_bytes > DECODED_BYTES_MAX {
+            return Err(DecodeError::TooLarge);
+        }
+        Ok(())
     }
 
     fn take(&mut self, length: usize) -> Result<Bytes, DecodeError> {
@@ -166,7 +206,9 @@ impl Reader {
         if text.len() > STRING_BYTES_MAX {
             return Err(DecodeError::StringTooLong(text.len()));
         }
-        let text = T::from(text);
+        let (text_bytes, text) = (text.len(), T::from(text));
+        self.count_decoded(COPIES_PER_STRING * text_bytes)?;
+        self.enclosing_text_bytes += text_bytes;
         self.remaining.advance(length);
         Ok(Some(text))
     }
@@ -199,10 +241,13 @@ impl Reader {
             .elements_left
             .checked_sub(count)
             .ok_or(DecodeError::TooManyElements)?;
-        // The count is untrusted, so do not preallocate.
-        let mut elements = Vec::new();
+        // The count is untrusted, so preallocate only for short arrays.
+        let mut elements = Vec::with_capacity(count.min(4));
+        let enclosing = self.enclosing_text_bytes;
         for _ in 0..count {
+            self.count_decoded(BYTES_PER_ELEMENT + COPIES_PER_STRING * enclosing)?;
             elements.push(element(self)?);
+            self.enclosing_text_bytes = enclosing;
         }
         Ok(Some(elements))
     }

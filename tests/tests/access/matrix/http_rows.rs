@@ -283,6 +283,8 @@ fn queues() -> Vec<Row> {
         with_receipt("POST /release"),
         with_receipt("POST /reject"),
         queue("POST /redrive").needs("Read G, Read T").given(&[Queue, DeadLetterTopic]).audits("redrive_queue"),
+        queue("POST /seek").body(r#"{"topic": "{topic}", "to": "latest"}"#).needs("Read G, Read T").given(&[Queue]).audits("seek_queue"),
+        queue("POST /purge").body(r#"{"topic": "{topic}"}"#).needs("Read G, Read T").given(&[Queue]).audits("seek_queue"),
         queue("GET /settings").needs("DescribeConfigs G"),
         queue("PUT /settings").body(r#"{"share.delivery.count.limit": 3}"#).needs("AlterConfigs G").audits("alter_configs"),
         queue("PUT /settings").body(r#"{"errors.deadletterqueue.topic.name": "{topic}"}"#).needs("AlterConfigs G, Write T").audits("alter_configs"),

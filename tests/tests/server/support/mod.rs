@@ -1,6 +1,7 @@
 //! A Kafka client and assertions for the tests of `trimaran-server`.
 
 pub(crate) mod client;
+pub(crate) mod user;
 
 use std::time::Duration;
 

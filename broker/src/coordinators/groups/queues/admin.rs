@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use trimaran_coordinator::{
-    GroupError, GroupId, ShareGroupDescription, ShareHeartbeat, ShareHeartbeatReply,
+    GroupError, GroupId, LogBounds, ShareGroupDescription, ShareHeartbeat, ShareHeartbeatReply,
 };
 use trimaran_types::{Offset, TopicId, TopicIdPartition};
 
@@ -73,11 +73,40 @@ impl Request<Shard> for ResetShareOffsets {
 
     fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
         shard.admit_share_group(&self.group)?;
-        let queues = &mut shard.queues;
-        queues.ensure_no_waiters(&self.group)?;
-        queues.groups.reset_offsets(&self.group, &self.offsets)?;
-        queues.tasks.stop(|group, partition| {
+        shard.queues.ensure_no_waiters(&self.group)?;
+        shard.with_queues(|queues, context| {
+            queues
+                .groups
+                .reset_offsets(context, &self.group, &self.offsets)
+        })?;
+        shard.queues.tasks.stop(|group, partition| {
             *group == self.group && self.offsets.iter().any(|(id, _)| *id == partition)
+        });
+        Ok(())
+    }
+}
+
+/// Moves a group, which may have workers, to other offsets.
+#[derive(Debug)]
+pub(crate) struct SeekPartitions {
+    /// The group.
+    pub group: GroupId,
+    /// Each partition with its leader's offsets and the new start offset.
+    pub offsets: Vec<(TopicIdPartition, LogBounds, Offset)>,
+}
+
+impl Request<Shard> for SeekPartitions {
+    type Response = ();
+
+    fn apply(self, shard: &mut Shard) -> Result<(), CoordinationError> {
+        shard.with_queues(|queues, context| {
+            for (partition, bounds, offset) in self.offsets {
+                let key = (&self.group, partition);
+                queues.groups.observe(context, key, bounds, None);
+                queues.groups.seek(context, key, offset);
+                queues.tasks.restart_writer(&self.group, partition);
+                queues.request_report_if_low(&self.group, partition);
+            }
         });
         Ok(())
     }

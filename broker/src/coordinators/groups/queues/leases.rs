@@ -314,6 +314,7 @@ impl Queues {
                     holder: waiter.acquire.holder,
                     ranges: vec![(lease.range, Disposition::Unsent)],
                     ignores_finished_prefix: true,
+                    is_repeatable: false,
                 };
                 // Returning unsent records cannot fail.
                 let _ = self.groups.acknowledge(context, &group, &request);

@@ -12,19 +12,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use trimaran_coordinator::{Context, GroupError, GroupId, ShareGroups};
+use trimaran_metadata::MetadataImage;
 use trimaran_types::{MonotonicTime, TopicIdPartition};
 
 use self::leases::Waiters;
 use self::tasks::RunningTasks;
 use super::shard::Shard;
-use crate::coordinators::runtime::CoordinationError;
+use crate::coordinators::runtime::{CoordinationError, OFFSETS_TOPIC, batch_bytes_max};
 
 pub(crate) use admin::{
-    DeleteShareOffsets, QueueSnapshot, ResetShareOffsets, SnapshotQueue, SnapshotQueues,
+    DeleteShareOffsets, QueueSnapshot, ResetShareOffsets, SeekPartitions, SnapshotQueue,
+    SnapshotQueues,
 };
 pub(crate) use leases::{Exchange, LeaseRequest, ReleaseAll, Requeue};
 pub(crate) use tasks::{
     FinishDeadLetters, NextDeadLetters, ObserveLog, QueueTask, QueueTaskKind, TaskQueue,
+    UNREAD_RECORDS_LOW,
 };
 
 /// The most share groups of one shard. They never expire, because that would repeat their work.
@@ -60,9 +63,12 @@ impl Queues {
         self.waiters.has_completions()
     }
 
-    /// Follows a new metadata image, in which topics may be gone.
-    pub(super) fn apply_image(&mut self, context: Context<'_>) {
+    /// Follows a new metadata image, in which topics may be gone or have more partitions.
+    pub(super) fn apply_image(&mut self, context: Context<'_>, previous: &MetadataImage) {
+        self.groups
+            .set_batch_bytes_max(batch_bytes_max(context.image, OFFSETS_TOPIC));
         self.groups.remove_deleted_topics(context);
+        self.groups.adopt_new_partitions(context, previous);
         self.tasks
             .stop(|_, partition| context.image.partition(partition).is_none());
     }

@@ -19,8 +19,8 @@ use crate::coordinators::runtime::{CoordinationError, Request};
 
 /// A partition is no longer watched once no worker has requested it for this long.
 const WATCH_IDLE_MS: u64 = LONG_POLL_MS_MAX + 10_000;
-/// A lease that leaves fewer known unread records than this requests a new report.
-const UNREAD_RECORDS_LOW: u64 = 10_000;
+/// A partition is followed closely while it has fewer known unread records than one request may lease.
+pub(crate) const UNREAD_RECORDS_LOW: u64 = 10_000;
 /// The most dead letters that are stored together.
 const DEAD_LETTERS_MAX: u64 = 500;
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use trimaran_api::replica::{Isolation, ReadQuery};
-use trimaran_data_plane::byte_budget::ByteShare;
+use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 use trimaran_metadata::TopicImage;
 use trimaran_security::quota::QuotaKind;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
@@ -217,7 +217,7 @@ impl Ops {
             fetch.bytes_max = fetch.bytes_max.min(allowance.burst_bytes());
         }
         fetch.apply_limits();
-        let budget = &app.fetch_session_budget;
+        let budget = &app.account(&app.fetch_session_budget, &context.principal);
         let mut session =
             FetchSession::resolve(&mut session_slot.lock(), &mut fetch, budget, &self.image())?;
         let mut requested = std::mem::take(&mut fetch.topics);
@@ -283,18 +283,19 @@ async fn long_poll(
 ) -> ByteShare {
     let mut deadline = Instant::now() + fetch.wait;
     let mut own_watches = None;
+    let budget = app.response_memory(&context.principal);
     // As in Kafka, a fetch without partitions does not wait.
     let is_empty =
         topics.is_empty() && (session.is_none() || matches!(fetch.session, SessionAction::Create));
     loop {
-        let mut share = app.response_budget.share();
+        let mut share = budget.share();
         let all = topics.iter_mut().flat_map(|topic| &mut topic.1);
         let mut due: Vec<_> = all
             .filter(|it| !it.is_unchanged || it.id.is_err())
             .collect();
         admit_all(ops, &mut due, fetch).await;
         redirect_all(ops, context, &mut due, fetch);
-        let is_complete = read_all((ops, app), &mut due, fetch, &mut share).await;
+        let is_complete = read_all((ops, &budget), &mut due, fetch, &mut share).await;
         if is_complete || is_empty || Instant::now() >= deadline {
             return share;
         }
@@ -378,12 +379,12 @@ fn new_partition_fetch(
 /// Reads all partitions within the size limits, and returns whether the response should be sent
 /// now.
 async fn read_all(
-    (ops, app): (&Ops, &App),
+    (ops, budget): (&Ops, &ByteBudget),
     partition_fetches: &mut [&mut PartitionFetch],
     fetch: &Fetch,
     share: &mut ByteShare,
 ) -> bool {
-    let free_bytes = app.response_budget.free_bytes();
+    let free_bytes = budget.free_bytes();
     let response_bytes_max = fetch.bytes_max.min(free_bytes / FREE_MEMORY_DIVISOR);
     let mut bytes = 0;
     let mut is_complete = false;

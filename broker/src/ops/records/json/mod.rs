@@ -73,7 +73,7 @@ impl JsonEncoder {
         self,
         out: &mut Vec<u8>,
         (topic, partition): (&TopicName, PartitionIndex),
-        record: &RecordView<'_>,
+        (record, key_format): (&RecordView<'_>, EmbeddedFormat),
         schemas: Option<&mut RecordSchemas>,
     ) -> OpResult<()> {
         let params = EncodeParams {
@@ -85,7 +85,9 @@ impl JsonEncoder {
             format: self.format,
             is_v1: self.is_v1,
         };
-        ArrayWriter::new(out, &params, schemas).write(record)
+        let mut writer = ArrayWriter::new(out, &params, schemas);
+        writer.key_format = key_format;
+        writer.write(record)
     }
 }
 
@@ -206,6 +208,7 @@ struct ArrayWriter<'a> {
     count: usize,
     next: Offset,
     payload_bytes: usize,
+    key_format: EmbeddedFormat,
 }
 
 impl<'a> ArrayWriter<'a> {
@@ -221,6 +224,7 @@ impl<'a> ArrayWriter<'a> {
             count: 0,
             next: params.offset,
             payload_bytes: 0,
+            key_format: params.format,
         }
     }
 
@@ -322,7 +326,11 @@ impl<'a> ArrayWriter<'a> {
             self.out.extend_from_slice(b"null");
             return Ok(());
         };
-        match self.params.format {
+        let format = match field {
+            Field::Key => self.key_format,
+            Field::Value => self.params.format,
+        };
+        match format {
             EmbeddedFormat::Binary => self.write_base64(bytes),
             EmbeddedFormat::Schema => self.write_decoded(field, record)?,
             EmbeddedFormat::Text => {

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use tokio::time::Instant;
 use trimaran_api::replica::RequiredAcks;
 use trimaran_data_plane::partition::{AppendOrder, PartitionError};
@@ -21,6 +20,7 @@ use super::Transaction;
 use super::compression::compress;
 use super::pipeline::{BatchPipeline, PipelinedBatch};
 use super::topic_rules::TopicRules;
+use crate::fan_out::join_bounded;
 use crate::ops::records::errors::local_error;
 use crate::ops::records::failover::next_leader;
 use crate::ops::records::leadership::{wait_for_image, wait_for_leadership};
@@ -190,8 +190,7 @@ impl Ops {
             record_errors_left: AtomicUsize::new(RECORD_ERRORS_MAX),
         };
         let mut topics = Vec::with_capacity(requested.len());
-        // The futures are large, so the vector gets its exact size.
-        let mut results = Vec::with_capacity(requested.iter().map(|it| it.1.len()).sum());
+        let mut prepared = Vec::with_capacity(requested.iter().map(|it| it.1.len()).sum());
         for (topic_ref, batches) in requested.into_iter().filter(|it| !it.1.is_empty()) {
             let topic = request_check.clone().and_then(|()| {
                 topic_ref.authorize(&access, &image, Operation::Write)?;
@@ -207,12 +206,17 @@ impl Ops {
                 let pipelined = header.and_then(|it| pipeline.push(&topic_ref, partition, &it));
                 let pending = (topic.clone())
                     .and_then(|(topic, rules)| prepare(topic, rules, batch, allows_zstd, &acks));
-                results.push(appends.run(partition, pending, order.clone(), pipelined));
+                prepared.push((partition, pending, order.clone(), pipelined));
             }
             topics.push((topic_ref, count));
         }
         drop((order, image, access));
-        let results = join_all(results).await;
+        let results = join_bounded(prepared.into_iter().map(
+            |(partition, pending, order, pipelined)| {
+                appends.run(partition, pending, order, pipelined)
+            },
+        ))
+        .await;
         ProducedBatches { topics, results }
     }
 
@@ -286,6 +290,15 @@ fn prepare(
         let message = "zstd requires version 7 of the Produce request";
         let code = KafkaError::UnsupportedCompressionType;
         return Err(OpError::new(code, message));
+    }
+    // With such an id, a client could forge a dead letter or use up another user's idempotency key.
+    if batch
+        .header()
+        .and_then(|it| it.producer)
+        .is_some_and(|it| it.id.is_key_derived())
+    {
+        let message = "producer ids from 2^62 are reserved; request one with InitProducerId";
+        return Err(OpError::new(KafkaError::InvalidRecord, message));
     }
     let acks = acks.clone()?;
     check_writable(topic.name.as_str())?;

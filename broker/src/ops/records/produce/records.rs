@@ -29,6 +29,11 @@ use crate::ops::schemas::{RecordSchemas, SchemaScope};
 use crate::ops::{App, OpError, OpResult, Ops, Reason, RequestContext};
 use crate::wall_clock;
 
+/// The estimated memory for a record's result and its part of the response.
+const RESULT_BYTES: usize = 256;
+/// The estimated memory for a pending append to one partition.
+const APPEND_BYTES: usize = 4 * 1024;
+
 /// Parses the records of a request body. It may run on a blocking thread, and the records borrow
 /// from the body, so that they are copied only into their batches.
 pub(crate) trait RecordDecoder: Send + 'static {
@@ -109,6 +114,7 @@ pub(crate) struct PreparedRecords {
     compression: TopicCompression,
     partitions: Vec<PartitionBatches>,
     count: usize,
+    key: Option<RequestKey>,
 }
 
 /// Invalid records, each with its position among the records of its chunk, in order.
@@ -127,6 +133,10 @@ impl PreparedRecords {
             compression: topic_compression(image, &topic.name),
             partitions: assign(image, topic, drafts, now, mode)?,
             count: drafts.len(),
+            key: match mode {
+                DeliveryMode::Keyed(key) => Some(*key),
+                DeliveryMode::Once { .. } => None,
+            },
         })
     }
 }
@@ -153,6 +163,7 @@ impl Ops {
         } = request;
         self.require_write(context, &topic)?;
         let resolved = self.resolve_writable_topic(&topic).await?;
+        let key = key.map(|key| self.scope_key(context, key));
         let effort = CodecWork::json_effort(body.len());
         let sticky = self.sticky_partition(resolved.topic(), body.len());
         let needs_schemas = decoder.uses_schemas()
@@ -245,7 +256,8 @@ impl Ops {
             index += 1;
             is_valid
         });
-        let mode = match chunk.key {
+        let key = chunk.key.map(|key| self.scope_key(context, *key));
+        let mode = match &key {
             Some(key) => DeliveryMode::Keyed(key),
             None => DeliveryMode::Once {
                 sticky: self.sticky_partition(topic, drafts.iter().map(Draft::payload_bytes).sum()),
@@ -266,6 +278,15 @@ impl Ops {
         records: PreparedRecords,
         acks: RequiredAcks,
     ) -> Vec<Option<RecordResult>> {
+        // Only the batches are held during the wait, and the share of the body covers them.
+        let (work_bytes, mut share) = (
+            records.count * RESULT_BYTES + records.partitions.len() * APPEND_BYTES,
+            None,
+        );
+        if work_bytes > App::UNCHARGED_BYTES_MAX {
+            let share = share.insert(app.work_memory(&context.principal).share());
+            Box::pin(share.grow_when_free(work_bytes)).await;
+        }
         let batches = records.partitions.iter().flat_map(|it| &it.batches);
         let bytes = batches.map(|batch| batch.bytes().len()).sum();
         let target = ProduceTarget {
@@ -273,6 +294,7 @@ impl Ops {
             codecs: self.codecs(),
             compression: records.compression,
             topic_id: records.topic_id,
+            key: records.key.as_ref(),
             acks,
             deadline: context.deadline,
         };

@@ -69,7 +69,7 @@ impl Ops {
 
     /// Returns for each record why it fails the topic's validation, if it does. The list is empty if
     /// the topic has no validation.
-    pub(super) async fn validate_drafts(
+    pub(in crate::ops) async fn validate_drafts(
         &self,
         context: &RequestContext,
         topic: &TopicName,

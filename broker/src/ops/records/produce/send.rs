@@ -5,9 +5,10 @@ use futures_util::stream::FuturesUnordered;
 use tokio::time::Instant;
 use trimaran_api::replica::{AppendResponse, RequiredAcks};
 use trimaran_data_plane::codec_work::CodecWork;
-use trimaran_records::TopicCompression;
+use trimaran_records::{RecordBatch, TopicCompression};
 use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 
+use super::RequestKey;
 use super::assign::PartitionBatches;
 use super::compression::compress;
 use crate::ops::OpResult;
@@ -25,6 +26,8 @@ pub(super) struct ProduceTarget<'a> {
     pub(super) compression: TopicCompression,
     /// The topic.
     pub(super) topic_id: TopicId,
+    /// The request's idempotency key.
+    pub(super) key: Option<&'a RequestKey>,
     /// The required acknowledgement level.
     pub(super) acks: RequiredAcks,
     /// The time at which the request times out.
@@ -130,24 +133,51 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
             .router
             .append(partition_id, batches, target.acks, target.deadline)
     };
-    let is_keyed = batches
-        .iter()
-        .any(|batch| batch.header().producer.is_some());
-    if !is_keyed || batches.len() == 1 {
-        let response = append(batches).await.map_err(map_sequence_error);
+    let Some(key) = target.key else {
+        let response = append(batches).await;
         let responses = vec![(records, response)];
         return PartitionOutcome {
             partition,
             responses,
         };
-    }
+    };
     // An earlier attempt may have stored some batches at non-adjacent offsets, so append them one
     // at a time.
     let mut responses = Vec::with_capacity(batches.len());
-    for batch in batches {
+    for (number, batch) in (0..).zip(batches) {
         let count = batch.header().record_count as usize;
         let rest = records.split_off(count.min(records.len()));
-        let response = append(vec![batch]).await.map_err(map_sequence_error);
+        let response = match Box::pin(find_unscoped(
+            target,
+            partition_id,
+            key.unscoped_lookup(number, &batch),
+        ))
+        .await
+        {
+            Some(response) => response,
+            None => append(vec![batch]).await.map_err(map_sequence_error),
+        };
+
+        /// Sends a lookup, and returns `None` if the leader has not stored the batch that it asks for.
+        async fn find_unscoped(
+            target: ProduceTarget<'_>,
+            partition: TopicIdPartition,
+            lookup: Option<RecordBatch>,
+        ) -> Option<Result<AppendResponse, RoutingError>> {
+            // Without an acknowledgement, the response would not contain the result.
+            let acks = match target.acks {
+                RequiredAcks::None => RequiredAcks::Leader,
+                acks => acks,
+            };
+            match target
+                .router
+                .append(partition, vec![lookup?], acks, target.deadline)
+                .await
+            {
+                Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => None,
+                response => Some(response),
+            }
+        }
         let failed = response.as_ref().err().cloned();
         responses.push((std::mem::replace(&mut records, rest), response));
         if let Some(error) = failed {

@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use trimaran_api::rest::search::{
     ResolvedRange, SearchPartitionError, SearchRange, SearchRequest, SearchResponse, SearchStop,
 };
+use trimaran_data_plane::byte_budget::ByteBudget;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::TopicImage;
 use trimaran_security::acl::{Operation, Resource};
@@ -72,6 +73,7 @@ impl Ops {
         let search = Search {
             ops: self,
             app,
+            memory: app.response_memory(&context.principal),
             leaders: Leaders::new(self, topic.topic().topic_id, query.isolation),
             query,
             schemas: request.decode.then(|| SchemaScope::new(self, context)),
@@ -101,6 +103,7 @@ impl Ops {
 struct Search<'a> {
     ops: &'a Ops,
     app: &'a App,
+    memory: Arc<ByteBudget>,
     leaders: Leaders<'a>,
     query: Arc<Query>,
     /// The registry, if the request asks for decoding.
@@ -138,7 +141,7 @@ impl Search<'_> {
     async fn scan_ranges(&self, ranges: &[ResolvedRange]) -> OpResult<Merge> {
         let started = Instant::now();
         let mut merge = Merge::new(Arc::clone(&self.query), ranges);
-        let mut retained = self.app.response_budget.share();
+        let mut retained = self.memory.share();
         let mut concurrency = CONCURRENT_READS;
         loop {
             let windows = merge.next_windows(concurrency, started.elapsed());
@@ -238,7 +241,7 @@ impl Search<'_> {
     }
 
     fn reserve(&self, bytes: usize) -> OpResult<ByteShare> {
-        reserve_response(&self.app.response_budget, bytes).map_err(OpError::relayed)
+        reserve_response(&self.memory, bytes).map_err(OpError::relayed)
     }
 }
 

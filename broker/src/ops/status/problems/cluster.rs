@@ -39,7 +39,7 @@ impl Ops {
         let in_service = image.brokers.iter().filter(|broker| broker.is_active());
         let reports = in_service.map(|broker| async {
             let problems = if broker.broker_id == self.broker_id() {
-                app.local_problems()
+                app.local_problems().await
             } else {
                 request_problems(self, broker).await
             };

@@ -108,11 +108,12 @@ impl Problems {
         });
     }
 
-    /// The current problems, the most severe first.
+    /// Returns the current problems of all sources.
     pub(crate) fn current(&self) -> Vec<Problem> {
-        let sources = self.sources.read();
-        let mut problems: Vec<Problem> = sources.iter().flat_map(|source| source()).collect();
-        problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
-        problems
+        self.sources
+            .read()
+            .iter()
+            .flat_map(|source| source())
+            .collect()
     }
 }

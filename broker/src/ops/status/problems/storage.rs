@@ -16,6 +16,7 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     let mut problems = of_failures(&context.current_image(), context.failures.current());
     problems.extend(replicas.dir_statuses().iter().filter_map(of_directory));
     problems.extend(of_offline_replicas(replicas));
+    problems.extend(of_set_aside_logs(replicas));
     problems
 }
 
@@ -53,6 +54,38 @@ fn of_offline_replicas(replicas: &Replicas) -> Option<Problem> {
         cause,
         remedy: "remove the cause; /readyz of this broker lists it for each replica".to_owned(),
         partitions: names.len(),
+    })
+}
+
+fn of_set_aside_logs(replicas: &Replicas) -> impl Iterator<Item = Problem> {
+    let dirs = replicas.dirs();
+    let counts = [
+        (
+            dirs.strays_kept(),
+            "stray",
+            "the metadata does not assign them to this broker",
+        ),
+        (
+            dirs.damaged_logs_kept(),
+            "damaged",
+            "they failed verification",
+        ),
+        (
+            dirs.distrusted_logs_kept(),
+            "distrusted",
+            "they may differ from their leaders' logs",
+        ),
+    ];
+    let existing = counts.into_iter().filter(|(count, ..)| *count > 0);
+    existing.map(|(count, suffix, cause)| Problem {
+        kind: kinds::SET_ASIDE_LOGS.to_owned(),
+        severity: Severity::Note,
+        summary: format!("logs that were set aside as logs/*-{suffix}: {count}"),
+        cause: cause.to_owned(),
+        remedy: "inspect them with `trimaran log dump`; delete one only if its topic was deleted, \
+                 or its partition has these records elsewhere"
+            .to_owned(),
+        partitions: usize::try_from(count).unwrap_or(usize::MAX),
     })
 }
 

@@ -5,8 +5,9 @@ use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rest::queue_settings::{QueueSettings, QueueSettingsUpdate};
 use trimaran_api::rest::queues::{
-    AppliedReceipts, ExtendBody, QueueDescription, QueueList, ReceiptsBody, ReceiveBody,
-    ReceivedRecords, RedriveBody, RedriveOutcome, ReleaseBody,
+    AppliedReceipts, ExtendBody, QueueDescription, QueueList, QueueMoves, QueuePurgeBody,
+    QueueSeekBody, ReceiptsBody, ReceiveBody, ReceivedRecords, RedriveBody, RedriveOutcome,
+    ReleaseBody,
 };
 
 use super::{ApiGroup, JSON, Operation};
@@ -106,6 +107,19 @@ fn admin_operations() -> Vec<Operation> {
             .body::<RedriveBody>(json!({ "max_records": 100 }))
             .optional_body()
             .response::<RedriveOutcome>(200),
+        on_queue(Method::POST, paths::QUEUE_SEEK, "Move a queue")
+            .text("Needs Read on the group and on the topics. It ends the partitions' leases.")
+            .body::<QueueSeekBody>(json!({ "to": "discarded" }))
+            .response::<QueueMoves>(200),
+        on_queue(
+            Method::POST,
+            paths::QUEUE_PURGE,
+            "Give up a queue's backlog",
+        )
+        .text("It equals a seek to `latest`. The records stay in their topics.")
+        .body::<QueuePurgeBody>(json!({ "topic": "jobs" }))
+        .optional_body()
+        .response::<QueueMoves>(200),
         settings(Method::GET, "The settings of a queue")
             .text("Needs DescribeConfigs on the group, which need not exist."),
         settings(Method::PUT, "Change settings of a queue")

@@ -74,7 +74,7 @@ impl FromRequest<Arc<App>> for RawBody {
 
     async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, HttpError> {
         let (parts, body) = request.into_parts();
-        let body = request_body::read(&app.body_budget, &parts.headers, body).await?;
+        let body = request_body::read(app, &parts.headers, body).await?;
         Ok(Self(body.bytes))
     }
 }

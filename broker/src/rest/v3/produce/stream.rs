@@ -63,8 +63,14 @@ impl ProduceStream {
         let text_bytes_max = self.context.topic.record_text_bytes_max();
         let mut input = StreamInput {
             body,
-            share: self.app.body_budget.share(),
-            splitter: Splitter::new(text_bytes_max.min(self.app.body_budget.bytes_max())),
+            share: self.app.body_memory(&self.caller.context.principal).share(),
+            splitter: Splitter::new(
+                text_bytes_max.min(
+                    self.app
+                        .body_memory(&self.caller.context.principal)
+                        .capacity(),
+                ),
+            ),
             objects: VecDeque::new(),
             is_body_finished: false,
             read_error: None,

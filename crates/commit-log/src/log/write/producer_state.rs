@@ -188,7 +188,7 @@ impl Log {
     }
 
     /// Removes producers that have been inactive for too long.
-    pub(crate) fn expire_producers(&mut self, now: Timestamp) {
+    pub fn expire_producers(&mut self, now: Timestamp) {
         self.producers
             .expire(now, self.config.producer_id_expiration_ms);
     }

@@ -8,6 +8,10 @@ use super::batch::{BatchKind, ProducerBatch};
 use super::entry::{BatchMetadata, ProducerEntry};
 use super::{PRODUCERS_MAX, Sequence};
 
+/// The epoch of a batch that only asks whether its idempotency key has been stored. The result is a
+/// duplicate or a sequence error, and the batch is never appended. Earlier releases reject it.
+pub const LOOKUP_EPOCH: ProducerEpoch = ProducerEpoch(-2);
+
 /// The source of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AppendOrigin {
@@ -106,6 +110,18 @@ pub(super) fn check(
     origin: AppendOrigin,
 ) -> Result<AppendDecision, ProducerStateError> {
     match batch.kind {
+        BatchKind::Data { first, .. }
+            if batch.epoch == LOOKUP_EPOCH && batch.producer.is_key_derived() =>
+        {
+            let stored = entry.and_then(|it| it.find(first, first.plus(batch.offset_delta())));
+            let absent = ProducerStateError::OutOfOrderSequence {
+                producer: batch.producer,
+                epoch: batch.epoch,
+                actual: first,
+                last: Sequence::NONE,
+            };
+            return stored.map(AppendDecision::Duplicate).ok_or(absent);
+        }
         BatchKind::Data {
             first,
             transactional,

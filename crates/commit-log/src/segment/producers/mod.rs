@@ -23,8 +23,8 @@ mod states_test;
 
 pub(crate) use append_validator::AppendValidator;
 pub(crate) use batch::ProducerBatch;
-pub use check::ProducerStateError;
 pub(crate) use check::{AppendDecision, AppendOrigin};
+pub use check::{LOOKUP_EPOCH, ProducerStateError};
 pub use entry::ProducerPosition;
 pub use sequence::Sequence;
 pub(crate) use snapshot_files::{SnapshotFiles, load_snapshot, read_snapshot};

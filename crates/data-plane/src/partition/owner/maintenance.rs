@@ -99,6 +99,8 @@ impl Owner {
             return;
         }
         let high_watermark = self.replication.high_watermark();
+        // Appends expire producers too, but an idle partition has none.
+        self.log.expire_producers(Clock::wall());
         let retained = self.log.apply_retention(high_watermark, Clock::wall());
         let retained = self.handle_delete_result(retained);
         if retained.is_some() {

@@ -30,6 +30,7 @@ use super::pending::{PendingAppends, PendingDeletions};
 use super::role::{Replication, Role};
 use super::status::{PartitionRole, PartitionStatus, StatusPublisher};
 use super::topic_settings::TopicSettings;
+use crate::partition::Clock;
 
 /// The maximum number of events taken from the mailbox at once. Adjacent appends among them are
 /// combined into one write.
@@ -234,6 +235,7 @@ impl Owner {
                 }
                 Event::PurgeLimit(reply) => self.send_purge_limit(reply),
                 Event::AllProducers(reply) => {
+                    self.log.expire_producers(Clock::wall());
                     let _ = reply.send(self.log.all_producers());
                 }
                 Event::MaximalIsr(reply) => self.report_maximal_isr(reply),
