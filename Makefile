@@ -9,7 +9,7 @@
 # test-deploy    test the image, Compose files, Helm chart, monitoring and workflows, as root; ARGS go to pytest
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
 # sim            simulate SEEDS=1 clusters with faults, each from its seed; PROFILE=dev shares the tests' build; ARGS=--help lists the options
-# sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs
+# sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs; PROFILE=dev builds sooner
 # chaos          inject faults into real processes in network namespaces, as root; ARGS go to tests/chaos/run
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages

@@ -79,10 +79,11 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// Draws the workloads. Even seeds add the queues, which takes no random number.
+/// Draws the workloads. The seed's remainders add the last two, which takes no random number.
 fn draw_workloads(seed: u64) -> Vec<Workload> {
     let mut workloads = draw_subset(&Workload::DRAWN);
     workloads.extend(seed.is_multiple_of(2).then_some(Workload::Queues));
+    workloads.extend((seed % 3 == 1).then_some(Workload::Accounting));
     workloads
 }
 
@@ -128,6 +129,11 @@ fn start_clients(cluster: &Cluster, workloads: Workloads) -> (Stage, Stage) {
             violation("valid-responses", format!("{error:#}"));
         }
         let read = Box::pin(workloads.read_back()).await;
+        if read.is_ok()
+            && let Err(error) = Box::pin(workloads.check_accounting()).await
+        {
+            violation("P-ACCOUNTED totals", format!("{error:#}"));
+        }
         let _ = read_back.send(read.map_err(|error| failure("cluster-recovers", error)));
     });
     (has_topics, has_read_back)

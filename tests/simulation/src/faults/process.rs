@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::{FaultKind, Injector, Mode, Outcome, Role};
-use crate::runtime::random;
+use crate::runtime::{Violation, random};
 
 /// The largest jump of a wall clock. It is below `message.timestamp.after.max.ms`, beyond which a
 /// broker is right to reject the clients' records.
@@ -75,9 +76,42 @@ impl Injector {
                 continue;
             };
             node.shut_down().await?;
+            self.expect_placement().await?;
             sleep(random::seconds(0, 2)).await;
             node.start();
             sleep(random::seconds(0, 5)).await;
+        }
+        Ok(())
+    }
+
+    /// Checks that a stopped broker still counts towards the replication factor of a new topic.
+    async fn expect_placement(&self) -> Outcome {
+        let count_brokers = || {
+            let image = self.cluster.metadata.image();
+            image
+                .brokers
+                .iter()
+                .filter(|it| !it.directories.is_empty() && !image.is_cordoned(it.broker_id))
+                .count()
+        };
+        let brokers = count_brokers();
+        let body =
+            json!({ "name": "placed", "replication_factor": brokers, "validate_only": true });
+        let is_rejected = async || {
+            self.cluster
+                .change("/v1/topics", &body)
+                .await
+                .is_err_and(|it| it.contains("usable brokers"))
+        };
+        if !is_rejected().await {
+            return Ok(());
+        }
+        // Another fault may have just taken a broker's disk, so let the model of the metadata catch up.
+        sleep(Duration::from_secs(30)).await;
+        if is_rejected().await && count_brokers() >= brokers {
+            let detail =
+                format!("{brokers} brokers are registered, but a topic cannot use them all");
+            return Err(Violation::new("restart-blocks-nothing", detail));
         }
         Ok(())
     }

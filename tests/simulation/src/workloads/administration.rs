@@ -151,7 +151,7 @@ async fn set(client: &mut Client, topic: &str, value: u64) -> CallResult<()> {
     check(entry.ok_or_else(|| CallError::missing(topic))?.error_code)
 }
 
-async fn grow(client: &mut Client, topic: &str, count: u32) -> CallResult<()> {
+pub(super) async fn grow(client: &mut Client, topic: &str, count: u32) -> CallResult<()> {
     let request = CreatePartitionsRequest {
         topics: vec![create_partitions::RequestTopic {
             name: topic.to_owned(),

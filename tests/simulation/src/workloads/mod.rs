@@ -4,6 +4,7 @@
 //! request in the history. They judge nothing themselves, except that a response which no correct
 //! cluster gives ends the run. Request rates are low, because every request costs processor time.
 
+mod accounting;
 mod administration;
 mod client;
 mod compaction;
@@ -57,6 +58,8 @@ pub(crate) enum Workload {
     Administration,
     /// HTTP and Kafka workers that share a queue with a dead-letter topic.
     Queues,
+    /// Totals of queues and lag of groups, on topics that grow, lose records and have transactions.
+    Accounting,
 }
 
 impl Workload {
@@ -165,6 +168,9 @@ impl Workloads {
         if self.shared.plan.enabled.contains(&Workload::Queues) {
             Box::pin(queues::configure(&mut client)).await?;
         }
+        if self.shared.plan.enabled.contains(&Workload::Accounting) {
+            Box::pin(accounting::prepare(&mut client)).await?;
+        }
         Box::pin(topics::create_all(&mut client)).await
     }
 
@@ -240,6 +246,7 @@ impl Workloads {
                 tasks.push(Box::pin(administration::change_topics(client())));
                 tasks.push(Box::pin(administration::delete_records(client())));
             }
+            Workload::Accounting => tasks.push(Box::pin(accounting::run(client()))),
             Workload::Queues => {
                 for _ in 0..2 {
                     tasks.push(Box::pin(queues::http::work(client())));
@@ -263,6 +270,17 @@ impl Workloads {
     pub(crate) async fn read_back(&self) -> Result<()> {
         self.shared.is_stopping.set(false);
         Box::pin(read_back::read_all(&mut Client::new(&self.shared, None))).await
+    }
+
+    /// Checks the totals of queues and the lag of groups. Call it after [`Self::read_back`].
+    ///
+    /// # Errors
+    /// Fails if a number is wrong.
+    pub(crate) async fn check_accounting(&self) -> Result<()> {
+        if !self.shared.plan.enabled.contains(&Workload::Accounting) {
+            return Ok(());
+        }
+        Box::pin(accounting::check(&mut Client::new(&self.shared, None))).await
     }
 
     /// Returns a snapshot of the clients' progress.

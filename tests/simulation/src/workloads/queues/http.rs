@@ -144,6 +144,6 @@ async fn send(
 }
 
 /// Converts the body of a response to its message type.
-pub(super) fn parse<T: DeserializeOwned>(body: Value) -> CallResult<T> {
+pub(in crate::workloads) fn parse<T: DeserializeOwned>(body: Value) -> CallResult<T> {
     serde_json::from_value(body).map_err(|error| CallError::Invalid(error.to_string()))
 }
