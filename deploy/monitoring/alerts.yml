@@ -179,6 +179,31 @@ groups:
           summary: "The oldest record of {{ $labels.topic }} in the queue {{ $labels.group }} is {{ $value | humanizeDuration }} old."
           runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-behind'
 
+      - alert: TrimaranQueueDiscarding
+        expr: sum by (cluster, group) (increase(trimaran_broker_queue_discarded_records_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The queue {{ $labels.group }} has discarded records."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-discarding'
+
+      - alert: TrimaranQueueExpiring
+        expr: sum by (cluster, group) (increase(trimaran_broker_queue_expired_records_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Unfinished records of the queue {{ $labels.group }} were deleted."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-expiring'
+
+      - alert: TrimaranQueueStalled
+        expr: max by (cluster, group) (trimaran_broker_queue_stalled_partitions) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Partitions in which the queue {{ $labels.group }} delivers no new records: {{ $value }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-queue-stalled'
+
       # A queue that rejects many records always has some pending, so they count only while none is stored.
       - alert: TrimaranQueueDeadLettersBlocked
         expr: |

@@ -39,6 +39,9 @@ QUEUE_LABELS = '{group="workers",topic="jobs",partition="0"}'
 QUEUE_AGE = f"trimaran_broker_queue_oldest_record_age_seconds{QUEUE_LABELS}"
 DEAD_LETTERS_PENDING = f"trimaran_broker_queue_dead_letters_pending{QUEUE_LABELS}"
 DEAD_LETTERED = f"trimaran_broker_queue_dead_lettered_records_total{QUEUE_LABELS}"
+DISCARDED = f"trimaran_broker_queue_discarded_records_total{QUEUE_LABELS}"
+EXPIRED = f"trimaran_broker_queue_expired_records_total{QUEUE_LABELS}"
+STALLED = 'trimaran_broker_queue_stalled_partitions{group="workers"}'
 LOADING = 'trimaran_broker_coordinators_loading{topic="__consumer_offsets"}'
 COMMITTED = "trimaran_broker_transactions_committed_total"
 TIMED_OUT = "trimaran_broker_transactions_timed_out_total"
@@ -54,7 +57,7 @@ CONTROLLER_METRICS = {
 BROKER_METRICS = {
     **NODE_METRICS,
     **dict.fromkeys([DIRECTORY_FAILED, OUT_OF_SPACE, DAMAGED, SCRUBBED, REBUILT, LAG, LOADING, TIMED_OUT], (0, 0)),
-    **dict.fromkeys([QUEUE_AGE, DEAD_LETTERS_PENDING, DEAD_LETTERED], (0, 0)),
+    **dict.fromkeys([QUEUE_AGE, DEAD_LETTERS_PENDING, DEAD_LETTERED, DISCARDED, EXPIRED, STALLED], (0, 0)),
     FREE: (16, 0),
     'trimaran_broker_log_dir_capacity_bytes{dir="/data"}': (100, 0),
     "trimaran_broker_transactions_ending": (2, 0),
@@ -178,6 +181,18 @@ FAULTS = [
     Fault(
         "QueueBehind", "warning", 15, BROKER, QUEUE_AGE, 960,
         "The oldest record of jobs in the queue workers is 16m 0s old.", {"group": "workers", "topic": "jobs"},
+    ),
+    Fault(
+        "QueueDiscarding", "warning", 0, BROKER, DISCARDED, 1,
+        "The queue workers has discarded records.", {"group": "workers"},
+    ),
+    Fault(
+        "QueueExpiring", "warning", 0, BROKER, EXPIRED, 1,
+        "Unfinished records of the queue workers were deleted.", {"group": "workers"},
+    ),
+    Fault(
+        "QueueStalled", "warning", 5, BROKER, STALLED, 2,
+        "Partitions in which the queue workers delivers no new records: 2.", {"group": "workers"},
     ),
     Fault(
         "QueueDeadLettersBlocked", "warning", 5, BROKER, DEAD_LETTERS_PENDING, 7,
