@@ -5,10 +5,32 @@ use futures_util::stream::{self, StreamExt};
 
 /// The most parts that run at once. The state of each can take several kilobytes.
 const CONCURRENCY: usize = 1_024;
+/// The most parts that run at once if each needs its own connection to a controller.
+const CHANGE_CONCURRENCY: usize = 64;
 
 /// Returns the results in order, like `join_all`. It takes a future from the iterator only when it
 /// starts it, so the iterator must create them lazily. Use it wherever a client chooses their number.
 pub(crate) fn join_bounded<'a, F>(
+    futures: impl Iterator<Item = F> + Send + 'a,
+) -> BoxFuture<'a, Vec<F::Output>>
+where
+    F: Future<Output: Send> + Send + 'a,
+{
+    join(CONCURRENCY, futures)
+}
+
+/// Like [`join_bounded`], for changes of the metadata.
+pub(crate) fn join_changes<'a, F>(
+    futures: impl Iterator<Item = F> + Send + 'a,
+) -> BoxFuture<'a, Vec<F::Output>>
+where
+    F: Future<Output: Send> + Send + 'a,
+{
+    join(CHANGE_CONCURRENCY, futures)
+}
+
+fn join<'a, F>(
+    concurrency: usize,
     mut futures: impl Iterator<Item = F> + Send + 'a,
 ) -> BoxFuture<'a, Vec<F::Output>>
 where
@@ -24,7 +46,7 @@ where
         .enumerate()
         .map(|(index, future)| future.map(move |it| (index, it)));
     let results = stream::iter(numbered)
-        .buffer_unordered(CONCURRENCY)
+        .buffer_unordered(concurrency)
         .collect();
     Box::pin(results.map(|mut results: Vec<(usize, F::Output)>| {
         // Each swap puts one result in its place.

@@ -59,7 +59,7 @@ mod tests {
     #[test]
     fn producer_id_blocks_do_not_overlap() {
         let mut world = TestCluster::with_brokers(2);
-        let mut next = 0;
+        let mut next = (1 << 40) + 7;
         for broker in [1, 2, 1] {
             let request = ProducerIdsRequest {
                 broker_id: BrokerId(broker),

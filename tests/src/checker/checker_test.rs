@@ -475,7 +475,7 @@ fn anomaly_names_its_promise_and_operations() {
 }
 
 #[test]
-fn every_promise_except_compatibility_has_a_check() {
+fn every_promise_that_a_history_can_show_has_a_check() {
     let invariants = include_str!("../../../docs/invariants.md");
     let table = invariants
         .lines()
@@ -487,7 +487,8 @@ fn every_promise_except_compatibility_has_a_check() {
     assert!(Check::ALL.iter().all(|it| promises.contains(&it.promise())));
     let is_checked = |promise: &str| Check::ALL.iter().any(|it| it.promise() == promise);
     let unchecked: Vec<&str> = promises.into_iter().filter(|it| !is_checked(it)).collect();
-    assert_eq!(unchecked, ["P-STAYS"]);
+    // The simulator checks the totals, and other tests the memory and the stored data.
+    assert_eq!(unchecked, ["P-ACCOUNTED", "P-SHARE", "P-STAYS"]);
 }
 
 /// A check that compared all pairs of operations would not finish this test.

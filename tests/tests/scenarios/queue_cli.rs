@@ -144,7 +144,7 @@ async fn check_dead_letters(cluster: &Cluster) -> Result<()> {
         "{letters}"
     );
     let sums = run_json(cluster, "redrive a/b").await?;
-    let expected = json!({ "requeued": 1, "appended": 0, "skipped": 1, "remaining": 0 });
+    let expected = json!({ "requeued": 1, "appended": 0, "skipped": 1, "remaining": 0, "kept": 0 });
     ensure!(sums == expected, "{sums}");
     let record = run_json(cluster, "receive a/b jobs --acknowledge").await?;
     ensure!(record["offset"] == 1, "{record}");

@@ -37,7 +37,13 @@ pub(super) async fn ended_leases_are_reported(admin: &Admin) -> Result<()> {
     let current = receive(&worker, &[(1, 2)]).await?;
     let mixed = [expired, valid.clone()].concat();
     ensure_first_fails(&worker, &mixed, ReceiptFailure::LeaseEnded).await?;
-    ensure_first_fails(&worker, &valid, ReceiptFailure::Finished).await?;
+    worker.acknowledge(&valid).await?;
+    let rejected = worker.try_apply("reject", &valid, json!({})).await?;
+    let failure = &rejected.body["details"]["failures"][0];
+    ensure!(
+        failure["cause"] == "finished" && failure["acknowledged"] == true,
+        "{rejected}"
+    );
 
     let twice = [current.clone(), current].concat();
     let response = worker.try_apply("acknowledge", &twice, json!({})).await?;

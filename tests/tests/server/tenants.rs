@@ -9,6 +9,8 @@ use trimaran_tests::cluster::{Server, block_on};
 use crate::server::support::assert_contains;
 use crate::server::support::user::{User, server_with_logins};
 
+const VALIDATION: &str = "value.schema.payload.validation";
+
 async fn start() -> Result<(Server, User, User)> {
     let mut server = server_with_logins()?;
     server.start().await?;
@@ -93,7 +95,7 @@ fn queue_reports_its_losses_and_an_operator_gets_discarded_jobs_back() -> Result
         admin
             .call(
                 "POST",
-                &format!("{topic}/partitions/0"),
+                &format!("{topic}/partitions/0:truncate"),
                 json!({ "before_offset": -1 }),
             )
             .await?;
@@ -102,26 +104,9 @@ fn queue_reports_its_losses_and_an_operator_gets_discarded_jobs_back() -> Result
             .await?;
         bank.run("queue purge bank --yes").await?;
         let totals = worker.describe().await?.totals;
-        assert_eq!(
-            (
-                totals.backlog,
-                totals.expired,
-                totals.purged,
-                totals.requeued
-            ),
-            (Some(0), 1, 2, 2)
-        );
-        let downgrade = admin
-            .call(
-                "POST",
-                "/v1/features",
-                json!({ "metadata_version": 5, "allow_downgrade": true }),
-            )
-            .await;
-        assert_contains(
-            &downgrade.unwrap_err().to_string(),
-            &["queues need metadata.version 6"],
-        );
+        assert_eq!(totals.backlog, Some(0));
+        assert_eq!((totals.expired, totals.purged, totals.requeued), (1, 2, 2));
+        check_downgrade_is_rejected(&admin).await;
         admin.wait_for_health(&["HEALTHY"]).await
     })
 }
@@ -140,37 +125,13 @@ fn forged_letter(group: &str, topic: &str) -> Value {
 
 #[test]
 fn redrive_keeps_the_letters_that_it_must_not_or_cannot_send_back() -> Result<()> {
-    const VALIDATION: &str = "value.schema.payload.validation";
     block_on(async {
         let (_server, admin, bank) = start().await?;
         let (shop, worker) = (
             admin.create("shop").await?,
             bank.worker("bank", "bank.jobs"),
         );
-        worker
-            .configure(json!({ "errors.deadletterqueue.topic.name": "shared" }))
-            .await?;
-        admin
-            .run(&format!("topic alter shared --set {VALIDATION}=true"))
-            .await?;
-        bank.produce("bank.jobs", "", json!({ "key": 1, "value": "real" }))
-            .await?;
-        worker
-            .apply(
-                "reject",
-                &worker.receive_exactly(1, json!({})).await?,
-                json!({}),
-            )
-            .await?;
-        admin
-            .wait_for_health(&["cannot store 1 dead letters", "schema validation"])
-            .await?;
-        admin
-            .run(&format!("topic alter shared --set {VALIDATION}=false"))
-            .await?;
-        worker
-            .wait_for("the letter", |it| it.totals.dead_lettered == 1)
-            .await?;
+        store_letter_once_its_topic_accepts_it(&admin, &bank).await?;
         for (group, topic) in [
             ("bank", "bank.jobs"),
             ("bank", "shared"),
@@ -227,4 +188,47 @@ fn redrive_keeps_the_letters_that_it_must_not_or_cannot_send_back() -> Result<()
         assert_eq!(redrive(json!({})).await?, json!([0, 0, 0]));
         Ok(())
     })
+}
+
+async fn check_downgrade_is_rejected(admin: &User) {
+    let downgrade = admin
+        .call(
+            "POST",
+            "/v1/features",
+            json!({ "metadata_version": 5, "allow_downgrade": true }),
+        )
+        .await;
+    assert_contains(
+        &downgrade.unwrap_err().to_string(),
+        &["queues need metadata.version 6"],
+    );
+}
+
+async fn store_letter_once_its_topic_accepts_it(admin: &User, bank: &User) -> Result<()> {
+    let worker = bank.worker("bank", "bank.jobs");
+    worker
+        .configure(json!({ "errors.deadletterqueue.topic.name": "shared" }))
+        .await?;
+    admin
+        .run(&format!("topic alter shared --set {VALIDATION}=true"))
+        .await?;
+    bank.produce("bank.jobs", "", json!({ "key": 1, "value": "real" }))
+        .await?;
+    worker
+        .apply(
+            "reject",
+            &worker.receive_exactly(1, json!({})).await?,
+            json!({}),
+        )
+        .await?;
+    admin
+        .wait_for_health(&["cannot store 1 dead letters", "schema validation"])
+        .await?;
+    admin
+        .run(&format!("topic alter shared --set {VALIDATION}=false"))
+        .await?;
+    worker
+        .wait_for("the letter", |it| it.totals.dead_lettered == 1)
+        .await?;
+    Ok(())
 }

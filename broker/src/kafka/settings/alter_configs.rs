@@ -14,7 +14,7 @@ use trimaran_security::acl::Operation;
 use trimaran_types::KafkaError;
 
 use super::config_resource::{ConfigResource, TOPIC};
-use crate::fan_out::join_bounded;
+use crate::fan_out::join_changes;
 use crate::kafka::error::error_fields;
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::settings::{SettingEdit, SettingOperation, SettingsResource};
@@ -51,7 +51,7 @@ pub(super) async fn replace(
             replaced.await.map_err(|error| resource.error(error))
         }
     });
-    let results = join_bounded(changes).await;
+    let results = join_changes(changes).await;
     AlterConfigsResponse {
         responses: to_responses(&resources, &results),
         ..Default::default()
@@ -89,7 +89,7 @@ pub(super) async fn incremental(
             parsed
         }
     });
-    let results = join_bounded(changes).await;
+    let results = join_changes(changes).await;
     IncrementalAlterConfigsResponse {
         responses: to_responses(&resources, &results),
         ..Default::default()

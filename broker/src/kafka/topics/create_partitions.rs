@@ -8,7 +8,7 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicName};
 
 use super::distinct_topics;
-use crate::fan_out::join_bounded;
+use crate::fan_out::join_changes;
 use crate::kafka::error::error_fields;
 use crate::kafka::{Context, Request, ResponseError};
 use crate::ops::cluster::parse_broker_ids;
@@ -47,7 +47,7 @@ pub(super) async fn handle(
         }
     });
     CreatePartitionsResponse {
-        results: join_bounded(results).await,
+        results: join_changes(results).await,
         ..Default::default()
     }
 }

@@ -12,7 +12,7 @@ use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{BrokerId, KafkaError, PartitionIndex};
 
 use super::distinct_topics;
-use crate::fan_out::join_bounded;
+use crate::fan_out::join_changes;
 use crate::kafka::error::error_fields;
 use crate::kafka::fields::{source_id, topic_value};
 use crate::kafka::{Context, Request, ResponseError};
@@ -46,7 +46,7 @@ pub(super) async fn handle(
         to_response(ops, caller, topic, &result)
     });
     CreateTopicsResponse {
-        topics: join_bounded(results).await,
+        topics: join_changes(results).await,
         ..Default::default()
     }
 }

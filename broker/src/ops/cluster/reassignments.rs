@@ -16,7 +16,7 @@ use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicIdPartition, Top
 use super::RequestedPartition;
 use super::replica_sizes::ReassignmentProgress;
 use super::requested_partition::AUDITED_PARTITIONS_MAX;
-use crate::fan_out::join_bounded;
+use crate::fan_out::join_changes;
 use crate::ops::{OpError, OpResult, Ops, RequestContext};
 
 /// The replicas of a partition, and those that a reassignment is adding and removing.
@@ -203,7 +203,7 @@ impl Ops {
         let separate_requests = validated
             .into_iter()
             .map(|it| async { self.submit_reassignments(context, vec![it?]).await });
-        Ok(join_bounded(separate_requests).await)
+        Ok(join_changes(separate_requests).await)
     }
 
     async fn submit_reassignments(

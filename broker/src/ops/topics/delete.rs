@@ -13,7 +13,7 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::{KafkaError, TopicId, TopicName};
 
 use super::describe::find_by_name;
-use crate::fan_out::join_bounded;
+use crate::fan_out::join_changes;
 use crate::ops::records::denied_topic_id;
 use crate::ops::security::Access;
 use crate::ops::{OpError, OpResult, Ops, Reason, RequestContext};
@@ -100,7 +100,7 @@ impl Ops {
                 Err(error) => (topic, Err(error)),
             }
         });
-        results.extend(join_bounded(deletions).await);
+        results.extend(join_changes(deletions).await);
         Ok(results)
     }
 

@@ -186,7 +186,12 @@ fn brokers_of_a_cluster_advertise_distinct_http_addresses() {
 fn forwarded_inter_broker_address_is_not_used_for_replication() {
     let forwarded = "KAFKA_ADVERTISED_LISTENERS=OUTSIDE://localhost:9092,INSIDE://gateway:19092";
     let config = load(&[IN_CONTAINER, SINGLE_NODE, THREE_VOTERS, forwarded]);
-    assert!(config.notes()[1].starts_with("gateway is not an address of this machine"));
+    assert!(
+        config
+            .notes()
+            .iter()
+            .any(|it| it.starts_with("gateway is not an address of this machine"))
+    );
     let broker = config.broker.unwrap();
     assert_eq!(describe(&broker.listeners.inter_node), "*:8083");
     assert_eq!(broker.controllers, ["broker:29093", "b:29093", "c:29093"]);

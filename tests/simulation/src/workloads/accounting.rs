@@ -58,7 +58,7 @@ async fn step(client: &mut Client, partitions: &mut u32) -> CallResult<()> {
         }
         2 => {
             let path = format!(
-                "{}/topics/{TOPIC}/partitions/{partition}",
+                "{}/topics/{TOPIC}/partitions/{partition}:truncate",
                 cluster_path(client).await?
             );
             client

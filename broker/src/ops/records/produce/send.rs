@@ -157,27 +157,6 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
             Some(response) => response,
             None => append(vec![batch]).await.map_err(map_sequence_error),
         };
-
-        /// Sends a lookup, and returns `None` if the leader has not stored the batch that it asks for.
-        async fn find_unscoped(
-            target: ProduceTarget<'_>,
-            partition: TopicIdPartition,
-            lookup: Option<RecordBatch>,
-        ) -> Option<Result<AppendResponse, RoutingError>> {
-            // Without an acknowledgement, the response would not contain the result.
-            let acks = match target.acks {
-                RequiredAcks::None => RequiredAcks::Leader,
-                acks => acks,
-            };
-            match target
-                .router
-                .append(partition, vec![lookup?], acks, target.deadline)
-                .await
-            {
-                Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => None,
-                response => Some(response),
-            }
-        }
         let failed = response.as_ref().err().cloned();
         responses.push((std::mem::replace(&mut records, rest), response));
         if let Some(error) = failed {
@@ -189,6 +168,27 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
     PartitionOutcome {
         partition,
         responses,
+    }
+}
+
+/// Sends a lookup, and returns `None` if the leader has not stored the batch that it asks for.
+async fn find_unscoped(
+    target: ProduceTarget<'_>,
+    partition: TopicIdPartition,
+    lookup: Option<RecordBatch>,
+) -> Option<Result<AppendResponse, RoutingError>> {
+    // Without an acknowledgement, the response would not contain the result.
+    let acks = match target.acks {
+        RequiredAcks::None => RequiredAcks::Leader,
+        acks => acks,
+    };
+    match target
+        .router
+        .append(partition, vec![lookup?], acks, target.deadline)
+        .await
+    {
+        Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => None,
+        response => Some(response),
     }
 }
 

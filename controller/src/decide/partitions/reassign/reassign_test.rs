@@ -339,11 +339,6 @@ fn invalid_reassignments() -> [(Reassignment, KafkaError, &'static str); 12] {
             "broker 9 does not exist",
         ),
         (
-            reassignment("t", 0, Some(&[1, 2, 5])),
-            KafkaError::InvalidReplicaAssignment,
-            "broker 5, which is fenced",
-        ),
-        (
             reassignment("t", 0, Some(&[1, 2, 7])),
             KafkaError::InvalidReplicaAssignment,
             "broker 7, which is cordoned",
@@ -418,6 +413,8 @@ fn invalid_reassignment_rejects_the_whole_request_with_its_cause() {
         assert_eq!(rejection.error, error, "{rejection}");
         assert!(rejection.message.contains(fragment), "{rejection}");
     }
+    let to_fenced = request(vec![reassignment("t", 0, Some(&[1, 2, 5]))]);
+    assert!(reassign(&cluster.image, &cluster.full_replicas, &to_fenced).is_ok());
     let twice = request(vec![reassignment("t", 2, Some(&[2, 3, 6])); 2]);
     assert!(
         expect_error(reassign(&cluster.image, &cluster.full_replicas, &twice))
