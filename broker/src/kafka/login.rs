@@ -165,7 +165,7 @@ enum Failure {
     /// The client has disconnected, or the broker does not accept requests.
     Abandoned,
     /// The login has failed. The client gets this response, if there is one, after the delay.
-    Rejected(LoginError, Option<Response>),
+    Rejected(LoginError, Option<Box<Response>>),
 }
 
 impl Failure {
@@ -244,7 +244,7 @@ impl<'a> SaslLogin<'a> {
             Err(Failure::Rejected(error, response)) => {
                 self.report_failure(&error).await;
                 if let Some(response) = response
-                    && self.send(response).await.is_ok()
+                    && self.send(*response).await.is_ok()
                 {
                     self.share = None;
                     // The connection closes whatever the result is.
@@ -350,7 +350,10 @@ impl<'a> SaslLogin<'a> {
                 quoted(&name),
                 response.mechanisms.join(", ")
             );
-            return Err(Failure::Rejected(LoginError::Invalid(cause), Some(encoded)));
+            return Err(Failure::Rejected(
+                LoginError::Invalid(cause),
+                Some(Box::new(encoded)),
+            ));
         };
         self.exchange = Some(SaslExchange::new(mechanism));
         self.send(encoded).await?;
@@ -413,7 +416,7 @@ impl<'a> SaslLogin<'a> {
             ..Default::default()
         };
         let response = header.map(|header| encode::<SaslAuthenticateRequest>(header, &response));
-        Failure::Rejected(error, response)
+        Failure::Rejected(error, response.map(Box::new))
     }
 
     /// Records the first failure of this login, and waits for the delay that slows down guessing.
@@ -482,7 +485,10 @@ impl<'a> SaslLogin<'a> {
                 let name = api_name(&request);
                 let cause = format!("the client sent {name} before its SASL login was complete");
                 let response = illegal_state_response(request);
-                Err(Failure::Rejected(LoginError::Invalid(cause), response))
+                Err(Failure::Rejected(
+                    LoginError::Invalid(cause),
+                    response.map(Box::new),
+                ))
             }
         }
     }

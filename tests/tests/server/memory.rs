@@ -135,8 +135,8 @@ fn largest_request(
         let mut frame = request.encode(header);
         Some((frame.copy_to_bytes(frame.remaining()), array))
     };
-    let [one, two] =
-        [encode(1)?, encode(2)?].map(|(frame, _)| limit_usage(frame.slice(4..)).unwrap());
+    let [one, two] = [encode(1)?, encode(2)?]
+        .map(|(frame, _)| limit_usage(frame.slice(4..)).expect("a small request is legal"));
     let lengths = one
         .iter()
         .zip(two)
@@ -229,7 +229,12 @@ fn largest_bodies(example: &Value, pointer: &str) -> Vec<String> {
     let (bytes, values) = ((8 * MIB - 4_096) / scale().0, 150_000 / scale().0);
     let list = |item: &str, count| format!("[{}]", vec![item; count].join(","));
     let mut template = example.clone();
-    let original = std::mem::replace(template.pointer_mut(pointer).unwrap(), json!("@"));
+    let original = std::mem::replace(
+        template
+            .pointer_mut(pointer)
+            .expect("the example has this value"),
+        json!("@"),
+    );
     let replacements = match &original {
         Value::String(_) => vec![
             format!("\"{}\"", "a".repeat(bytes)),

@@ -199,7 +199,7 @@ async fn check_downgrade_is_rejected(admin: &User) {
         )
         .await;
     assert_contains(
-        &downgrade.unwrap_err().to_string(),
+        &downgrade.expect_err("a queue exists").to_string(),
         &["queues need metadata.version 6"],
     );
 }

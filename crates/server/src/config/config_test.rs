@@ -505,7 +505,7 @@ fn mounted_file_does_not_abandon_the_data_in_the_default_directory() {
 #[test]
 fn container_reads_bitnamis_file_and_warns_of_a_directory_without_a_volume() {
     let host = FakeHost(&["/bitnami/kafka/config/server.properties"]);
-    let error = load_on(&[IN_CONTAINER], &host).unwrap_err().to_string();
+    let error = load_on(&[IN_CONTAINER], &host).unwrap_err();
     assert!(
         error.starts_with("cannot use /bitnami/kafka/config/"),
         "{error}"

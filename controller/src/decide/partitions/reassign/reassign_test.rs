@@ -321,7 +321,7 @@ fn new_target_cannot_drop_a_replica_needed_for_min_isr() {
 
 /// Returns invalid reassignments with their expected errors. Topic `t` has three partitions, and
 /// partition 1 is being reassigned. Broker 5 is fenced, 7 is cordoned and 8 is full.
-fn invalid_reassignments() -> [(Reassignment, KafkaError, &'static str); 12] {
+fn invalid_reassignments() -> [(Reassignment, KafkaError, &'static str); 11] {
     [
         (
             reassignment("u", 0, Some(&[1])),
