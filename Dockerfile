@@ -33,7 +33,7 @@ COPY programs /programs
 FROM ${PREBUILT:+prebuilt-}programs AS selected-programs
 
 # Adds root certificates, which verify an OAuth provider, and `nc`, which many Compose files use as a health check.
-# Removes OpenSSL and the character set converters, which the programs do not use and which take 16 MB.
+# Removes OpenSSL, the character set converters and vector maths, which the programs do not use and which take 17 MB.
 FROM ${BASE} AS system
 RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certificates.crt \
     && if ! command -v nc >/dev/null || [ ! -e "$certificates" ]; then \
@@ -42,7 +42,7 @@ RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certifi
     && mv "$certificates" /tmp/certificates \
     && apt-get purge -y --auto-remove ca-certificates openssl \
     && install -D -m 644 /tmp/certificates "$certificates" \
-    && rm -rf /tmp/certificates /usr/lib/*/gconv /var/cache/apt/* /var/cache/debconf/*-old /var/lib/apt/lists/*
+    && rm -rf /tmp/certificates /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/apt/* /var/cache/debconf/*-old /var/lib/apt/lists/*
 
 # Removed files would still take space in the base's layer, so the system is copied into a new one.
 FROM scratch
