@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::{FromRequest, Request, State};
+use axum::http::header::CONTENT_LENGTH;
 use axum::response::IntoResponse as _;
 use axum::routing::post;
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use crate::ops::consumers::{
     ChangeSubscription, CommitConsumer, Consume, ConsumeOutcome, CreateConsumer, DeleteConsumer,
     DescribeConsumer, FetchConsumerOffsets, RecordStream, SeekConsumer,
 };
+use crate::ops::consumers::{DeliveryId, JudgeDelivery};
 use crate::ops::forwarding::{Forwarded, GroupOperation};
 use crate::ops::groups::{
     ClearOffsets, DeleteGroup, DescribeGroup, ListOffsets, MeasureLag, SetOffsets,
@@ -49,6 +51,7 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .merge(route::<SeekConsumer>())
         .merge(route::<CommitConsumer>())
         .merge(route::<FetchConsumerOffsets>())
+        .merge(route::<JudgeDelivery>())
         .merge(route::<Exchange>())
         .merge(route::<CorrectLeases>())
         .merge(route::<ReleaseAll>())
@@ -75,13 +78,29 @@ async fn run<O: GroupOperation>(request: ForwardedRequest<O>) -> NodeResult {
 async fn consume(State(app): State<Arc<App>>, request: ForwardedRequest<Consume>) -> NodeResult {
     let (ops, context) = (&request.ops, &request.context);
     let outcome = ops.consume_locally(context, &app, &request.operation, request.leader_epoch);
+    let describe = |kind: &'static str, token: Option<DeliveryId>| {
+        (
+            [(headers::CONSUMED_RECORDS, kind)],
+            token.map(|it| [(headers::CONSUMER_TOKEN, it.to_string())]),
+        )
+    };
     let rejection = match outcome.await {
-        Ok(ConsumeOutcome::Records { format, json, .. }) => {
-            return Ok(([(headers::CONSUMED_RECORDS, format.name())], json).into_response());
+        Ok(ConsumeOutcome::Records {
+            format,
+            json,
+            length,
+            token,
+        }) => {
+            return Ok((
+                describe(format.name(), token),
+                [(CONTENT_LENGTH, length)],
+                json,
+            )
+                .into_response());
         }
-        Ok(ConsumeOutcome::Stream(stream)) => {
-            let frames = Body::from_stream(stream.into_frames());
-            return Ok(([(headers::CONSUMED_RECORDS, RecordStream::NAME)], frames).into_response());
+        Ok(ConsumeOutcome::Stream { records, token }) => {
+            let frames = Body::from_stream(records.into_frames());
+            return Ok((describe(RecordStream::NAME, token), frames).into_response());
         }
         Ok(ConsumeOutcome::Rejected(rejection)) => Ok(rejection),
         Err(error) => Err(error),

@@ -210,6 +210,7 @@ impl From<CoordinationError> for OpError {
             E::ConflictingSubscription
             | E::NotSubscribed
             | E::ReaderReplaced
+            | E::UnknownDeliveries(_)
             | E::OutdatedPoll { .. }
             | E::NotAssigned { .. }
             | E::OffsetRejected {

@@ -409,6 +409,47 @@ async fn next_poll_does_not_acknowledge_what_only_a_repeated_poll_received() {
 }
 
 #[tokio::test]
+async fn only_a_returned_token_confirms_records() {
+    let broker = TestBroker::coordinating();
+    broker.produce_values(0, 0..3).await;
+    let a = broker
+        .create_consumer("a", json!({ "auto.commit.enable": false }))
+        .await;
+    let poll = async |token: &str, expected: Value| {
+        let response = broker
+            .get(&format!("{a}/records?timeout=0&max_bytes=1&token={token}"))
+            .await;
+        assert_eq!(response.json()[0]["value"], expected, "{response:?}");
+        response.headers["consumer-token"]
+            .to_str()
+            .unwrap()
+            .to_owned()
+    };
+    let commit = async |query: &str| {
+        let status = broker
+            .send(Method::POST, &format!("{a}/offsets?{query}"), Value::Null)
+            .await
+            .status;
+        (
+            status.as_u16(),
+            broker.get(&format!("{a}/offsets")).await.json()["offsets"][0]["offset"].as_i64(),
+        )
+    };
+    let first = poll("start", json!(0)).await;
+    poll("", json!(0)).await;
+    let second = poll(&first, json!(1)).await;
+    poll("start", json!(1)).await;
+    assert_eq!(commit("").await, (409, None));
+    assert_eq!(commit("token=7").await, (400, None));
+    assert_eq!(commit(&format!("token={second}")).await, (200, Some(2)));
+    let third = poll(&second, json!(2)).await;
+    assert_eq!(commit(&format!("token={second}")).await, (200, Some(2)));
+    assert_eq!(poll(&third, Value::Null).await, third);
+    assert_eq!(commit(&format!("token={first}")).await, (409, Some(2)));
+    assert_eq!(commit(&format!("token={third}")).await, (200, Some(3)));
+}
+
+#[tokio::test]
 async fn record_larger_than_max_bytes_is_returned_alone() {
     let broker = TestBroker::coordinating();
     broker.produce_values(0, 100..103).await;

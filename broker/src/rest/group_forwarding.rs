@@ -28,6 +28,7 @@ use super::client_router::coordinated_routes;
 use super::error::HttpResult;
 use super::params::validate_path;
 use super::record_stream::StreamFormat;
+use super::record_stream::UNBUFFERED;
 use super::{Caller, HttpError, memory, request_body};
 use crate::ops::consumers::CreateConsumer;
 use crate::ops::forwarding::{
@@ -44,7 +45,9 @@ const FORWARDED_HEADERS: [HeaderName; 3] = [
 ];
 
 /// The response headers that are passed on to the client.
-const RELAYED_HEADERS: [HeaderName; 4] = [
+const RELAYED_HEADERS: [HeaderName; 6] = [
+    HeaderName::from_static(headers::CONSUMER_TOKEN),
+    HeaderName::from_static(UNBUFFERED.0),
     header::CACHE_CONTROL,
     header::CONTENT_TYPE,
     header::CONTENT_LENGTH,
@@ -188,9 +191,11 @@ impl GroupRequest {
         let path = format!("{}{}{path}", paths::COORDINATOR, self.prefix);
         let origin = self.caller.url("");
         let (scheme, host) = origin.split_once("://").unwrap_or(("http", &origin));
+        let (host, prefix) = host.split_at(host.find('/').unwrap_or(host.len()));
         let mut request = rpc::Request::new(self.parts.method.clone(), path)
             .header("x-forwarded-proto", scheme)
             .header("x-forwarded-host", host)
+            .header("x-forwarded-prefix", prefix)
             .body(self.body.clone());
         for name in FORWARDED_HEADERS {
             for value in self.parts.headers.get_all(&name) {

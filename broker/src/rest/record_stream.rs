@@ -11,6 +11,9 @@ use trimaran_api::{ApiError, accepted_media_types};
 
 use crate::ops::consumers::{RecordStream, StreamItem};
 
+/// The response header that tells nginx to pass on each chunk as it arrives.
+pub(super) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
+
 /// How the items of a record stream are delimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StreamFormat {

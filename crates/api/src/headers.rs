@@ -61,3 +61,6 @@ pub const MSGPACK: &str = "application/msgpack";
 
 /// Concatenated record batches in format v2, as stored in the log.
 pub const RECORD_BATCHES: &str = "application/vnd.kafka.batch";
+
+/// In the response to a consumer's poll: the token with which the client confirms that it has the records.
+pub const CONSUMER_TOKEN: &str = "consumer-token";

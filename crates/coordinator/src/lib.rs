@@ -19,11 +19,12 @@
 //! 7. **Report topic changes** with [`Coordinator::topics_changed`].
 //!
 //! [`Transactions`] follows the same contract for one partition of `__transaction_state`.
-//! [`ShareGroups`] holds the queues of a partition of `__consumer_offsets`.
+//! [`ShareGroups`] holds the queues of a partition of `__consumer_offsets`, and [`ConsumerProgress`]
+//! the deliveries of one HTTP consumer.
 //!
 //! Reading order: `coordinator` (the operations), `consumer` (server-side assignment, KIP-848),
-//! `offsets`, `classic` (assignment by the group leader), `share`, `transactions`, `records`
-//! (encoding).
+//! `offsets`, `classic` (assignment by the group leader), `share`, `http_consumer`, `transactions`,
+//! `records` (encoding).
 
 mod assignor;
 mod classic;
@@ -36,6 +37,7 @@ mod decision;
 mod description;
 mod error;
 mod groups;
+mod http_consumer;
 mod ids;
 mod instance;
 mod member_epoch;
@@ -69,6 +71,10 @@ pub use coordinator::Coordinator;
 pub use decision::{Decision, EncodedRecord};
 pub use description::{GroupDescription, GroupKind, GroupState, MemberDescription};
 pub use error::GroupError;
+pub use http_consumer::{
+    Checkpoint, CheckpointDue, ConsumerProgress, DeliveryId, DeliveryRanges, PartitionOffsets,
+    ReadAttempt, ReadError, ReadKind, UnknownDeliveries, Verdict,
+};
 pub use ids::{GroupId, InstanceId, InvalidId, MemberId, TransactionalId};
 pub use member_epoch::MemberEpoch;
 pub use offset_commit::{CommitOptions, Committer, OffsetCommit, OffsetToCommit, RejectedOffset};

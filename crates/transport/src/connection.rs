@@ -22,6 +22,7 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::sync::oneshot;
 use trimaran_certificates::CertificateInfo;
 
 use crate::attachments::Attachments;
@@ -48,6 +49,8 @@ struct Shared {
     /// Set by [`Peer::close`], so that data which has already arrived is not read.
     is_closed: AtomicBool,
     attachments: Attachments,
+    /// The callers of [`Peer::flushed`].
+    flush_waiters: Mutex<Vec<oneshot::Sender<()>>>,
 }
 
 #[derive(Debug)]
@@ -173,6 +176,25 @@ impl Peer {
         }
     }
 
+    /// Returns whether the client is known to have closed its write half.
+    pub fn has_closed(&self) -> bool {
+        let closed = std::pin::pin!(tokio::task::unconstrained(self.wait_for_close()));
+        closed
+            .poll(&mut Context::from_waker(std::task::Waker::noop()))
+            .is_ready()
+    }
+
+    /// Returns whether the data that a response body is yielding reaches the socket of a client that is still
+    /// connected. Only that body may call it, just before it yields the data.
+    pub fn flushed(&self) -> impl Future<Output = bool> + Send + use<> {
+        let (sender, receiver) = oneshot::channel();
+        let has_connection = self.connection.is_some();
+        if let Some(shared) = self.connection.as_ref().filter(|_| !self.has_closed()) {
+            shared.flush_waiters.lock().push(sender);
+        }
+        async move { !has_connection || receiver.await.is_ok() }
+    }
+
     async fn wait_for_close(&self) {
         let Some(shared) = &self.connection else {
             return pending().await;
@@ -232,6 +254,7 @@ impl Connection {
             first_byte: OnceLock::new(),
             is_closed: AtomicBool::new(false),
             attachments: Attachments::default(),
+            flush_waiters: Mutex::default(),
         });
         Self { reading, shared }
     }
@@ -283,6 +306,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
+        self.shared.flush_waiters.lock().clear();
         self.shared.send_close_notify();
     }
 }
@@ -345,10 +369,14 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match (self.session(), self.shared.stream()) {
-            (Some(session), Some(stream)) => session.lock().poll_flush(cx, stream),
-            _ => Poll::Ready(Ok(())),
+        if let (Some(session), Some(stream)) = (self.session(), self.shared.stream()) {
+            ready!(session.lock().poll_flush(cx, stream))?;
         }
+        for waiter in self.shared.flush_waiters.lock().drain(..) {
+            // Sending fails only if the waiter has given up.
+            let _ = waiter.send(());
+        }
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

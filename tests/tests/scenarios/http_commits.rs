@@ -27,6 +27,8 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     let mut first = GroupConsumer::create(&rest, "g", "t", "first", SESSION).await?;
     first.subscribe().await?;
     ensure!(read_to_end(&mut first).await? == 0);
+    // This poll waits for the verdict on the last response, and outlasts the delay of its checkpoint.
+    first.read(Duration::from_secs(1)).await?;
 
     admin
         .wait_for_full_isr("__consumer_offsets", TIMEOUT)

@@ -35,7 +35,7 @@ pub(crate) use classic::{ClassicHeartbeat, RemoveMembers};
 pub(crate) use config::GroupsConfig;
 pub(crate) use http_consumers::{
     CommittedPosition, ConsumerName, ConsumerSettings, ConsumerSubscription, HTTP_HOST,
-    OffsetReset, PositionAdvance, PositionToCommit, ReadPlan, ReadPosition, ReaderId, RecordFormat,
+    OffsetReset, PositionToCommit, ReadPlan, ReadPosition, RecordFormat,
 };
 pub(crate) use inspection::{
     DeleteGroup, DescribeGroup, GroupSnapshot, ListGroups, SnapshotGroup, SnapshotGroups,

@@ -155,13 +155,14 @@ impl CoordinatedState for Shard {
             }
         }
         self.expire_consumers();
+        self.write_deferred_checkpoints();
         self.finish_queue_round();
     }
 
     fn next_deadline(&self) -> Option<MonotonicTime> {
         let deadlines = [
             self.groups.next_deadline(),
-            self.consumers.next_expiry(),
+            self.consumers.next_deadline(),
             self.queues.next_deadline(self.now),
         ];
         deadlines.into_iter().flatten().min()

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use trimaran_coordinator::UnknownDeliveries;
 use trimaran_coordinator::{GroupError, TransactionError};
 use trimaran_data_plane::partition::PartitionError;
 use trimaran_types::{KafkaError, TopicPartition};
@@ -97,6 +98,12 @@ pub enum CoordinationError {
     /// A newer poll or stream has taken over the consumer.
     #[error("another request took over this consumer; a consumer has one reader at a time")]
     ReaderReplaced,
+    /// A broker has not yet reported whether it wrote the consumer's previous response.
+    #[error("the consumer's previous response is still being sent")]
+    VerdictPending,
+    /// A commit without offsets cannot tell which records the client has.
+    #[error("nothing was committed: {0}")]
+    UnknownDeliveries(#[from] UnknownDeliveries),
     /// The consumer has already received a poll that follows this one.
     #[error(
         "read={number} is older than this consumer's latest poll; continue with the next number, or \
@@ -137,6 +144,7 @@ impl CoordinationError {
     /// Returns the corresponding Kafka error.
     pub fn kafka_error(&self) -> KafkaError {
         match self {
+            Self::UnknownDeliveries(_) => KafkaError::IllegalGeneration,
             Self::Group(error) => error.kafka_error(),
             Self::Transaction(error) => error.kafka_error(),
             Self::NotCoordinator => KafkaError::NotCoordinator,
@@ -156,6 +164,7 @@ impl CoordinationError {
             | Self::ConflictingSubscription
             | Self::NotSubscribed
             | Self::ReaderReplaced
+            | Self::VerdictPending
             | Self::OutdatedPoll { .. }
             | Self::NotAssigned { .. } => KafkaError::InvalidRequest,
             Self::OffsetRejected { error, .. } => *error,

@@ -87,18 +87,6 @@ impl<S: 'static> Handle<S> {
             Err(_) => Err(CoordinationError::TimedOut { waited: TIMEOUT }),
         }
     }
-
-    /// Queues a request whose outcome does not matter to the caller, unless the queue is full. It
-    /// never waits, so a destructor can call it.
-    pub(crate) fn send_detached<R: Request<S>>(&self, request: R) {
-        let job: Job<S> = Box::new(move |state| {
-            let _ = request.apply(state);
-            Box::new(|_| ())
-        });
-        if let Err(error) = self.jobs.try_send(job) {
-            tracing::debug!(%error, "cannot queue a request for a coordinator");
-        }
-    }
 }
 
 #[cfg(test)]

@@ -46,6 +46,7 @@ fn name() -> ConsumerName {
 
 fn poll_mode(timeout_ms: u64) -> ConsumeMode {
     ConsumeMode::Poll(PollOptions {
+        token: None,
         number: None,
         timeout_ms: Some(timeout_ms),
         default_timeout_ms: 0,
@@ -113,6 +114,7 @@ impl Fixture {
         mode: ConsumeMode,
     ) -> OpResult<ConsumeOutcome> {
         let request = Consume {
+            attempt: None,
             name: name(),
             single_topic: None,
             mode,
@@ -153,7 +155,7 @@ async fn only_the_owner_may_use_a_consumer() {
         let errors = [
             fixture.consume(other, poll_mode(0)).await.err(),
             fixture.consume(other, ConsumeMode::Stream).await.err(),
-            ops.commit_consumer(other, name(), OffsetsToCommit::Delivered)
+            ops.commit_consumer(other, name(), OffsetsToCommit::Delivered, None)
                 .await
                 .err(),
             ops.seek_consumer(other, name(), Vec::new()).await.err(),
@@ -222,7 +224,7 @@ async fn no_offset_is_committed_without_read_on_its_topic() {
     assert_eq!(fixture.poll(alice, 0).await, Ok(1));
     fixture.broker.deny("alice", Operation::Read, TOPIC);
     let error = ops
-        .commit_consumer(alice, name(), OffsetsToCommit::Delivered)
+        .commit_consumer(alice, name(), OffsetsToCommit::Delivered, None)
         .await
         .unwrap_err();
     assert_eq!(error.code, KafkaError::TopicAuthorizationFailed);
@@ -242,7 +244,10 @@ async fn idle_poll_and_stream_end_as_soon_as_a_permission_is_lost() {
 
         let fixture = Fixture::new(AuthorizerMode::Enforce).await;
         let outcome = fixture.consume(&fixture.alice, ConsumeMode::Stream).await;
-        let Ok(ConsumeOutcome::Stream(stream)) = outcome else {
+        let Ok(ConsumeOutcome::Stream {
+            records: stream, ..
+        }) = outcome
+        else {
             panic!("{outcome:?}");
         };
         let mut items = stream.into_items();

@@ -10,42 +10,41 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use trimaran_api::headers;
 use trimaran_api::rpc::{CallError, Response};
+use trimaran_coordinator::{DeliveryId, ReadAttempt, ReadKind};
 use trimaran_metadata::MetadataVersion;
-use trimaran_transport::{Body, Peer};
+use trimaran_transport::Body;
 use trimaran_types::limits::{LONG_POLL_MS_MAX, READ_BYTES_MAX};
 use trimaran_types::{KafkaError, LeaderEpoch, TopicName};
 
 use super::access::require_read;
 use super::poll::ConsumerPoll;
 use super::stream::RecordStream;
+use super::verdicts::VerdictGuard;
 use super::{ConsumerName, LocalConsumer, RecordFormat};
+use crate::coordinators::groups::CoordinationError;
 use crate::coordinators::groups::CoordinatorHandle;
-use crate::coordinators::groups::http_consumers::requests::{PlanRead, StartNewPoll};
+use crate::coordinators::groups::http_consumers::requests::PlanRead;
 use crate::ops::forwarding::{RESPONSE_TIMEOUT, RemoteCoordinator, STREAM_TIMEOUT, may_forward};
 use crate::ops::records::json::{EmbeddedFormat, JsonEncoder};
 use crate::ops::security::Access;
 use crate::ops::{App, OpError, OpResult, Ops, RequestContext};
 use crate::response_body::budgeted_body;
 
-/// A client that closes its write half this soon after its request still waits for the response, as
-/// `nc -N` does. One that closes it later has given up. TCP cannot distinguish the two.
-const HALF_CLOSE_WINDOW: Duration = Duration::from_millis(100);
-/// How long a poll with a used number waits for its connection to close. It covers one
-/// retransmission of the last packet.
-const REPEATED_POLL_DELAY: Duration = Duration::from_millis(500);
-
 /// A request for a consumer's next records.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Consume {
     pub(crate) name: ConsumerName,
     /// The only topic that the consumer may read. A consumer without a subscription is subscribed
     /// to it first, and the records of a poll omit their topic, timestamp and headers.
     pub(crate) single_topic: Option<TopicName>,
     pub(crate) mode: ConsumeMode,
+    /// Set by a broker that forwards the request and reports the verdict. Earlier releases do neither.
+    #[serde(default)]
+    pub(crate) attempt: Option<ReadAttempt>,
 }
 
 /// How the client receives records.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum ConsumeMode {
     /// In one response. A poll acknowledges the records of the previous poll.
     Poll(PollOptions),
@@ -54,11 +53,14 @@ pub(crate) enum ConsumeMode {
 }
 
 /// The parameters of one poll.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PollOptions {
     /// The client's number for this poll. A poll that repeats the previous number receives the same
     /// records again.
     pub(crate) number: Option<u64>,
+    /// The token of the last response that the client has. It takes precedence over `number`.
+    #[serde(skip)]
+    pub(crate) token: Option<DeliveryId>,
     /// How long to wait for records, in milliseconds. It overrides the consumer's setting.
     pub(crate) timeout_ms: Option<u64>,
     /// How long to wait if the consumer has no such setting either, in milliseconds.
@@ -72,15 +74,21 @@ pub(crate) struct PollOptions {
 /// The result of [`Ops::consume`].
 #[derive(Debug)]
 pub(crate) enum ConsumeOutcome {
-    /// The records of a poll. The positions have advanced over them.
+    /// The records of a poll.
     Records {
         format: RecordFormat,
         /// A JSON array, which is empty if no record arrived in time.
         json: Body,
         /// The size of `json` in bytes.
         length: u64,
+        /// `None` if the coordinator runs an earlier release.
+        token: Option<DeliveryId>,
     },
-    Stream(RecordStream),
+    Stream {
+        records: RecordStream,
+        /// The id of the first delivery; `None` if the coordinator runs an earlier release.
+        token: Option<DeliveryId>,
+    },
     Rejected(ConsumeRejection),
 }
 
@@ -99,6 +107,20 @@ impl Consume {
 
     fn authorize(&self, access: &Access<'_>) -> OpResult<()> {
         require_read(access, &self.name.group, &self.single_topic)
+    }
+
+    const fn kind(&self) -> ReadKind {
+        match self.mode {
+            ConsumeMode::Poll(PollOptions {
+                token: Some(token), ..
+            }) => ReadKind::Token(token),
+            ConsumeMode::Poll(PollOptions {
+                number: Some(number),
+                ..
+            }) => ReadKind::Numbered(number),
+            ConsumeMode::Poll(_) => ReadKind::Plain,
+            ConsumeMode::Stream => ReadKind::Stream,
+        }
     }
 }
 
@@ -119,47 +141,102 @@ impl Ops {
     ) -> OpResult<ConsumeOutcome> {
         self.reject_unidentified_relay()?;
         request.authorize(&self.access(context))?;
-        // A client that numbers its polls retries them, and a delayed attempt that it has given up
-        // arrives together with the end of its connection.
-        let may_half_close = !matches!(&request.mode, ConsumeMode::Poll(it) if it.number.is_some());
-        let read = self.consume_at_coordinator(context, app, request);
-        cancel_on_disconnect(&context.connection, may_half_close, Box::pin(read)).await
+        // Dropping a forwarded request cancels it at the coordinator too.
+        let read = Box::pin(self.consume_at_coordinator(context, app, &request));
+        if !context.connection.has_closed()
+            && let Some(result) = context.connection.while_open(read).await
+        {
+            return result;
+        }
+        // The client has given up, or has only closed its write half. Without a token, nothing shows which.
+        let ConsumeMode::Poll(options @ PollOptions { token: Some(_), .. }) = &request.mode else {
+            let message = "the client closed its connection during the poll; keep it open until the response arrives, or poll with ?token=";
+            return Err(OpError::new(KafkaError::NetworkException, message));
+        };
+        let mode = ConsumeMode::Poll(PollOptions {
+            timeout_ms: Some(0),
+            ..options.clone()
+        });
+        Box::pin(self.consume_at_coordinator(
+            context,
+            app,
+            &Consume {
+                mode,
+                ..request.clone()
+            },
+        ))
+        .await
     }
 
     async fn consume_at_coordinator(
         &self,
         context: &RequestContext,
         app: &Arc<App>,
-        mut request: Consume,
+        request: &Consume,
     ) -> OpResult<ConsumeOutcome> {
-        if !may_forward(context) {
-            let coordinator = self.local_coordinator(&request.name.group)?;
-            return Box::pin(start_read(self, context, app, coordinator, &request)).await;
-        }
-        let timeout = match &mut request.mode {
-            ConsumeMode::Poll(options) => {
-                // If the coordinator's response is lost, the retry repeats the number, so that the
-                // records are delivered again instead of being acknowledged.
-                options.number.get_or_insert_with(rand::random);
-                // A coordinator of an earlier release could not parse the request otherwise.
-                if self.with_image(|image| image.metadata_version() < MetadataVersion::V5) {
-                    (options.accepted_formats).retain(|format| !format.uses_schemas());
-                }
-                RESPONSE_TIMEOUT
-            }
-            ConsumeMode::Stream => STREAM_TIMEOUT,
-        };
-        let request = &request;
         let run_locally =
-            |coordinator| Box::pin(start_read(self, context, app, coordinator, request));
+            |coordinator| Box::pin(self.read_and_report(context, app, coordinator, request));
+        if !may_forward(context) {
+            return run_locally(self.local_coordinator(&request.name.group)?).await;
+        }
+        let number = rand::random();
         let forward = |coordinator: RemoteCoordinator| async move {
+            let (attempt, guard) = self.new_attempt(context, request);
+            let mut forwarded = Consume {
+                attempt: Some(attempt),
+                ..request.clone()
+            };
+            let mut timeout = STREAM_TIMEOUT;
+            if let ConsumeMode::Poll(options) = &mut forwarded.mode {
+                // A coordinator of an earlier release recognises a retry only by its number, and may be unable
+                // to parse the formats with a schema.
+                options.number.get_or_insert(number);
+                if self.with_image(|image| image.metadata_version() < MetadataVersion::V5) {
+                    options
+                        .accepted_formats
+                        .retain(|format| !format.uses_schemas());
+                }
+                timeout = RESPONSE_TIMEOUT;
+            }
             let forwarded = coordinator
-                .request(Consume::NAME, context, request)
+                .request(Consume::NAME, context, &forwarded)
                 .timeout(timeout);
-            decode_outcome(context, app, self.forward(coordinator, forwarded).await?).await
+            let outcome =
+                decode_outcome(context, app, self.forward(coordinator, forwarded).await?).await?;
+            Ok(watch_outcome(guard, outcome))
         };
         self.retry_at_coordinator(request.name.group.as_str(), None, run_locally, forward)
             .await
+    }
+
+    fn new_attempt(
+        &self,
+        context: &RequestContext,
+        request: &Consume,
+    ) -> (ReadAttempt, VerdictGuard) {
+        let (id, kind) = (DeliveryId(rand::random()), request.kind());
+        let guard = VerdictGuard {
+            ops: self.clone(),
+            name: request.name.clone(),
+            client: context.connection.clone(),
+            id: kind.needs_verdict().then_some(id),
+        };
+        (ReadAttempt { id, kind }, guard)
+    }
+
+    async fn read_and_report(
+        &self,
+        context: &RequestContext,
+        app: &Arc<App>,
+        coordinator: CoordinatorHandle,
+        request: &Consume,
+    ) -> OpResult<ConsumeOutcome> {
+        let consumer = LocalConsumer::new(self, context, &coordinator, &request.name);
+        if let Some(attempt) = request.attempt {
+            return start_read(app, consumer, request, attempt).await;
+        }
+        let (attempt, guard) = self.new_attempt(context, request);
+        watch_outcome(guard, start_read(app, consumer, request, attempt).await)
     }
 
     /// Runs an [`Ops::consume`] that another broker has forwarded, once and only on this broker.
@@ -175,37 +252,49 @@ impl Ops {
     ) -> OpResult<ConsumeOutcome> {
         self.recheck_access(context, |access| request.authorize(access))?;
         let coordinator = self.addressed_coordinator(&request.name.group, leader_epoch)?;
-        Box::pin(start_read(self, context, app, coordinator, request)).await
+        Box::pin(self.read_and_report(context, app, coordinator, request)).await
     }
 }
 
-/// Cancels a read whose client has given up, so that no position advances over records that arrive
-/// later. Dropping a forwarded request cancels it at the coordinator too.
-async fn cancel_on_disconnect(
-    client: &Peer,
-    may_half_close: bool,
-    mut read: impl Future<Output = OpResult<ConsumeOutcome>> + Unpin,
+/// Hands the guard to a response that needs a verdict.
+fn watch_outcome(
+    mut guard: VerdictGuard,
+    outcome: OpResult<ConsumeOutcome>,
 ) -> OpResult<ConsumeOutcome> {
-    let started = Instant::now();
-    let result = client.while_open(&mut read).await;
-    match result {
-        Some(result) => result,
-        None if may_half_close && started.elapsed() < HALF_CLOSE_WINDOW => read.await,
-        None => {
-            let message = "the client closed its connection during the poll; keep it open until the response arrives";
-            Err(OpError::new(KafkaError::NetworkException, message))
+    match outcome {
+        Ok(ConsumeOutcome::Records {
+            format,
+            json,
+            length,
+            token,
+        }) if token.is_some() && token == guard.id => {
+            let json = guard.watch_body(json, length);
+            Ok(ConsumeOutcome::Records {
+                format,
+                json,
+                length,
+                token,
+            })
+        }
+        Ok(ConsumeOutcome::Stream { records, token }) if token == guard.id => {
+            let records = guard.watch_stream(records);
+            Ok(ConsumeOutcome::Stream { records, token })
+        }
+        // After a timeout, the delivery may exist although its records are not sent.
+        Err(error) if error.is_retriable => Err(error),
+        outcome => {
+            guard.id = None;
+            outcome
         }
     }
 }
 
 async fn start_read(
-    ops: &Ops,
-    context: &RequestContext,
     app: &Arc<App>,
-    coordinator: CoordinatorHandle,
+    consumer: LocalConsumer<'_>,
     request: &Consume,
+    attempt: ReadAttempt,
 ) -> OpResult<ConsumeOutcome> {
-    let consumer = LocalConsumer::new(ops, context, &coordinator, &request.name);
     // This precedes the start of the read, which acknowledges the records of the previous poll.
     consumer.recheck_read(&consumer.require_owner().await?)?;
     if let Some(topic) = &request.single_topic
@@ -215,19 +304,18 @@ async fn start_read(
             ConsumeRejection::OtherSubscription,
         ));
     }
-    let ConsumeMode::Poll(options) = &request.mode else {
-        let plan = consumer.send(PlanRead::OpenStream).await?;
-        let stream = RecordStream::local(app, consumer, plan);
-        return Ok(ConsumeOutcome::Stream(stream));
+    let plan = loop {
+        match consumer.send(PlanRead::Start(attempt)).await {
+            Err(CoordinationError::VerdictPending) => consumer.await_verdict().await?,
+            result => break result?,
+        }
     };
-    let number = options.number;
-    let plan = if let Some(plan) = consumer.send(StartNewPoll { number }).await? {
-        plan
-    } else {
-        // This is a retry, or an abandoned attempt that the network has delayed. The coordinator
-        // cannot recognise all of the latter, so their closed connections get time to cancel them.
-        tokio::time::sleep(REPEATED_POLL_DELAY).await;
-        consumer.send(PlanRead::StartPoll { number }).await?
+    let ConsumeMode::Poll(options) = &request.mode else {
+        let records = RecordStream::local(app, consumer, attempt, plan);
+        return Ok(ConsumeOutcome::Stream {
+            records,
+            token: Some(attempt.id),
+        });
     };
     let format = plan.settings.format;
     if !options.accepted_formats.contains(&format) {
@@ -240,7 +328,8 @@ async fn start_read(
     let poll = ConsumerPoll {
         app,
         consumer,
-        reader: plan.reader.clone(),
+        attempt,
+        delivery: attempt.id,
         encoder: JsonEncoder {
             format: embedded_format(format),
             is_v1: request.single_topic.is_some(),
@@ -250,11 +339,28 @@ async fn start_read(
         bytes_min: plan.settings.fetch_min_bytes.unwrap_or(1).max(1),
         deadline: Instant::now() + Duration::from_millis(wait_ms.min(LONG_POLL_MS_MAX)),
     };
-    let (json, share) = poll.next_records(plan).await?;
+    let (length, json, token) = match poll.next_records(plan).await {
+        Ok(it) => (
+            it.json.len() as u64,
+            budgeted_body(it.json.into(), it.share),
+            it.token,
+        ),
+        // A client may send several plain polls at once, and the latest gets the records. The others wait, so
+        // that they do not replace each other in a busy loop.
+        Err(error)
+            if attempt.kind == ReadKind::Plain
+                && error == CoordinationError::ReaderReplaced.into() =>
+        {
+            tokio::time::sleep_until(poll.deadline).await;
+            (2, Body::from("[]"), DeliveryId::START)
+        }
+        Err(error) => return Err(error),
+    };
     Ok(ConsumeOutcome::Records {
         format,
-        length: json.len() as u64,
-        json: budgeted_body(json.into(), share),
+        json,
+        length,
+        token: Some(token),
     })
 }
 
@@ -268,13 +374,17 @@ async fn decode_outcome(
         let result: OpResult<ConsumeRejection> = response.buffer().await?.msgpack()?;
         return Ok(result.map(ConsumeOutcome::Rejected));
     };
+    let token = response
+        .headers()
+        .get(headers::CONSUMER_TOKEN)
+        .and_then(|it| it.to_str().ok()?.parse().ok());
     if kind == RecordStream::NAME {
         let (client, budget) = (
             context.connection.clone(),
             app.response_memory(&context.principal),
         );
-        let stream = RecordStream::from_frames(response.into_body(), client, budget);
-        return Ok(Ok(ConsumeOutcome::Stream(stream)));
+        let records = RecordStream::from_frames(response.into_body(), client, budget);
+        return Ok(Ok(ConsumeOutcome::Stream { records, token }));
     }
     let format = RecordFormat::ALL.into_iter().find(|it| kind == it.name());
     let Some((format, length)) = format.zip(response.content_length()) else {
@@ -284,6 +394,7 @@ async fn decode_outcome(
         format,
         json: Body::from_stream(response.into_body()),
         length,
+        token,
     }))
 }
 

@@ -211,6 +211,7 @@ impl GroupOperation for DeleteConsumer {
             }
             consumer.deny_other_user(&owner)?;
         }
+        consumer.await_verdict().await?;
         Ok(consumer.send(Update::Delete).await?)
     }
 }
@@ -266,6 +267,7 @@ impl GroupOperation for ChangeSubscription {
                 return consumer.initialise_positions().await;
             }
             SubscriptionChange::Unsubscribe => {
+                consumer.await_verdict().await?;
                 return Ok(consumer.send(Update::Unsubscribe).await?);
             }
         }

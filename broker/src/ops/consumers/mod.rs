@@ -4,7 +4,7 @@
 //! group, and only the principal that created the consumer may request it; see `access`.
 //!
 //! Reading order: `instances` (creation and subscription), `positions` (seeks and commits),
-//! `consume` (the start of a read), `poll`, `stream`.
+//! `consume` (the start of a read), `poll`, `stream`, `verdicts`.
 
 mod access;
 mod consume;
@@ -12,6 +12,7 @@ mod instances;
 mod poll;
 mod positions;
 mod stream;
+mod verdicts;
 
 #[cfg(test)]
 mod access_test;
@@ -35,7 +36,8 @@ pub(crate) use positions::{
     CommitConsumer, FetchConsumerOffsets, OffsetsToCommit, SeekConsumer, SeekTarget,
 };
 pub(crate) use stream::{RecordStream, StreamItem};
-pub(crate) use trimaran_coordinator::{GroupId, MemberId};
+pub(crate) use trimaran_coordinator::{DeliveryId, GroupId, MemberId};
+pub(crate) use verdicts::JudgeDelivery;
 
 /// A consumer whose group this broker coordinates, and the caller who uses it.
 #[derive(Debug, Clone, Copy)]
@@ -62,15 +64,14 @@ impl<'a> LocalConsumer<'a> {
     }
 
     async fn send<A: ConsumerAction>(self, action: A) -> Result<A::Response, CoordinationError> {
-        self.coordinator.send(self.request(action)).await
-    }
-
-    fn request<A>(self, action: A) -> ConsumerRequest<A> {
-        ConsumerRequest {
-            name: self.name.clone(),
-            caller: caller_identity(self.context),
-            action,
-        }
+        let (name, caller) = (self.name.clone(), caller_identity(self.context));
+        self.coordinator
+            .send(ConsumerRequest {
+                name,
+                caller,
+                action,
+            })
+            .await
     }
 }
 

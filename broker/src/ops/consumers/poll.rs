@@ -7,21 +7,19 @@
 //! The caller's permissions are checked before and after every wait, and a wait ends as soon as an
 //! ACL change takes one of them away.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::Instant;
 use trimaran_api::replica::Isolation;
+use trimaran_coordinator::{DeliveryId, DeliveryRanges, OffsetRange, ReadAttempt};
 use trimaran_types::limits::READ_BYTES_MAX;
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::LocalConsumer;
-use crate::coordinators::groups::http_consumers::requests::{Advance, PlanRead, Update};
-use crate::coordinators::groups::{
-    CoordinationError, PositionAdvance, ReadPlan, ReadPosition, ReaderId,
-};
+use crate::coordinators::groups::http_consumers::requests::{Deliver, PlanRead, Update};
+use crate::coordinators::groups::{ReadPlan, ReadPosition};
 use crate::ops::groups::is_denial;
 use crate::ops::records::json::{JsonEncoder, append_json_array};
 use crate::ops::records::{PartitionRead, RecordPage};
@@ -43,7 +41,9 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 pub(super) struct ConsumerPoll<'a> {
     pub(super) app: &'a App,
     pub(super) consumer: LocalConsumer<'a>,
-    pub(super) reader: ReaderId,
+    pub(super) attempt: ReadAttempt,
+    /// The id of the delivery that the poll creates if it finds records.
+    pub(super) delivery: DeliveryId,
     pub(super) encoder: JsonEncoder,
     /// The consumer's isolation level.
     pub(super) isolation: Isolation,
@@ -58,68 +58,35 @@ pub(super) struct ConsumerPoll<'a> {
 #[derive(Default)]
 struct CollectedRecords {
     /// One JSON array per partition read, in read order.
-    pages: Vec<(TopicIdPartition, Vec<u8>)>,
-    advance: BTreeMap<TopicIdPartition, PositionAdvance>,
+    pages: Vec<Vec<u8>>,
+    ranges: DeliveryRanges,
     bytes: usize,
     /// The first non-retriable error of a partition read.
     error: Option<OpError>,
 }
 
-/// Undoes a poll that is cancelled while it advances the positions. Otherwise the next poll would
-/// acknowledge records that were never sent. After a stream, the next read rewinds by itself.
-struct RewindOnCancel<'a> {
-    consumer: LocalConsumer<'a>,
-    /// `None` if there is nothing to undo.
-    reader: Option<&'a ReaderId>,
-}
-
-impl RewindOnCancel<'_> {
-    const fn disarm(&mut self) {
-        self.reader = None;
-    }
-}
-
-impl Drop for RewindOnCancel<'_> {
-    fn drop(&mut self) {
-        if let Some(reader) = self.reader {
-            let abandon = self.consumer.request(Update::AbandonRead(reader.clone()));
-            self.consumer.coordinator.send_detached(abandon);
-        }
-    }
+/// The response to a poll.
+pub(super) struct PolledRecords {
+    /// A JSON array, which is empty if no record arrived before the deadline.
+    pub(super) json: Vec<u8>,
+    pub(super) share: ByteShare,
+    pub(super) token: DeliveryId,
 }
 
 /// The result of reading one partition: its id, the start offset and the page.
 type PageResult = (TopicIdPartition, Offset, OpResult<RecordPage>);
 
 impl ConsumerPoll<'_> {
-    /// Returns a JSON array of records and its share of the response budget. The array is empty if
-    /// no record arrived before the deadline.
-    pub(super) async fn next_records(&self, mut plan: ReadPlan) -> OpResult<(Vec<u8>, ByteShare)> {
-        let poll_lock = std::sync::Arc::clone(&plan.poll_lock);
-        let uncontended = poll_lock.try_lock();
-        let is_plan_current = uncontended.is_ok();
-        let guard = match uncontended {
-            Ok(guard) => Some(guard),
-            Err(_) => tokio::time::timeout_at(self.deadline, poll_lock.lock())
-                .await
-                .ok(),
-        };
-        if !is_plan_current {
-            self.consumer.recheck_read(&plan.topics)?;
-            if guard.is_none() {
-                self.finish_empty().await?;
-                return Ok((
-                    b"[]".to_vec(),
-                    self.app
-                        .response_memory(&self.consumer.context.principal)
-                        .share(),
-                ));
-            }
-            // The request that held `poll_lock` may have moved the positions.
-            plan = self.next_plan().await?;
-        }
+    /// Waits for records until the deadline, and registers their delivery.
+    pub(super) async fn next_records(&self, mut plan: ReadPlan) -> OpResult<PolledRecords> {
         loop {
             self.consumer.recheck_read(&plan.topics)?;
+            if plan.is_blocked {
+                // If the consumer is gone, the next plan says so.
+                let _ = plan.changes.changed().await;
+                plan = self.next_plan().await?;
+                continue;
+            }
             if plan
                 .positions
                 .iter()
@@ -128,38 +95,32 @@ impl ConsumerPoll<'_> {
                 self.consumer.initialise_positions().await?;
                 plan = self.next_plan().await?;
             }
-            let collected = self.collect_records(&mut plan).await;
-            let is_expired = Instant::now() >= self.deadline;
-            let error = collected.error.clone();
-            match &error {
+            let mut collected = self.collect_records(&mut plan).await;
+            match &collected.error {
                 // The read has audited the denial already.
                 Some(error) if is_denial(error) => return Err(error.clone()),
                 _ => self.consumer.recheck_read(&plan.topics)?,
             }
-            let (json, share) = self.deliver(collected).await?;
-            if json.len() > b"[]".len() {
-                return Ok((json, share));
+            let has_records = !collected.pages.is_empty();
+            if !has_records && !collected.ranges.is_empty() {
+                self.consumer
+                    .send(Update::Skip(std::mem::take(&mut collected.ranges)))
+                    .await?;
             }
-            if is_expired && error.is_none() {
-                self.finish_empty().await?;
-                return Ok((json, share));
-            }
-            if let Some(error) = error {
+            if let Some(error) = collected.error.take().filter(|_| !has_records) {
                 self.reset_out_of_range(error).await?;
+            } else if (has_records || Instant::now() >= self.deadline)
+                && let Some(records) = self.deliver(collected).await?
+            {
+                return Ok(records);
             }
             plan = self.next_plan().await?;
         }
     }
 
-    /// Notifies the coordinator that the response has no records.
-    async fn finish_empty(&self) -> OpResult<()> {
-        let finish = Update::FinishEmptyRead(self.reader.clone());
-        Ok(self.consumer.send(finish).await?)
-    }
-
     /// Requests the plan for the next read from the coordinator.
     pub(super) async fn next_plan(&self) -> OpResult<ReadPlan> {
-        let next = PlanRead::Continue(self.reader.clone());
+        let next = PlanRead::Continue(self.attempt);
         Ok(self.consumer.send(next).await?)
     }
 
@@ -184,8 +145,8 @@ impl ConsumerPoll<'_> {
         self.read_available(&positions, &mut collected).await;
         while !collected.is_enough(self) && Instant::now() < self.deadline {
             for (position, next) in &mut positions {
-                if let Some(advance) = collected.advance.get(&position.id) {
-                    *next = advance.next_offset;
+                if let Some(range) = collected.ranges.get(&position.id) {
+                    *next = range.end;
                 }
             }
             let changed = plan.changes.changed();
@@ -234,19 +195,19 @@ impl ConsumerPoll<'_> {
         let wait = self.deadline.saturating_duration_since(Instant::now());
         let mut reads: FuturesUnordered<_> =
             self.partition_reads(positions, wait).into_iter().collect();
-        let before = collected.advance.clone();
+        let before = collected.ranges.clone();
         let give_up_at = self.deadline + DEADLINE_GRACE;
         while let Ok(Some(partition_read)) = tokio::time::timeout_at(give_up_at, reads.next()).await
         {
             collected.add_page(partition_read, self.bytes_max);
-            if collected.advance != before {
+            if collected.ranges != before {
                 break;
             }
         }
         while let Some(Some(partition_read)) = reads.next().now_or_never() {
             collected.add_page(partition_read, self.bytes_max);
         }
-        if collected.advance == before {
+        if collected.ranges == before {
             // There were no records or no reachable leader, so back off before the next attempt.
             tokio::time::sleep_until(self.deadline.min(Instant::now() + RETRY_BACKOFF)).await;
         }
@@ -291,50 +252,22 @@ impl ConsumerPoll<'_> {
         (position.id, from, page.await)
     }
 
-    /// Advances the consumer's position, and returns the records of the partitions for which the
-    /// coordinator accepts the advance.
-    ///
-    /// # Errors
-    /// Also fails if the response budget is exhausted. The position then stays unchanged, because
-    /// the consumer's next poll marks all records before its position as processed.
-    async fn deliver(&self, collected: CollectedRecords) -> OpResult<(Vec<u8>, ByteShare)> {
-        let mut json = b"[]".to_vec();
-        let bytes = collected.pages.iter().map(|(_, page)| page.len()).sum();
-        let share = reserve_response(
-            &self.app.response_memory(&self.consumer.context.principal),
-            bytes,
-        )
-        .map_err(OpError::relayed)?;
-        if collected.advance.is_empty() {
-            return Ok((json, share));
-        }
-        let advance: Vec<PositionAdvance> = collected.advance.into_values().collect();
-        let ids: Vec<_> = advance.iter().map(|advance| advance.id).collect();
-        let accepted: BTreeMap<_, _> = ids.into_iter().zip(self.advance(advance).await?).collect();
-        for (id, page) in collected.pages {
-            if accepted.get(&id) == Some(&true) {
+    /// Returns the response, unless the positions have moved since the records were read.
+    async fn deliver(&self, collected: CollectedRecords) -> OpResult<Option<PolledRecords>> {
+        let budget = self.app.response_memory(&self.consumer.context.principal);
+        let share = reserve_response(&budget, collected.bytes).map_err(OpError::relayed)?;
+        let deliver = Deliver {
+            attempt: self.attempt,
+            id: self.delivery,
+            ranges: collected.ranges,
+        };
+        Ok(self.consumer.send(deliver).await?.map(|token| {
+            let mut json = b"[]".to_vec();
+            for page in collected.pages {
                 append_json_array(&mut json, &page);
             }
-        }
-        Ok((json, share))
-    }
-
-    /// Advances the positions. After a timeout the coordinator may still do so, although the client receives an
-    /// error instead of the records, so the read is then undone.
-    async fn advance(&self, ranges: Vec<PositionAdvance>) -> Result<Vec<bool>, CoordinationError> {
-        let mut rewind = RewindOnCancel {
-            consumer: self.consumer,
-            reader: Some(&self.reader).filter(|reader| reader.is_polling()),
-        };
-        let reader = self.reader.clone();
-        let advanced = self.consumer.send(Advance { reader, ranges }).await;
-        rewind.disarm();
-        if matches!(advanced, Err(CoordinationError::TimedOut { .. })) {
-            let abandon = Update::AbandonRead(self.reader.clone());
-            // A queued job runs before the client's next request, even if this call times out as well.
-            let _ = self.consumer.send(abandon).await;
-        }
-        advanced
+            PolledRecords { json, share, token }
+        }))
     }
 
     /// Resets the position in each partition whose offset is out of range. Any other error is
@@ -381,7 +314,7 @@ impl CollectedRecords {
         if page.count == 0 {
             // Markers and batches emptied by compaction contain no visible records; skip them.
             if let Some(end) = page.end.filter(|end| *end > from) {
-                self.record_advance(id, from, end);
+                self.extend_range(id, from, end);
             }
             return;
         }
@@ -389,16 +322,14 @@ impl CollectedRecords {
             return;
         }
         self.bytes += page.encoded.len();
-        self.record_advance(id, from, page.next);
-        self.pages.push((id, page.encoded));
+        self.extend_range(id, from, page.next);
+        self.pages.push(page.encoded);
     }
 
-    fn record_advance(&mut self, id: TopicIdPartition, from: Offset, next: Offset) {
-        let advance = self.advance.entry(id).or_insert(PositionAdvance {
-            id,
-            from,
-            next_offset: next,
-        });
-        advance.next_offset = next;
+    fn extend_range(&mut self, id: TopicIdPartition, from: Offset, end: Offset) {
+        self.ranges
+            .entry(id)
+            .or_insert(OffsetRange::new(from, end))
+            .end = end;
     }
 }

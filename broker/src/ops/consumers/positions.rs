@@ -6,12 +6,12 @@ use trimaran_api::replica::{Isolation, TimestampQuery};
 use trimaran_security::acl::Operation;
 use trimaran_types::{Offset, Timestamp, TopicIdPartition, TopicPartition};
 
+use super::DeliveryId;
 use super::access::require_read;
 use super::{
     CommittedPosition, ConsumerName, GroupId, LocalConsumer, OffsetReset, PositionToCommit,
 };
 use crate::coordinators::groups::CoordinatorHandle;
-use crate::coordinators::groups::http_consumers::CommitId;
 use crate::coordinators::groups::http_consumers::requests::{
     GetCommitted, GetPartitionsWithoutStart, GetSettings, Update,
 };
@@ -74,9 +74,15 @@ impl Ops {
         context: &RequestContext,
         name: ConsumerName,
         offsets: OffsetsToCommit,
+        token: Option<DeliveryId>,
     ) -> OpResult<()> {
-        let id = Some(CommitId(rand::random()));
-        let operation = CommitConsumer { name, offsets, id };
+        let id = Some(rand::random());
+        let operation = CommitConsumer {
+            name,
+            offsets,
+            id,
+            token,
+        };
         self.run_at_coordinator(context, &operation).await
     }
 
@@ -164,7 +170,10 @@ pub(crate) struct CommitConsumer {
     offsets: OffsetsToCommit,
     /// Lets the coordinator recognise a retry. Brokers of earlier releases omit it.
     #[serde(default)]
-    id: Option<CommitId>,
+    id: Option<u64>,
+    /// The last response that a commit without offsets covers.
+    #[serde(default)]
+    token: Option<DeliveryId>,
 }
 
 impl GroupOperation for CommitConsumer {
@@ -195,7 +204,10 @@ impl GroupOperation for CommitConsumer {
         let commit = match &self.offsets {
             OffsetsToCommit::Delivered => {
                 require_on_topics(&ops.access(context), Operation::Read, &topics)?;
-                Update::CommitDelivered(self.id)
+                if self.token.is_none() {
+                    consumer.await_verdict().await?;
+                }
+                Update::CommitDelivered(self.id, self.token)
             }
             OffsetsToCommit::Positions(positions) => Update::CommitPositions(positions.clone()),
         };

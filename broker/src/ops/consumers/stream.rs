@@ -18,12 +18,13 @@ use futures_util::{Stream, StreamExt as _};
 use tokio::time::Instant;
 use trimaran_api::body::{from_msgpack, to_msgpack};
 use trimaran_api::replica::Isolation;
+use trimaran_coordinator::{DeliveryId, ReadAttempt};
 use trimaran_transport::{Peer, TransportError};
 
 use super::consume::embedded_format;
 use super::poll::ConsumerPoll;
 use super::{ConsumerName, LocalConsumer};
-use crate::coordinators::groups::{CoordinatorHandle, ReadPlan, ReaderId};
+use crate::coordinators::groups::{CoordinatorHandle, ReadPlan};
 use crate::ops::forwarding::STREAM_IDLE_TIMEOUT;
 use crate::ops::records::json::JsonEncoder;
 use crate::ops::{App, ByteBudget, ByteShare, OpError, OpResult, Ops, RequestContext};
@@ -44,8 +45,7 @@ const ERROR_FRAME: u8 = 2;
 /// One item of a [`RecordStream`].
 #[derive(Debug, PartialEq)]
 pub(crate) enum StreamItem {
-    /// A JSON array of records. The positions have advanced over them, so they must be sent: a
-    /// commit would otherwise cover records that the client never received.
+    /// A JSON array of records. The receiver must pass it to the connection at once, and as one chunk.
     Records(Bytes),
     /// No record has arrived for a while.
     KeepAlive,
@@ -56,7 +56,7 @@ pub(crate) enum StreamItem {
 /// An open stream. It ends after an error, such as the loss of a permission, or when the client
 /// closes its connection.
 pub(crate) struct RecordStream {
-    items: BoxStream<'static, io::Result<StreamItem>>,
+    pub(super) items: BoxStream<'static, io::Result<StreamItem>>,
 }
 
 impl fmt::Debug for RecordStream {
@@ -72,7 +72,12 @@ impl RecordStream {
     pub(crate) const NAME: &'static str = "stream";
 
     /// Streams the records of a consumer on this broker, starting with `plan`.
-    pub(super) fn local(app: &Arc<App>, consumer: LocalConsumer<'_>, plan: ReadPlan) -> Self {
+    pub(super) fn local(
+        app: &Arc<App>,
+        consumer: LocalConsumer<'_>,
+        attempt: ReadAttempt,
+        plan: ReadPlan,
+    ) -> Self {
         let session = Duration::from_millis(plan.settings.instance_timeout_ms);
         let reader = StreamReader {
             ops: consumer.ops.clone(),
@@ -80,7 +85,8 @@ impl RecordStream {
             app: Arc::clone(app),
             coordinator: consumer.coordinator.clone(),
             name: consumer.name.clone(),
-            id: plan.reader.clone(),
+            attempt,
+            delivery: attempt.id,
             encoder: JsonEncoder {
                 format: embedded_format(plan.settings.format),
                 is_v1: false,
@@ -149,7 +155,9 @@ struct StreamReader {
     app: Arc<App>,
     coordinator: CoordinatorHandle,
     name: ConsumerName,
-    id: ReaderId,
+    attempt: ReadAttempt,
+    /// The id of the next item with records.
+    delivery: DeliveryId,
     encoder: JsonEncoder,
     isolation: Isolation,
     /// The plan for the next read, if it is already known.
@@ -166,7 +174,8 @@ impl StreamReader {
         let poll = ConsumerPoll {
             app: &self.app,
             consumer: LocalConsumer::new(&self.ops, &self.context, &self.coordinator, &self.name),
-            reader: self.id.clone(),
+            attempt: self.attempt,
+            delivery: self.delivery,
             encoder: self.encoder,
             isolation: self.isolation,
             bytes_max: CHUNK_BYTES,
@@ -177,12 +186,12 @@ impl StreamReader {
             Some(plan) => plan,
             None => poll.next_plan().await?,
         };
-        let (array, share) = poll.next_records(plan).await?;
-        if array == b"[]" {
+        let records = poll.next_records(plan).await?;
+        if records.token != self.delivery {
             return Ok(StreamItem::KeepAlive);
         }
-        self.share = Some(share);
-        Ok(StreamItem::Records(array.into()))
+        (self.share, self.delivery) = (Some(records.share), self.delivery.next());
+        Ok(StreamItem::Records(records.json.into()))
     }
 }
 
@@ -262,8 +271,7 @@ impl FrameReader {
     }
 }
 
-/// Reserves memory for a frame. It waits instead of failing, because the consumer's positions have
-/// already advanced over the frame's records.
+/// Reserves memory for a frame. It waits, because a failure would end the stream.
 async fn wait_for_share(budget: &Arc<ByteBudget>, bytes: usize) -> ByteShare {
     loop {
         if let Ok(share) = reserve_response(budget, bytes) {

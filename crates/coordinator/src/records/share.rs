@@ -1,5 +1,5 @@
 //! The records of share groups. Their keys start with a version that Kafka does not use, so Kafka's
-//! tools skip them. `docs/formats.md` has the layout.
+//! tools skip them. `docs/internals/formats.md` has the layout.
 
 use trimaran_types::{MonotonicTime, Offset, PartitionIndex, Timestamp, TopicIdPartition};
 

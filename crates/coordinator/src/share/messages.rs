@@ -20,7 +20,7 @@ pub const DELAY_MS_MAX: u32 = 24 * 60 * 60 * 1_000;
 pub struct Holder(pub u64);
 
 /// Consecutive offsets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct OffsetRange {
     /// The first offset.
     pub first: Offset,

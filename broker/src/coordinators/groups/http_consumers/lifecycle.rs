@@ -3,15 +3,19 @@
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
+use trimaran_coordinator::CheckpointDue;
 use trimaran_coordinator::Subscription;
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
-use super::consumer::{ConsumerSubscription, HttpConsumer, ReaderKind};
+use super::consumer::{ConsumerSubscription, HttpConsumer};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, stored};
 use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::groups::shard::Shard;
 use crate::coordinators::runtime::CoordinationError;
+
+/// How long the checkpoint of a verdict waits, so that it can share the write of the client's next request.
+const CHECKPOINT_DELAY_MS: u64 = 20;
 
 /// Whether a consumer has reached its target assignment, and a way to wait for it.
 #[derive(Debug)]
@@ -54,8 +58,7 @@ impl Shard {
     /// # Errors
     /// Fails if the consumer does not exist.
     pub(crate) fn delete_consumer(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        self.touch_consumer(name)?;
-        self.begin_read(name, ReaderKind::Polls, None);
+        self.touch_consumer(name)?.progress.stop();
         self.auto_commit(name, &|_| true);
         self.remove_consumer(name);
         Ok(())
@@ -109,8 +112,7 @@ impl Shard {
 
     /// Removes a consumer's subscription or manual assignment.
     pub(crate) fn unsubscribe(&mut self, name: &ConsumerName) -> Result<(), CoordinationError> {
-        self.touch_consumer(name)?;
-        self.begin_read(name, ReaderKind::Polls, None);
+        self.touch_consumer(name)?.progress.stop();
         self.auto_commit(name, &|_| true);
         self.leave(name);
         self.set_subscription(name, ConsumerSubscription::Unsubscribed)?;
@@ -136,7 +138,7 @@ impl Shard {
         self.auto_commit(name, &|_| true);
         self.add_partitions(name, &partitions);
         let consumer = self.touch_consumer(name)?;
-        consumer.positions.retain(|id, _| partitions.contains(id));
+        consumer.progress.retain(|id| partitions.contains(id));
         consumer.subscription = if partitions.is_empty() {
             ConsumerSubscription::Unsubscribed
         } else {
@@ -168,12 +170,7 @@ impl Shard {
         &mut self,
         name: &ConsumerName,
     ) -> Result<Vec<TopicPartition>, CoordinationError> {
-        let assigned: Vec<_> = self
-            .touch_consumer(name)?
-            .positions
-            .keys()
-            .copied()
-            .collect();
+        let assigned: Vec<_> = self.touch_consumer(name)?.progress.partitions().collect();
         Ok(assigned
             .into_iter()
             .filter_map(|id| self.resolve_partition(id))
@@ -231,11 +228,40 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        for held in consumer.positions.values_mut() {
-            held.checkpointed_offset = held.processed_offset;
-        }
+        consumer.checkpoint_at = None;
         let record = stored::record(name, consumer);
         self.write(vec![record]);
+    }
+
+    /// Writes or schedules the checkpoint that a change of the consumer's progress needs.
+    pub(super) fn checkpoint_if_due(&mut self, name: &ConsumerName) {
+        let Some(consumer) = self.consumers.get_mut(name) else {
+            return;
+        };
+        match consumer.progress.checkpoint_due() {
+            CheckpointDue::Now => self.checkpoint(name),
+            CheckpointDue::Soon if consumer.checkpoint_at.is_none() => {
+                let deadline = *consumer
+                    .checkpoint_at
+                    .insert(self.now.plus_ms(CHECKPOINT_DELAY_MS));
+                self.consumers.deferred.push_back((deadline, name.clone()));
+            }
+            _ => {}
+        }
+    }
+
+    pub(in crate::coordinators::groups) fn write_deferred_checkpoints(&mut self) {
+        while let Some((deadline, name)) =
+            self.consumers.deferred.pop_front_if(|it| it.0 <= self.now)
+        {
+            if self
+                .consumers
+                .get(&name)
+                .is_some_and(|it| it.checkpoint_at == Some(deadline))
+            {
+                self.checkpoint(&name);
+            }
+        }
     }
 
     fn remove_consumer(&mut self, name: &ConsumerName) {
@@ -249,7 +275,7 @@ impl Shard {
     pub(in crate::coordinators::groups) fn expire_consumers(&mut self) {
         if self
             .consumers
-            .next_expiry()
+            .next_expiry
             .is_none_or(|deadline| deadline > self.now)
         {
             return;
@@ -259,7 +285,7 @@ impl Shard {
             let Some(consumer) = self.consumers.get_mut(&name) else {
                 continue;
             };
-            if consumer.poll_lock.try_lock().is_err() {
+            if !consumer.changes.is_closed() && !consumer.progress.is_streaming() {
                 // A poll is in progress.
                 consumer.used_at = now;
             }
@@ -293,7 +319,7 @@ impl Shard {
                 let partitions = partitions.clone();
                 self.add_partitions(&name, &partitions);
             } else if consumer.subscription == ConsumerSubscription::Unsubscribed {
-                consumer.restored = None;
+                self.add_partitions(&name, &BTreeSet::new());
             } else if let Err(error) = self.send_heartbeat(&name) {
                 tracing::warn!(
                     %error,

@@ -1,16 +1,15 @@
 //! Group membership of HTTP consumers, whose heartbeats the coordinator sends on their behalf.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use trimaran_coordinator::{
-    Client, CommittedOffset, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch,
-    MemberId,
+    Client, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId,
 };
 use trimaran_types::TopicIdPartition;
 
 use super::ConsumerName;
-use super::consumer::{Checkpoint, ConsumerSubscription};
-use super::position::HeldPosition;
+use super::consumer::{ConsumerSubscription, HttpConsumer};
 use crate::coordinators::groups::shard::Shard;
 
 /// The client host reported for HTTP consumers, whose requests may come from any address.
@@ -72,7 +71,7 @@ impl Shard {
                 ) if request.epoch != MemberEpoch::JOIN => {
                     if let Some(consumer) = self.consumers.get_mut(name) {
                         consumer.epoch = None;
-                        let revoked: Vec<_> = consumer.positions.keys().copied().collect();
+                        let revoked: Vec<_> = consumer.progress.partitions().collect();
                         self.revoke(name, &revoked);
                     }
                 }
@@ -98,7 +97,7 @@ impl Shard {
                 host: HTTP_HOST.to_owned(),
             },
             subscription: Some(subscription.clone()),
-            owned: Some(consumer.positions.keys().copied().collect()),
+            owned: Some(consumer.progress.partitions().collect()),
             rebalance_timeout_ms: Some(consumer.session_timeout_ms()),
             session_timeout_ms: Some(consumer.session_timeout_ms()),
             assignor: None,
@@ -129,10 +128,9 @@ impl Shard {
         consumer.last_heartbeat_at = now;
         let assigned: BTreeSet<TopicIdPartition> = reply.assignment.iter().copied().collect();
         let revoked: Vec<_> = consumer
-            .positions
-            .keys()
+            .progress
+            .partitions()
             .filter(|id| !assigned.contains(id))
-            .copied()
             .collect();
         if !revoked.is_empty() {
             self.auto_commit(name, &|id| !assigned.contains(id));
@@ -147,55 +145,35 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        for id in partitions {
-            let held = consumer.positions.remove(id);
-            if let Some(end) = held.and_then(|held| held.uncommitted_end()) {
-                consumer.require_commit_up_to(*id, end);
-            }
-        }
-        let topics = &self.image.topics;
+        partitions
+            .iter()
+            .for_each(|id| consumer.progress.revoke(*id));
         consumer
-            .revoked
-            .retain(|id, _| topics.get(id.topic_id).is_some());
+            .progress
+            .retain(|id| self.image.topics.get(id.topic_id).is_some());
         consumer.notify_changed();
-        // An older checkpoint would restore stale positions if the partitions came back.
         self.checkpoint(name);
     }
 
-    /// Gives a consumer those of `partitions` that it does not hold yet. They start at the group's committed
-    /// offsets, except that the first assignment after a load continues from the checkpoint.
+    /// Gives a consumer those of `partitions` that it does not hold yet.
     pub(super) fn add_partitions(
         &mut self,
         name: &ConsumerName,
         partitions: &BTreeSet<TopicIdPartition>,
     ) {
-        let Some(consumer) = self.consumers.get_mut(name) else {
-            return;
+        let holds_all =
+            |consumer: &HttpConsumer| partitions.iter().all(|id| consumer.progress.holds(*id));
+        let committed = match self.consumers.get(name).is_none_or(holds_all) {
+            true => BTreeMap::new(),
+            false => self.committed_by_id(&name.group),
         };
-        let checkpoint = consumer.restored.take();
-        let mut added = partitions.clone();
-        added.retain(|id| !consumer.positions.contains_key(id));
-        consumer.notify_changed();
-        // The checkpoint may name partitions that were reassigned while no coordinator was running.
-        let delivered = checkpoint
-            .iter()
-            .flat_map(|it| it.delivered.iter().flatten());
-        let revoked = delivered.filter(|(id, _)| !partitions.contains(id));
-        consumer.revoked.extend(revoked);
-        if added.is_empty() {
-            return;
-        }
-        let committed = self.committed_by_id(&name.group);
-        let Some(consumer) = self.consumers.get_mut(name) else {
-            return;
-        };
-        for id in added {
-            let committed = committed.get(&id);
-            let held = match &checkpoint {
-                Some(checkpoint) => restore_position(checkpoint, id, committed),
-                None => HeldPosition::starting_at(committed.map(|it| it.next_offset)),
-            };
-            consumer.positions.insert(id, held);
+        if let Some(consumer) = self.consumers.get_mut(name) {
+            consumer.progress.assign(partitions, |id| {
+                committed
+                    .get(&id)
+                    .map(|it| (it.next_offset, it.committed_at))
+            });
+            consumer.notify_changed();
         }
     }
 
@@ -204,9 +182,7 @@ impl Shard {
         let Some(consumer) = self.consumers.get_mut(name) else {
             return;
         };
-        consumer.positions.clear();
-        consumer.revoked.clear();
-        consumer.restored = None;
+        consumer.progress.retain(|_| false);
         consumer.notify_changed();
         if !matches!(consumer.subscription, ConsumerSubscription::Topics(_)) {
             return;
@@ -226,35 +202,4 @@ impl Shard {
         }
         self.reconcile_http_consumers(&name.group);
     }
-}
-
-/// Continues a partition from the checkpoint, or from the group's committed offset if that is newer.
-fn restore_position(
-    checkpoint: &Checkpoint,
-    id: TopicIdPartition,
-    committed: Option<&CommittedOffset>,
-) -> HeldPosition {
-    let mut held = HeldPosition::starting_at(committed.map(|it| it.next_offset));
-    let processed = checkpoint.processed.get(&id).copied();
-    // Every commit of the consumer is checkpointed. A newer commit therefore comes from another consumer, or from
-    // a coordinator of an earlier release, which does not record deliveries.
-    let is_outdated =
-        processed.is_some() && committed.is_some_and(|it| it.committed_at > checkpoint.written_at);
-    if let Some(processed) = processed.filter(|_| !is_outdated) {
-        held.seek(processed);
-        held.checkpointed_offset = Some(processed);
-    }
-    match checkpoint.delivered.as_ref().filter(|_| !is_outdated) {
-        Some(delivered) => {
-            if let Some(position) = delivered.get(&id) {
-                held.position = Some(*position);
-                held.has_uncommitted_records = true;
-            }
-        }
-        None => {
-            held.is_position_uncertain = true;
-            held.has_uncommitted_records = held.processed_offset > held.committed_offset;
-        }
-    }
-    held
 }

@@ -10,9 +10,8 @@
 //! group, and every later member sees it. A *checkpoint* stores the consumer instance with its
 //! positions, and is used only to resume that instance on another coordinator.
 //!
-//! A poll acknowledges the records of the previous poll, and automatic commits cover only
-//! acknowledged records. A stream acknowledges nothing, so its records are committed only on
-//! request.
+//! The rules for positions and deliveries are in [`trimaran_coordinator::ConsumerProgress`]. This module
+//! connects them to the group, the clock and the log.
 
 mod consumer;
 mod lifecycle;
@@ -21,15 +20,14 @@ mod membership;
 mod model_test;
 mod offsets;
 mod owner;
-mod poll_numbers;
-mod poll_responses;
-mod position;
+
 mod reading;
 pub(crate) mod requests;
 mod settings;
 pub(super) mod stored;
 
 use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 use trimaran_coordinator::GroupId;
@@ -39,12 +37,12 @@ use consumer::HttpConsumer;
 
 use crate::coordinators::runtime::CoordinationError;
 
-pub(crate) use consumer::{ConsumerSubscription, ReaderId};
+pub(crate) use consumer::ConsumerSubscription;
 pub(crate) use lifecycle::AssignmentStatus;
 pub(crate) use membership::HTTP_HOST;
-pub(crate) use offsets::{CommitId, CommittedPosition, PositionToCommit};
+pub(crate) use offsets::{CommittedPosition, PositionToCommit};
 pub(crate) use owner::ConsumerScope;
-pub(crate) use reading::{PositionAdvance, ReadPlan, ReadPosition};
+pub(crate) use reading::{ReadPlan, ReadPosition};
 pub(crate) use settings::{ConsumerSettings, OffsetReset, RecordFormat};
 
 /// Maximum number of consumers per partition of `__consumer_offsets`.
@@ -63,6 +61,8 @@ pub(super) struct HttpConsumers {
     recently_used: Vec<ConsumerName>,
     /// A lower bound of the next expiry time.
     next_expiry: Option<MonotonicTime>,
+    /// The consumers whose checkpoint was put off, each with its deadline, earliest first.
+    deferred: VecDeque<(MonotonicTime, ConsumerName)>,
 }
 
 /// The name of an HTTP consumer.
@@ -157,9 +157,11 @@ impl HttpConsumers {
         removed
     }
 
-    /// Returns the earliest time at which a consumer may expire.
-    pub(super) const fn next_expiry(&self) -> Option<MonotonicTime> {
-        self.next_expiry
+    /// Returns the earliest time at which a consumer may expire or needs a checkpoint.
+    pub(super) fn next_deadline(&self) -> Option<MonotonicTime> {
+        self.deferred
+            .front()
+            .map_or(self.next_expiry, |it| earlier(self.next_expiry, it.0))
     }
 
     /// Recomputes the earliest expiry time. Later requests can only postpone it.

@@ -10,12 +10,15 @@ use std::sync::Arc;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use trimaran_api::replica::Isolation;
+use trimaran_coordinator::{
+    CheckpointDue, DeliveryId, DeliveryRanges, OffsetRange, ReadAttempt, ReadKind, Verdict,
+};
 use trimaran_coordinator::{EncodedRecord, GroupId, Subscription};
 use trimaran_types::{KafkaError, MonotonicTime, Offset, Timestamp, TopicIdPartition, TopicName};
 
+use super::requests::{ConsumerAction, Deliver};
 use super::{
-    CommitId, ConsumerName, ConsumerSettings, OffsetReset, PositionAdvance, PositionToCommit,
-    ReadPlan, ReaderId, RecordFormat,
+    ConsumerName, ConsumerSettings, OffsetReset, PositionToCommit, ReadPlan, RecordFormat,
 };
 use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::groups::{GroupsConfig, Shard};
@@ -83,7 +86,7 @@ struct Client {
     revoked: Offsets,
     /// Whether a partition was revoked or rewound since the last commit without a body.
     has_lost_partitions: bool,
-    stream: Option<ReaderId>,
+    stream: Option<ReadAttempt>,
     has_committed_all: bool,
     /// Whether the coordinator changed since the last read.
     has_failed_over: bool,
@@ -103,6 +106,8 @@ struct World {
     log: Vec<(Timestamp, EncodedRecord)>,
     now_ms: u64,
     reads: u64,
+    /// The read that is in progress.
+    attempt: ReadAttempt,
     clients: BTreeMap<usize, Client>,
     /// The committed offsets that the model has accounted for.
     committed: Offsets,
@@ -139,6 +144,10 @@ impl World {
             log: Vec::new(),
             now_ms: 1,
             reads: 0,
+            attempt: ReadAttempt {
+                id: DeliveryId::START,
+                kind: ReadKind::Plain,
+            },
             clients: BTreeMap::new(),
             committed: Offsets::new(),
             history: Vec::new(),
@@ -211,6 +220,20 @@ impl World {
     }
 
     fn append_to_log(&mut self) {
+        // The core's own tests cover a failover before a verdict's checkpoint.
+        for name in self.shard.consumers.names() {
+            if self
+                .shard
+                .consumers
+                .get(&name)
+                .unwrap()
+                .progress
+                .checkpoint_due()
+                >= CheckpointDue::Soon
+            {
+                self.shard.checkpoint(&name);
+            }
+        }
         let wall = self.wall();
         for written in self.shard.take_pending_writes() {
             let PendingWrite::Records(records) = written else {
@@ -249,12 +272,9 @@ impl World {
     fn follow_assignments(&mut self) {
         let consumers = &self.shard.consumers;
         for (consumer, client) in &mut self.clients {
-            let held = &consumers
-                .get(&name(*consumer))
-                .expect("it exists")
-                .positions;
+            let held = &consumers.get(&name(*consumer)).expect("it exists").progress;
             for (id, progress) in std::mem::take(&mut client.partitions) {
-                if held.contains_key(&id) {
+                if held.holds(id) {
                     client.partitions.insert(id, progress);
                     continue;
                 }
@@ -265,9 +285,9 @@ impl World {
                     client.revoked.insert(id, progress.received);
                 }
             }
-            for id in held.keys() {
-                let start = self.committed.get(id).copied().map(Progress::at);
-                client.partitions.entry(*id).or_insert(start);
+            for id in held.partitions() {
+                let start = self.committed.get(&id).copied().map(Progress::at);
+                client.partitions.entry(id).or_insert(start);
             }
         }
     }
@@ -377,9 +397,9 @@ impl World {
     }
 
     /// Does what the HTTP handler does with a plan: resolves missing starts, fetches records, and advances.
-    fn fetch(&mut self, consumer: usize, plan: &ReadPlan) -> Vec<PositionAdvance> {
+    fn fetch(&mut self, consumer: usize, plan: &ReadPlan) -> DeliveryRanges {
         let name = name(consumer);
-        let mut moved = Vec::new();
+        let mut moved = DeliveryRanges::new();
         for position in &plan.positions {
             let (id, from) = (
                 position.id,
@@ -393,23 +413,25 @@ impl World {
             if self.rng.random_bool(0.6) && position.end.is_none_or(|end| from < end) {
                 let next = from.plus(self.rng.random_range(1..10));
                 let next = position.end.map_or(next, |end| end.min(next));
-                moved.push(PositionAdvance {
-                    id,
-                    from,
-                    next_offset: next,
-                });
+                moved.insert(id, OffsetRange::new(from, next));
             }
         }
-        let advanced = self.shard.advance(&name, &plan.reader, &moved);
-        assert_eq!(advanced, Ok(vec![true; moved.len()]));
+        let id = DeliveryId(self.rng.random());
+        let deliver = Deliver {
+            attempt: self.attempt,
+            id,
+            ranges: moved.clone(),
+        };
+        assert!(deliver.apply(&mut self.shard, &name).unwrap().is_some());
+        self.shard.judge_delivery(&name, id, Verdict::Written);
         moved
     }
 
     fn receive(&mut self, consumer: usize, plan: &ReadPlan) {
-        for moved in self.fetch(consumer, plan) {
-            let progress = self.progress(consumer, moved.id);
-            assert_eq!(moved.from.0, progress.received);
-            progress.received = moved.next_offset.0;
+        for (id, range) in self.fetch(consumer, plan) {
+            let progress = self.progress(consumer, id);
+            assert_eq!(range.first.0, progress.received);
+            progress.received = range.end.0;
             progress.has_uncommitted = true;
         }
     }
@@ -419,10 +441,19 @@ impl World {
         partition.unwrap().as_mut().unwrap()
     }
 
+    fn start_read(&mut self, consumer: usize, kind: ReadKind) -> ReadPlan {
+        self.attempt = ReadAttempt {
+            id: DeliveryId(self.rng.random()),
+            kind,
+        };
+        self.shard
+            .start_read(&name(consumer), self.attempt)
+            .unwrap()
+    }
+
     /// Starts a poll under the current read number.
     fn start_poll(&mut self, consumer: usize) -> ReadPlan {
-        let plan = self.shard.plan_read(&name(consumer), Some(self.reads));
-        let plan = plan.unwrap();
+        let plan = self.start_read(consumer, ReadKind::Numbered(self.reads));
         self.client(consumer).stream = None;
         self.check_start(consumer, &plan);
         plan
@@ -439,26 +470,35 @@ impl World {
         self.reads += 1;
         self.acknowledge_last_poll(consumer);
         let first = self.start_poll(consumer);
-        let lost = self.fetch(consumer, &first);
+        let lost = Deliver {
+            attempt: self.attempt,
+            id: self.attempt.id,
+            ranges: self.fetch(consumer, &first),
+        };
+        let was_empty = lost.ranges.is_empty();
         if with_failover {
             self.failover();
         }
         let retry = self.start_poll(consumer);
         // The first attempt may still be running, and must not take records away from the retry.
-        let late = self.shard.advance(&name(consumer), &first.reader, &lost);
+        let late = lost.apply(&mut self.shard, &name(consumer));
         assert!(late.is_err(), "{late:?}");
-        self.receive(consumer, &retry);
+        // What only the retry of an empty response contains is delivered again.
+        if !was_empty {
+            self.receive(consumer, &retry);
+        }
     }
 
     fn read_stream(&mut self, consumer: usize) {
         let name = name(consumer);
-        let plan = if let Some(stream) = self.client(consumer).stream.clone() {
+        let plan = if let Some(stream) = self.client(consumer).stream {
             self.client(consumer).last_read_ms = self.now_ms;
-            self.shard.continue_read(&name, &stream).unwrap()
+            self.attempt = stream;
+            self.shard.plan_read(&name, stream).unwrap()
         } else {
             self.acknowledge_last_poll(consumer);
-            let plan = self.shard.open_stream(&name).unwrap();
-            self.client(consumer).stream = Some(plan.reader.clone());
+            let plan = self.start_read(consumer, ReadKind::Stream);
+            self.client(consumer).stream = Some(self.attempt);
             self.check_start(consumer, &plan);
             plan
         };
@@ -508,8 +548,8 @@ impl World {
     }
 
     fn commit_all(&mut self, consumer: usize) {
-        let id = Some(CommitId(self.rng.random()));
-        let result = self.shard.commit_delivered(&name(consumer), id);
+        let id = Some(self.rng.random());
+        let result = self.shard.commit_delivered(&name(consumer), id, None);
         let actual = self.group_offsets();
         let client = self.client(consumer);
         client.has_committed_all |= !client.may_lose_deliveries;
@@ -551,12 +591,12 @@ impl World {
     }
 
     /// Repeats a commit as a broker does that has not received the coordinator's error.
-    fn retry_failed_commit(&mut self, consumer: usize, id: Option<CommitId>) {
+    fn retry_failed_commit(&mut self, consumer: usize, id: Option<u64>) {
         self.check_committed_offsets();
         if self.rng.random_bool(0.5) {
             self.failover();
         }
-        let result = self.shard.commit_delivered(&name(consumer), id);
+        let result = self.shard.commit_delivered(&name(consumer), id, None);
         assert!(result.is_err(), "the retry of a failed commit succeeded");
     }
 

@@ -1,8 +1,10 @@
 //! Manual and automatic offset commits of HTTP consumers, and seeks (P-COMMIT).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use trimaran_coordinator::DeliveryId;
 use trimaran_coordinator::{
     CommittedOffset, Committer, GroupId, MemberId, OffsetCommit, OffsetToCommit,
 };
@@ -14,24 +16,10 @@ use crate::coordinators::groups::inspection::ensure_none_rejected;
 use crate::coordinators::groups::shard::Shard;
 use crate::coordinators::runtime::CoordinationError;
 
-/// Why a commit without a body cannot cover a partition after a failover.
-const POSITION_UNCERTAIN: &str = "the group's coordinator changed, and the new one does not know \
-    which records were delivered; read again before you commit, or name the offsets in the body";
 /// Why a commit without a body cannot cover a partition whose records are delivered again.
-const PARTITION_REVOKED: &str = "a rebalance revoked the partition or a failover rewound it, so its \
+const UNCOVERED: &str = "a rebalance revoked the partition or a broker's failure rewound it, so its \
     uncommitted records will be delivered again; the positions in the assigned partitions were \
     committed";
-
-/// A random number that identifies a client's commit without a body.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CommitId(pub u64);
-
-/// A revoked partition for which a commit has failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ReportedRevocation {
-    pub(super) commit: CommitId,
-    pub(super) partition: TopicIdPartition,
-}
 
 /// An offset that a client requests to commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,63 +53,43 @@ impl Shard {
     pub(crate) fn commit_delivered(
         &mut self,
         name: &ConsumerName,
-        id: Option<CommitId>,
+        id: Option<u64>,
+        token: Option<DeliveryId>,
     ) -> Result<(), CoordinationError> {
-        let consumer = self.touch_consumer(name)?;
-        consumer.commits_manually = true;
-        let assigned: Vec<_> = consumer
-            .positions
-            .iter()
-            .map(|(id, it)| (*id, *it))
-            .collect();
-        let mut uncertain = assigned.iter().filter(|(_, it)| it.is_position_uncertain);
-        if let Some(partition) = uncertain.find_map(|(id, _)| self.resolve_partition(*id)) {
-            return Err(incomplete_commit(partition, POSITION_UNCERTAIN));
-        }
+        let received = self.touch_consumer(name)?.progress.begin_commit(token)?;
         let committed = self.committed_by_id(&name.group);
-        let positions = assigned.iter().filter_map(|(id, assigned)| {
-            let next = assigned.delivered_offset()?;
+        let positions = received.iter().filter_map(|(id, next)| {
             // Committing an unchanged offset again does not erase its metadata.
-            let unchanged = committed.get(id).filter(|it| it.next_offset == next);
+            let unchanged = committed.get(id).filter(|it| it.next_offset == *next);
+            let metadata = unchanged.map(|it| it.metadata.clone()).unwrap_or_default();
             Some(PositionToCommit {
-                partition: self.resolve_partition(*id)?,
-                next_offset: next,
-                metadata: unchanged.map(|it| it.metadata.clone()).unwrap_or_default(),
+                metadata,
+                ..self.position_to_commit(*id, *next)?
             })
         });
-        let positions: Vec<_> = positions.collect();
-        let result = self.commit(name, &positions);
-        let result = result.and_then(|()| self.report_revoked(name, id));
-        self.checkpoint(name);
-        result
-    }
-
-    /// Fails if the group has not committed the delivered records of a revoked or rewound partition.
-    /// Only one client request gets the error, but all its attempts do, because a response can be lost.
-    fn report_revoked(
-        &mut self,
-        name: &ConsumerName,
-        id: Option<CommitId>,
-    ) -> Result<(), CoordinationError> {
-        let consumer = self.touch_consumer(name)?;
-        let revoked = std::mem::take(&mut consumer.revoked);
-        let repeated = consumer.reported.filter(|it| Some(it.commit) == id);
-        if revoked.is_empty() && repeated.is_none() {
-            return Ok(());
-        }
-        let committed = self.committed_by_id(&name.group);
-        let uncommitted = revoked
-            .into_iter()
-            .filter(|(id, end)| committed.get(id).map_or(Offset::ZERO, |it| it.next_offset) < *end)
-            .map(|(id, _)| id);
-        let mut lost = uncommitted.chain(repeated.map(|it| it.partition));
-        let Some((partition, topic)) = lost.find_map(|it| Some((it, self.resolve_partition(it)?)))
-        else {
-            return Ok(());
+        self.commit(name, &positions.collect::<Vec<_>>())?;
+        let image = Arc::clone(&self.image);
+        let is_covered = |id, end| {
+            let next = received
+                .get(&id)
+                .or(committed.get(&id).map(|it| &it.next_offset));
+            next >= Some(&end) || image.partition(id).is_none()
         };
-        let reported = id.map(|commit| ReportedRevocation { commit, partition });
-        self.touch_consumer(name)?.reported = reported;
-        Err(incomplete_commit(topic, PARTITION_REVOKED))
+        // The token also identifies the copies that a proxy makes of the request.
+        let id = token.map(|it| it.0).or(id);
+        let uncovered = self
+            .touch_consumer(name)?
+            .progress
+            .finish_commit(id, is_covered);
+        match uncovered.and_then(|id| self.resolve_partition(id)) {
+            // Kafka's consumers get the same code when they commit after losing their assignment.
+            Some(partition) => Err(CoordinationError::OffsetRejected {
+                partition,
+                error: KafkaError::IllegalGeneration,
+                message: UNCOVERED.to_owned(),
+            }),
+            None => Ok(()),
+        }
     }
 
     /// Commits the given offsets.
@@ -138,9 +106,7 @@ impl Shard {
         for position in positions {
             self.assigned_partition_id(name, &position.partition)?;
         }
-        let result = self.commit(name, positions);
-        self.checkpoint(name);
-        result
+        self.commit(name, positions)
     }
 
     /// The committed offsets of a group in topics that exist.
@@ -192,11 +158,9 @@ impl Shard {
         let ids = ids?;
         let consumer = self.touch_consumer(name)?;
         for (id, (_, next)) in ids.into_iter().zip(positions) {
-            consumer.positions.entry(id).or_default().seek(*next);
-            consumer.poll_responses.forget(id);
+            consumer.progress.seek(id, *next);
         }
         consumer.notify_changed();
-        self.checkpoint(name);
         Ok(())
     }
 
@@ -207,8 +171,8 @@ impl Shard {
         partition: &TopicPartition,
     ) -> Result<TopicIdPartition, CoordinationError> {
         let id = self.image.resolve_partition_id(partition);
-        let assigned = &self.touch_consumer(name)?.positions;
-        id.filter(|id| assigned.contains_key(id))
+        let progress = &self.touch_consumer(name)?.progress;
+        id.filter(|id| progress.holds(*id))
             .ok_or_else(|| CoordinationError::NotAssigned {
                 partition: partition.clone(),
             })
@@ -228,12 +192,11 @@ impl Shard {
             return;
         };
         let changed = consumer
-            .positions
-            .iter()
-            .filter(|(id, assigned)| {
-                is_selected(id) && assigned.processed_offset != assigned.committed_offset
-            })
-            .filter_map(|(id, assigned)| self.position_to_commit(*id, assigned.processed_offset?));
+            .progress
+            .uncommitted_processed()
+            .into_iter()
+            .filter(|(id, _)| is_selected(id))
+            .filter_map(|(id, next)| self.position_to_commit(id, next));
         let mut changed: Vec<_> = changed.collect();
         self.retain_committable(name, &mut changed);
         if changed.is_empty() {
@@ -263,8 +226,7 @@ impl Shard {
         })
     }
 
-    /// Commits offsets for the group, and records the accepted ones in the consumer's positions. The caller must
-    /// write a checkpoint afterwards.
+    /// Commits offsets for the group, and records the accepted ones in the consumer's positions.
     pub(super) fn commit(
         &mut self,
         name: &ConsumerName,
@@ -301,89 +263,11 @@ impl Shard {
             for position in positions {
                 if !rejected_partitions.contains(&position.partition)
                     && let Some(id) = self.image.resolve_partition_id(&position.partition)
-                    && let Some(assigned) = consumer.positions.get_mut(&id)
                 {
-                    assigned.record_commit(position.next_offset);
+                    consumer.progress.record_commit(id, position.next_offset);
                 }
             }
         }
         ensure_none_rejected(rejected)
-    }
-}
-
-/// The error for a commit that does not cover all delivered records. Kafka's consumers get the same code when
-/// they commit after losing their assignment.
-fn incomplete_commit(partition: TopicPartition, cause: &str) -> CoordinationError {
-    CoordinationError::OffsetRejected {
-        partition,
-        error: KafkaError::IllegalGeneration,
-        message: cause.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use trimaran_api::replica::Isolation;
-    use trimaran_types::{PartitionIndex, TopicName};
-
-    use super::super::reading::PositionAdvance;
-    use super::super::settings::{ConsumerSettings, OffsetReset, RecordFormat};
-    use super::*;
-    use crate::coordinators::groups::ClientIdentity;
-    use crate::coordinators::groups::instances_test::shard;
-
-    /// The client commits records that a previous coordinator delivered.
-    #[test]
-    fn commit_sets_the_position_only_if_it_is_unknown() {
-        let mut shard = shard();
-        let name = ConsumerName {
-            group: GroupId::new("g").unwrap(),
-            instance: "i".to_owned(),
-        };
-        let settings = ConsumerSettings {
-            format: RecordFormat::Json,
-            reset: OffsetReset::Earliest,
-            auto_commit: false,
-            fetch_min_bytes: None,
-            request_timeout_ms: None,
-            instance_timeout_ms: 300_000,
-            isolation: Isolation::default(),
-        };
-        shard
-            .create_consumer(&name, settings, ClientIdentity::default())
-            .unwrap();
-        let partition = TopicPartition {
-            topic: TopicName::new("t").unwrap(),
-            partition: PartitionIndex(0),
-        };
-        let id = shard.image.resolve_partition_id(&partition).unwrap();
-        shard.assign(&name, BTreeSet::from([id])).unwrap();
-        let commit = |shard: &mut Shard, next| {
-            let position = PositionToCommit {
-                partition: partition.clone(),
-                next_offset: Offset(next),
-                metadata: String::new(),
-            };
-            shard.commit_positions(&name, &[position]).unwrap();
-        };
-        let next =
-            |shard: &mut Shard| shard.plan_read(&name, None).unwrap().positions[0].next_offset;
-        assert_eq!(next(&mut shard), None);
-        commit(&mut shard, 5);
-        assert_eq!(next(&mut shard), Some(Offset(5)));
-        // Records that were delivered but not yet processed are not redelivered.
-        let (from, to) = (Offset(5), Offset(9));
-        let advanced = PositionAdvance {
-            id,
-            from,
-            next_offset: to,
-        };
-        let reader = shard.plan_read(&name, None).unwrap().reader;
-        assert_eq!(shard.advance(&name, &reader, &[advanced]), Ok(vec![true]));
-        commit(&mut shard, 7);
-        assert_eq!(next(&mut shard), Some(to));
-        // As with Kafka's consumers, a commit does not seek.
-        commit(&mut shard, 20);
-        assert_eq!(next(&mut shard), Some(to));
     }
 }

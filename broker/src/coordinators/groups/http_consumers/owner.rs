@@ -58,8 +58,8 @@ impl Shard {
                 BTreeSet::new()
             }
         };
-        let assigned = consumer.positions.keys();
-        topics.extend(assigned.filter_map(|id| Some(self.resolve_partition(*id)?.topic)));
+        let assigned = consumer.progress.partitions();
+        topics.extend(assigned.filter_map(|id| Some(self.resolve_partition(id)?.topic)));
         let owner = consumer.owner.principal.clone();
         Ok(ConsumerScope { owner, topics })
     }

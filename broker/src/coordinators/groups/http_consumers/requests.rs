@@ -1,15 +1,17 @@
 //! The requests that the operations send to a coordinator about one HTTP consumer.
 //!
-//! Each request names the method of [`Shard`] that it applies, which documents its rules and errors.
+//! Each request names the method that it applies, which documents its rules and errors.
 
 use std::collections::BTreeSet;
 
+use tokio::sync::watch;
 use trimaran_coordinator::Subscription;
+use trimaran_coordinator::{DeliveryId, DeliveryRanges, ReadAttempt, Verdict};
 use trimaran_types::{Offset, TopicIdPartition, TopicPartition};
 
 use super::{
-    AssignmentStatus, CommitId, CommittedPosition, ConsumerName, ConsumerScope, ConsumerSettings,
-    ConsumerSubscription, PositionAdvance, PositionToCommit, ReadPlan, ReaderId,
+    AssignmentStatus, CommittedPosition, ConsumerName, ConsumerScope, ConsumerSettings,
+    ConsumerSubscription, PositionToCommit, ReadPlan,
 };
 use crate::coordinators::groups::ClientIdentity;
 use crate::coordinators::groups::shard::Shard;
@@ -51,7 +53,9 @@ impl<A: ConsumerAction> Request<Shard> for ConsumerRequest<A> {
         if !shard.admit_caller(&self.name, &self.caller) && self.action.requires_owner() {
             return Err(CoordinationError::NotOwner);
         }
-        self.action.apply(shard, &self.name)
+        let result = self.action.apply(shard, &self.name);
+        shard.checkpoint_if_due(&self.name);
+        result
     }
 }
 
@@ -72,23 +76,23 @@ pub(crate) enum Update {
     Seek(Vec<(TopicPartition, Offset)>),
     /// [`Shard::set_start_offsets`].
     SetStartOffsets(Vec<(TopicIdPartition, Offset)>),
-    /// [`Shard::reset_out_of_range_position`].
+    /// [`trimaran_coordinator::ConsumerProgress::reset`].
     ResetPosition(TopicIdPartition, Offset),
     /// [`Shard::commit_delivered`].
-    CommitDelivered(Option<CommitId>),
+    CommitDelivered(Option<u64>, Option<DeliveryId>),
     /// [`Shard::commit_positions`].
     CommitPositions(Vec<PositionToCommit>),
-    /// [`Shard::abandon_read`].
-    AbandonRead(ReaderId),
-    /// [`Shard::finish_empty_read`].
-    FinishEmptyRead(ReaderId),
+    /// [`trimaran_coordinator::ConsumerProgress::skip`].
+    Skip(DeliveryRanges),
+    /// [`Shard::judge_delivery`].
+    Judge(DeliveryId, Verdict),
 }
 
 impl ConsumerAction for Update {
     type Response = ();
 
     fn requires_owner(&self) -> bool {
-        !matches!(self, Self::Create(..) | Self::Evict)
+        !matches!(self, Self::Create(..) | Self::Evict | Self::Judge(..))
     }
 
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult {
@@ -100,11 +104,18 @@ impl ConsumerAction for Update {
             Self::Assign(partitions) => shard.assign(name, partitions),
             Self::Seek(positions) => shard.seek(name, &positions),
             Self::SetStartOffsets(starts) => shard.set_start_offsets(name, &starts),
-            Self::ResetPosition(id, offset) => shard.reset_out_of_range_position(name, id, offset),
-            Self::CommitDelivered(id) => shard.commit_delivered(name, id),
+            Self::ResetPosition(id, offset) => shard
+                .touch_consumer(name)
+                .map(|it| it.progress.reset(id, offset)),
+            Self::CommitDelivered(id, token) => shard.commit_delivered(name, id, token),
             Self::CommitPositions(positions) => shard.commit_positions(name, &positions),
-            Self::AbandonRead(reader) => shard.abandon_read(name, &reader),
-            Self::FinishEmptyRead(reader) => shard.finish_empty_read(name, &reader),
+            Self::Skip(ranges) => shard
+                .touch_consumer(name)
+                .map(|it| it.progress.skip(&ranges)),
+            Self::Judge(id, verdict) => {
+                shard.judge_delivery(name, id, verdict);
+                Ok(())
+            }
         }
     }
 }
@@ -132,53 +143,53 @@ impl ConsumerAction for Join {
 /// Plans a read.
 #[derive(Debug)]
 pub(crate) enum PlanRead {
+    /// [`Shard::start_read`].
+    Start(ReadAttempt),
     /// [`Shard::plan_read`].
-    StartPoll { number: Option<u64> },
-    /// [`Shard::open_stream`].
-    OpenStream,
-    /// [`Shard::continue_read`].
-    Continue(ReaderId),
+    Continue(ReadAttempt),
 }
 
 impl ConsumerAction for PlanRead {
     type Response = ReadPlan;
+    const IS_CANCELLABLE: bool = true;
 
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<ReadPlan> {
         match self {
-            Self::StartPoll { number } => shard.plan_read(name, number),
-            Self::OpenStream => shard.open_stream(name),
-            Self::Continue(reader) => shard.continue_read(name, &reader),
+            Self::Start(attempt) => shard.start_read(name, attempt),
+            Self::Continue(attempt) => shard.plan_read(name, attempt),
         }
     }
 }
 
-/// [`Shard::plan_new_read`].
-#[derive(Debug)]
-pub(crate) struct StartNewPoll {
-    pub(crate) number: Option<u64>,
+/// [`trimaran_coordinator::ConsumerProgress::deliver`].
+pub(crate) struct Deliver {
+    pub(crate) attempt: ReadAttempt,
+    pub(crate) id: DeliveryId,
+    pub(crate) ranges: DeliveryRanges,
 }
 
-impl ConsumerAction for StartNewPoll {
-    type Response = Option<ReadPlan>;
+impl ConsumerAction for Deliver {
+    type Response = Option<DeliveryId>;
+    const IS_CANCELLABLE: bool = true;
 
-    fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Option<ReadPlan>> {
-        shard.plan_new_read(name, self.number)
+    fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Self::Response> {
+        let progress = &mut shard.touch_consumer(name)?.progress;
+        Ok(progress.deliver(self.attempt, self.id, self.ranges)?)
     }
 }
 
-/// [`Shard::advance`]. It is skipped once its caller is gone, because the records would not be sent.
-#[derive(Debug)]
-pub(crate) struct Advance {
-    pub(crate) reader: ReaderId,
-    pub(crate) ranges: Vec<PositionAdvance>,
-}
+/// [`trimaran_coordinator::ConsumerProgress::pending_verdict`], and a way to wait for that verdict.
+pub(crate) struct GetPendingVerdict;
 
-impl ConsumerAction for Advance {
-    type Response = Vec<bool>;
-    const IS_CANCELLABLE: bool = true;
+impl ConsumerAction for GetPendingVerdict {
+    type Response = Option<(DeliveryId, watch::Receiver<u64>)>;
 
-    fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Vec<bool>> {
-        shard.advance(name, &self.reader, &self.ranges)
+    fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Self::Response> {
+        let consumer = shard.touch_consumer(name)?;
+        Ok(consumer
+            .progress
+            .pending_verdict()
+            .map(|id| (id, consumer.changes.subscribe())))
     }
 }
 

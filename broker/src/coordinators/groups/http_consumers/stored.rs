@@ -2,18 +2,17 @@
 //!
 //! Their keys start with a version that Kafka does not use, so Kafka's tools skip them.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use trimaran_coordinator::{Checkpoint, ConsumerProgress};
 use trimaran_coordinator::{EncodedRecord, GroupId, Subscription, TopicPattern};
 use trimaran_security::Principal;
 use trimaran_types::{
-    MonotonicTime, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
+    MonotonicTime, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
 
-use super::consumer::{Checkpoint, ConsumerSubscription, HttpConsumer};
-use super::offsets::{CommitId, ReportedRevocation};
+use super::consumer::{ConsumerSubscription, HttpConsumer};
 use super::settings::ConsumerSettings;
 use super::{ConsumerName, HttpConsumers};
 use crate::coordinators::groups::ClientIdentity;
@@ -41,46 +40,14 @@ struct Value {
     /// The manually assigned partitions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     partitions: Option<Vec<(TopicId, PartitionIndex)>>,
-    /// The processed offsets. A commit that is newer than this record takes precedence.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    positions: StoredOffsets,
-    /// The positions of partitions with uncommitted records. It is present only if every later delivery writes
-    /// another checkpoint. Earlier releases neither write nor read it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    delivered: Option<StoredOffsets>,
-    /// See [`HttpConsumer::revoked`].
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    revoked: StoredOffsets,
-    /// The last commit that failed for a revoked partition, and that partition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    reported: Option<(CommitId, TopicId, PartitionIndex)>,
+    #[serde(flatten)]
+    progress: Checkpoint,
     /// The principal that created the consumer. An anonymous one is not stored.
     #[serde(default, skip_serializing_if = "Principal::is_anonymous")]
     owner: Principal,
     /// The latest address of an owner that is not anonymous, for ACLs that name a host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     owner_address: Option<IpAddr>,
-}
-
-type StoredOffsets = Vec<(TopicId, PartitionIndex, Offset)>;
-
-fn encode_offsets<'a>(
-    offsets: impl Iterator<Item = (&'a TopicIdPartition, Option<Offset>)>,
-) -> StoredOffsets {
-    offsets
-        .filter_map(|(id, offset)| Some((id.topic_id, id.partition, offset?)))
-        .collect()
-}
-
-fn decode_offsets(offsets: StoredOffsets) -> BTreeMap<TopicIdPartition, Offset> {
-    let entry = |(topic_id, partition, offset)| {
-        let id = TopicIdPartition {
-            topic_id,
-            partition,
-        };
-        (id, offset)
-    };
-    offsets.into_iter().map(entry).collect()
 }
 
 impl Key {
@@ -101,7 +68,7 @@ fn key(name: &ConsumerName) -> Vec<u8> {
 }
 
 /// The checkpoint of a consumer.
-pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRecord {
+pub(super) fn record(name: &ConsumerName, consumer: &mut HttpConsumer) -> EncodedRecord {
     let (mut topics, mut topic_pattern, mut partitions) = (None, None, None);
     match &consumer.subscription {
         ConsumerSubscription::Unsubscribed => {}
@@ -121,22 +88,13 @@ pub(super) fn record(name: &ConsumerName, consumer: &HttpConsumer) -> EncodedRec
             );
         }
     }
-    let held = || consumer.positions.iter();
-    let are_deliveries_known =
-        consumer.checkpoints_deliveries() && held().all(|(_, held)| !held.is_position_uncertain);
     let owner = &consumer.owner;
     let value = Value {
         settings: consumer.settings.clone(),
         topics,
         topic_pattern,
         partitions,
-        positions: encode_offsets(held().map(|(id, held)| (id, held.processed_offset))),
-        delivered: are_deliveries_known
-            .then(|| encode_offsets(held().map(|(id, held)| (id, held.uncommitted_end())))),
-        revoked: encode_offsets(consumer.revoked.iter().map(|(id, end)| (id, Some(*end)))),
-        reported: consumer
-            .reported
-            .map(|it| (it.commit, it.partition.topic_id, it.partition.partition)),
+        progress: consumer.progress.take_checkpoint(),
         owner: owner.principal.clone(),
         owner_address: owner.address.filter(|_| !owner.principal.is_anonymous()),
     };
@@ -203,18 +161,8 @@ impl Value {
             }
             (None, None) => ConsumerSubscription::Unsubscribed,
         };
-        consumer.reader = None;
-        consumer.commits_manually |= self.delivered.is_some();
-        consumer.revoked = decode_offsets(self.revoked);
-        consumer.reported = self.reported.map(|(commit, topic_id, index)| {
-            let partition = id((topic_id, index));
-            ReportedRevocation { commit, partition }
-        });
-        consumer.restored = Some(Checkpoint {
-            written_at,
-            processed: decode_offsets(self.positions),
-            delivered: self.delivered.map(decode_offsets),
-        });
+        consumer.progress =
+            ConsumerProgress::restore(!consumer.settings.auto_commit, self.progress, written_at);
         consumer
     }
 }
@@ -233,13 +181,20 @@ mod tests {
                 "positions":[[{topic_id},2,7]]}}"#
         );
         let value: Value = serde_json::from_str(&stored).unwrap();
-        let checkpoint = value.into_consumer(Timestamp(5)).restored.unwrap();
-        let processed = checkpoint.processed.iter();
-        let processed: Vec<_> = processed
-            .map(|(id, position)| (id.partition.0, position.0))
-            .collect();
-        assert_eq!(processed, [(2, 7)]);
-        assert_eq!(checkpoint.delivered, None);
+        let mut progress = value.into_consumer(Timestamp(5)).progress;
+        let id = TopicIdPartition {
+            topic_id: TopicId::from_uuid(uuid(1)),
+            partition: PartitionIndex(2),
+        };
+        progress.assign(&[id].into(), |_| None);
+        assert_eq!(
+            progress.uncommitted_processed(),
+            [(id, trimaran_types::Offset(7))].into()
+        );
+        assert_eq!(
+            progress.begin_commit(None),
+            Err(trimaran_coordinator::UnknownDeliveries::NotStored)
+        );
     }
 
     #[test]
@@ -257,16 +212,16 @@ mod tests {
             group: GroupId::new("g").unwrap(),
             instance: "i".to_owned(),
         };
-        let store = |consumer: &HttpConsumer| {
+        let store = |consumer: &mut HttpConsumer| {
             String::from_utf8(record(&name, consumer).value.unwrap()).unwrap()
         };
         let mut consumer = restore(anonymous);
         assert_eq!(consumer.owner, ClientIdentity::default());
         consumer.owner.address = Some(IpAddr::from([192, 0, 2, 7]));
-        assert_eq!(store(&consumer), anonymous);
+        assert_eq!(store(&mut consumer), anonymous);
 
         consumer.owner.principal = Principal::user("alice");
-        let owned = store(&consumer);
+        let owned = store(&mut consumer);
         let fields = r#","owner":"User:alice","owner_address":"192.0.2.7"}"#;
         assert_eq!(owned, anonymous.replace('}', fields));
         assert_eq!(restore(&owned).owner, consumer.owner);

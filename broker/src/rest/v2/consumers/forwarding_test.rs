@@ -163,7 +163,12 @@ async fn consumer_works_through_another_broker_with_one_request_for_each_operati
         let deleted = entry.send(Method::DELETE, &a, Value::Null).await;
         assert_eq!(deleted.status, StatusCode::NO_CONTENT, "{deleted:?}");
         let paths = brokers.take_paths();
-        assert_eq!(paths.len(), 9, "{paths:?}");
+        let verdicts = paths
+            .iter()
+            .filter(|it| it.ends_with("judge-delivery"))
+            .count();
+        assert_eq!(verdicts, if level == MetadataVersion::V2 { 0 } else { 2 });
+        assert_eq!(paths.len() - verdicts, 9, "{paths:?}");
         assert!(paths.iter().all(|it| it.starts_with(&prefix)), "{paths:?}");
     }
 }
@@ -207,7 +212,14 @@ async fn records_of_a_lost_response_are_delivered_by_the_retry() {
         brokers.take_paths();
         brokers.inject(Fault::LoseResponse);
         assert_eq!(brokers.entry.poll_values(&a).await, [0, 1, 2]);
-        assert_eq!(brokers.take_paths().len(), 2);
+        assert_eq!(
+            brokers
+                .take_paths()
+                .iter()
+                .filter(|it| !it.ends_with("judge-delivery"))
+                .count(),
+            2
+        );
         assert!(brokers.entry.poll_values(&a).await.is_empty());
     }
 }
@@ -225,6 +237,41 @@ async fn poll_that_is_delayed_until_a_later_leader_epoch_consumes_no_record() {
     let response = brokers.coordinator.inter_node_routes().oneshot(delayed);
     assert_eq!(response.await.unwrap().status(), StatusCode::OK);
     assert_eq!(brokers.entry.poll_values(&a).await, [0, 1, 2]);
+}
+
+#[tokio::test]
+async fn records_that_the_forwarding_broker_never_writes_are_not_committed() {
+    for accept in ["application/vnd.kafka.json.v2+json", "application/x-ndjson"] {
+        let Brokers {
+            entry, coordinator, ..
+        } = &Brokers::start(MetadataVersion::V3).await;
+        coordinator.produce_values(0, 0..3).await;
+        let a = entry.create_consumer("a", Value::Null).await;
+        let request = Request::get(format!("{a}/records")).header("accept", accept);
+        let _unwritten = entry
+            .client_routes()
+            .oneshot(request.body(Body::empty()).unwrap())
+            .await
+            .unwrap();
+        let offsets = format!("{a}/offsets");
+        // A stream makes its first delivery a moment after it opens.
+        let commit_fails = async {
+            while coordinator
+                .send(Method::POST, &offsets, Value::Null)
+                .await
+                .status
+                != 409
+            {}
+        };
+        timeout(Duration::from_secs(60), commit_fails)
+            .await
+            .unwrap();
+        assert_eq!(
+            coordinator.get(&offsets).await.json()["offsets"][0]["offset"],
+            0
+        );
+        assert_eq!(coordinator.poll_values(&a).await, [0, 1, 2]);
+    }
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ use trimaran_api::rest::{
 use trimaran_api::{ApiError, time_text};
 use trimaran_types::{Offset, TopicPartition};
 
+use super::request::token;
 use super::request::{
     ConsumerPath, OptionalBody, RawBody, json, listed_partitions, no_content, parse,
 };
@@ -35,6 +36,7 @@ struct CommitAllBody {
 pub(in crate::rest) async fn commit(
     Caller { ops, context, .. }: Caller,
     ConsumerPath(name): ConsumerPath,
+    query: QueryArgs,
     headers: HeaderMap,
     RawBody(body): RawBody,
 ) -> HttpResult {
@@ -59,7 +61,8 @@ pub(in crate::rest) async fn commit(
         )?);
         OffsetsToCommit::Positions(to_commit)
     };
-    ops.commit_consumer(&context, name, to_commit).await?;
+    ops.commit_consumer(&context, name, to_commit, token(&query)?)
+        .await?;
     if is_redpanda_form || behaviour.commit_returns_no_content {
         return Ok(no_content());
     }

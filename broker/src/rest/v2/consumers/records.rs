@@ -8,10 +8,12 @@ use axum::http::HeaderMap;
 use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
+use trimaran_api::headers::CONSUMER_TOKEN;
 use trimaran_types::TopicName;
 use trimaran_types::schemas::SchemaType;
 
 use super::request::ConsumerPath;
+use super::request::token;
 use crate::ops::consumers::{
     Consume, ConsumeMode, ConsumeOutcome, ConsumeRejection, ConsumerName, PollOptions, RecordFormat,
 };
@@ -20,6 +22,7 @@ use crate::rest::content_type::EmbeddedFormat;
 use crate::rest::error::HttpResult;
 use crate::rest::params::{PathParams, QueryArgs, topic_name};
 use crate::rest::record_stream::StreamFormat;
+use crate::rest::record_stream::UNBUFFERED;
 use crate::rest::{Caller, RestCompat};
 
 /// Returns the consumer's next records, waiting for the first one if necessary.
@@ -60,6 +63,7 @@ async fn consume(
         name,
         single_topic,
         mode: framing.map_or(ConsumeMode::Poll(options), |_| ConsumeMode::Stream),
+        attempt: None,
     };
     let outcome = ops.consume(context, app, request).await;
     match outcome.map_err(consume_error)? {
@@ -67,22 +71,30 @@ async fn consume(
             format,
             json,
             length,
+            token,
         } => {
             let content_type = match is_v1 {
                 true => embedded_format(format).content_type_v1(),
                 false => embedded_format(format).content_type(),
             };
             let length = [(CONTENT_LENGTH, length)];
-            Ok(([(CONTENT_TYPE, content_type)], length, json).into_response())
+            let token = token.map(|it| [(CONSUMER_TOKEN, it.to_string())]);
+            Ok((
+                [(CONTENT_TYPE, content_type), (CACHE_CONTROL, "no-store")],
+                length,
+                token,
+                json,
+            )
+                .into_response())
         }
-        ConsumeOutcome::Stream(stream) => {
+        ConsumeOutcome::Stream { records, .. } => {
             let framing = framing.unwrap_or(StreamFormat::Lines);
             let response_headers = [
                 (CONTENT_TYPE, framing.content_type()),
                 (CACHE_CONTROL, "no-cache"),
             ];
-            let body = Body::from_stream(framing.encode_stream(stream));
-            Ok((response_headers, body).into_response())
+            let body = Body::from_stream(framing.encode_stream(records));
+            Ok((response_headers, [UNBUFFERED], body).into_response())
         }
         ConsumeOutcome::Rejected(rejection) => Err(rejection_error(rejection).into()),
     }
@@ -94,6 +106,7 @@ fn poll_options(query: &QueryArgs, headers: &HeaderMap) -> Result<PollOptions, A
     Ok(PollOptions {
         timeout_ms: query.number("timeout")?,
         number: query.number("read")?,
+        token: token(query)?,
         default_timeout_ms: behaviour.read_timeout_ms,
         bytes_max: query.number("max_bytes")?,
         accepted_formats: RecordFormat::ALL.into_iter().filter(is_accepted).collect(),

@@ -17,10 +17,12 @@ use trimaran_rest_body::json_error;
 use trimaran_types::{KafkaError, TopicPartition};
 
 use crate::ops::App;
+use crate::ops::consumers::DeliveryId;
 use crate::ops::consumers::{ConsumerName, GroupId, MemberId};
 use crate::rest::content_type::V2;
 use crate::rest::error::json_bytes;
 use crate::rest::params::PathParams;
+use crate::rest::params::QueryArgs;
 use crate::rest::{HttpError, request_body};
 
 /// Parses a group id from a path.
@@ -113,4 +115,21 @@ pub(super) fn listed_partitions(body: ConsumerPartitions) -> Vec<TopicPartition>
         partition: entry.partition,
     });
     partitions.collect()
+}
+
+/// Parses the `token` argument. An empty one counts as `start`, so that a client can begin with an empty variable.
+pub(super) fn token(query: &QueryArgs) -> Result<Option<DeliveryId>, ApiError> {
+    let parse = |text: &str| {
+        if text.is_empty() {
+            Ok(DeliveryId::START)
+        } else {
+            text.parse()
+        }
+    };
+    let token = query
+        .all("token")
+        .first()
+        .map(|it| parse(it.trim()))
+        .transpose();
+    token.map_err(|cause| ApiError::new(400, format!("invalid token: {cause}")))
 }

@@ -31,6 +31,16 @@ impl Client {
         headers: &str,
         body: Option<&Value>,
     ) -> CallResult<JsonResponse> {
+        Ok(self.http_with_token((method, path), headers, body).await?.0)
+    }
+
+    /// Like [`Self::http`], and also returns the response's `Consumer-Token`.
+    pub(super) async fn http_with_token(
+        &mut self,
+        (method, path): (&str, &str),
+        headers: &str,
+        body: Option<&Value>,
+    ) -> CallResult<(JsonResponse, Option<String>)> {
         self.count_requests(1);
         let Connection {
             address,
@@ -54,14 +64,14 @@ impl Client {
             read_response(&mut stream).await
         };
         let exchanged = timeout(REQUEST_TIMEOUT, exchange).await;
-        let (response, is_reusable) = exchanged
+        let (response, is_reusable, token) = exchanged
             .unwrap_or_else(|elapsed| Err(elapsed.into()))
             .map_err(|error| CallError::NoResponse(format!("{address}: {error}")))?;
         if is_reusable && response.status < 500 {
             self.http = Some(Connection { address, stream });
         }
         if response.is_success() {
-            Ok(response)
+            Ok((response, token))
         } else {
             Err(CallError::Http(response))
         }
@@ -97,17 +107,7 @@ impl Client {
             }
             result => result?,
         };
-        let parse = |record: &Value| {
-            let partition = u32::try_from(record["partition"].as_u64()?).ok()?;
-            let offset = Offset(record["offset"].as_i64()?);
-            Some((
-                partition,
-                observe_json(offset, &record["key"], &record["value"]),
-            ))
-        };
-        let records = response.body.as_array();
-        let records: Option<Vec<_>> = records.and_then(|it| it.iter().map(parse).collect());
-        records.ok_or_else(|| CallError::Invalid(format!("{path}: {response}")))
+        parse_records(&response)
     }
 
     /// Reads through any broker, records the read, and advances `position`.
@@ -136,20 +136,39 @@ impl Client {
     }
 }
 
-/// Reads one response, and returns it with whether the connection stays open.
+/// Returns the records of a response, each with the index of its partition.
+pub(crate) fn parse_records(response: &JsonResponse) -> CallResult<Vec<(u32, ObservedRecord)>> {
+    let parse = |record: &Value| {
+        let partition = u32::try_from(record["partition"].as_u64()?).ok()?;
+        let offset = Offset(record["offset"].as_i64()?);
+        Some((
+            partition,
+            observe_json(offset, &record["key"], &record["value"]),
+        ))
+    };
+    let records: Option<Vec<_>> = response
+        .body
+        .as_array()
+        .and_then(|it| it.iter().map(parse).collect());
+    records.ok_or_else(|| CallError::Invalid(format!("expected records: {response}")))
+}
+
+/// Reads one response, and returns it with whether the connection stays open and its `Consumer-Token`.
 async fn read_response(
     stream: &mut (impl AsyncBufRead + Unpin),
-) -> io::Result<(JsonResponse, bool)> {
+) -> io::Result<(JsonResponse, bool, Option<String>)> {
     let status_line = read_line(stream).await?;
     let status = status_line.split(' ').nth(1).unwrap_or_default();
     let status = status.parse().map_err(io::Error::other)?;
     let (mut length, mut is_chunked, mut is_reusable) = (0, false, true);
+    let mut token = None;
     loop {
         let line = read_line(stream).await?.to_ascii_lowercase();
         match line.split_once(": ") {
             Some(("content-length", value)) => length = value.parse().map_err(io::Error::other)?,
             Some(("transfer-encoding", "chunked")) => is_chunked = true,
             Some(("connection", "close")) => is_reusable = false,
+            Some(("consumer-token", value)) => token = Some(value.to_owned()),
             None if line.is_empty() => break,
             _ => {}
         }
@@ -169,7 +188,7 @@ async fn read_response(
     } else {
         serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into())
     };
-    Ok((JsonResponse { status, body }, is_reusable))
+    Ok((JsonResponse { status, body }, is_reusable, token))
 }
 
 async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
@@ -198,7 +217,7 @@ mod tests {
             (503, json!({}), false),
         ] {
             let response = read_response(&mut stream).await.unwrap();
-            assert_eq!(response, (JsonResponse { status, body }, is_reusable));
+            assert_eq!(response, (JsonResponse { status, body }, is_reusable, None));
         }
         let error = read_response(&mut stream).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);

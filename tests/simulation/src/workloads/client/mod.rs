@@ -9,6 +9,7 @@ mod fetch;
 mod http;
 mod offsets;
 mod produce;
+mod proxy;
 mod routing;
 
 use std::collections::BTreeMap;
@@ -23,8 +24,10 @@ use trimaran_types::{Backoff, PartitionIndex};
 use super::{BrokerAddress, Shared, Workload};
 pub(crate) use error::{CallError, CallResult, check, outcome, tolerate};
 pub(crate) use fetch::{Bound, Position, decode};
+pub(crate) use http::parse_records;
 pub(crate) use offsets::Committer;
 pub(crate) use produce::Producer;
+pub(crate) use proxy::Proxy;
 pub(crate) use routing::{Coordinator, Replica};
 
 /// How long a client waits for a connection, and for a response.

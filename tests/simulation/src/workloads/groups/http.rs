@@ -1,4 +1,4 @@
-//! An HTTP consumer that commits manually, without naming the offsets.
+//! An HTTP consumer that polls and commits with tokens, through a [`Proxy`] that drops, delays and repeats.
 //!
 //! After a seek or a commit with an unknown outcome, the client cannot know what a later commit
 //! covers. It then replaces the consumer.
@@ -15,7 +15,8 @@ use trimaran_types::{Offset, PartitionIndex};
 
 use super::{PAUSE_MS, POLLS_PER_MEMBER};
 use crate::workloads::PARTITIONS;
-use crate::workloads::client::{CallError, CallResult, Client, outcome};
+use crate::workloads::client::{CallError, CallResult, Client};
+use crate::workloads::client::{Proxy, parse_records};
 use crate::workloads::topics::INPUT_TOPIC;
 
 /// The group's id.
@@ -23,10 +24,10 @@ pub(crate) const GROUP: &str = "http-group";
 /// How long a consumer repeats a failed request.
 const RETRY_LIMIT: Duration = Duration::from_secs(30);
 
-#[derive(Debug)]
 struct Consumer {
     path: String,
-    polls: u64,
+    proxy: Proxy,
+    token: String,
     /// The offsets that were delivered since the last commit, by partition.
     uncommitted: BTreeMap<u32, Range<i64>>,
 }
@@ -42,14 +43,17 @@ pub(crate) async fn consume(mut client: Client) -> Result<()> {
         let name = format!("consumer-{}", client.next_id());
         let mut consumer = Consumer {
             path: format!("/consumers/{GROUP}/instances/{name}"),
-            polls: 0,
+            proxy: Proxy::new(&client),
+            token: "start".to_owned(),
             uncommitted: BTreeMap::new(),
         };
         match consumer.run(&mut client, &name).await {
             // The consumer has expired, or a rebalance has revoked the partition of a seek.
             Err(CallError::Http(response)) if matches!(response.status, 404 | 409) => {}
             Err(error) if error.is_retriable() => {}
-            result => result.with_context(|| format!("{consumer:?}"))?,
+            result => {
+                result.with_context(|| format!("{}: {:?}", consumer.path, consumer.uncommitted))?
+            }
         }
         // A consumer that is not deleted expires, so the result does not matter.
         if !client.one_in(3) {
@@ -87,14 +91,17 @@ impl Consumer {
         Ok(())
     }
 
-    /// Polls, and repeats a failed poll under the same number.
+    /// Polls, and repeats a failed poll with the same token.
     async fn poll(&mut self, client: &mut Client) -> CallResult<()> {
-        self.polls += 1;
-        let (path, number) = (&self.path, self.polls);
-        let path = format!("{path}/records?timeout=300&max_bytes=8192&read={number}");
-        let attempt = async |client: &mut Client| client.get_records(&path).await;
+        let path = format!(
+            "{}/records?timeout=300&max_bytes=8192&token={}",
+            self.path, self.token
+        );
+        let attempt = async |client: &mut Client| self.proxy.send(client, "GET", &path).await;
+        let (response, token) = client.retry(RETRY_LIMIT, attempt).await?;
+        self.token = token.ok_or_else(|| CallError::missing("Consumer-Token"))?;
         let mut partitions: BTreeMap<u32, Vec<ObservedRecord>> = BTreeMap::new();
-        for (index, record) in client.retry(RETRY_LIMIT, attempt).await? {
+        for (index, record) in parse_records(&response)? {
             partitions.entry(index).or_default().push(record);
         }
         for (index, records) in partitions {
@@ -126,6 +133,10 @@ impl Consumer {
             return Ok(());
         };
         range.end = client.rng.random_range(range.start + 1..=range.end);
+        let copy = Outcome::Unknown(
+            "a delayed copy of the last commit stores the new position".to_owned(),
+        );
+        record_commit(client, (*index, range.end), client.now(), copy);
         let target = json!({ "topic": INPUT_TOPIC, "partition": index, "offset": range.end });
         let path = format!("{}/positions", self.path);
         client.post(&path, &json!({ "offsets": [target] })).await?;
@@ -135,18 +146,21 @@ impl Consumer {
     /// Commits all delivered records, and then reads the group's offsets.
     async fn commit(&mut self, client: &mut Client) -> CallResult<()> {
         let (path, invoked) = (format!("{}/offsets", self.path), client.now());
-        let result = client.post(&path, &json!({})).await;
-        if matches!(result, Err(CallError::Unavailable(_))) {
-            return Ok(());
-        }
-        let is_partial =
-            matches!(&result, Err(CallError::Http(response)) if response.status == 409);
+        let with_token = format!("{path}?token={}", self.token);
+        let attempt =
+            async |client: &mut Client| self.proxy.send(client, "POST", &with_token).await;
+        let result = client.retry(RETRY_LIMIT, attempt).await;
+        // An error says nothing about the other copies of the request.
+        let outcome = result.as_ref().map_or_else(
+            |error| Outcome::Unknown(error.to_string()),
+            |_| Outcome::Acked,
+        );
         for (index, range) in std::mem::take(&mut self.uncommitted) {
             // A failover may have moved the position back to the end of an earlier poll.
-            for offset in range.clone().filter(|_| is_partial) {
-                record_commit(client, (index, offset), invoked, outcome(&result));
+            for offset in range.clone().filter(|_| result.is_err()) {
+                record_commit(client, (index, offset), invoked, outcome.clone());
             }
-            record_commit(client, (index, range.end), invoked, outcome(&result));
+            record_commit(client, (index, range.end), invoked, outcome.clone());
         }
         match result {
             Ok(_) => client.report_success(),

@@ -1,0 +1,195 @@
+//! [`Checkpoint`]: the stored form of [`ConsumerProgress`], from which the next coordinator continues.
+//!
+//! A checkpoint is not a commit: other members of the group never see it.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
+
+use super::progress::{Delivery, Position, raise};
+use super::{ConsumerProgress, DeliveryId, PartitionOffsets};
+use crate::OffsetRange;
+
+type Stored<T> = Vec<(TopicId, PartitionIndex, T)>;
+
+/// When the state must be stored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum CheckpointDue {
+    /// The last checkpoint is current.
+    #[default]
+    Never,
+    /// Until then, a failover delivers more records again.
+    Eventually,
+    /// Until then, a failover can also make one commit fail.
+    Soon,
+    /// Before the response.
+    Now,
+}
+
+/// The fields of a stored consumer that hold its progress. Every release ignores those that it does not know.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Checkpoint {
+    /// The processed offsets.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    positions: Stored<Offset>,
+    /// The ends of the received but uncommitted records. It is present only if every later delivery writes
+    /// another checkpoint, as are the next two fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delivered: Option<Stored<Offset>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token: Option<DeliveryId>,
+    /// Each delivery's id, whether it needs a verdict, and its ranges.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unconfirmed: Vec<(DeliveryId, bool, Stored<OffsetRange>)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    revoked: Stored<Offset>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reported: Option<(u64, TopicId, PartitionIndex)>,
+}
+
+fn encode<T>(entries: impl IntoIterator<Item = (TopicIdPartition, T)>) -> Stored<T> {
+    entries
+        .into_iter()
+        .map(|(id, value)| (id.topic_id, id.partition, value))
+        .collect()
+}
+
+fn decode<T: Copy>(stored: &Stored<T>) -> impl Iterator<Item = (TopicIdPartition, T)> {
+    stored.iter().map(|&(topic_id, partition, value)| {
+        (
+            TopicIdPartition {
+                topic_id,
+                partition,
+            },
+            value,
+        )
+    })
+}
+
+impl ConsumerProgress {
+    /// Whether each delivery is stored before it is sent, so that the next coordinator can commit it. Streams
+    /// and consumers that only commit automatically are spared this write.
+    pub(super) fn stores_deliveries(&self) -> bool {
+        self.commits_manually && !self.is_streaming()
+    }
+
+    pub(super) fn deliveries_changed(&mut self, due: CheckpointDue) {
+        self.due = self.due.max(if self.stores_deliveries() {
+            due
+        } else {
+            CheckpointDue::Eventually
+        });
+    }
+
+    /// Returns when the changes since the last checkpoint must be stored.
+    pub const fn checkpoint_due(&self) -> CheckpointDue {
+        self.due
+    }
+
+    /// Returns the state, which the caller must store.
+    pub fn take_checkpoint(&mut self) -> Checkpoint {
+        self.due = CheckpointDue::Never;
+        let offsets = |select: fn(&Position) -> Option<Offset>| {
+            encode(
+                self.positions
+                    .iter()
+                    .filter_map(|(id, it)| Some((*id, select(it)?))),
+            )
+        };
+        let is_complete = self.stores_deliveries()
+            && self.restored.is_none()
+            && !self.positions.values().any(|it| it.is_uncertain);
+        let deliveries = self
+            .deliveries
+            .iter()
+            .filter(|it| is_complete && !it.is_overdue);
+        Checkpoint {
+            positions: offsets(|it| it.processed),
+            delivered: is_complete.then(|| offsets(Position::uncommitted_end)),
+            token: is_complete.then_some(self.token),
+            unconfirmed: deliveries
+                .map(|it| (it.id, it.needs_verdict, encode(it.ranges.clone())))
+                .collect(),
+            revoked: encode(self.uncovered.clone()),
+            reported: self
+                .reported
+                .map(|(commit, id)| (commit, id.topic_id, id.partition)),
+        }
+    }
+
+    /// Loads a checkpoint. Its positions take effect with the next call of [`Self::assign`].
+    pub fn restore(commits_manually: bool, checkpoint: Checkpoint, written_at: Timestamp) -> Self {
+        let deliveries = checkpoint
+            .unconfirmed
+            .iter()
+            .map(|(id, needs_verdict, ranges)| Delivery {
+                id: *id,
+                ranges: decode(ranges).collect(),
+                needs_verdict: *needs_verdict,
+                is_overdue: false,
+            });
+        Self {
+            commits_manually: commits_manually || checkpoint.delivered.is_some(),
+            deliveries: deliveries.collect(),
+            token: checkpoint.token.unwrap_or_default(),
+            uncovered: decode(&checkpoint.revoked).collect(),
+            reported: checkpoint.reported.map(|(commit, topic_id, partition)| {
+                (
+                    commit,
+                    TopicIdPartition {
+                        topic_id,
+                        partition,
+                    },
+                )
+            }),
+            restored: Some((checkpoint, written_at)),
+            ..Self::default()
+        }
+    }
+
+    /// Adds those of `partitions` that are not assigned yet. They start at the offsets that `committed` returns
+    /// with their times, except that the first assignment after a load continues from the checkpoint.
+    pub fn assign(
+        &mut self,
+        partitions: &BTreeSet<TopicIdPartition>,
+        committed: impl Fn(TopicIdPartition) -> Option<(Offset, Timestamp)>,
+    ) {
+        for id in partitions {
+            self.positions.entry(*id).or_insert_with(|| {
+                let offset = committed(*id).map(|it| it.0);
+                Position {
+                    received: offset,
+                    processed: offset,
+                    committed: offset,
+                    ..Position::default()
+                }
+            });
+        }
+        let Some((checkpoint, written_at)) = self.restored.take() else {
+            return;
+        };
+        let processed: PartitionOffsets = decode(&checkpoint.positions).collect();
+        let mut delivered: PartitionOffsets =
+            checkpoint.delivered.iter().flat_map(decode).collect();
+        for (id, position) in &mut self.positions {
+            let (processed, delivered) = (processed.get(id).copied(), delivered.remove(id));
+            // Every commit of the consumer is checkpointed. A newer commit therefore comes from another consumer, or
+            // from a coordinator of an earlier release, which does not store deliveries.
+            if processed.is_some() && committed(*id).is_some_and(|it| it.1 > written_at) {
+                position.is_uncertain = true;
+                continue;
+            }
+            position.processed = processed.or(position.processed);
+            position.received = delivered.or(position.processed);
+            position.is_uncertain = checkpoint.delivered.is_none();
+            position.has_uncommitted_records = delivered.is_some()
+                || (position.is_uncertain && position.processed > position.committed);
+        }
+        // The remaining partitions were reassigned while no coordinator was running.
+        for (id, end) in delivered {
+            raise(&mut self.uncovered, id, end);
+        }
+    }
+}

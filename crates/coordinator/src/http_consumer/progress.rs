@@ -1,0 +1,555 @@
+//! The transitions of [`ConsumerProgress`]: reads, confirmations, seeks and commits.
+
+use std::collections::BTreeMap;
+
+use trimaran_types::{Offset, Timestamp, TopicIdPartition};
+
+use super::numbers::{Continuation, PollNumbers};
+use super::{
+    Checkpoint, CheckpointDue, DeliveryId, DeliveryRanges, PartitionOffsets, ReadAttempt,
+    ReadError, ReadKind, UnknownDeliveries, Verdict,
+};
+
+/// The most unconfirmed deliveries. A client with tokens has one for each copy of its request.
+const DELIVERIES_MAX: usize = 8;
+/// The reader of a consumer that has not started to read, or has stopped.
+const NO_READ: ReadAttempt = ReadAttempt {
+    id: DeliveryId::START,
+    kind: ReadKind::Plain,
+};
+
+/// The progress in an assigned partition. Each offset names the next record.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(super) struct Position {
+    /// The end of the confirmed deliveries. `None` until `auto.offset.reset` has been resolved.
+    pub(super) received: Option<Offset>,
+    /// The end of the records that the client has acknowledged by polling again, committing or seeking.
+    pub(super) processed: Option<Offset>,
+    /// The group's last known offset. It only suppresses redundant automatic commits.
+    pub(super) committed: Option<Offset>,
+    /// Whether the client has received records that its last commit does not cover.
+    pub(super) has_uncommitted_records: bool,
+    /// Whether an earlier coordinator may have delivered more without storing that.
+    pub(super) is_uncertain: bool,
+}
+
+impl Position {
+    /// Returns the end of the received records, even while an out-of-range position is being reset.
+    fn end(&self) -> Option<Offset> {
+        self.received.or(self.processed)
+    }
+
+    /// Returns the offset that the group must commit to cover what the client has received.
+    pub(super) fn uncommitted_end(&self) -> Option<Offset> {
+        if self.is_uncertain {
+            return Some(Offset(i64::MAX));
+        }
+        self.end().filter(|_| self.has_uncommitted_records)
+    }
+}
+
+/// A response that may or may not have reached the client.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Delivery {
+    pub(super) id: DeliveryId,
+    pub(super) ranges: DeliveryRanges,
+    pub(super) needs_verdict: bool,
+    pub(super) is_overdue: bool,
+}
+
+/// The positions and deliveries of one HTTP consumer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct ConsumerProgress {
+    pub(super) positions: BTreeMap<TopicIdPartition, Position>,
+    /// The unconfirmed deliveries, oldest first. They are alternatives: the client continues from at most one.
+    pub(super) deliveries: Vec<Delivery>,
+    /// The last confirmed delivery.
+    pub(super) token: DeliveryId,
+    /// The latest read; `None` between a load and the first read after it.
+    pub(super) reader: Option<ReadAttempt>,
+    pub(super) numbers: PollNumbers,
+    /// The ends of records that the client may have, but that no position covers any more. The next
+    /// commit without offsets fails unless the group has committed them.
+    pub(super) uncovered: PartitionOffsets,
+    /// The id of the last commit that failed for that reason, and the partition. Its retries fail too.
+    pub(super) reported: Option<(u64, TopicIdPartition)>,
+    /// Whether automatic commits are off, or the client has sent a commit without offsets.
+    pub(super) commits_manually: bool,
+    /// The loaded checkpoint and its time, until the first assignment restores the positions.
+    pub(super) restored: Option<(Checkpoint, Timestamp)>,
+    pub(super) due: CheckpointDue,
+}
+
+impl ConsumerProgress {
+    /// Creates the state of a consumer without partitions.
+    pub fn new(commits_manually: bool) -> Self {
+        Self {
+            commits_manually,
+            reader: Some(NO_READ),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the assigned partitions.
+    pub fn partitions(&self) -> impl Iterator<Item = TopicIdPartition> {
+        self.positions.keys().copied()
+    }
+
+    /// Returns whether a partition is assigned.
+    pub fn holds(&self, id: TopicIdPartition) -> bool {
+        self.positions.contains_key(&id)
+    }
+
+    /// Returns whether the latest read is a stream.
+    pub fn is_streaming(&self) -> bool {
+        self.reader.is_some_and(|it| it.kind == ReadKind::Stream)
+    }
+
+    /// Returns the delivery whose verdict a commit or a new read should wait for.
+    pub fn pending_verdict(&self) -> Option<DeliveryId> {
+        self.deliveries
+            .iter()
+            .find(|it| it.needs_verdict && !it.is_overdue)
+            .map(|it| it.id)
+    }
+
+    /// Starts a read. It acknowledges the records that the client has shown to have, and rewinds over the others.
+    ///
+    /// # Errors
+    /// A verdict is pending, or the poll's number is outdated. Nothing has changed then.
+    pub fn start(&mut self, attempt: ReadAttempt) -> Result<(), ReadError> {
+        let follows_poll = self.reader.is_some() && !self.is_streaming();
+        if follows_poll && attempt.kind.needs_verdict() && self.pending_verdict().is_some() {
+            return Err(ReadError::VerdictPending);
+        }
+        let number = match attempt.kind {
+            ReadKind::Numbered(number) => Some(number),
+            _ => None,
+        };
+        let mut continuation = self.numbers.start(number)?;
+        if let ReadKind::Token(token) = attempt.kind {
+            let is_proven = self.confirm(token) && token != DeliveryId::START;
+            continuation = if is_proven {
+                Continuation::Acknowledge
+            } else {
+                Continuation::Rewind
+            };
+        } else if !follows_poll {
+            continuation = Continuation::Rewind;
+        }
+        // Only a token can tell apart the responses to several copies of a request.
+        self.abandon_deliveries(|it| it.needs_verdict || attempt.kind.needs_verdict());
+        match continuation {
+            Continuation::Acknowledge => self.acknowledge(),
+            Continuation::Repeat => {}
+            Continuation::Rewind => self.rewind(),
+        }
+        let stored_deliveries = self.stores_deliveries();
+        self.reader = Some(attempt);
+        if stored_deliveries != self.stores_deliveries() {
+            self.due = CheckpointDue::Now;
+        }
+        Ok(())
+    }
+
+    /// Acknowledges the last poll of a client that stops reading.
+    pub fn stop(&mut self) {
+        if let Some(id) = self.pending_verdict() {
+            self.judge(id, Verdict::Overdue);
+        }
+        // A plain poll cannot fail without a pending verdict.
+        let _ = self.start(NO_READ);
+    }
+
+    /// Checks that a read may continue. Polls with tokens do not supersede each other, because any of them
+    /// may be the one that the client waits for.
+    ///
+    /// # Errors
+    /// The read was superseded, or started before the state was loaded.
+    pub fn check_reader(&self, attempt: ReadAttempt) -> Result<(), ReadError> {
+        // The start of a read confirms its token, so only a load can have undone that.
+        let is_undone = self
+            .deliveries
+            .iter()
+            .any(|it| attempt.kind == ReadKind::Token(it.id));
+        let reader = self
+            .reader
+            .filter(|_| !is_undone)
+            .ok_or(ReadError::Reloaded)?;
+        let is_current =
+            reader == attempt || !(reader.kind.needs_verdict() || attempt.kind.needs_verdict());
+        is_current.then_some(()).ok_or(ReadError::Superseded)
+    }
+
+    /// Returns whether a stream must wait for the verdict on its last delivery.
+    pub fn is_blocked(&self) -> bool {
+        self.deliveries.iter().any(|it| it.needs_verdict)
+    }
+
+    /// Returns where a read starts in each partition, if that is resolved, and where it must stop.
+    pub fn read_bounds(
+        &self,
+    ) -> impl Iterator<Item = (TopicIdPartition, Option<Offset>, Option<Offset>)> {
+        let is_repeating = self.is_repeating();
+        self.positions
+            .iter()
+            .map(move |(id, it)| match is_repeating {
+                true => (*id, it.processed.min(it.received), it.received),
+                false => (*id, it.received, None),
+            })
+    }
+
+    fn is_repeating(&self) -> bool {
+        self.numbers.is_repeated() && self.positions.values().any(|it| it.processed < it.received)
+    }
+
+    /// Records that a read is about to respond, perhaps without records, and returns the response's token. It is
+    /// `id` if the response needs a confirmation. `None` means that the positions have moved during the read,
+    /// and that the response must not be sent.
+    ///
+    /// # Errors
+    /// Those of [`Self::check_reader`].
+    pub fn deliver(
+        &mut self,
+        attempt: ReadAttempt,
+        id: DeliveryId,
+        ranges: DeliveryRanges,
+    ) -> Result<Option<DeliveryId>, ReadError> {
+        self.check_reader(attempt)?;
+        if id == self.token || self.deliveries.iter().any(|it| it.id == id) {
+            return Err(ReadError::Superseded);
+        }
+        let current = self
+            .read_bounds()
+            .filter(|(id, start, _)| ranges.get(id).is_some_and(|it| Some(it.first) == *start));
+        if current.count() < ranges.len() {
+            return Ok(None);
+        }
+        if self.is_repeating() {
+            // The client has this response or the earlier one, so only what is in both counts.
+            for (id, position) in &mut self.positions {
+                position.received = position
+                    .received
+                    .min(ranges.get(id).map(|it| it.end).or(position.processed));
+            }
+            self.deliveries_changed(CheckpointDue::Now);
+            return Ok(Some(self.token));
+        }
+        if ranges.is_empty() {
+            self.numbers.record_response(false);
+            return Ok(Some(self.token));
+        }
+        if self.deliveries.len() == DELIVERIES_MAX {
+            let oldest = self.deliveries[0].id;
+            self.abandon_deliveries(|it| it.id == oldest);
+        }
+        self.deliveries.push(Delivery {
+            id,
+            ranges,
+            needs_verdict: attempt.kind.needs_verdict(),
+            is_overdue: false,
+        });
+        self.deliveries_changed(CheckpointDue::Now);
+        Ok(Some(id))
+    }
+
+    /// Passes offsets that have no record for the client, such as transaction markers.
+    pub fn skip(&mut self, ranges: &DeliveryRanges) {
+        for (id, range) in ranges {
+            let Some(position) = self.positions.get_mut(id) else {
+                continue;
+            };
+            for offset in [&mut position.processed, &mut position.received]
+                .into_iter()
+                .flatten()
+            {
+                if (range.first..range.end).contains(offset) {
+                    *offset = range.end;
+                }
+            }
+        }
+        self.deliveries_changed(CheckpointDue::Soon);
+    }
+
+    /// Applies a verdict. One that is repeated, or arrives after the next read, has no effect.
+    pub fn judge(&mut self, id: DeliveryId, verdict: Verdict) {
+        let index = self
+            .deliveries
+            .iter()
+            .position(|it| it.id == id && it.needs_verdict);
+        if verdict == Verdict::Lost
+            && let Some(reader) = self
+                .reader
+                .as_mut()
+                .filter(|it| it.id == id || index.is_some())
+        {
+            reader.id = DeliveryId::START;
+        }
+        let Some(index) = index else { return };
+        match verdict {
+            Verdict::Written => {
+                self.confirm(id);
+            }
+            Verdict::Lost => {
+                self.deliveries.remove(index);
+            }
+            Verdict::Overdue => {
+                self.deliveries[index].is_overdue = true;
+                for (id, range) in &self.deliveries[index].ranges {
+                    raise(&mut self.uncovered, *id, range.end);
+                }
+            }
+        }
+        if verdict != Verdict::Lost {
+            self.numbers.record_response(true);
+        }
+        self.deliveries_changed(CheckpointDue::Soon);
+    }
+
+    /// Advances over a delivery, and returns whether it is now the last confirmed one.
+    fn confirm(&mut self, token: DeliveryId) -> bool {
+        if let Some(index) = self.deliveries.iter().position(|it| it.id == token) {
+            for (id, range) in std::mem::take(&mut self.deliveries)
+                .swap_remove(index)
+                .ranges
+            {
+                match self
+                    .positions
+                    .get_mut(&id)
+                    .filter(|it| it.received >= Some(range.first))
+                {
+                    Some(position) => {
+                        position.has_uncommitted_records |= position.received < Some(range.end);
+                        position.received = position.received.max(Some(range.end));
+                    }
+                    None => raise(&mut self.uncovered, id, range.end),
+                }
+            }
+            self.token = token;
+        }
+        self.token == token
+    }
+
+    fn abandon_deliveries(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
+        let abandoned: Vec<_> = self
+            .deliveries
+            .extract_if(.., |it| is_selected(it))
+            .collect();
+        for delivery in abandoned {
+            // A client knows that a stream's uncommitted records come again.
+            if !delivery.is_overdue && !self.is_streaming() {
+                for (id, range) in delivery.ranges {
+                    raise(&mut self.uncovered, id, range.end);
+                }
+            }
+            self.deliveries_changed(CheckpointDue::Soon);
+        }
+    }
+
+    fn acknowledge(&mut self) {
+        for position in self.positions.values_mut() {
+            position.is_uncertain = false;
+            if position.processed != position.end() {
+                position.processed = position.end();
+                self.due = self.due.max(CheckpointDue::Eventually);
+            }
+        }
+    }
+
+    fn rewind(&mut self) {
+        let mut has_changed = false;
+        for (id, position) in &mut self.positions {
+            has_changed |= std::mem::take(&mut position.is_uncertain)
+                || position.received != position.processed;
+            // The client cannot see the rewind after a failover, and still expects to commit these records.
+            if let Some(end) = position
+                .uncommitted_end()
+                .filter(|end| self.reader.is_none() && Some(*end) > position.processed)
+            {
+                raise(&mut self.uncovered, *id, end);
+            }
+            position.received = position.processed;
+        }
+        if has_changed {
+            self.deliveries_changed(CheckpointDue::Now);
+        }
+    }
+
+    /// Moves the position in an assigned partition. Earlier deliveries no longer affect it.
+    pub fn seek(&mut self, id: TopicIdPartition, offset: Offset) {
+        if let Some(position) = self.positions.get_mut(&id) {
+            (position.received, position.processed) = (Some(offset), Some(offset));
+            position.is_uncertain = false;
+            for range in self
+                .deliveries
+                .iter_mut()
+                .filter_map(|it| it.ranges.remove(&id))
+            {
+                position.has_uncommitted_records |= range.first < offset;
+            }
+            self.due = CheckpointDue::Now;
+        }
+    }
+
+    /// Sets a position that `auto.offset.reset` has resolved, and returns whether it was still unknown.
+    pub fn resolve_start(&mut self, id: TopicIdPartition, offset: Offset) -> bool {
+        let Some(position) = self
+            .positions
+            .get_mut(&id)
+            .filter(|it| it.received.is_none())
+        else {
+            return false;
+        };
+        (position.received, position.processed) = (Some(offset), Some(offset));
+        self.due = CheckpointDue::Now;
+        true
+    }
+
+    /// Clears a position that the log no longer contains, so that `auto.offset.reset` applies again.
+    pub fn reset(&mut self, id: TopicIdPartition, start: Offset) {
+        if self
+            .read_bounds()
+            .any(|it| (it.0, it.1) == (id, Some(start)))
+            && let Some(position) = self.positions.get_mut(&id)
+        {
+            position.received = None;
+        }
+    }
+
+    /// Takes away a partition without the client's knowledge.
+    pub fn revoke(&mut self, id: TopicIdPartition) {
+        if let Some(end) = self
+            .positions
+            .remove(&id)
+            .and_then(|it| it.uncommitted_end())
+        {
+            raise(&mut self.uncovered, id, end);
+        }
+        // An older checkpoint would restore a stale position if the partition came back.
+        self.due = CheckpointDue::Now;
+    }
+
+    /// Forgets all other partitions, which the client has given up or which no longer exist.
+    pub fn retain(&mut self, is_kept: impl Fn(&TopicIdPartition) -> bool) {
+        self.positions.retain(|id, _| is_kept(id));
+        self.uncovered.retain(|id, _| is_kept(id));
+        for delivery in &mut self.deliveries {
+            delivery.ranges.retain(|id, _| is_kept(id));
+        }
+        (self.restored, self.due) = (None, CheckpointDue::Now);
+    }
+
+    /// Returns the offsets for an automatic commit.
+    pub fn uncommitted_processed(&self) -> PartitionOffsets {
+        let changed = self
+            .positions
+            .iter()
+            .filter(|(_, it)| it.processed != it.committed);
+        changed
+            .filter_map(|(id, it)| Some((*id, it.processed?)))
+            .collect()
+    }
+
+    /// Returns the offsets for a commit of everything that the client has received. The caller waits for
+    /// [`Self::pending_verdict`] before, and calls [`Self::record_commit`] and [`Self::finish_commit`] after.
+    ///
+    /// # Errors
+    /// The received records are unknown.
+    pub fn begin_commit(
+        &mut self,
+        token: Option<DeliveryId>,
+    ) -> Result<PartitionOffsets, UnknownDeliveries> {
+        (self.commits_manually, self.due) = (true, CheckpointDue::Now);
+        match token {
+            Some(token) if !self.confirm(token) => Err(UnknownDeliveries::UnknownToken),
+            None if self.deliveries.iter().any(|it| !it.needs_verdict) => {
+                Err(UnknownDeliveries::MissingToken)
+            }
+            _ if self.positions.values().any(|it| it.is_uncertain) => {
+                Err(UnknownDeliveries::NotStored)
+            }
+            _ => Ok(self
+                .positions
+                .iter()
+                .filter_map(|(id, it)| Some((*id, it.end()?)))
+                .collect()),
+        }
+    }
+
+    /// Records that the group accepted an offset. As in Kafka, that is not a seek, but it proves that the
+    /// client has the records of a delivery up to there.
+    pub fn record_commit(&mut self, id: TopicIdPartition, offset: Offset) {
+        let Some(position) = self.positions.get_mut(&id) else {
+            return;
+        };
+        let received = position.received.get_or_insert(offset);
+        let mut ranges = self.deliveries.iter().filter_map(|it| it.ranges.get(&id));
+        if ranges.any(|it| it.first <= *received && offset <= it.end) {
+            *received = offset.max(*received);
+        }
+        position.has_uncommitted_records = offset < *received;
+        (position.committed, position.processed) = (Some(offset), Some(offset));
+        self.due = CheckpointDue::Now;
+    }
+
+    /// Returns a partition in which the client may have records that the group has not committed. Only one
+    /// commit is told, but all attempts with its `id` are, because a response can be lost.
+    pub fn finish_commit(
+        &mut self,
+        id: Option<u64>,
+        is_covered: impl Fn(TopicIdPartition, Offset) -> bool,
+    ) -> Option<TopicIdPartition> {
+        let mut uncovered = self.uncovered.clone().into_iter();
+        // If a later token exists, this may be a delayed copy of a commit, whose error nobody reads.
+        if self.deliveries.iter().all(|it| it.needs_verdict) {
+            self.uncovered.clear();
+        }
+        let partition = uncovered
+            .find(|(partition, end)| !is_covered(*partition, *end))
+            .map(|it| it.0);
+        let partition = partition.or(self.reported.filter(|it| Some(it.0) == id).map(|it| it.1))?;
+        (self.reported, self.due) = (id.map(|id| (id, partition)), CheckpointDue::Now);
+        Some(partition)
+    }
+}
+
+pub(super) fn raise(offsets: &mut PartitionOffsets, id: TopicIdPartition, end: Offset) {
+    let known = offsets.entry(id).or_insert(end);
+    *known = end.max(*known);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::OffsetRange;
+    use crate::http_consumer::interleavings_test::partition;
+
+    #[test]
+    fn commit_sets_the_position_only_if_it_is_unknown() {
+        let (mut progress, id) = (ConsumerProgress::new(true), partition());
+        let attempt = ReadAttempt {
+            id: DeliveryId(1),
+            kind: ReadKind::Plain,
+        };
+        let poll = |progress: &mut ConsumerProgress| {
+            progress.start(attempt).unwrap();
+            progress.read_bounds().next().unwrap().1
+        };
+        progress.assign(&[id].into(), |_| None);
+        assert_eq!(poll(&mut progress), None);
+        progress.record_commit(id, Offset(5));
+        assert_eq!(poll(&mut progress), Some(Offset(5)));
+        progress
+            .deliver(
+                attempt,
+                attempt.id,
+                [(id, OffsetRange::new(Offset(5), Offset(9)))].into(),
+            )
+            .unwrap();
+        progress.judge(attempt.id, Verdict::Written);
+        for committed in [7, 20] {
+            progress.record_commit(id, Offset(committed));
+            assert_eq!(poll(&mut progress), Some(Offset(9)));
+        }
+    }
+}
