@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use trimaran_api::ErrorBody;
 
 use super::describe::JSON;
+use super::generators::{REQUEST_SUFFIX, simplify, simplify_request};
 use super::operation::{Operation, Parameter, RequestBodySpec, ResponseSpec};
 use super::path_params;
 
@@ -54,7 +55,7 @@ pub(super) fn document(operations: &[Operation], paths: &[String]) -> Value {
         // The empty requirement stands for a client certificate, or a listener without a login.
         "security": [{ "basic": [] }, { "bearer": [] }, {}],
         "components": {
-            "schemas": schemas.response_schemas.take_definitions(true),
+            "schemas": schemas.take_definitions(),
             "securitySchemes": security_schemes(),
         },
     })
@@ -77,8 +78,8 @@ fn security_schemes() -> Value {
     })
 }
 
-/// Schema generators for responses, which are shared by name, and for request bodies, which are
-/// inlined. The two differ because a field with a default is optional in a request but always
+/// Schema generators for responses and for request bodies.
+/// The two differ because a field with a default is optional in a request but always
 /// present in a response.
 struct Schemas {
     response_schemas: SchemaGenerator,
@@ -91,13 +92,25 @@ impl Schemas {
             settings.definitions_path = "/components/schemas".into();
             settings.meta_schema = None;
         });
-        let inlined = settings.clone().with(|settings| {
-            settings.inline_subschemas = true;
-        });
         Self {
-            response_schemas: settings.for_serialize().into_generator(),
-            request_schemas: inlined.for_deserialize().into_generator(),
+            response_schemas: settings
+                .clone()
+                .with_transform(simplify)
+                .for_serialize()
+                .into_generator(),
+            request_schemas: settings
+                .with_transform(simplify_request)
+                .for_deserialize()
+                .into_generator(),
         }
+    }
+
+    fn take_definitions(&mut self) -> Map<String, Value> {
+        let requests = self.request_schemas.take_definitions(true).into_iter();
+        let requests = requests.map(|(name, schema)| (name + REQUEST_SUFFIX, schema));
+        requests
+            .chain(self.response_schemas.take_definitions(true))
+            .collect()
     }
 
     fn operation(&mut self, operation: &Operation) -> Value {
@@ -129,7 +142,8 @@ impl Schemas {
     }
 
     fn body(&mut self, body: &RequestBodySpec) -> (String, Value) {
-        let schema = (body.schema)(&mut self.request_schemas);
+        let mut schema = (body.schema)(&mut self.request_schemas);
+        simplify_request(&mut schema);
         let content = json!({ "schema": schema, "example": body.example });
         (body.media.to_owned(), content)
     }
@@ -137,7 +151,10 @@ impl Schemas {
     fn responses(&mut self, operation: &Operation) -> Value {
         let mut responses: Map<String, Value> = Map::new();
         for response in &operation.responses {
-            let description = self.response(response);
+            let mut description = self.response(response);
+            if let Some((name, about)) = operation.response_header {
+                description["headers"] = header(name, about);
+            }
             let existing = responses.entry(response.status.to_string());
             add_media(
                 existing.or_insert_with(|| description.clone()),
@@ -170,7 +187,8 @@ impl Schemas {
     fn response(&mut self, response: &ResponseSpec) -> Value {
         let mut description = json!({ "description": status_description(response.status) });
         if let Some(schema) = response.schema {
-            let schema = schema(&mut self.response_schemas);
+            let mut schema = schema(&mut self.response_schemas);
+            simplify(&mut schema);
             let media = response.media.iter();
             let content: Map<String, Value> = media
                 .map(|media| ((*media).to_owned(), json!({ "schema": schema })))

@@ -10,6 +10,7 @@
 
 mod describe;
 mod document;
+mod generators;
 mod operation;
 mod path_params;
 mod produce_bodies;
@@ -28,7 +29,9 @@ use super::client_router::route_paths;
 /// The serialised document, which is built once per process.
 static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
     let document = document::document(&describe::operations(), &route_paths());
-    Bytes::from(document.to_string())
+    serde_json::to_vec(&generators::JsonRecordsFirst(&document))
+        .expect("a JSON value serialises")
+        .into()
 });
 
 /// The content security policy of the docs page: it may run only its inline code and connect only

@@ -292,7 +292,10 @@ fn document_has_valid_references_and_unique_operation_ids() {
     assert_eq!(commit["requestBody"]["required"], false);
     let topics = &document["paths"]["/v3/clusters/{cluster}/topics"];
     assert_eq!(topics["servers"][1]["url"], "/kafka");
-    let partitions = &topics["post"]["requestBody"]["content"]["application/json"]["schema"];
+    let body = &topics["post"]["requestBody"]["content"]["application/json"]["schema"];
+    let partitions = document
+        .pointer(body["$ref"].as_str().unwrap().trim_start_matches('#'))
+        .unwrap();
     assert_eq!(
         partitions["required"],
         serde_json::json!(["topic_name"]),

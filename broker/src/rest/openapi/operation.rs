@@ -39,6 +39,8 @@ pub(super) struct Operation {
     /// Whether the request body may be omitted.
     pub(super) is_body_optional: bool,
     pub(super) responses: Vec<ResponseSpec>,
+    /// The name and description of a header of successful responses.
+    pub(super) response_header: Option<(&'static str, &'static str)>,
     pub(super) error_statuses: Vec<u16>,
     /// Whether a listener with authentication rejects a caller who has not logged in.
     pub(super) needs_login: bool,
@@ -89,6 +91,7 @@ impl Operation {
             bodies: Vec::new(),
             is_body_optional: false,
             responses: Vec::new(),
+            response_header: None,
             error_statuses: Vec::new(),
             needs_login: true,
         }
@@ -202,6 +205,12 @@ impl Operation {
             media: &[],
             schema: None,
         });
+        self
+    }
+
+    /// Describes a header of successful responses.
+    pub(super) fn response_header(mut self, name: &'static str, description: &'static str) -> Self {
+        self.response_header = Some((name, description));
         self
     }
 

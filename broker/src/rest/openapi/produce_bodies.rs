@@ -12,8 +12,8 @@ const BASE64: &str = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)
 
 /// The records to write, with keys and values in the format selected by the body's media type.
 #[derive(JsonSchema)]
-#[schemars(deny_unknown_fields)]
-pub(super) struct ProduceBody<T> {
+#[schemars(deny_unknown_fields, inline)]
+struct ProduceBody<T> {
     /// Up to 10,000 records. If any record is invalid, none is written.
     #[schemars(length(min = 1, max = 10_000))]
     records: Vec<Record<T>>,
@@ -28,9 +28,23 @@ pub(super) struct ProduceBody<T> {
     value_schema_id: Option<Value>,
 }
 
+// Each media type has its own name, because generated clients choose the media type by the type of the body.
+#[derive(JsonSchema)]
+pub(super) struct JsonRecords(ProduceBody<Json>);
+#[derive(JsonSchema)]
+pub(super) struct BinaryRecords(ProduceBody<Base64>);
+#[derive(JsonSchema)]
+pub(super) struct TextRecords(ProduceBody<Text>);
+#[derive(JsonSchema)]
+pub(super) struct AvroRecords(ProduceBody<Json>);
+#[derive(JsonSchema)]
+pub(super) struct JsonSchemaRecords(ProduceBody<Json>);
+#[derive(JsonSchema)]
+pub(super) struct ProtobufRecords(ProduceBody<Json>);
+
 /// One record.
 #[derive(JsonSchema)]
-#[schemars(deny_unknown_fields)]
+#[schemars(deny_unknown_fields, rename = "{T}Record")]
 struct Record<T> {
     /// Records with the same key go to the same partition, in order.
     key: Option<T>,
@@ -58,7 +72,17 @@ struct Header {
 /// Base64-encoded bytes.
 #[derive(JsonSchema)]
 #[schemars(inline, extend("contentEncoding" = "base64", "pattern" = BASE64))]
-pub(super) struct Base64(String);
+struct Base64(String);
+
+/// Any JSON value.
+#[derive(JsonSchema)]
+#[schemars(inline)]
+struct Json(Value);
+
+/// A string, stored as its UTF-8 bytes.
+#[derive(JsonSchema)]
+#[schemars(inline)]
+struct Text(String);
 
 /// Milliseconds since the Unix epoch, or a date and time such as `2026-01-31T12:00:00Z`.
 #[derive(JsonSchema)]

@@ -3,6 +3,7 @@
 use axum::http::Method;
 use schemars::JsonSchema;
 use serde_json::{Value, json};
+use trimaran_api::headers::CONSUMER_TOKEN;
 use trimaran_api::headers::{IDEMPOTENCY_KEY, KAFKA_ACKS, REST_COMPAT};
 use trimaran_api::rest::{
     BrokersV2, CommitBody, CommittedOffsets, ConsumerPartitions, CreateConsumerBody,
@@ -16,7 +17,9 @@ use trimaran_types::schemas::SchemaType;
 use super::{COMPAT_DESCRIPTION, Operation, V2, compat_schema, integer_schema};
 use crate::rest::content_type::EmbeddedFormat::{Binary, Json, Schema, Text};
 use crate::rest::content_type::V2 as V2_JSON;
-use crate::rest::openapi::produce_bodies::{Base64, ProduceBody};
+use crate::rest::openapi::produce_bodies::{
+    AvroRecords, BinaryRecords, JsonRecords, JsonSchemaRecords, ProtobufRecords, TextRecords,
+};
 use crate::rest::record_stream::StreamFormat;
 
 /// Returns the operations, in document order.
@@ -117,15 +120,15 @@ fn produce(path: &str, summary: &'static str) -> Operation {
             IDEMPOTENCY_KEY_DESCRIPTION,
         )
         .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
-        .body_as::<ProduceBody<Value>>(Json.content_type(), body("LH400", json!({ "delay": 12 })))
-        .body_as::<ProduceBody<Base64>>(Binary.content_type(), body("TEg0MDA=", "MTI=".into()))
-        .body_as::<ProduceBody<String>>(Text.content_type(), body("LH400", "late".into()))
-        .body_as::<ProduceBody<Value>>(Schema(SchemaType::Avro).content_type(), with_schema(avro))
-        .body_as::<ProduceBody<Value>>(
+        .body_as::<JsonRecords>(Json.content_type(), body("LH400", json!({ "delay": 12 })))
+        .body_as::<BinaryRecords>(Binary.content_type(), body("TEg0MDA=", "MTI=".into()))
+        .body_as::<TextRecords>(Text.content_type(), body("LH400", "late".into()))
+        .body_as::<AvroRecords>(Schema(SchemaType::Avro).content_type(), with_schema(avro))
+        .body_as::<JsonSchemaRecords>(
             Schema(SchemaType::Json).content_type(),
             with_schema(json_schema),
         )
-        .body_as::<ProduceBody<Value>>(
+        .body_as::<ProtobufRecords>(
             Schema(SchemaType::Protobuf).content_type(),
             with_schema(protobuf),
         )
@@ -288,6 +291,10 @@ fn membership_operations() -> Vec<Operation> {
     ]
 }
 
+fn token_schema() -> Value {
+    json!({ "type": "string", "pattern": "^(start|t[0-9a-f]{16})?$" })
+}
+
 fn records() -> Operation {
     let mut wait = integer_schema(LONG_POLL_MS_MAX);
     wait["default"] = 1_000.into();
@@ -313,7 +320,14 @@ fn records() -> Operation {
             "The maximum size of the records in bytes. The first record is returned regardless \
              of its size.",
         )
+        .query(
+            "token",
+            token_schema(),
+            "The `Consumer-Token` of the last response that the client has, or `start`. With it, a \
+             lost, delayed or repeated request or response skips no record.",
+        )
         .query("read", integer_schema(u64::MAX), READ_DESCRIPTION)
+        .response_header(CONSUMER_TOKEN, "The `token` for the next poll or commit.")
         .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
         .response_as::<Vec<FetchedRecord>>(200, RECORDS)
         .response_as::<FetchedRecord>(200, STREAMS)
@@ -331,7 +345,7 @@ fn offsets() -> Vec<Operation> {
                  `partitions` the next ones to read.",
             )
             .header(REST_COMPAT, compat_schema(), COMPAT_DESCRIPTION)
-            .body_as::<CommitBody>(V2_JSON, json!({ "offsets": [offset] }))
+            .query("token", token_schema(), "The `Consumer-Token` of the last response that a commit without a body covers.").body_as::<CommitBody>(V2_JSON, json!({ "offsets": [offset] }))
             .optional_body()
             .response::<Vec<ConsumerPartitions>>(200)
             .empty_response(204)
