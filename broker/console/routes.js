@@ -1,7 +1,7 @@
 /** Maps the paths under `/console` to pages. */
 
 import { html } from "./core/html.js";
-import { pathSegments } from "./core/router.js";
+import { pathSegments, ROOT } from "./core/router.js";
 import { AclsPage } from "./pages/acls.js";
 import { BrokerPage, BrokersPage } from "./pages/brokers.js";
 import { GroupPage } from "./pages/group.js";
@@ -60,7 +60,7 @@ export function pageFor(pathname) {
   }
   return html`<${Page} title="Page not found">
     <${Empty} icon="search" title="The console has no page at this address">
-      <a class="button" href="/console/">Go to the overview</a>
+      <a class="button" href="${ROOT}/console/">Go to the overview</a>
     <//>
   <//>`;
 }

@@ -1,5 +1,6 @@
 /** The client of the broker's public HTTP API. */
 
+import { ROOT } from "./router.js";
 import { Store } from "./store.js";
 
 const TIMEOUT_MS = 35_000;
@@ -92,7 +93,7 @@ export async function request(method, url, body, signal) {
   let response;
   let text;
   try {
-    response = await fetch(url, {
+    response = await fetch(ROOT + url, {
       method,
       headers,
       body: body === undefined ? undefined : toJson(body),

@@ -2,7 +2,13 @@
 
 import { Store } from "./store.js";
 
-const BASE = "/console/";
+/** The path prefix under which a proxy serves the broker, or the empty string. */
+export const ROOT = new URL(import.meta.url).pathname.replace(/^(.*)\/console\/assets\/.*/, "$1");
+export const ICON = new URL("../icon.svg", import.meta.url).href;
+const BASE = `${ROOT}/console/`;
+
+// Browsers resolve the page's relative link again after each navigation.
+document.querySelector("link[rel=icon]")?.setAttribute("href", ICON);
 
 export const locationStore = new Store(new URL(location.href));
 

@@ -4,6 +4,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { asError } from "../core/api.js";
 import { sentence } from "../core/format.js";
 import { html } from "../core/html.js";
+import { ICON } from "../core/router.js";
 import { logIn } from "../core/session.js";
 import { Field, Segmented, useFields } from "../ui/controls.js";
 import { Card, Notice } from "../ui/layout.js";
@@ -15,7 +16,7 @@ function Entrance({ title, children }) {
     document.querySelector("input")?.focus();
   }, [title]);
   return html`<main class="entrance">
-    <div class="brand"><img src="/console/assets/icon.svg" alt="" />Trimaran</div>
+    <div class="brand"><img src=${ICON} alt="" />Trimaran</div>
     <${Card} padded><div><h1>${title}</h1><p class="muted">${location.host}</p></div>${children}<//>
   </main>`;
 }

@@ -3,7 +3,7 @@
 import { integer, words } from "../core/format.js";
 import { html } from "../core/html.js";
 import { usePoll } from "../core/poll.js";
-import { href, query } from "../core/router.js";
+import { href, query, ROOT } from "../core/router.js";
 import { SCHEMA_TYPES } from "../core/schemas.js";
 import { QueryToggle, SearchBox, searched } from "../ui/controls.js";
 import { DialogButton } from "../ui/dialog.js";
@@ -52,7 +52,7 @@ export function SubjectsPage() {
   }));
   const actions = html`${level && html`<${DialogButton} label="Default compatibility: ${words(level)}" dialog=${html`<${LevelDialog} level=${level} />`} />`}
     <${DialogButton} label="Register schema" kind="primary" icon="plus" dialog=${html`<${RegisterDialog} />`} />`;
-  const empty = html`<${Empty} icon="schema" title="No schemas yet" text="Set schema.registry.url to ${location.origin}. The subjects that you may describe appear here." />`;
+  const empty = html`<${Empty} icon="schema" title="No schemas yet" text="Set schema.registry.url to ${location.origin}${ROOT}. The subjects that you may describe appear here." />`;
   return html`<${Page} title="Schemas" actions=${actions}>
     <${Card}>
       <div class="toolbar"><${SearchBox} label="Search subjects" /><${QueryToggle} label="Show deleted subjects" parameter="deleted" /></div>

@@ -4,7 +4,7 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { hasCredentials, reachableStore } from "../core/api.js";
 import { html } from "../core/html.js";
 import { usePoll } from "../core/poll.js";
-import { href, locationStore, pathSegments } from "../core/router.js";
+import { href, ICON, locationStore, pathSegments, ROOT } from "../core/router.js";
 import { logOut } from "../core/session.js";
 import { useStore } from "../core/store.js";
 import { toggleTheme } from "../core/theme.js";
@@ -71,7 +71,7 @@ function ConnectionWarning({ session }) {
     (broker) => broker.state === "active" && `broker-${broker.broker_id}` !== session.node.node,
   );
   const link = (/** @type {Broker} */ broker) =>
-    html`<a class="button" href="${location.protocol}//${broker.client_address}${location.pathname}${location.search}">Open on broker ${broker.broker_id}</a>`;
+    html`<a class="button" href="${location.protocol}//${broker.client_address}${location.pathname.slice(ROOT.length)}${location.search}">Open on broker ${broker.broker_id}</a>`;
   return html`<${Notice} tone="danger">
     <div class="row spread">
       <div><strong>The broker at ${location.host} does not respond.</strong><br />This page shows the last known state and keeps trying.</div>
@@ -101,7 +101,7 @@ export function Shell({ session, children }) {
   return html`<a class="skip-link" href="#main">Skip to the content</a>
     <div class="shell">
       <aside class="sidebar">
-        <a class="brand" href=${href()}><img src="/console/assets/icon.svg" alt="" />Trimaran</a>
+        <a class="brand" href=${href()}><img src=${ICON} alt="" />Trimaran</a>
         <nav aria-label="Main">
           ${NAVIGATION.map(
             ([heading, links]) => html`${heading && html`<div class="nav-heading">${heading}</div>`}
@@ -115,7 +115,7 @@ export function Shell({ session, children }) {
                 </a>`,
               )}`,
           )}
-          <a class="nav-last" href="/docs"><${Icon} name="book" />API reference</a>
+          <a class="nav-last" href="${ROOT}/docs"><${Icon} name="book" />API reference</a>
         </nav>
         <div class="identity">
           <div>

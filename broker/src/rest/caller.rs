@@ -87,7 +87,8 @@ impl FromRequestParts<Arc<App>> for Caller {
     }
 }
 
-/// Returns the `scheme://host:port` that the client used, or `None` if the request names no host.
+/// Returns the `scheme://host:port` that the client used, with a proxy's path prefix, or `None` if the
+/// request names no host.
 ///
 /// A client may connect through a forwarded port, a name local to its network or a proxy, so the
 /// broker's own address may be unreachable for it. A proxy's `Forwarded` (RFC 7239) or
@@ -107,11 +108,25 @@ fn origin(request: &Parts) -> Option<String> {
         Some(scheme) => scheme.eq_ignore_ascii_case("https"),
         None => request.extensions.get().is_some_and(Peer::is_tls),
     };
-    Some(format!("{}://{host}", scheme(is_secure)))
+    let prefix = first_header_item(headers, "x-forwarded-prefix")
+        .filter(|it| is_path(it))
+        .unwrap_or_default();
+    Some(format!(
+        "{}://{host}{}",
+        scheme(is_secure),
+        prefix.trim_end_matches('/')
+    ))
 }
 
 const fn scheme(is_secure: bool) -> &'static str {
     if is_secure { "https" } else { "http" }
+}
+
+fn is_path(text: &str) -> bool {
+    text.starts_with('/')
+        && text
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || b"/-._~%:@+".contains(&it))
 }
 
 fn is_host(text: &str) -> bool {

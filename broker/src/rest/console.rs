@@ -27,6 +27,12 @@ use super::openapi::Routes;
 pub(super) const BASE: &str = "/console/";
 const ASSETS_BASE: &str = "/console/assets/";
 
+/// The target of redirects from the root. It is relative, as are the page's links, so that the console works
+/// under any path prefix of a proxy.
+const RELATIVE_BASE: &str = "console/";
+/// The most path segments below [`BASE`] at which the page is served.
+const DEPTH_MAX: usize = 16;
+
 const CACHE_AND_REVALIDATE: &str = "no-cache";
 const CACHE_FOREVER: &str = "max-age=31536000, immutable";
 
@@ -115,44 +121,49 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// Resolves the package names in the scripts' imports, so that the libraries are served unchanged.
-static IMPORT_MAP: LazyLock<String> = LazyLock::new(|| {
+fn import_map(assets: &str) -> String {
     let imports = json!({
-        "preact": versioned_path("vendor/preact.js"),
-        "preact/hooks": versioned_path("vendor/preact-hooks.js"),
-        "htm": versioned_path("vendor/htm.js"),
+        "preact": format!("{assets}vendor/preact.js"),
+        "preact/hooks": format!("{assets}vendor/preact-hooks.js"),
+        "htm": format!("{assets}vendor/htm.js"),
     });
     json!({ "imports": imports }).to_string()
-});
+}
 
 /// Allows only the console's own files and the import map. Trusted Types without any policy make
 /// the browser reject every attempt to convert a string into markup or code.
-static CONTENT_SECURITY_POLICY: LazyLock<String> = LazyLock::new(|| {
-    let import_map_hash = STANDARD.encode(Sha256::digest(IMPORT_MAP.as_bytes()));
+fn content_security_policy(import_map: &str) -> String {
+    let import_map_hash = STANDARD.encode(Sha256::digest(import_map));
     format!(
         "default-src 'none'; script-src 'self' 'sha256-{import_map_hash}'; style-src 'self'; \
          img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
          frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
     )
-});
+}
 
-/// The single page, which the scripts fill according to its URL.
-static PAGE: LazyLock<Asset> = LazyLock::new(|| {
+/// The single page, which the scripts fill according to its URL, for each depth of that URL.
+static PAGES: LazyLock<[Asset; DEPTH_MAX]> = LazyLock::new(|| std::array::from_fn(page));
+
+fn page(depth: usize) -> Asset {
+    let assets = format!("./{}assets/{}/", "../".repeat(depth), *VERSION);
     // Without the preloads, each level of imports would cost a round trip.
     let preloads: Vec<String> = (SOURCES.iter())
         .filter(|(name, _)| extension(name) == "js")
-        .map(|(name, _)| versioned_path(name))
-        .map(|path| format!(r#"<link rel="modulepreload" href="{path}">"#))
+        .map(|(name, _)| format!(r#"<link rel="modulepreload" href="{assets}{name}">"#))
         .collect();
+    let import_map = import_map(&assets);
     let modules = format!(
-        "<script type=\"importmap\">{}</script>\n{}",
-        *IMPORT_MAP,
+        "<script type=\"importmap\">{import_map}</script>\n{}",
         preloads.join("\n")
     );
     let page = PAGE_TEMPLATE
-        .replace(ASSETS_BASE, &versioned_path(""))
+        .replace(ASSETS_BASE, &assets)
         .replace(MODULES_PLACEHOLDER, &modules);
-    Asset::new("index.html", page.into())
-});
+    Asset {
+        policy: content_security_policy(&import_map),
+        ..Asset::new("index.html", page.into())
+    }
+}
 
 static ASSETS: LazyLock<Vec<Asset>> = LazyLock::new(|| {
     let asset = |&(name, content): &(&'static str, &'static str)| Asset::new(name, content.into());
@@ -167,6 +178,7 @@ struct Asset {
     gzipped: Option<Bytes>,
     /// A weak entity tag, because it stands for both encodings.
     etag: String,
+    policy: String,
 }
 
 impl Asset {
@@ -178,6 +190,7 @@ impl Asset {
             name,
             content,
             gzipped: gzipped.ok().map(Bytes::from),
+            policy: content_security_policy(""),
             etag: format!("W/\"{hash}\""),
         }
     }
@@ -192,7 +205,7 @@ impl Asset {
         };
         let headers = [
             (header::CONTENT_TYPE, content_type),
-            (header::CONTENT_SECURITY_POLICY, &CONTENT_SECURITY_POLICY),
+            (header::CONTENT_SECURITY_POLICY, &self.policy),
             (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
             (header::CACHE_CONTROL, cache_control),
             (header::ETAG, &self.etag),
@@ -209,10 +222,6 @@ impl Asset {
             _ => (headers, self.content.clone()).into_response(),
         }
     }
-}
-
-fn versioned_path(name: &str) -> String {
-    format!("{ASSETS_BASE}{}/{name}", *VERSION)
 }
 
 fn extension(name: &str) -> &str {
@@ -238,7 +247,7 @@ pub(super) fn routes() -> Routes {
 /// Redirects browsers. Programs get an empty object, as from Confluent's REST Proxy.
 async fn root(headers: HeaderMap) -> Response {
     let mut response = match is_browser_navigation(&headers) {
-        true => Redirect::temporary(BASE).into_response(),
+        true => Redirect::temporary(RELATIVE_BASE).into_response(),
         false => Json(json!({})).into_response(),
     };
     let vary = HeaderValue::from_static("accept, sec-fetch-mode, upgrade-insecure-requests");
@@ -259,8 +268,8 @@ fn is_browser_navigation(headers: &HeaderMap) -> bool {
 
 async fn add_slash(uri: Uri) -> Redirect {
     match uri.query() {
-        Some(query) => Redirect::permanent(&format!("{BASE}?{query}")),
-        None => Redirect::permanent(BASE),
+        Some(query) => Redirect::permanent(&format!("{RELATIVE_BASE}?{query}")),
+        None => Redirect::permanent(RELATIVE_BASE),
     }
 }
 
@@ -274,7 +283,8 @@ async fn page_or_asset(request: Request) -> Response {
 /// Returns the file for a path, and its `Cache-Control` header.
 fn find(path: &str) -> Option<(&'static Asset, &'static str)> {
     let Some(path) = path.strip_prefix(ASSETS_BASE) else {
-        return Some((&PAGE, CACHE_AND_REVALIDATE));
+        let depth = path.strip_prefix(BASE)?.matches('/').count();
+        return Some((PAGES.get(depth)?, CACHE_AND_REVALIDATE));
     };
     let (name, cache_control) = match path.split_once('/') {
         Some((version, name)) if version == *VERSION => (name, CACHE_FOREVER),
@@ -319,7 +329,7 @@ mod tests {
     }
 
     fn get_page(request: &[(&'static str, &str)]) -> Response {
-        PAGE.respond(&headers(request), CACHE_AND_REVALIDATE)
+        PAGES[0].respond(&headers(request), CACHE_AND_REVALIDATE)
     }
 
     fn file_names(directory: &Path, prefix: &str) -> BTreeSet<String> {
@@ -338,7 +348,7 @@ mod tests {
     #[test]
     fn every_file_of_the_console_is_embedded() {
         let directory = Path::new("console");
-        let embedded = ASSETS.iter().chain([&*PAGE]);
+        let embedded = ASSETS.iter().chain([&PAGES[0]]);
         let embedded: BTreeSet<String> = embedded.map(|asset| asset.name.to_owned()).collect();
         assert_eq!(file_names(directory, ""), embedded);
     }
@@ -354,7 +364,10 @@ mod tests {
         let mut page = String::new();
         let mut decoder = flate2::read::GzDecoder::new(&body.as_ref().unwrap()[..]);
         decoder.read_to_string(&mut page).unwrap();
-        assert!(page.contains(&*IMPORT_MAP), "{page}");
+        assert!(
+            page.contains(&import_map(&format!("./assets/{}/", *VERSION))),
+            "{page}"
+        );
 
         let etag = plain.headers()[header::ETAG].to_str().unwrap();
         let status = |etag| get_page(&[("if-none-match", etag)]).status();
@@ -366,7 +379,10 @@ mod tests {
     fn only_files_of_the_current_version_are_cached_forever() {
         let found = |path: &str| find(path).map(|(asset, caching)| (asset.name, caching));
         let name = "core/api.js";
-        assert_eq!(found(&versioned_path(name)), Some((name, CACHE_FOREVER)));
+        assert_eq!(
+            found(&format!("{ASSETS_BASE}{}/{name}", *VERSION)),
+            Some((name, CACHE_FOREVER))
+        );
         for (path, expected) in [
             ("/console/assets/@other/core/api.js", Some(name)),
             ("/console/assets/core/api.js", Some(name)),

@@ -464,7 +464,7 @@ fn url(base: &str, path: &str) -> String {
         let input_segments = path.split('/').filter(|segment| !segment.is_empty());
         let input_segments =
             input_segments.map(|segment| segment.replace("%2F", "/").replace("%25", "%"));
-        segments.clear().extend(input_segments);
+        segments.pop_if_empty().extend(input_segments);
     }
     url.into()
 }

@@ -13,12 +13,14 @@ pub(crate) enum Scheme {
     Https,
 }
 
-/// A broker's address, parsed from `https://host:port/`, `http://host:port/`, `host:port` or `host`.
+/// A broker's address, parsed from `https://host:port/prefix`, `http://host:port/`, `host:port` or `host`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServerAddress {
     /// `None` if the text had no scheme and none has been chosen yet.
     scheme: Option<Scheme>,
     authority: String,
+    /// The path under which a proxy serves the brokers, without a trailing slash.
+    prefix: String,
 }
 
 /// The error for a string that is not a valid server address.
@@ -27,7 +29,7 @@ pub(crate) enum InvalidServerAddress {
     /// The scheme is not HTTP or HTTPS.
     #[error("'{0}': only http:// and https:// are supported; name a broker's HTTP listener")]
     UnsupportedScheme(String),
-    /// The host is missing, the port is invalid, or there is a path.
+    /// The host is missing, the port is invalid, or there is a query.
     #[error("'{0}' is not http://host:port or https://host:port")]
     Malformed(String),
     /// The address includes a user name or a password.
@@ -41,6 +43,7 @@ impl ServerAddress {
         Self {
             scheme: None,
             authority: authority.to_owned(),
+            prefix: String::new(),
         }
     }
 
@@ -68,7 +71,7 @@ impl ServerAddress {
     /// Returns the base URL, without a trailing slash.
     pub(crate) fn url(&self) -> String {
         let scheme = if self.uses_tls() { "https" } else { "http" };
-        format!("{scheme}://{}", self.authority)
+        format!("{scheme}://{}{}", self.authority, self.prefix)
     }
 
     /// Returns the host name or the IP address, without brackets.
@@ -101,6 +104,7 @@ impl ServerAddress {
         };
         self.scheme.is_none_or(|scheme| scheme == other.scheme())
             && normalised(self) == normalised(other)
+            && self.prefix == other.prefix
     }
 }
 
@@ -119,12 +123,26 @@ impl FromStr for ServerAddress {
             None => (None, text.trim()),
         };
         let rest = rest.trim_end_matches('/');
+        let (rest, prefix) = rest.split_at(
+            rest.find('/')
+                .filter(|_| scheme.is_some())
+                .unwrap_or(rest.len()),
+        );
+        if prefix.contains(['?', '#', ' ']) {
+            return Err(invalid());
+        }
+        // Only a proxy has a prefix, so such a URL has its scheme's usual port.
+        let default_port = match scheme {
+            _ if prefix.is_empty() => PORT_DEFAULT,
+            Some(Scheme::Https) => 443,
+            _ => 80,
+        };
         let is_bracketed = rest.starts_with('[');
         let (host, port) = match rest.rsplit_once(':') {
             Some((host, port)) if !is_bracketed || host.ends_with(']') => {
                 (host, port.parse().map_err(|_| invalid())?)
             }
-            _ => (rest, PORT_DEFAULT),
+            _ => (rest, default_port),
         };
         let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
         let is_legal = match host
@@ -136,7 +154,11 @@ impl FromStr for ServerAddress {
         };
         if is_legal {
             let authority = format!("{host}:{port}");
-            Ok(Self { scheme, authority })
+            Ok(Self {
+                scheme,
+                authority,
+                prefix: prefix.to_owned(),
+            })
         } else {
             Err(invalid())
         }
@@ -166,12 +188,16 @@ mod tests {
             "a:b",
             "a:70000",
             "a/b",
-            "http://a:1/x",
+            "http://a:1/x?y",
             "u@h:1",
             "::1",
         ] {
             assert!(text.parse::<ServerAddress>().is_err(), "{text}");
         }
+        assert_eq!(
+            "https://a/kafka/".parse::<ServerAddress>().unwrap().url(),
+            "https://a:443/kafka"
+        );
         let error = "SASL_SSL://a:1"
             .parse::<ServerAddress>()
             .unwrap_err()

@@ -30,6 +30,9 @@ const FORBIDDEN: u32 = 40301;
 const PREFLIGHT_MAX_AGE: &str = "600";
 /// The most characters of a header that an error message repeats.
 const QUOTED_CHARS_MAX: usize = 300;
+/// By default, nginx replaces the header on which both checks depend.
+const PROXY_HINT: &str =
+    ". A proxy must pass on the browser's Host header; in nginx: proxy_set_header Host $http_host";
 
 /// The requests that web pages may send to a listener. The default allows no foreign origin or host name.
 #[derive(Debug, Clone)]
@@ -98,7 +101,7 @@ impl BrowserPolicy {
         if !self.allows_host(host) {
             return forbidden(&format!(
                 "browsers may not use the host name '{}', because it could be a DNS rebinding attack: \
-                 use localhost or an IP address, or add the name to http.allowed.hosts",
+                 use localhost or an IP address, or add the name to http.allowed.hosts{PROXY_HINT}",
                 quoted(host_name(host))
             ));
         }
@@ -113,7 +116,7 @@ impl BrowserPolicy {
         } else if (is_preflight || self.changes_state(request)) && is_cross_origin(headers, host) {
             return forbidden(&format!(
                 "cross-origin request from '{}' rejected: a broker's client listener accepts such \
-                 requests only from the origins in http.allowed.origins",
+                 requests only from the origins in http.allowed.origins{PROXY_HINT}",
                 quoted(origin.unwrap_or("another site"))
             ));
         }

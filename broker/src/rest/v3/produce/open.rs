@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use axum::body::{Body, HttpBody as _};
 use axum::http::HeaderMap;
+use axum::http::Version;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -16,7 +18,10 @@ use trimaran_types::TopicName;
 use super::chunk::ChunkContext;
 use super::keyed;
 use super::stream::{ProduceStream, empty_body};
+use crate::ops::ByteShare;
+use crate::response_body::budgeted_body;
 use crate::rest::params::idempotency_key;
+use crate::rest::record_stream::UNBUFFERED;
 use crate::rest::request_body::{TextBody, check_content_encoding, declared_bytes, discard};
 use crate::rest::v2::required_acks;
 use crate::rest::v3::cluster_request::ClusterRequest;
@@ -26,8 +31,8 @@ use crate::rest::{Caller, HttpResult};
 /// Maximum number of receipt chunks that are buffered for the client.
 const UNREAD_MAX: usize = 8;
 
-/// Responds immediately, with a body that delivers receipts as the records arrive.
-pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
+/// Responds with a body that delivers receipts as the records arrive.
+pub(in crate::rest) async fn open(version: Version, request: ClusterRequest) -> HttpResult {
     let name = request.topic();
     let ClusterRequest {
         app,
@@ -50,7 +55,8 @@ pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
         return keyed::send_buffered((&app, &caller), context, key, (&headers, body)).await;
     }
     let body = Body::new(TextBody::new(&headers, body)?);
-    let (receipts, receipt_receiver) = mpsc::channel(UNREAD_MAX);
+    let (receipts, mut receipt_receiver) = mpsc::channel(UNREAD_MAX);
+    let share = app.work_memory(&caller.context.principal).share();
     let stream = ProduceStream {
         app,
         caller: Arc::new(caller),
@@ -61,9 +67,37 @@ pub(in crate::rest) async fn open(request: ClusterRequest) -> HttpResult {
         stream.run(body).await;
         drop(permit);
     });
-    let body = ReceiverStream::new(receipt_receiver).map(Ok::<_, std::convert::Infallible>);
+    let held = match is_buffered_by_proxy(version, &headers) {
+        true => hold_receipts(&mut receipt_receiver, share).await,
+        false => Body::empty(),
+    };
+    let body = held
+        .into_data_stream()
+        .chain(ReceiverStream::new(receipt_receiver).map(Ok));
     let content_type = [(CONTENT_TYPE, "application/json")];
-    Ok((content_type, Body::from_stream(body)).into_response())
+    Ok((content_type, [UNBUFFERED], Body::from_stream(body)).into_response())
+}
+
+/// Returns whether a proxy has the whole request. nginx stops sending it as soon as the response begins. By
+/// default it uses HTTP/1.0, and adds no header.
+fn is_buffered_by_proxy(version: Version, headers: &HeaderMap) -> bool {
+    let has_proxy_header = headers
+        .keys()
+        .map(|it| it.as_str())
+        .any(|it| it.contains("forwarded") || it == "x-real-ip");
+    declared_bytes(headers).is_some() && (version == Version::HTTP_10 || has_proxy_header)
+}
+
+/// Collects receipts until the stream ends, or they fill the memory of their principal.
+async fn hold_receipts(receipts: &mut mpsc::Receiver<Bytes>, mut share: ByteShare) -> Body {
+    let mut held = Vec::new();
+    while let Some(chunk) = receipts.recv().await {
+        held.extend_from_slice(&chunk);
+        if !share.resize(held.capacity()) {
+            break;
+        }
+    }
+    budgeted_body(held.into(), share)
 }
 
 /// Performs the checks that do not need the body, and acquires a stream permit unless the request
