@@ -27,6 +27,7 @@ const NON_CRATE_ENTRIES: &[&str] = &[
     "deny.toml",
     "deploy",
     "docs",
+    "examples",
     "rust-toolchain.toml",
     "rustfmt.toml",
 ];

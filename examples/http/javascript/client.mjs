@@ -1,0 +1,31 @@
+// The request function that the other programs share.
+
+import { setTimeout } from "node:timers/promises";
+
+const SERVER = process.env.TRIMARAN_SERVER ?? "http://localhost:8082";
+
+/**
+ * Repeats a request until it gets a final response. Throws unless that is a success or in `allow`.
+ * @param {string} method
+ * @param {string} path
+ * @param {{body?: unknown, headers?: Record<string, string>, allow?: number[]}} options
+ */
+export async function call(method, path, { body, headers, allow = [] } = {}) {
+  const request = { method, body: JSON.stringify(body), headers: { "Content-Type": "application/json", ...headers } };
+  for (let delay = 100; ; delay = Math.min(2 * delay, 5000)) {
+    let response;
+    let text;
+    try {
+      response = await fetch(SERVER + path, { ...request, signal: AbortSignal.timeout(40_000) });
+      text = await response.text();
+      if (response.status >= 500 || [408, 429].includes(response.status)) throw new Error(text);
+    } catch (error) {
+      console.error(`retrying ${method} ${path}: ${error}`);
+      await setTimeout(delay);
+      continue;
+    }
+    if (!response.ok && !allow.includes(response.status)) throw new Error(`${method} ${path}: ${text}`);
+    const token = response.headers.get("Consumer-Token") ?? "";
+    return { status: response.status, body: JSON.parse(text || "null"), token };
+  }
+}

@@ -1,0 +1,30 @@
+// consumer.mjs TOPIC GROUP: prints this member's share of the records, and commits them afterwards.
+
+import { randomUUID } from "node:crypto";
+import { call } from "./client.mjs";
+
+const [topic, group] = process.argv.slice(2);
+const name = randomUUID();
+const consumer = `/consumers/${group}/instances/${name}`;
+const settings = { name, format: "json", "auto.offset.reset": "earliest", "auto.commit.enable": false };
+
+let isRunning = true;
+process.once("SIGINT", () => {
+  isRunning = false;
+  // This also ends the poll that is waiting.
+  call("DELETE", consumer, { allow: [404] });
+});
+
+while (isRunning) {
+  // 409: an earlier attempt has created the consumer.
+  await call("POST", `/consumers/${group}`, { body: settings, allow: [409] });
+  await call("POST", `${consumer}/subscription`, { body: { topics: [topic] } });
+  for (let token = "start"; isRunning; ) {
+    const poll = await call("GET", `${consumer}/records?timeout=10000&token=${token}`, { allow: [404] });
+    if (poll.status === 404) break; // The consumer has expired.
+    token = poll.token;
+    for (const record of poll.body) console.log(JSON.stringify(record.value)); // Process the record here.
+    // 404, 409: some of the records will be delivered again.
+    if (poll.body.length > 0) await call("POST", `${consumer}/offsets?token=${token}`, { allow: [404, 409] });
+  }
+}

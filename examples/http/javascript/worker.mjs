@@ -1,0 +1,21 @@
+// worker.mjs TOPIC QUEUE: prints records of a queue, and acknowledges each afterwards.
+
+import { call } from "./client.mjs";
+
+const [topic, queue] = process.argv.slice(2);
+
+for (;;) {
+  // The record of a lost response returns when its lease ends.
+  const received = await call("POST", `/v1/queues/${queue}/receive`, { body: { topic } });
+  for (const record of received.body.records) {
+    let outcome = "acknowledge";
+    try {
+      console.log(JSON.stringify(record.value)); // Do the work here.
+    } catch (error) {
+      console.error(`delivery ${record.delivery_count} failed: ${error}`);
+      outcome = "release";
+    }
+    // 409: the lease has ended, so another worker may get the record.
+    await call("POST", `/v1/queues/${queue}/${outcome}`, { body: { receipts: [record.receipt] }, allow: [409] });
+  }
+}

@@ -1,0 +1,29 @@
+"""consumer.py TOPIC GROUP: prints this member's share of the records, and commits them afterwards."""
+
+import json
+import sys
+import uuid
+
+from client import call
+
+topic, group = sys.argv[1:]
+name = str(uuid.uuid4())
+consumer = f"/consumers/{group}/instances/{name}"
+settings = {"name": name, "format": "json", "auto.offset.reset": "earliest", "auto.commit.enable": False}
+
+try:
+    while True:
+        # 409: an earlier attempt has created the consumer.
+        call("POST", f"/consumers/{group}", settings, allow=(409,))
+        call("POST", f"{consumer}/subscription", {"topics": [topic]})
+        token = "start"
+        # 404: the consumer has expired.
+        while (poll := call("GET", f"{consumer}/records?timeout=10000&token={token}", allow=(404,))).status == 200:
+            token = poll.token
+            for record in poll.body:
+                print(json.dumps(record["value"]), flush=True)  # Process the record here.
+            if poll.body:
+                # 404, 409: some of the records will be delivered again.
+                call("POST", f"{consumer}/offsets?token={token}", allow=(404, 409))
+finally:
+    call("DELETE", consumer, allow=(404,))

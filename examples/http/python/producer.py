@@ -1,0 +1,18 @@
+"""producer.py TOPIC: stores each line of JSON from the standard input once."""
+
+import json
+import logging
+import sys
+import time
+import uuid
+
+from client import call
+
+for line in sys.stdin:
+    # All attempts have the same key, so a retry is not stored again.
+    headers = {"Content-Type": "application/vnd.kafka.json.v2+json", "Idempotency-Key": str(uuid.uuid4())}
+    body = {"records": [{"value": json.loads(line)}]}
+    # With status 200, the error of a single record means that its outcome is unknown.
+    while error := call("POST", f"/topics/{sys.argv[1]}", body, headers).body["offsets"][0]["error"]:
+        logging.warning("retrying: %s", error)
+        time.sleep(1)

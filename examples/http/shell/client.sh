@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# The request function that the other scripts share.
+set -euo pipefail
+
+# call STATUSES METHOD PATH [CURL_ARGUMENT...] repeats a request until it gets a final response, and fails unless that
+# has one of STATUSES. It sets $status, $body and $response_token.
+call() {
+    local expected=$1 method=$2 url=${TRIMARAN_SERVER:-http://localhost:8082}$3 output
+    shift 3
+    while :; do
+        if output=$(curl -sS --max-time 40 -X "$method" "$url" -w '\n%{http_code} %header{consumer-token}' "$@"); then
+            body=${output%$'\n'*}
+            # shellcheck disable=SC2034 # The callers read the token.
+            read -r status response_token <<<"${output##*$'\n'}"
+            [[ $expected != *$status* ]] || return 0
+            echo "$method $url: $status $body" >&2
+            [[ $status =~ 408|429|5.. ]] || return 1
+        fi
+        sleep 0.5
+    done
+}

@@ -1,0 +1,37 @@
+// consumer TOPIC GROUP prints this member's share of the records, and commits them afterwards.
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func main() {
+	servers := strings.Split(cmp.Or(os.Getenv("BOOTSTRAP_SERVERS"), "localhost:9092"), ",")
+	client, err := kgo.NewClient(kgo.SeedBrokers(servers...), kgo.ConsumeTopics(os.Args[1]),
+		kgo.ConsumerGroup(os.Args[2]), kgo.DisableAutoCommit())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	for ctx.Err() == nil {
+		fetches := client.PollFetches(ctx)
+		fetches.EachError(func(_ string, _ int32, err error) { log.Print(err) })
+		for _, record := range fetches.Records() {
+			fmt.Println(string(record.Value)) // Process the record here.
+		}
+		if err := client.CommitUncommittedOffsets(ctx); err != nil {
+			log.Printf("some records may be delivered again: %v", err)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+// worker TOPIC QUEUE prints records of a queue, and acknowledges each afterwards.
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func main() {
+	servers := strings.Split(cmp.Or(os.Getenv("BOOTSTRAP_SERVERS"), "localhost:9092"), ",")
+	client, err := kgo.NewClient(kgo.SeedBrokers(servers...), kgo.ConsumeTopics(os.Args[1]), kgo.ShareGroup(os.Args[2]))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	for ctx.Err() == nil {
+		fetches := client.PollFetches(ctx)
+		fetches.EachError(func(_ string, _ int32, err error) { log.Print(err) })
+		for _, record := range fetches.Records() {
+			if _, err := fmt.Println(string(record.Value)); err != nil { // Do the work here.
+				record.Ack(kgo.AckRelease)
+			} else {
+				record.Ack(kgo.AckAccept)
+			}
+		}
+		if err := client.FlushAcks(ctx); err != nil {
+			log.Printf("some records may be delivered again: %v", err)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+"""consumer.py TOPIC GROUP: prints this member's share of the records, and commits them afterwards."""
+
+import logging
+import os
+import sys
+
+from confluent_kafka import Consumer, KafkaException
+
+topic, group = sys.argv[1:]
+servers = os.environ.get("BOOTSTRAP_SERVERS", "localhost:9092")
+
+with Consumer(
+    {"bootstrap.servers": servers, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+) as consumer:
+    consumer.subscribe([topic])
+    while True:
+        messages = consumer.consume(500, timeout=0.2)
+        for message in messages:
+            if message.error():
+                raise KafkaException(message.error())
+            print((message.value() or b"").decode(), flush=True)  # Process the record here.
+        try:
+            if messages:
+                consumer.commit(asynchronous=False)
+        except KafkaException as error:
+            logging.warning("some records may be delivered again: %s", error)

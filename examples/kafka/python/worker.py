@@ -1,0 +1,25 @@
+"""worker.py TOPIC QUEUE: prints records of a queue, and acknowledges each afterwards."""
+
+import logging
+import os
+import sys
+
+from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
+
+topic, queue = sys.argv[1:]
+servers = os.environ.get("BOOTSTRAP_SERVERS", "localhost:9092")
+
+with ShareConsumer({"bootstrap.servers": servers, "group.id": queue, "share.acknowledgement.mode": "explicit"}) as worker:
+    worker.subscribe([topic])
+    while True:
+        for message in worker.poll(1):
+            if message.error():
+                raise KafkaException(message.error())
+            try:
+                print((message.value() or b"").decode(), flush=True)  # Do the work here.
+                worker.acknowledge(message, AcknowledgeType.ACCEPT)
+            except Exception:
+                logging.exception("delivery %s failed", message.delivery_count())
+                worker.acknowledge(message, AcknowledgeType.RELEASE)
+        for error in filter(None, worker.commit_sync().values()):
+            logging.warning("some records may be delivered again: %s", error)

@@ -1,0 +1,1 @@
+"""Tests what an application's author uses: the examples, generated clients, and the brokers behind a proxy."""

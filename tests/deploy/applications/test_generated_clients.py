@@ -1,0 +1,52 @@
+"""Generates clients from /openapi.json. With each, a program in generated/ produces, consumes and works off a queue."""
+
+import json
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+from launcher import DevCluster
+
+from containers.downloads import CACHE
+from support.programs import run
+
+pytestmark = pytest.mark.short
+
+PROGRAMS = Path(__file__).parent / "generated"
+GENERATOR_VERSION = "7.27.0"
+NPM_PACKAGES = ["openapi-typescript@7.13.0", "openapi-fetch@0.17.0", "typescript@5.9.3"]
+# Each program prints what its consumer and its worker received, the committed offset, and the acknowledged records.
+EXPECTED = [[{"id": 1}, "text", 3], [{"id": 1}, "text", 3], 3, 3]
+
+
+@pytest.fixture
+def document(cluster: DevCluster, tmp_path: Path) -> Path:
+    run("curl", "-sSf", "-O", f"{cluster.urls[0]}/openapi.json", cwd=tmp_path)
+    return tmp_path / "openapi.json"
+
+
+def check(cluster: DevCluster, topic: str, directory: Path, *command: str | Path) -> None:
+    assert json.loads(run(*command, cluster.urls[0], topic, env={"PYTHONPATH": str(directory)})) == EXPECTED
+
+
+def test_openapi_generator(cluster: DevCluster, topic: str, document: Path, tmp_path: Path) -> None:
+    jar = CACHE / f"openapi-generator-cli-{GENERATOR_VERSION}.jar"
+    if not jar.exists():
+        artifact = f"-Dartifact=org.openapitools:openapi-generator-cli:{GENERATOR_VERSION}"
+        run("mvn", "-q", "-B", "dependency:copy", artifact, f"-DoutputDirectory={CACHE}", timeout=900)
+    run("java", "-XX:TieredStopAtLevel=1", "-jar", jar, "generate", "-i", document, "-g", "python", "-o", tmp_path)
+    check(cluster, topic, tmp_path, sys.executable, PROGRAMS / "with_openapi_generator.py")
+
+
+def test_openapi_python_client(cluster: DevCluster, topic: str, document: Path, tmp_path: Path) -> None:
+    run("openapi-python-client", "generate", "--path", document, "--meta=none", "--fail-on-warning", cwd=tmp_path)
+    check(cluster, topic, tmp_path, sys.executable, PROGRAMS / "with_openapi_python_client.py")
+
+
+def test_openapi_typescript(cluster: DevCluster, topic: str, document: Path, tmp_path: Path) -> None:
+    run("npm", "install", "--prefix", tmp_path, "--prefer-offline", "--no-audit", *NPM_PACKAGES, timeout=900)
+    run("npx", "openapi-typescript", document, "-o", "api.d.ts", cwd=tmp_path)
+    program = Path(shutil.copy(PROGRAMS / "with-openapi-typescript.mts", tmp_path))
+    run("npx", "tsc", "--strict", "--module", "nodenext", program, cwd=tmp_path)
+    check(cluster, topic, tmp_path, "node", program.with_suffix(".mjs"))
