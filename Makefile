@@ -4,9 +4,9 @@
 # test-all       run every suite in its long form, as root; PROGRAMS=DIR tests the release programs in that directory
 # verify         check formatting, lints, documentation and conventions, without changing any file
 # fix            format the code and apply clippy's fixes
-# test-clients   run Kafka clients against a real cluster: docs/clients.md
+# test-clients   run Kafka clients against a real cluster: docs/build/kafka.md
 # test-console   lint and type-check the web console, and drive it in a browser; ARGS go to Playwright
-# test-deploy    test the image, Compose files, Helm chart, monitoring and workflows, as root; ARGS go to pytest
+# test-deploy    test the image, Compose files, Helm chart, monitoring, workflows, proxies, examples and generated clients, as root; ARGS go to pytest
 # conformance    compare Trimaran's responses with Apache Kafka's; ARGS=--short runs CI's subset
 # sim            simulate SEEDS=1 clusters with faults, each from its seed; PROFILE=dev shares the tests' build; ARGS=--help lists the options
 # sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs; PROFILE=dev builds sooner

@@ -118,4 +118,50 @@ mod tests {
             std::fs::read_to_string(directory.path().join("trimaran-topic-create.1")).unwrap();
         assert!(page.contains("replication"), "{page}");
     }
+
+    /// `UPDATE_DOCS=1 make test ONLY=reference_page` writes the page.
+    #[test]
+    fn reference_page_is_current() {
+        fn describe(command: &mut clap::Command, page: &mut String) {
+            let name = command.get_bin_name().unwrap_or("trimaran").to_owned();
+            let level = "#".repeat(name.split(' ').count().max(2));
+            let is_shared = |it: &clap::Arg| {
+                name != "trimaran"
+                    && (it.is_global_set()
+                        || matches!(
+                            it.get_action(),
+                            clap::ArgAction::Help | clap::ArgAction::Version
+                        ))
+            };
+            let help = command
+                .clone()
+                .mut_args(|it| {
+                    let is_hidden = it.is_hide_set() || is_shared(&it);
+                    it.hide(is_hidden).hide_env_values(true)
+                })
+                .term_width(0)
+                .render_long_help()
+                .to_string();
+            let lines: Vec<_> = help.trim().lines().map(str::trim_end).collect();
+            *page += &format!("\n{level} {name}\n\n```text\n{}\n```\n", lines.join("\n"));
+            for child in command
+                .get_subcommands_mut()
+                .filter(|it| !it.is_hide_set() && it.get_name() != "help")
+            {
+                describe(child, page);
+            }
+        }
+        let mut page = "# Command line\n\nThis page is generated from `--help`. The options of `trimaran` itself apply to every command.\n".to_owned();
+        let mut command = Arguments::command();
+        command.build();
+        describe(&mut command, &mut page);
+        let path = "../docs/reference/cli.md";
+        if std::env::var_os("UPDATE_DOCS").is_some() {
+            std::fs::write(path, &page).unwrap();
+        }
+        assert!(
+            std::fs::read_to_string(path).unwrap() == page,
+            "run: UPDATE_DOCS=1 make test ONLY=reference_page"
+        );
+    }
 }

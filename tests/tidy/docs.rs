@@ -14,7 +14,18 @@ struct Page {
 
 fn pages() -> Vec<Page> {
     let mut pages = Vec::new();
-    for dir in ["", "deploy", "docs", "docs/adr"] {
+    for dir in [
+        "",
+        "deploy",
+        "examples",
+        "docs",
+        "docs/start",
+        "docs/build",
+        "docs/operate",
+        "docs/reference",
+        "docs/internals",
+        "docs/adr",
+    ] {
         for entry in
             std::fs::read_dir(root().join(dir)).expect("the docs directory should be readable")
         {
@@ -84,6 +95,21 @@ fn documentation_links_resolve() {
 }
 
 #[test]
+fn every_page_is_in_an_index() {
+    let indexes = page("docs/README.md") + &page("docs/adr/README.md");
+    for Page { path, .. } in pages()
+        .iter()
+        .filter(|it| it.path.starts_with(root().join("docs")))
+    {
+        let name = path.file_name().unwrap().to_string_lossy();
+        assert!(
+            indexes.contains(&format!("{name})")),
+            "no index lists {name}"
+        );
+    }
+}
+
+#[test]
 fn documented_source_files_exist() {
     let mut missing = Vec::new();
     for page in pages() {
@@ -118,7 +144,7 @@ fn documented_make_targets_exist() {
 /// Operators search the guide for the messages that they see, so the quotes must be current.
 #[test]
 fn messages_quoted_in_the_guide_exist_in_the_source() {
-    let guide = page("docs/operations.md");
+    let guide = page("docs/operate/troubleshooting.md");
     let (_, rest) = guide
         .split_once("## What to do when")
         .expect("the guide has this table");
@@ -153,7 +179,7 @@ fn metadata_log_open_errors_are_documented() {
     let texts = source.split("\"the metadata log ").skip(1);
     let errors: BTreeSet<&str> = texts.filter_map(|text| text.split(':').next()).collect();
     assert!(errors.len() > 1, "only {errors:?} were found");
-    let guide = page("docs/operations.md");
+    let guide = page("docs/operate/troubleshooting.md");
     let is_explained = |error: &str| guide.contains(&format!("\"the metadata log {error}\""));
     let unexplained: Vec<_> = errors.into_iter().filter(|it| !is_explained(it)).collect();
     assert!(unexplained.is_empty(), "the guide omits {unexplained:?}");

@@ -97,7 +97,7 @@ pub enum Fatal {
         "{0}. This controller is stopping and must not be started again before an operator has \
          investigated: keep its directory, which may hold the only copy of acknowledged changes. \
          Check for a controller whose directory was corrupted or restored from a backup, and see \
-         \"What to do when\" in docs/operations.md"
+         \"What to do when\" in docs/operate/troubleshooting.md"
     )]
     Diverged(String),
     /// The raft core stopped.

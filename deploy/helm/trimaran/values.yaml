@@ -71,7 +71,7 @@ controllers:
   extraVolumes: []
   extraVolumeMounts: []
 
-# Settings of docs/settings.md, with flat keys such as `num.partitions: 6`. A change restarts the role's pods one by one.
+# Settings of docs/reference/settings.md, with flat keys such as `num.partitions: 6`. A change restarts the role's pods one by one.
 # Quote numbers of more than 15 digits, because Helm rounds them.
 config:
   broker: {}

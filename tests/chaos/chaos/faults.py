@@ -179,7 +179,7 @@ def wiped_broker(cluster: Cluster, rng: random.Random) -> Iterator[str]:
 
 
 def wiped_controller(cluster: Cluster, rng: random.Random) -> Iterator[str]:
-    """Empties a controller's disk, and replaces the controller as docs/operations.md describes."""
+    """Empties a controller's disk, and replaces the controller as docs/operate/recovery.md describes."""
     controller = rng.choice(cluster.controllers)
 
     def is_voter() -> bool:
@@ -206,7 +206,7 @@ def wiped_controller(cluster: Cluster, rng: random.Random) -> Iterator[str]:
 def corrupt_segment(cluster: Cluster, rng: random.Random) -> Iterator[str]:
     """Flips a bit in a closed segment, which the broker must detect and repair.
 
-    The compacted topic is exempt, because a flipped offset can go undetected there: see docs/invariants.md.
+    The compacted topic is exempt, because a flipped offset can go undetected there: see docs/internals/invariants.md.
     """
     topic, partition = rng.choice([EVENTS, COPIES]), rng.randrange(PARTITIONS)
     broker = cluster.brokers[rng.choice(cluster.stable_replicas(topic, partition)) - 1]

@@ -1,4 +1,4 @@
-"""A secured cluster of one controller and two brokers, set up as docs/security.md describes."""
+"""A secured cluster of one controller and two brokers, set up as docs/operate/security.md describes."""
 
 import contextlib
 import itertools

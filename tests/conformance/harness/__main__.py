@@ -17,7 +17,7 @@ from launcher import exit_on_sigterm, scratch_directory
 
 from .cases import Case, load_cases
 from .clusters import Cluster, run_kafka, run_trimaran
-from .compare import Difference, Mismatch, documented_apis, load_differences, mismatches, undocumented
+from .compare import Difference, Mismatch, documented_apis, load_differences, mismatches, update_differences_page
 from .secure_clusters import connect_secure, run_secure_kafka, run_secure_trimaran
 from .session import Session, Step
 
@@ -168,8 +168,9 @@ def _suite_problems(runner: Runner, outcomes: list[Outcome], short: bool) -> lis
         if missing := [version for version in runner.kafka_versions[api] if version not in versions]:
             problems.append(f"only Kafka serves {api} in the versions {missing}")
     if unequal := documented_apis() ^ set(runner.served):
-        problems.append(f"docs/clients.md and Trimaran disagree on whether these APIs are served: {sorted(unequal)}")
-    problems += [f"docs/clients.md lacks the row: {row}" for row in undocumented(runner.differences)]
+        problems.append(f"docs/build/kafka.md and Trimaran disagree on whether these APIs are served: {sorted(unequal)}")
+    if update_differences_page(runner.differences):
+        problems.append("docs/reference/differences.md was outdated; commit its new version")
     if not short:
         seen = {behaviour for outcome in outcomes for behaviour in outcome.deliberate}
         stale = [entry.behaviour for entry in runner.differences if entry.match and entry.behaviour not in seen]

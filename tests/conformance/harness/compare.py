@@ -12,7 +12,8 @@ from .session import Step
 from .wire import api_keys
 
 DIFFERENCES = Path(__file__).parent.parent / "differences.toml"
-CLIENT_DOCS = Path(__file__).parents[3] / "docs" / "clients.md"
+CLIENT_DOCS = Path(__file__).parents[3] / "docs/build/kafka.md"
+DIFFERENCES_PAGE = Path(__file__).parents[3] / "docs/reference/differences.md"
 ABSENT = "<absent>"
 
 
@@ -32,6 +33,7 @@ class Mismatch:
 class Difference:
     """An entry of differences.toml, which explains the keys."""
 
+    subject: str
     behaviour: str
     reason: str
     match: list[dict[str, str]]
@@ -55,14 +57,22 @@ def load_differences() -> list[Difference]:
     return [Difference(**entry) for entry in tomllib.loads(DIFFERENCES.read_text()).get("difference", [])]
 
 
-def undocumented(differences: list[Difference]) -> list[str]:
-    """The table rows that docs/clients.md lacks."""
-    lines = CLIENT_DOCS.read_text().splitlines()
-    return [difference.docs_row() for difference in differences if difference.docs_row() not in lines]
+def update_differences_page(differences: list[Difference]) -> bool:
+    """Generates the page that lists the differences, and returns whether it was outdated."""
+    page = "# Differences from Kafka\n\nThis page is generated from the list of deliberate differences with which\n"
+    page += "[the conformance suite](../../tests/conformance/README.md) compares Trimaran and Apache Kafka 4.4. Start with\n"
+    page += "[those that matter most](../build/kafka.md#differences-from-kafka).\n"
+    for subject in dict.fromkeys(it.subject for it in differences):
+        page += f"\n## {subject}\n\n| behaviour | reason |\n|---|---|\n"
+        page += "".join(f"{it.docs_row()}\n" for it in differences if it.subject == subject)
+    is_outdated = DIFFERENCES_PAGE.read_text() != page
+    if is_outdated:
+        DIFFERENCES_PAGE.write_text(page)
+    return is_outdated
 
 
 def documented_apis() -> set[str]:
-    """The APIs that docs/clients.md lists as served."""
+    """The APIs that docs/build/kafka.md lists as served."""
     table = next(block for block in CLIENT_DOCS.read_text().split("\n\n") if block.startswith("| subject | APIs |"))
     return set(re.findall(r"\w+", table)) & set(api_keys())
 

@@ -1,4 +1,4 @@
-//! An independent implementation of the flush journal format in `docs/formats.md`. It encodes and
+//! An independent implementation of the flush journal format in `docs/internals/formats.md`. It encodes and
 //! decodes groups, and computes the expected recovery result for two files of arbitrary bytes. Only
 //! the record batch code is shared with the log.
 

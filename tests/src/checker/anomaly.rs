@@ -24,7 +24,7 @@ macro_rules! checks {
                 match self { $(Self::$variant => $name),* }
             }
 
-            /// Returns the name of the guarantee in `docs/invariants.md`.
+            /// Returns the name of the guarantee in `docs/internals/invariants.md`.
             pub const fn promise(self) -> &'static str {
                 match self { $(Self::$variant => $promise),* }
             }

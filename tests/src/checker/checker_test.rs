@@ -476,7 +476,7 @@ fn anomaly_names_its_promise_and_operations() {
 
 #[test]
 fn every_promise_that_a_history_can_show_has_a_check() {
-    let invariants = include_str!("../../../docs/invariants.md");
+    let invariants = include_str!("../../../docs/internals/invariants.md");
     let table = invariants
         .lines()
         .take_while(|line| !line.starts_with("## "));

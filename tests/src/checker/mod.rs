@@ -1,4 +1,4 @@
-//! Checks a history against the guarantees in `docs/invariants.md`. [`Check`] lists the rules.
+//! Checks a history against the guarantees in `docs/internals/invariants.md`. [`Check`] lists the rules.
 //!
 //! The rules extend Jepsen's Kafka workload. An acknowledged write must be present, a rejected
 //! write must be absent, and a write with an unknown outcome may be either. Ordering relies only on

@@ -42,7 +42,7 @@ pub struct Transaction {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared_epoch: bool,
     /// Whether a delayed `EndTxn` may have ended this transaction early, under the conditions in
-    /// `docs/invariants.md`. Such a transaction need not be atomic.
+    /// `docs/internals/invariants.md`. Such a transaction need not be atomic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_delayed_end: bool,
 }

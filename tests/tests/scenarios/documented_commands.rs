@@ -5,14 +5,20 @@ use anyhow::{Result, ensure};
 use trimaran_tests::cluster::{Dev, has_kcat};
 
 const README: &str = include_str!("../../../README.md");
-const PAGES: [&str; 7] = [
-    include_str!("../../../docs/console.md"),
-    include_str!("../../../docs/concepts.md"),
-    include_str!("../../../docs/queues.md"),
-    include_str!("../../../docs/schemas.md"),
+const PAGES: [&str; 13] = [
+    include_str!("../../../docs/start/console.md"),
+    include_str!("../../../docs/start/concepts.md"),
+    include_str!("../../../docs/build/queues.md"),
+    include_str!("../../../docs/build/schemas.md"),
+    include_str!("../../../docs/build/http.md"),
+    include_str!("../../../docs/operate/troubleshooting.md"),
+    include_str!("../../../docs/operate/recovery.md"),
+    include_str!("../../../docs/operate/cluster.md"),
     include_str!("../../../docs/operations.md"),
-    include_str!("../../../docs/settings.md"),
-    include_str!("../../../docs/clients.md"),
+    include_str!("../../../docs/reference/settings.md"),
+    include_str!("../../../docs/build/kafka.md"),
+    include_str!("../../../docs/build/groups.md"),
+    include_str!("../../../docs/start/files.md"),
 ];
 
 /// Errors that are expected when a command has nothing to do.
@@ -44,7 +50,13 @@ fn commands() -> Vec<String> {
         .expect("another section follows");
     // The README's commands after the kill must work without that broker. The other pages assume
     // that it is running.
-    let scripts = scripts_in(use_section)
+    let (quick_start, _) = README
+        .split_once("## Run and test")
+        .expect("the README has this section");
+    // The first step starts the cluster.
+    let scripts = scripts_in(quick_start)
+        .skip(1)
+        .chain(scripts_in(use_section))
         .chain(["trimaran dev start broker-2"])
         .chain(PAGES.into_iter().flat_map(scripts_in))
         .map(str::to_owned);

@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn every_setting_is_documented() {
-        let page = include_str!("../../../../docs/settings.md");
+        let page = include_str!("../../../../docs/reference/settings.md");
         let topic_setting_names = TOPIC_SETTINGS.iter().map(|setting| setting.name);
         let broker_setting_names = broker_settings().map(|setting| setting.name);
         let missing: Vec<&str> = topic_setting_names
@@ -207,7 +207,7 @@ mod tests {
             .collect();
         assert_eq!(
             missing, [""; 0],
-            "these settings are missing from docs/settings.md"
+            "these settings are missing from docs/reference/settings.md"
         );
     }
 }

@@ -242,7 +242,7 @@ mod tests {
     #[test]
     fn every_setting_is_sorted_documented_and_accepts_its_default() {
         assert!(GROUP_SETTINGS.is_sorted_by_key(|setting| setting.name));
-        let page = include_str!("../../../../docs/settings.md");
+        let page = include_str!("../../../../docs/reference/settings.md");
         for setting in GROUP_SETTINGS {
             let (name, default) = (setting.name, setting.default);
             assert_eq!(setting.normalise(default).as_deref(), Ok(default));

@@ -9,7 +9,7 @@ use clap::Parser;
 use trimaran_tests::checker::check;
 use trimaran_tests::history::History;
 
-/// Check a history of client operations against the guarantees in docs/invariants.md
+/// Check a history of client operations against the guarantees in docs/internals/invariants.md
 ///
 /// Exits with 0 if the history passes, 1 if it has anomalies, and 2 if it cannot be read.
 #[derive(Debug, Parser)]

@@ -5,7 +5,7 @@ use trimaran_tests::cluster::{Reservation, free_port, has_kcat, shell_in};
 
 use crate::scenarios::documented_commands::{inline_commands_in, scripts_in};
 
-const GUIDE: &str = include_str!("../../../../docs/security.md");
+const GUIDE: &str = include_str!("../../../../docs/operate/security.md");
 const THREAT_MODEL: &str = include_str!("../../../../SECURITY.md");
 
 /// Ends the nodes that the guide starts in the background, and traces the commands.

@@ -25,7 +25,7 @@
 //! positions, so the missing bytes are detected when a log is opened. A failed write or sync fails
 //! the directory.
 //!
-//! `docs/invariants.md` states the underlying rules.
+//! `docs/internals/invariants.md` states the underlying rules.
 
 mod distrust;
 mod entry;

@@ -20,7 +20,7 @@ pub(super) enum Outcome {
 }
 
 /// The header fields that may be wrong without detection, because no other data on disk contradicts
-/// them (`docs/invariants.md`).
+/// them (`docs/internals/invariants.md`).
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct UndetectableFields {
     /// Leader epochs of batches.
