@@ -12,7 +12,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout;
 use trimaran_coordinator::Verdict;
 use trimaran_transport::{Body, Peer};
 
@@ -24,7 +24,7 @@ use crate::ops::forwarding::GroupOperation;
 use crate::ops::security::Access;
 use crate::ops::{OpResult, Ops, RequestContext};
 
-/// How long a request waits for the verdict on the previous response.
+/// How long a consumer's requests together wait for the verdict on the previous response.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A verdict on its way to the coordinator.
@@ -165,11 +165,14 @@ impl HttpBody for WatchedBody {
 impl LocalConsumer<'_> {
     /// Waits until the consumer's latest response has a verdict, and declares it overdue if none arrives.
     pub(super) async fn await_verdict(self) -> OpResult<()> {
-        let (deadline, mut awaited) = (Instant::now() + VERDICT_TIMEOUT, None);
-        while let Some((id, mut changes)) = self.send(GetPendingVerdict).await?
+        let mut awaited = None;
+        while let Some((id, waited, mut changes)) = self.send(GetPendingVerdict).await?
             && *awaited.get_or_insert(id) == id
         {
-            if timeout_at(deadline, changes.changed()).await.is_err() {
+            if timeout(VERDICT_TIMEOUT.saturating_sub(waited), changes.changed())
+                .await
+                .is_err()
+            {
                 self.send(Update::Judge(id, Verdict::Overdue)).await?;
             }
         }

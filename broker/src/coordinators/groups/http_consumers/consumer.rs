@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
-use trimaran_coordinator::ConsumerProgress;
-use trimaran_coordinator::{MemberEpoch, Subscription, TopicPattern};
+use trimaran_coordinator::{ConsumerProgress, DeliveryId, MemberEpoch, Subscription, TopicPattern};
 use trimaran_types::{MonotonicTime, TopicIdPartition};
 
 use super::settings::ConsumerSettings;
@@ -42,6 +41,8 @@ pub(super) struct HttpConsumer {
     /// Whether the consumer has reached its target assignment.
     pub(super) is_settled: bool,
     pub(super) progress: ConsumerProgress,
+    /// The last delivery whose verdict a request has waited for, and when the first one began to wait.
+    pub(super) awaited: Option<(DeliveryId, MonotonicTime)>,
     /// The deadline of a checkpoint that was put off.
     pub(super) checkpoint_at: Option<MonotonicTime>,
     /// The time of the last request.
@@ -63,6 +64,7 @@ impl HttpConsumer {
         Self {
             owner,
             progress: ConsumerProgress::new(!settings.auto_commit),
+            awaited: None,
             checkpoint_at: None,
             settings,
             subscription: ConsumerSubscription::Unsubscribed,

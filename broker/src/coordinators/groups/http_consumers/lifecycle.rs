@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
-use trimaran_coordinator::CheckpointDue;
-use trimaran_coordinator::Subscription;
+use trimaran_coordinator::{CheckpointDue, Subscription};
 use trimaran_types::{TopicIdPartition, TopicPartition};
 
 use super::consumer::{ConsumerSubscription, HttpConsumer};

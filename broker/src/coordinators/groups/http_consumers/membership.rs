@@ -1,7 +1,6 @@
 //! Group membership of HTTP consumers, whose heartbeats the coordinator sends on their behalf.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_coordinator::{
     Client, GroupError, GroupId, Heartbeat, HeartbeatReply, Leave, MemberEpoch, MemberId,

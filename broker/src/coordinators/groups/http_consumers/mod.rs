@@ -26,8 +26,7 @@ pub(crate) mod requests;
 mod settings;
 pub(super) mod stored;
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use trimaran_coordinator::GroupId;

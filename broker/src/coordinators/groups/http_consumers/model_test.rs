@@ -11,17 +11,16 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use trimaran_api::replica::Isolation;
 use trimaran_coordinator::{
-    CheckpointDue, DeliveryId, DeliveryRanges, OffsetRange, ReadAttempt, ReadKind, Verdict,
+    CheckpointDue, DeliveryId, DeliveryRanges, EncodedRecord, GroupId, OffsetRange, ReadAttempt,
+    ReadKind, Subscription, Verdict,
 };
-use trimaran_coordinator::{EncodedRecord, GroupId, Subscription};
 use trimaran_types::{KafkaError, MonotonicTime, Offset, Timestamp, TopicIdPartition, TopicName};
 
 use super::requests::{ConsumerAction, Deliver};
 use super::{
     ConsumerName, ConsumerSettings, OffsetReset, PositionToCommit, ReadPlan, RecordFormat,
 };
-use crate::coordinators::groups::ClientIdentity;
-use crate::coordinators::groups::{GroupsConfig, Shard};
+use crate::coordinators::groups::{ClientIdentity, GroupsConfig, Shard};
 use crate::coordinators::runtime::{CoordinatedState, LogRecord, PendingWrite};
 use crate::peer::routing::fake::image;
 

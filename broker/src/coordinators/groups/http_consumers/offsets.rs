@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use trimaran_coordinator::DeliveryId;
 use trimaran_coordinator::{
-    CommittedOffset, Committer, GroupId, MemberId, OffsetCommit, OffsetToCommit,
+    CommittedOffset, Committer, DeliveryId, GroupId, MemberId, OffsetCommit, OffsetToCommit,
 };
 use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicPartition};
 

@@ -3,6 +3,7 @@
 //! Each request names the method that it applies, which documents its rules and errors.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tokio::sync::watch;
 use trimaran_coordinator::Subscription;
@@ -178,18 +179,25 @@ impl ConsumerAction for Deliver {
     }
 }
 
-/// [`trimaran_coordinator::ConsumerProgress::pending_verdict`], and a way to wait for that verdict.
+/// [`trimaran_coordinator::ConsumerProgress::pending_verdict`], how long requests have waited for it, and a way to
+/// go on waiting. The time spans requests, because a client may give up each of them before the verdict is overdue.
 pub(crate) struct GetPendingVerdict;
 
 impl ConsumerAction for GetPendingVerdict {
-    type Response = Option<(DeliveryId, watch::Receiver<u64>)>;
+    type Response = Option<(DeliveryId, Duration, watch::Receiver<u64>)>;
 
     fn apply(self, shard: &mut Shard, name: &ConsumerName) -> ActionResult<Self::Response> {
+        let now = shard.now;
         let consumer = shard.touch_consumer(name)?;
-        Ok(consumer
-            .progress
-            .pending_verdict()
-            .map(|id| (id, consumer.changes.subscribe())))
+        Ok(consumer.progress.pending_verdict().map(|id| {
+            consumer.awaited.take_if(|(awaited, _)| *awaited != id);
+            let (_, since) = *consumer.awaited.get_or_insert((id, now));
+            (
+                id,
+                Duration::from_millis(now.ms_since(since)),
+                consumer.changes.subscribe(),
+            )
+        }))
     }
 }
 

@@ -275,6 +275,21 @@ async fn records_that_the_forwarding_broker_never_writes_are_not_committed() {
 }
 
 #[tokio::test]
+async fn verdict_becomes_overdue_for_a_client_that_gives_up_each_poll_sooner() {
+    let broker = TestBroker::coordinating();
+    broker.produce_values(0, 0..3).await;
+    let a = broker.create_consumer("a", Value::Null).await;
+    let request = Request::get(format!("{a}/records")).body(Body::empty());
+    let _unwritten = broker.client_routes().oneshot(request.unwrap()).await;
+    for _ in 0..60 {
+        if let Ok(values) = timeout(Duration::from_secs(1), broker.poll_values(&a)).await {
+            return assert_eq!(values, [0, 1, 2]);
+        }
+    }
+    panic!("every poll waited for the verdict again");
+}
+
+#[tokio::test]
 async fn creation_is_retried_only_if_it_had_no_effect() {
     for level in LEVELS {
         let brokers = Brokers::start(level).await;
