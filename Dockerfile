@@ -42,7 +42,8 @@ RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certifi
     && mv "$certificates" /tmp/certificates \
     && apt-get purge -y --auto-remove ca-certificates openssl \
     && install -D -m 644 /tmp/certificates "$certificates" \
-    && rm -rf /tmp/certificates /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/apt/* /var/cache/debconf/*-old /var/lib/apt/lists/*
+    && rm -rf /tmp/certificates /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/apt/* /var/cache/debconf/*-old /var/lib/apt/lists/* \
+        /var/lib/dpkg/*-old /var/log/*.log /var/log/apt/* /usr/share/bash-completion /usr/share/lintian /usr/share/zoneinfo/right
 
 # Removed files would still take space in the base's layer, so the system is copied into a new one.
 FROM scratch

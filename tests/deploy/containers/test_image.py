@@ -67,7 +67,9 @@ def test_image_has_the_version_the_licence_and_both_programs(engine: Engine, ima
 )
 @pytest.mark.short
 def test_image_is_smaller_than_150_mb(engine: Engine, image: str) -> None:
-    assert int(engine.podman("image", "inspect", "--format={{.Size}}", image)) < 150_000_000
+    size = int(engine.podman("image", "inspect", "--format={{.Size}}", image))
+    print(f"the image has {size} bytes")
+    assert size < 150_000_000
 
 
 @pytest.mark.short
