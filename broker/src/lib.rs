@@ -1,29 +1,18 @@
 //! The broker. It hosts partition replicas, serves the Kafka protocol and the HTTP API, and runs
 //! the group and transaction coordinators.
 //!
-//! Each module is a layer, and depends only on the layers below it:
+//! This crate reads the configuration, and starts and stops the layers. Each layer is a crate under
+//! `broker/`, and depends only on those below it:
 //!
-//! - `server` reads the configuration, and starts and stops everything else.
-//! - `kafka`, `rest` and `inter_node` are the front ends. They decode a request, call `ops` and
-//!   encode the result.
-//! - `ops` has one function for each operation.
+//! - `kafka` and `rest` are the front ends. They decode a request, call an operation and encode the
+//!   result.
+//! - `ops` has one struct for each subject, with one method for each operation.
 //! - `coordinators` runs the group and transaction coordinators.
-//! - `peer` routes partition requests, and holds the client and the server between brokers.
-//! - `cluster` maintains the metadata image and the session with the controllers.
+//! - `cluster` follows the metadata, keeps the session with the controllers, and routes requests
+//!   between brokers.
 //!
-//! `fan_out`, `response_body` and `wall_clock` belong to no layer, and any layer may use them. The
-//! replicas themselves are in the `trimaran-data-plane` crate.
+//! The replicas themselves are in the `trimaran-data-plane` crate.
 
-mod cluster;
-mod coordinators;
-mod fan_out;
-mod inter_node;
-mod kafka;
-mod ops;
-mod peer;
-mod response_body;
-mod rest;
 pub mod server;
-mod wall_clock;
 
 pub use server::{Environment, serve_embedded};

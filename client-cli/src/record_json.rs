@@ -10,6 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
+use trimaran_rest_body::DataKind;
 use trimaran_types::{Offset, PartitionIndex, Timestamp};
 
 use crate::one_line::one_line;
@@ -63,7 +64,7 @@ enum DataType {
     Binary,
 }
 
-/// The form in which keys or values are requested.
+/// The form in which keys or values are sent or shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum DataFormat {
     /// A string, even if the text looks like a number or other JSON.
@@ -72,6 +73,26 @@ pub(crate) enum DataFormat {
     Json,
     /// The bytes in base64.
     Binary,
+}
+
+impl DataFormat {
+    /// Returns the broker's name for this format.
+    pub(crate) const fn data_kind(self) -> DataKind {
+        match self {
+            Self::Json => DataKind::Json,
+            Self::Text => DataKind::String,
+            Self::Binary => DataKind::Binary,
+        }
+    }
+
+    /// Returns the content type for this format.
+    pub(crate) const fn content_type(self) -> &'static str {
+        match self {
+            Self::Json => "application/vnd.kafka.json.v2+json",
+            Self::Text => "application/vnd.kafka.text.v2+json",
+            Self::Binary => "application/vnd.kafka.binary.v2+json",
+        }
+    }
 }
 
 /// The requested forms of keys and values; `None` chooses the most readable form for each record.

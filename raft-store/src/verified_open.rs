@@ -68,7 +68,7 @@ fn open_or_create(
         Ok(read_only) => {
             let sequence = read_only.db().latest_sequence_number();
             let found = read_end(&Database::Rocks(read_only))?;
-            check_no_synced_data_lost(path, (found, sequence), &recorded)?;
+            check_no_synced_data_lost(path, found, sequence, &recorded)?;
             if let Some(damage) = damage {
                 tracing::warn!(
                     path = %path.display(),
@@ -90,7 +90,8 @@ fn open_or_create(
 /// sequence number `sequence`.
 fn check_no_synced_data_lost(
     path: &Path,
-    (found, sequence): (SyncedEnd, u64),
+    found: SyncedEnd,
+    sequence: u64,
     recorded: &SyncedEnd,
 ) -> Result<(), OpenError> {
     let recorded = if found.is_behind(recorded) {

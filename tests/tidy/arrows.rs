@@ -1,6 +1,6 @@
 //! The allowed dependencies between crates. Adding one is a design change.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cargo_metadata::{DependencyKind, Package};
 
@@ -224,24 +224,138 @@ const RULES: &[Rule] = &[
         external: ExternalCrates::AnyExcept(&["rocksdb"]),
     },
     Rule {
-        name: "broker",
+        name: "broker-cluster",
         internal: &[
             "types",
-            "runtime",
-            "security",
-            "certificates",
             "records",
-            "kafka-wire",
             "metadata",
             "replication",
-            "coordinator",
             "commit-log",
             "data-plane",
             "api",
+            "runtime",
+            "transport",
+            "logging",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
+        name: "broker-coordinators",
+        internal: &[
+            "broker-cluster",
+            "types",
+            "records",
+            "metadata",
+            "security",
+            "replication",
+            "data-plane",
+            "coordinator",
+            "api",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
+        name: "broker-ops",
+        internal: &[
+            "broker-cluster",
+            "broker-coordinators",
+            "types",
+            "records",
+            "kafka-wire",
+            "metadata",
+            "security",
+            "commit-log",
+            "data-plane",
+            "coordinator",
+            "api",
+            "diagnosis",
             "rest-body",
             "schemas",
-            "diagnosis",
             "config",
+            "runtime",
+            "transport",
+            "logging",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
+        name: "broker-kafka",
+        internal: &[
+            "broker-ops",
+            "types",
+            "records",
+            "kafka-wire",
+            "metadata",
+            "security",
+            "api",
+            "transport",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
+        name: "broker-rest",
+        internal: &[
+            "broker-ops",
+            "types",
+            "metadata",
+            "security",
+            "api",
+            "diagnosis",
+            "rest-body",
+            "runtime",
+            "transport",
+            "logging",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
+        name: "broker",
+        internal: &[
+            "broker-cluster",
+            "broker-coordinators",
+            "broker-ops",
+            "broker-kafka",
+            "broker-rest",
+            "types",
+            "metadata",
+            "security",
+            "commit-log",
+            "data-plane",
+            "coordinator",
+            "api",
+            "config",
+            "runtime",
+            "transport",
+            "logging",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
+        name: "test-replicas",
+        internal: &[
+            "types",
+            "records",
+            "metadata",
+            "replication",
+            "commit-log",
+            "data-plane",
+            "sim-disk",
+        ],
+        external: ExternalCrates::AnyExcept(QUORUM_ONLY),
+    },
+    Rule {
+        name: "test-broker",
+        internal: &[
+            "broker-cluster",
+            "broker-coordinators",
+            "broker-ops",
+            "test-replicas",
+            "types",
+            "metadata",
+            "security",
+            "data-plane",
+            "coordinator",
+            "api",
             "transport",
             "logging",
         ],
@@ -350,21 +464,20 @@ fn forbidden_dependencies(
     for dependency in &package.dependencies {
         let name = dependency.name.as_str();
         let is_for_tests = dependency.kind == DependencyKind::Development;
-        let allowed =
-            if is_for_tests && ["trimaran-sim-disk", "trimaran-test-support"].contains(&name) {
-                true
-            } else if internal.contains(name) {
-                rule.internal
-                    .contains(&name.strip_prefix("trimaran-").unwrap_or(name))
-            } else if is_for_tests {
-                // A crate's tests may use any external crate.
-                true
-            } else {
-                match rule.external {
-                    ExternalCrates::Only(these) => these.contains(&name),
-                    ExternalCrates::AnyExcept(these) => !these.contains(&name),
-                }
-            };
+        let allowed = if is_for_tests && is_allowed_in_tests(rule.name, name) {
+            true
+        } else if internal.contains(name) {
+            rule.internal
+                .contains(&name.strip_prefix("trimaran-").unwrap_or(name))
+        } else if is_for_tests {
+            // A crate's tests may use any external crate.
+            true
+        } else {
+            match rule.external {
+                ExternalCrates::Only(these) => these.contains(&name),
+                ExternalCrates::AnyExcept(these) => !these.contains(&name),
+            }
+        };
         if !allowed {
             violations.push(format!("{} must not depend on {name}", rule.name));
         }
@@ -372,20 +485,37 @@ fn forbidden_dependencies(
     violations
 }
 
+/// Returns whether the tests of `package` may use a crate that its code may not.
+fn is_allowed_in_tests(package: &str, dependency: &str) -> bool {
+    let name = dependency.strip_prefix("trimaran-").unwrap_or_default();
+    // The tests of a broker's layer may inspect the layers below it, but no other front end.
+    name == "sim-disk"
+        || name.starts_with("test-")
+        || (package.starts_with("broker-") && dependencies_of(package).contains(name))
+}
+
+/// Returns the crates that `package` may depend on, directly or through others.
+fn dependencies_of(package: &str) -> BTreeSet<&str> {
+    let (mut reached, mut waiting) = (BTreeSet::new(), vec![package]);
+    while let Some(name) = waiting.pop() {
+        for rule in RULES.iter().filter(|rule| rule.name == name) {
+            waiting.extend(
+                rule.internal
+                    .iter()
+                    .copied()
+                    .filter(|it| reached.insert(*it)),
+            );
+        }
+    }
+    reached
+}
+
 #[test]
 fn dependency_rules_have_no_cycle() {
-    let graph: BTreeMap<&str, &[&str]> = RULES
-        .iter()
-        .map(|rule| (rule.name, rule.internal))
-        .collect();
-    for rule in RULES {
-        let mut reached = BTreeSet::new();
-        let mut waiting: Vec<&str> = rule.internal.to_vec();
-        while let Some(name) = waiting.pop() {
-            assert_ne!(name, rule.name, "{name} reaches itself");
-            if reached.insert(name) {
-                waiting.extend(graph.get(name).copied().unwrap_or_default());
-            }
-        }
+    for Rule { name, .. } in RULES {
+        assert!(
+            !dependencies_of(name).contains(name),
+            "{name} reaches itself"
+        );
     }
 }

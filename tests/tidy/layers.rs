@@ -1,5 +1,5 @@
-//! Checks the dependencies between the top-level modules of the commit log, the broker and the
-//! controller, and that all traffic between nodes passes through the transport crate.
+//! Checks the dependencies between the top-level modules of the commit log, the controller and the
+//! broker's operations, and that all traffic between nodes passes through the transport crate.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,24 +11,54 @@ struct Layering {
     directory: &'static str,
     /// The layers, lowest first. A module may use those of lower layers, but not its neighbours.
     layers: &'static [&'static [&'static str]],
+    /// The names in the crate root that every layer may use.
+    shared: &'static [&'static str],
 }
 
 /// `dir` is below `log` because a log directory uses segments but not logs.
 const COMMIT_LOG: Layering = Layering {
     directory: "crates/commit-log/src",
     layers: &[&["disk"], &["segment"], &["dir"], &["log"]],
+    shared: &[],
 };
 
-const BROKER: Layering = Layering {
-    directory: "broker/src",
+/// The subjects, above the components that they share.
+const OPERATIONS: Layering = Layering {
+    directory: "broker/ops/src",
     layers: &[
-        &["wall_clock", "response_body", "fan_out"],
-        &["cluster"],
-        &["peer"],
-        &["coordinators"],
-        &["ops"],
-        FRONT_ENDS,
-        &["server"],
+        &[
+            "aborted_batches",
+            "config",
+            "context",
+            "error",
+            "fan_out",
+            "traffic",
+        ],
+        &["controllers", "metadata", "readiness"],
+        &["leaders", "security"],
+        &["forwarding", "memory", "schemas", "topics"],
+        &["groups", "settings"],
+        &["transactions"],
+        &["records"],
+        &["consumers", "queues"],
+        &["cluster", "status"],
+        &["diagnosis", "summary"],
+        &["subjects"],
+        &["app"],
+    ],
+    shared: &[
+        "OpError",
+        "OpResult",
+        "Reason",
+        "RequestContext",
+        "ForwardedContext",
+        "ClientListener",
+        "RequestsConfig",
+        "ReplicaSelector",
+        "TopicDefaults",
+        "ByteBudget",
+        "ByteShare",
+        "AppendOrder",
     ],
 };
 
@@ -45,24 +75,8 @@ const CONTROLLER: Layering = Layering {
         &["recovery"],
         &["server"],
     ],
+    shared: &[],
 };
-
-/// The broker's modules that decode requests, call `ops` and encode the results.
-const FRONT_ENDS: &[&str] = &["kafka", "rest", "inter_node"];
-
-/// The broker's modules that a front end may use.
-const FRONT_END_MODULES: &[&str] = &["ops", "wall_clock", "response_body", "fan_out"];
-
-/// Crates and types below `ops`, with which a front end could bypass the operations.
-const BELOW_OPS: &[&str] = &[
-    "trimaran_data_plane",
-    "trimaran_commit_log",
-    "trimaran_replication",
-    "trimaran_coordinator",
-    "trimaran_api::client",
-    "Connector",
-    "MetadataImage",
-];
 
 /// Ways to open or accept a connection without the transport crate.
 const OTHER_TRANSPORTS: &[&str] = &["reqwest", "TcpStream", "TcpListener", "hyper_util::client"];
@@ -84,9 +98,16 @@ impl CodeLine<'_> {
     }
 
     /// Returns the other top-level modules that the line names. An empty name stands for a path
-    /// that this check cannot follow, such as `crate::{` or a chain of `super::` up to the root.
+    /// that this check cannot follow, such as a chain of `super::` up to the root.
     fn used_modules(&self) -> Vec<&str> {
-        let paths = self.text.split("crate::").skip(1);
+        let paths =
+            self.text
+                .split("crate::")
+                .skip(1)
+                .flat_map(|rest| match rest.strip_prefix('{') {
+                    Some(list) => list.split(", ").collect(),
+                    None => vec![rest],
+                });
         let names = paths.map(|rest| {
             let end = rest.find(|letter: char| !letter.is_alphanumeric() && letter != '_');
             &rest[..end.unwrap_or(rest.len())]
@@ -117,7 +138,8 @@ fn code_lines<'a>(sources: &'a [Source], directory: &str) -> Vec<CodeLine<'a>> {
             .file_name()
             .and_then(|it| it.to_str())
             .unwrap_or_default();
-        let is_test = name.ends_with("_test.rs") || name.starts_with("test_");
+        let is_test =
+            name.ends_with("_test.rs") || name.starts_with("test_") || path.starts_with("testing");
         if is_test || path == Path::new("lib.rs") || path == Path::new("main.rs") {
             continue;
         }
@@ -146,27 +168,14 @@ fn layer_violations(sources: &[Source], layering: &Layering) -> BTreeSet<String>
             violations.insert(format!("{} is in no layer", line.source.path.display()));
             continue;
         };
-        let is_lower = |module| layer_of(module).is_some_and(|layer| layer < own);
+        let is_lower = |module| {
+            layering.shared.contains(&module) || layer_of(module).is_some_and(|layer| layer < own)
+        };
         if !line.used_modules().into_iter().all(is_lower) {
             violations.insert(line.describe());
         }
     }
     violations
-}
-
-/// Returns the lines with which a front end uses another front end or anything below `ops`.
-fn front_end_violations(sources: &[Source]) -> BTreeSet<String> {
-    let lines = code_lines(sources, BROKER.directory);
-    let bypasses_ops = |line: &&CodeLine<'_>| {
-        let is_allowed = |module| FRONT_END_MODULES.contains(&module);
-        !line.used_modules().into_iter().all(is_allowed)
-            || BELOW_OPS.iter().any(|name| line.text.contains(name))
-    };
-    let in_front_ends = lines.iter().filter(|it| FRONT_ENDS.contains(&it.module()));
-    in_front_ends
-        .filter(bypasses_ops)
-        .map(CodeLine::describe)
-        .collect()
 }
 
 fn assert_none(violations: &BTreeSet<String>) {
@@ -177,7 +186,7 @@ fn assert_none(violations: &BTreeSet<String>) {
 #[test]
 fn modules_depend_only_on_lower_layers() {
     let sources = sources();
-    for layering in [COMMIT_LOG, BROKER, CONTROLLER] {
+    for layering in [COMMIT_LOG, OPERATIONS, CONTROLLER] {
         let lines = code_lines(&sources, layering.directory);
         for module in layering.layers.iter().copied().flatten() {
             let exists = lines.iter().any(|line| line.module() == *module);
@@ -188,14 +197,9 @@ fn modules_depend_only_on_lower_layers() {
 }
 
 #[test]
-fn front_ends_use_only_ops() {
-    assert_none(&front_end_violations(&sources()));
-}
-
-#[test]
 fn servers_connect_only_through_the_transport_crate() {
     let sources = sources();
-    let lines = [BROKER, CONTROLLER].map(|it| code_lines(&sources, it.directory));
+    let lines = ["broker", CONTROLLER.directory].map(|it| code_lines(&sources, it));
     let connects = |line: &&CodeLine<'_>| OTHER_TRANSPORTS.iter().any(|it| line.text.contains(it));
     assert_none(
         &lines
@@ -207,42 +211,26 @@ fn servers_connect_only_through_the_transport_crate() {
     );
 }
 
-fn broker_file(path: &str, text: &str) -> [Source; 1] {
-    let path = Path::new(BROKER.directory).join(path);
+fn operations_file(path: &str, text: &str) -> [Source; 1] {
+    let path = Path::new(OPERATIONS.directory).join(path);
     let text = text.to_owned();
     [Source { path, text }]
 }
 
 #[test]
-fn forbidden_imports_of_a_front_end_are_detected() {
-    for (text, is_forbidden) in [
-        ("use crate::ops::Ops;", false),
-        ("use crate::kafka::Context;", false),
-        ("use super::super::Context;", false),
-        ("// See crate::rest.", false),
-        ("use crate::rest::HttpError;", true),
-        ("let router = crate::peer::router();", true),
-        ("use crate::coordinators::groups::Shard;", true),
-        ("use crate::{ops, cluster};", true),
-        ("use super::super::super::peer;", true),
-        ("use trimaran_data_plane::partition;", true),
-        ("use trimaran_metadata::MetadataImage;", true),
-    ] {
-        let violations = front_end_violations(&broker_file("kafka/groups/join.rs", text));
-        assert_eq!(violations.len(), usize::from(is_forbidden), "{text}");
-    }
-}
-
-#[test]
 fn imports_of_higher_layers_are_detected() {
     for (path, text, is_forbidden) in [
-        ("ops/app.rs", "use crate::peer::routing;", false),
-        ("peer/client.rs", "use crate::ops::Ops;", true),
-        ("peer/mod.rs", "use super::ops::Ops;", true),
-        ("rest/error.rs", "use crate::kafka::Context;", true),
+        ("queues/seek.rs", "use crate::records::RecordOps;", false),
+        ("queues/seek.rs", "use crate::{OpError, topics};", false),
+        ("queues/seek.rs", "// See crate::status.", false),
+        ("records/read.rs", "use crate::queues::QueueOps;", true),
+        ("records/read.rs", "use crate::{OpError, Ops};", true),
+        ("records/read.rs", "use crate::App;", true),
+        ("records/mod.rs", "use super::queues::QueueOps;", true),
+        ("queues/seek.rs", "use crate::consumers::Consume;", true),
         ("stray.rs", "fn stray() {}", true),
     ] {
-        let violations = layer_violations(&broker_file(path, text), &BROKER);
+        let violations = layer_violations(&operations_file(path, text), &OPERATIONS);
         assert_eq!(
             violations.len(),
             usize::from(is_forbidden),

@@ -8,7 +8,7 @@ use super::texts::is_for_tests;
 
 /// The code that runs on a simulated node.
 const NODE_CODE: &[&str] = &[
-    "broker/src",
+    "broker",
     "controller/src",
     "raft-store/src",
     "crates/api/src",

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use crate::cluster::session::{SessionIntent, SessionState};
+use trimaran_broker_cluster::session::{SessionIntent, SessionState};
 
 /// After this many session timeouts without a heartbeat response, the broker is fenced and has
 /// nothing left to hand over.
@@ -77,8 +76,9 @@ async fn wait_until_unreachable(mut state: watch::Receiver<SessionState>, durati
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use trimaran_types::BrokerEpoch;
+
+    use super::*;
 
     const SESSION: Duration = Duration::from_millis(1_500);
     const TIMEOUT: Duration = Duration::from_secs(30);

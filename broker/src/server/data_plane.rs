@@ -6,6 +6,11 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use trimaran_broker_cluster::ControllerClient;
+use trimaran_broker_cluster::peer::PeerClient;
+use trimaran_broker_cluster::peer::network::NodeNetwork;
+use trimaran_broker_cluster::session::{DamageReport, SessionState};
+use trimaran_broker_ops::readiness::{OutOfService, Phase, Readiness};
 use trimaran_data_plane::assignments::Assignments;
 use trimaran_data_plane::context::BrokerContext;
 use trimaran_data_plane::fetcher::Fetchers;
@@ -22,11 +27,6 @@ use super::directory::LogDirs;
 use super::membership::RegisteredBroker;
 use super::tasks::Tasks;
 use super::{Fatal, advertised, rollout};
-use crate::cluster::ControllerClient;
-use crate::cluster::session::{DamageReport, SessionState};
-use crate::ops::status::readiness::{OutOfService, Phase, Readiness};
-use crate::peer::PeerClient;
-use crate::peer::network::NodeNetwork;
 use crate::server::config::BrokerConfig;
 
 /// The running data plane, whose parts must be stopped in order.
@@ -78,7 +78,7 @@ pub(super) async fn open(
     })?;
     let replicas = Replicas::new(context.clone(), dirs);
     let (removed, recovery_threads) = (member.removed.topic_ids(), config.logs.recovery_threads);
-    recover(&replicas, (&image, &removed), recovery_threads, readiness).await?;
+    recover(&replicas, &image, &removed, recovery_threads, readiness).await?;
     member.removed.finish();
     set_storage_probes(readiness, &replicas);
     replicas.remove_deleted();
@@ -278,7 +278,8 @@ fn watch_broker_epoch(
 
 async fn recover(
     replicas: &Arc<Replicas>,
-    (image, removed): (&MetadataImage, &BTreeSet<TopicId>),
+    image: &MetadataImage,
+    removed: &BTreeSet<TopicId>,
     recovery_threads: usize,
     readiness: &Readiness,
 ) -> Result<(), Fatal> {

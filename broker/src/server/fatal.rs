@@ -3,13 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 
+use trimaran_broker_cluster::metadata_follower::FollowerError;
+use trimaran_broker_cluster::session::SessionError;
 use trimaran_commit_log::LogDirError;
 use trimaran_config::{UnusableDirectory, directory_advice};
 use trimaran_data_plane::replicas::OpenAllError;
 use trimaran_transport::{BindError, TlsError};
-
-use crate::cluster::metadata_follower::FollowerError;
-use crate::cluster::session::SessionError;
 
 /// An error that ends the broker process.
 #[derive(Debug, thiserror::Error)]

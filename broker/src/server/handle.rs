@@ -6,12 +6,12 @@ use std::sync::Arc;
 use futures_util::future::LocalBoxFuture;
 use tokio::runtime::{Builder, Runtime};
 use tokio_util::sync::CancellationToken;
+use trimaran_broker_ops::readiness::Readiness;
 use trimaran_commit_log::Disk;
 
 use super::config::BrokerConfig;
 use super::run::{serve_in, serve_on};
 use super::{Fatal, RecurringLogs};
-use crate::ops::status::readiness::Readiness;
 
 /// Reports the readiness of a broker in this process, as its `/readyz` does.
 #[derive(Debug, Clone, Default)]

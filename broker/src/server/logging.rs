@@ -5,12 +5,30 @@ use std::sync::LazyLock;
 use tracing::Event;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{LevelFilter, ParseError};
+use trimaran_broker_ops::status::problems::RecurringLogs;
 
-use crate::ops::status::problems::RecurringLogs;
 use crate::server::config::{LogFormat, LoggingConfig};
 
 /// The recurring lines of the process log. The state is global because the log is.
 pub(super) static RECURRING_LOGS: LazyLock<RecurringLogs> = LazyLock::new(RecurringLogs::default);
+
+/// The prefix of a directive, and the target to which it also applies. The first match counts.
+const TARGETS: &[(&str, &str)] = &[
+    ("trimaran_broker::cluster", "trimaran_broker_cluster"),
+    (
+        "trimaran_broker::coordinators",
+        "trimaran_broker_coordinators",
+    ),
+    ("trimaran_broker::ops", "trimaran_broker_ops"),
+    ("trimaran_broker::kafka", "trimaran_broker_kafka"),
+    ("trimaran_broker::rest", "trimaran_broker_rest"),
+    ("trimaran_broker::peer", "trimaran_broker_cluster::peer"),
+    (
+        "trimaran_broker::inter_node",
+        "trimaran_broker_rest::inter_node",
+    ),
+    ("trimaran_broker", "trimaran_data_plane"),
+];
 
 /// Checks that `level` is a level or a filter such as `info,trimaran_broker=debug`.
 ///
@@ -31,18 +49,20 @@ pub fn check_level(level: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Extends a filter so that its `trimaran_broker` directives also apply to the data plane, which is
-/// a separate crate but part of the broker.
-fn with_data_plane(level: &str) -> String {
-    let parts = level.split(',');
-    let broker_directives = parts.filter(|part| part.trim_start().starts_with("trimaran_broker"));
-    let data_plane_directives = broker_directives.map(|part| {
-        format!(
-            ",{}",
-            part.replace("trimaran_broker", "trimaran_data_plane")
-        )
-    });
-    format!("{level}{}", data_plane_directives.collect::<String>())
+/// Extends a filter to the crates of the broker. Directives for `trimaran_broker` also apply to the data
+/// plane, and one for a layer, such as `trimaran_broker::kafka`, applies to that layer's crate.
+fn with_broker_crates(level: &str) -> String {
+    let mut filter = level.to_owned();
+    for directive in level.split(',') {
+        let translate = |(prefix, target): &(&str, &str)| {
+            Some(format!(
+                ",{target}{}",
+                directive.trim_start().strip_prefix(prefix)?
+            ))
+        };
+        filter.extend(TARGETS.iter().find_map(translate));
+    }
+    filter
 }
 
 /// Starts logging to standard error. Call it only once per process.
@@ -50,7 +70,7 @@ fn with_data_plane(level: &str) -> String {
 /// # Errors
 /// Fails if the level is not a valid filter.
 pub fn start(config: &LoggingConfig) -> Result<(), ParseError> {
-    let filter = EnvFilter::try_new(with_data_plane(&config.level))?;
+    let filter = EnvFilter::try_new(with_broker_crates(&config.level))?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(trimaran_logging::with_summaries(filter))
         .with_writer(std::io::stderr);
@@ -70,13 +90,23 @@ mod tests {
 
     #[test]
     fn broker_directives_also_apply_to_the_data_plane() {
-        assert_eq!(with_data_plane("info"), "info");
+        assert_eq!(with_broker_crates("info"), "info");
         assert_eq!(
-            with_data_plane(
+            with_broker_crates(
                 "warn,trimaran_broker=debug,trimaran_broker::partition=trace,hyper=off"
             ),
             "warn,trimaran_broker=debug,trimaran_broker::partition=trace,hyper=off,\
              trimaran_data_plane=debug,trimaran_data_plane::partition=trace"
         );
+    }
+
+    #[test]
+    fn directives_for_a_layer_apply_to_its_crate() {
+        let filter =
+            with_broker_crates("warn,trimaran_broker=info,trimaran_broker::kafka::login=debug");
+        let targets: tracing_subscriber::filter::Targets = filter.parse().unwrap();
+        assert!(targets.would_enable("trimaran_broker_kafka::login", &tracing::Level::DEBUG));
+        assert!(!targets.would_enable("trimaran_broker_ops", &tracing::Level::DEBUG));
+        assert!(targets.would_enable("trimaran_broker_ops", &tracing::Level::INFO));
     }
 }

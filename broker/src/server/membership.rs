@@ -6,6 +6,16 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
+use trimaran_broker_cluster::ControllerClient;
+use trimaran_broker_cluster::metadata_follower::{
+    FeedStatus, FollowerStart, MetadataCheckpoint, MetadataFollower, RemovedTopics,
+};
+use trimaran_broker_cluster::peer::PeerClient;
+use trimaran_broker_cluster::session::{
+    BrokerIdentity, DamageReport, LeaderLease, Session, SessionIntent, SessionStart, SessionState,
+    register,
+};
+use trimaran_broker_ops::readiness::{Phase, Readiness};
 use trimaran_commit_log::{Disk, LogDir, TAILS_BYTES_DEFAULT};
 use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
@@ -17,16 +27,6 @@ use super::Fatal;
 use super::directory::{self, LogDirs};
 use super::listeners::Addresses;
 use super::tasks::Tasks;
-use crate::cluster::ControllerClient;
-use crate::cluster::metadata_follower::{
-    Checkpoint, FeedStatus, FollowerStart, MetadataFollower, RemovedTopics,
-};
-use crate::cluster::session::{
-    BrokerIdentity, DamageReport, Lease, Session, SessionIntent, SessionStart, SessionState,
-    register,
-};
-use crate::ops::status::readiness::{Phase, Readiness};
-use crate::peer::PeerClient;
 use crate::server::config::BrokerConfig;
 
 /// Timeout for connecting to another node. On a healthy network, connections open immediately.
@@ -46,7 +46,7 @@ pub(super) struct RegisteredBroker {
     pub(super) feed: watch::Receiver<FeedStatus>,
     pub(super) state: watch::Receiver<SessionState>,
     pub(super) intent: watch::Sender<SessionIntent>,
-    pub(super) lease: watch::Receiver<Option<Lease>>,
+    pub(super) lease: watch::Receiver<Option<LeaderLease>>,
     pub(super) offline_directories: watch::Sender<Vec<DirectoryId>>,
     /// The per-replica status that the heartbeats report.
     pub(super) damage: watch::Sender<Arc<DamageReport>>,
@@ -56,7 +56,8 @@ pub(super) struct RegisteredBroker {
 pub(super) async fn join(
     config: &BrokerConfig,
     disk: &Arc<dyn Disk>,
-    (addresses, tls): (Addresses, Option<&Tls>),
+    addresses: Addresses,
+    tls: Option<&Tls>,
     readiness: &Arc<Readiness>,
     tasks: &Tasks,
     stop: &CancellationToken,
@@ -77,7 +78,7 @@ pub(super) async fn join(
     let follower = MetadataFollower::open(FollowerStart {
         controllers: Arc::clone(&feed_client),
         cluster_id: stored_cluster,
-        checkpoint: Checkpoint::in_log_dir(Arc::clone(disk), &log_dirs[0]),
+        checkpoint: MetadataCheckpoint::in_log_dir(Arc::clone(disk), &log_dirs[0]),
         stop: stop.clone(),
     })
     .await;

@@ -28,7 +28,7 @@ mod data_plane;
 mod directory;
 mod fatal;
 mod handle;
-pub(crate) mod listeners;
+mod listeners;
 pub mod logging;
 mod membership;
 mod observations;
@@ -44,4 +44,4 @@ pub use fatal::Fatal;
 pub use handle::{Environment, ReadinessProbe, run, serve_embedded};
 pub use security::check_certificates;
 
-pub use crate::ops::status::problems::RecurringLogs;
+pub use trimaran_broker_ops::status::problems::RecurringLogs;

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
+use trimaran_broker_cluster::metadata_follower::FeedStatus;
+use trimaran_broker_cluster::session::SessionState;
+use trimaran_broker_ops::status::metrics::{DirObservation, Observation, SyncTimes};
 use trimaran_data_plane::byte_budget::ByteBudget;
 use trimaran_data_plane::log_cleaner::LogCleaner;
 use trimaran_data_plane::log_scrub::LogScrub;
@@ -10,10 +13,6 @@ use trimaran_data_plane::partition::PartitionRole;
 use trimaran_data_plane::replicas::{DataDir, Replicas};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::BrokerId;
-
-use crate::cluster::metadata_follower::FeedStatus;
-use crate::cluster::session::SessionState;
-use crate::ops::status::metrics::{DirObservation, Observation, SyncTimes};
 
 /// The components that the metric values are read from.
 #[derive(Debug)]

@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
+use trimaran_broker_cluster::session::SessionState;
+use trimaran_broker_ops::readiness::Readiness;
+use trimaran_broker_ops::readiness::rollout::{Blocker, Cause, find_blockers};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::BrokerId;
-
-use crate::cluster::session::SessionState;
-use crate::ops::status::readiness::Readiness;
-use crate::ops::status::rollout::{Blocker, Cause, find_blockers};
 
 /// Interval between checks. Each one visits all partitions.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -35,7 +34,7 @@ pub(super) async fn wait_until_caught_up(
         let blockers = if report.is_ready() {
             let epoch = state.borrow().broker_epoch;
             let image = Arc::clone(&image.borrow());
-            find_blockers((broker, epoch), &image, &report)
+            find_blockers(broker, epoch, &image, &report)
         } else {
             vec![Blocker::stale_metadata()]
         };

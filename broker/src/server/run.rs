@@ -6,7 +6,21 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+use trimaran_broker_cluster::peer::routing::PartitionRouter;
+use trimaran_broker_cluster::session::{SessionIntent, SessionState};
+use trimaran_broker_coordinators::groups::GroupCoordinators;
+use trimaran_broker_coordinators::runtime::ReplicaGrowth;
+use trimaran_broker_coordinators::transactions::{
+    MarkerSender, TransactionCoordinators, TransactionsContext,
+};
+use trimaran_broker_ops::queues::QueueOps;
+use trimaran_broker_ops::readiness::{Phase, Readiness};
+use trimaran_broker_ops::security::{Security, SecurityOps};
+use trimaran_broker_ops::status::problems::{Problems, RecurringLogs};
+use trimaran_broker_ops::{App, Ops, OpsParts};
+use trimaran_broker_rest::inter_node;
 use trimaran_commit_log::{Disk, RealDisk};
+use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataImage;
 use trimaran_transport::Tls;
 
@@ -20,19 +34,6 @@ use super::{
     Environment, Fatal, ReadinessProbe, controlled_shutdown, directory, logging, membership,
     topic_defaults,
 };
-use crate::cluster::session::{SessionIntent, SessionState};
-use crate::coordinators::groups::Coordinators;
-use crate::coordinators::runtime::ReplicaGrowth;
-use crate::coordinators::transactions::{
-    MarkerWriter, TransactionCoordinators, TransactionsContext,
-};
-use crate::ops::security::Security;
-use crate::ops::status::metrics::Metrics;
-use crate::ops::status::problems::{Problems, RecurringLogs};
-use crate::ops::status::readiness::{Phase, Readiness};
-use crate::ops::{App, Ops, OpsParts};
-use crate::peer::routing::PartitionRouter;
-use crate::peer::server::PeerServer;
 use crate::server::config::BrokerConfig;
 
 /// How long accepted appends may take to be acknowledged before the leaderships move.
@@ -42,7 +43,6 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 struct Network {
     addresses: Addresses,
     node_tls: Option<Tls>,
-    peer_server: Arc<PeerServer>,
 }
 
 /// A broker that has started and is serving.
@@ -110,21 +110,19 @@ async fn serve(
     let (tasks, mut failures) = Tasks::new();
     let app = Arc::new(App::new(
         Arc::clone(&readiness),
-        Arc::new(Metrics::default()),
         &config.requests,
         authorizer,
     ));
-    app.problems.watch_log(host.recurring_logs);
+    app.status.problems.watch_log(host.recurring_logs);
     let (stop_listening, stop_membership) = (CancellationToken::new(), CancellationToken::new());
-    let peer_server = listeners::peer_server(&app);
+
     guards.maintain(&app, &tasks, &stop_listening);
-    let sampling = Arc::clone(&app.metrics).sample_throughput();
+    let sampling = Arc::clone(&app.status.metrics.traffic).sample_throughput();
     tasks.run_forever("throughput history", &stop_listening, sampling);
-    let routes = listeners::inter_node_router(&app, &peer_server);
+    let routes = inter_node::router(&app);
     let network = Network {
         addresses: listeners::open(&config, &app, &guards, routes, &tasks, &stop_listening).await?,
         node_tls: guards.node_tls,
-        peer_server,
     };
     let starting = start(&config, &host.disk, network, &app, &tasks, &stop_membership);
     let running = tokio::select! {
@@ -143,7 +141,8 @@ async fn serve(
         &config,
         running,
         &readiness,
-        [stop_listening, stop_membership],
+        stop_listening,
+        stop_membership,
         &tasks,
     );
     tokio::select! {
@@ -175,7 +174,7 @@ async fn start(
     let readiness = &app.readiness;
     let (addresses, tls) = (network.addresses, network.node_tls.as_ref());
     let client_address = addresses.client.clone();
-    let member = membership::join(config, disk, (addresses, tls), readiness, tasks, stop).await?;
+    let member = membership::join(config, disk, addresses, tls, readiness, tasks, stop).await?;
     membership::wait_for_own_registration(config, &member.image, &member.state).await?;
     topic_defaults::apply(config, disk, &member, tasks, stop).await?;
     let image = Arc::clone(&member.image.borrow());
@@ -183,7 +182,7 @@ async fn start(
     let (images, feed, cluster_id) = (member.image.clone(), member.feed.clone(), member.cluster_id);
     follow_fencing(readiness, &state, tasks, stop);
     let data_plane = data_plane::open(config, member, image, readiness, tasks).await?;
-    let problems = &app.problems;
+    let problems = &app.status.problems;
     problems.watch_metadata_feed(feed.clone());
     problems.watch_replicas(Arc::clone(&data_plane.replicas));
     let metric_sources = MetricSources {
@@ -194,8 +193,8 @@ async fn start(
         replicas: Arc::clone(&data_plane.replicas),
         log_cleaner: Arc::clone(&data_plane.log_cleaner),
         log_scrub: Arc::clone(&data_plane.log_scrub),
-        body_budget: Arc::clone(&app.body_budget),
-        response_budget: Arc::clone(&app.response_budget),
+        body_budget: Arc::clone(&app.memory.bodies),
+        response_budget: Arc::clone(&app.memory.responses),
     };
     observe_metrics(app, metric_sources);
     let local = Arc::clone(&data_plane.replicas);
@@ -203,7 +202,7 @@ async fn start(
     let router = PartitionRouter::new(config.broker_id, images.clone(), local, peers.clone());
     let (groups, transactions) =
         start_coordinators(config, &images, &data_plane, &router, problems, tasks);
-    let ops = Ops::new(OpsParts {
+    let ops = app.start(OpsParts {
         broker_id: config.broker_id,
         cluster_id,
         image: images.clone(),
@@ -217,11 +216,12 @@ async fn start(
         file_settings: config.explicit_settings.clone(),
         default_settings: config.defaults.clone(),
         client_address,
-        security: Arc::clone(&app.security),
+        codecs: CodecWork::within(config.requests.codec_bytes_max),
+        producer_ids: Arc::default(),
     });
-    let queue_tasks = ops.clone().run_queue_tasks();
+    let queue_tasks = QueueOps::clone(&ops.queues).run_queue_tasks();
     tasks.run_forever("queue tasks", &data_plane.stop, queue_tasks);
-    listeners::start_serving(app, &network.peer_server, ops.clone());
+
     prepare_logins(config, app, ops, images, tasks, &data_plane.stop).await;
     become_unfenced(readiness, &intent, state.clone()).await;
     Ok(Running {
@@ -235,7 +235,7 @@ async fn start(
 async fn prepare_logins(
     config: &BrokerConfig,
     app: &App,
-    ops: Ops,
+    ops: &Ops,
     mut images: watch::Receiver<Arc<MetadataImage>>,
     tasks: &Tasks,
     stop: &CancellationToken,
@@ -249,7 +249,7 @@ async fn prepare_logins(
     tasks.run_forever(
         "first administrator",
         stop,
-        ops.maintain_bootstrap_admin(admin.clone()),
+        SecurityOps::clone(&ops.security).maintain_bootstrap_admin(admin.clone()),
     );
     let is_closed = images
         .wait_for(|it| !admin.needs_creation(it))
@@ -285,12 +285,12 @@ fn start_coordinators(
     router: &PartitionRouter,
     problems: &Problems,
     tasks: &Tasks,
-) -> (Arc<Coordinators>, Arc<TransactionCoordinators>) {
+) -> (Arc<GroupCoordinators>, Arc<TransactionCoordinators>) {
     let replicas = &data_plane.replicas;
-    let groups = Arc::new(Coordinators::new(
+    let groups = Arc::new(GroupCoordinators::new(
         config.broker_id,
         images.clone(),
-        Arc::clone(replicas) as _,
+        Arc::clone(replicas),
         Arc::clone(&data_plane.controllers),
         config.groups.clone(),
     ));
@@ -300,11 +300,11 @@ fn start_coordinators(
     let transactions = Arc::new(TransactionCoordinators::new(
         config.broker_id,
         images.clone(),
-        Arc::clone(replicas) as _,
+        Arc::clone(replicas),
         Arc::clone(&data_plane.controllers),
         TransactionsContext::new(
             config.transactions.clone(),
-            MarkerWriter::new(images.clone(), router.clone()),
+            MarkerSender::new(images.clone(), router.clone()),
         ),
     ));
     let running = Arc::clone(&transactions).run();
@@ -329,10 +329,11 @@ fn start_coordinators(
 
 fn observe_metrics(app: &App, sources: MetricSources) {
     let replicas = Arc::clone(&sources.replicas);
-    observations::watch_syncs(&replicas, app.metrics.sync_times());
-    app.metrics
+    observations::watch_syncs(&replicas, app.status.metrics.sync_times());
+    app.status
+        .metrics
         .observe_dirs(move || observations::dir_observations(&replicas));
-    app.metrics.observe(move || sources.read());
+    app.status.metrics.observe(move || sources.read());
 }
 
 fn follow_fencing(
@@ -357,7 +358,8 @@ async fn stop(
     config: &BrokerConfig,
     running: Running,
     readiness: &Readiness,
-    [stop_listening, stop_membership]: [CancellationToken; 2],
+    stop_listening: CancellationToken,
+    stop_membership: CancellationToken,
     tasks: &Tasks,
 ) {
     readiness.set_phase(Phase::Stopping);

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_broker_ops::App;
+use trimaran_broker_ops::security::{AuthorizerMode, ListenerSecurity, Security};
+use trimaran_broker_ops::status::security::SecurityStatus;
 use trimaran_logging::AuditLog;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_transport::{NodeName, Tls, TlsSettings};
@@ -13,9 +16,6 @@ use trimaran_transport::{NodeName, Tls, TlsSettings};
 use super::Fatal;
 use super::config::{BrokerConfig, ClientListenerConfig, INTER_NODE};
 use super::tasks::Tasks;
-use crate::ops::App;
-use crate::ops::security::{AuthorizerMode, ListenerSecurity, Security};
-use crate::ops::status::security::SecurityStatus;
 
 /// The certificates and authenticators of all listeners.
 #[derive(Debug)]
@@ -84,7 +84,7 @@ impl ListenerGuards {
         for listener in &listeners {
             tasks.run_forever("token keys", stop, Arc::clone(listener).refresh_keys());
         }
-        app.watch_security(SecurityStatus::new(
+        app.status.watch_security(SecurityStatus::new(
             Arc::clone(&app.security),
             tls,
             listeners,
@@ -164,6 +164,7 @@ pub(super) fn watch_metadata_version(
             problem.summary
         );
     }
-    app.problems
+    app.status
+        .problems
         .add_source(move || Vec::from_iter(is_too_old().then(|| problem.clone())));
 }

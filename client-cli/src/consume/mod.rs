@@ -201,7 +201,7 @@ impl ConsumeArguments {
                     continue;
                 }
                 any_in_range = true;
-                self.read_to_end(connection, (*partition, from, end), sink)
+                self.read_to_end(connection, *partition, from, end, sink)
                     .await?;
             }
         }
@@ -232,7 +232,9 @@ impl ConsumeArguments {
     async fn read_to_end(
         &self,
         connection: &Connection,
-        (partition, from, end): (PartitionIndex, Offset, Offset),
+        partition: PartitionIndex,
+        from: Offset,
+        end: Offset,
         sink: &mut Sink,
     ) -> Result {
         let mut reader = PartitionReader::new(connection, &self.topic, partition, from)

@@ -7,7 +7,7 @@ use trimaran_types::{Offset, TopicName};
 
 use super::check::Log;
 use crate::connection::Connection;
-use crate::dev::{Cluster, NodeName};
+use crate::dev::{Cluster, DevNodeName};
 use crate::failure::{Failure, Result};
 use crate::partition_reader::{PartitionReader, offsets};
 use crate::topic;
@@ -28,7 +28,7 @@ pub(super) async fn restart_broker(
     cluster: &Cluster,
     connection: &Connection,
     topic: &TopicName,
-    node: NodeName,
+    node: DevNodeName,
 ) -> Result<Duration> {
     let started = Instant::now();
     cluster.nodes().start(node).await.map_err(Failure::failed)?;

@@ -15,7 +15,7 @@ use super::report::{Measurements, Report};
 use super::senders::Produced;
 use super::{fresh_topic, restore, senders};
 use crate::connection::Connection;
-use crate::dev::{Cluster, NodeName};
+use crate::dev::{Cluster, DevNodeName};
 use crate::failure::{Failure, Result};
 use crate::metadata::LogArguments;
 use crate::output::{OutputFormat, Printer, grouped, milliseconds};
@@ -113,7 +113,7 @@ async fn write_and_read(
     connection: &Connection,
     topic: &TopicName,
     rows: &[ProduceRecord],
-    victim: NodeName,
+    victim: DevNodeName,
     readers: Readers<'_>,
 ) -> Result<(Produced, (Instant, usize), GroupStats)> {
     let kill = async |in_flight: usize| -> Result<(Instant, usize)> {
@@ -183,7 +183,7 @@ fn format_elapsed(start: Instant) -> String {
 }
 
 /// Returns the broker that leads the most partitions, and their number.
-fn broker_with_most_leaders(status: &TopicStatus) -> Result<(NodeName, usize)> {
+fn broker_with_most_leaders(status: &TopicStatus) -> Result<(DevNodeName, usize)> {
     let mut leader_counts: BTreeMap<u32, usize> = BTreeMap::new();
     for leader in status
         .partitions
@@ -195,7 +195,7 @@ fn broker_with_most_leaders(status: &TopicStatus) -> Result<(NodeName, usize)> {
     leader_counts
         .into_iter()
         .max_by_key(|(broker, count)| (*count, std::cmp::Reverse(*broker)))
-        .map(|(broker, count)| (NodeName::broker(broker), count))
+        .map(|(broker, count)| (DevNodeName::broker(broker), count))
         .ok_or_else(|| Failure::failed("no partition has a leader"))
 }
 
@@ -301,9 +301,12 @@ mod tests {
         let victim = |leaders: &[Option<u32>]| broker_with_most_leaders(&status(leaders)).unwrap();
         assert_eq!(
             victim(&[Some(2), Some(1), Some(2)]),
-            (NodeName::broker(2), 2)
+            (DevNodeName::broker(2), 2)
         );
-        assert_eq!(victim(&[Some(3), Some(2), None]), (NodeName::broker(2), 1));
+        assert_eq!(
+            victim(&[Some(3), Some(2), None]),
+            (DevNodeName::broker(2), 1)
+        );
         assert!(broker_with_most_leaders(&status(&[None])).is_err());
     }
 }

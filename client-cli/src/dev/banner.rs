@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::layout::Layout;
-use super::node_name::NodeName;
+use super::node_name::DevNodeName;
 use super::security::SecurityFiles;
 use crate::connection::ServerAddress;
 
@@ -15,7 +15,7 @@ pub(super) fn instructions(layout: &Layout, data: &Path) -> String {
     let mut lines = vec![
         format!(
             "Console: {}/console/",
-            layout.server(NodeName::broker(1)).url()
+            layout.server(DevNodeName::broker(1)).url()
         ),
         format!(
             "Kafka clients: bootstrap.servers={}",
@@ -70,7 +70,7 @@ pub(super) fn instructions(layout: &Layout, data: &Path) -> String {
 
 /// Returns a curl command that ends with the base URL of the first broker.
 pub(crate) fn curl_command(layout: &Layout) -> String {
-    let url = layout.server(NodeName::broker(1)).url();
+    let url = layout.server(DevNodeName::broker(1)).url();
     match layout.security() {
         Some(files) => format!("curl -s -K {} {url}", shell_word(&files.curl_config)),
         None => format!("curl -s {url}"),

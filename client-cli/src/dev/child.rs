@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::event::{Event, NodeRun};
 use super::layout::Layout;
-use super::node_name::NodeName;
+use super::node_name::DevNodeName;
 use super::programs::Programs;
 
 /// How long a node may take to stop before it is killed. It exceeds the time needed to transfer
@@ -135,7 +135,7 @@ fn describe(status: std::io::Result<ExitStatus>) -> String {
     }
 }
 
-fn open_log(path: &Path, node: NodeName) -> std::io::Result<File> {
+fn open_log(path: &Path, node: DevNodeName) -> std::io::Result<File> {
     if path.metadata().is_ok_and(|log| log.len() > LOG_BYTES_MAX) {
         std::fs::rename(path, path.with_extension("log.old"))?;
     }

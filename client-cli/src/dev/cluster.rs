@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::control_server;
 use super::layout::Layout;
-use super::node_name::{NodeName, NodeRole};
+use super::node_name::{DevNodeName, DevNodeRole};
 use super::node_view::{NodeState, NodeView};
 use super::programs::Programs;
 use super::progress::Progress;
@@ -87,7 +87,7 @@ impl Cluster {
 
     /// Gracefully stops the brokers, then the controllers.
     pub(crate) async fn stop(&self) {
-        for role in [NodeRole::Broker, NodeRole::Controller] {
+        for role in [DevNodeRole::Broker, DevNodeRole::Controller] {
             let of_role = self
                 .running_nodes()
                 .into_iter()
@@ -108,7 +108,7 @@ impl Cluster {
         let _ = futures_util::future::join_all(kills).await;
     }
 
-    fn running_nodes(&self) -> Vec<NodeName> {
+    fn running_nodes(&self) -> Vec<DevNodeName> {
         let views = self.nodes.views();
         views
             .into_iter()

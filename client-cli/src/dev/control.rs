@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::layout::Layout;
-use super::node_name::{NodeName, NodeRole};
+use super::node_name::{DevNodeName, DevNodeRole};
 use super::node_view::NodeView;
 use crate::connection::Target;
 
@@ -21,9 +21,9 @@ pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "kebab-case")]
 pub(super) enum Request {
-    Kill { node: NodeName },
-    Stop { node: NodeName },
-    Start { node: NodeName },
+    Kill { node: DevNodeName },
+    Stop { node: DevNodeName },
+    Start { node: DevNodeName },
     AddBroker,
     Status,
 }
@@ -54,7 +54,12 @@ pub(crate) fn running_targets(directory: &Path) -> Vec<Target> {
         .map(|candidate| directory.join(candidate))
         .filter(|candidate| std::os::unix::net::UnixStream::connect(socket_path(candidate)).is_ok())
         .find_map(|candidate| Layout::open(&candidate).ok().flatten())
-        .map(|layout| vec![layout.broker_target(), layout.target(NodeRole::Controller)])
+        .map(|layout| {
+            vec![
+                layout.broker_target(),
+                layout.target(DevNodeRole::Controller),
+            ]
+        })
         .unwrap_or_default()
 }
 
@@ -65,7 +70,7 @@ mod tests {
     #[test]
     fn requests_are_serialised_as_plain_json() {
         let request = Request::Kill {
-            node: NodeName::broker(2),
+            node: DevNodeName::broker(2),
         };
         let line = r#"{"command":"kill","node":"broker-2"}"#;
         assert_eq!(serde_json::to_string(&request).unwrap(), line);

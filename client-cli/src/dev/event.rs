@@ -2,14 +2,14 @@
 
 use tokio::sync::oneshot;
 
-use super::node_name::NodeName;
+use super::node_name::DevNodeName;
 use super::node_view::NodeView;
 use super::readiness::Readiness;
 
 /// One run of a node's process. Events from earlier runs are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct NodeRun {
-    pub(super) node: NodeName,
+    pub(super) node: DevNodeName,
     pub(super) number: u64,
 }
 
@@ -30,7 +30,7 @@ pub(super) type ActionResult = Result<NodeView, String>;
 #[derive(Debug)]
 pub(super) enum Event {
     /// A request to start, stop or kill a node.
-    ActionRequested(NodeName, Action, oneshot::Sender<ActionResult>),
+    ActionRequested(DevNodeName, Action, oneshot::Sender<ActionResult>),
     /// A request to add and start a broker.
     AddBrokerRequested(oneshot::Sender<ActionResult>),
     /// A process ended, with this status.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use trimaran_api::describe_json_error;
 
-use super::node_name::{NodeName, NodeRole};
+use super::node_name::{DevNodeName, DevNodeRole};
 use super::security::SecurityFiles;
 use super::{node_config, ports};
 use crate::connection::{Material, Scheme, ServerAddress, Target};
@@ -153,7 +153,7 @@ impl Layout {
     }
 
     /// Allocates an id and ports for a new broker and saves them for later starts.
-    pub(super) fn add_broker(&mut self) -> Result<NodeName> {
+    pub(super) fn add_broker(&mut self) -> Result<DevNodeName> {
         if self.file.brokers.len() >= NODES_MAX as usize {
             return Err(Failure::failed(format!(
                 "a development cluster has {NODES_MAX} brokers at most"
@@ -182,7 +182,7 @@ impl Layout {
         };
         let mut updated = self.clone();
         updated.file.brokers.push(entry);
-        let node = NodeName::broker(id);
+        let node = DevNodeName::broker(id);
         updated.write_security_files()?;
         updated.write_config(node)?;
         updated.save()?;
@@ -298,7 +298,7 @@ impl Layout {
         nodes.try_for_each(|node| self.write_config(node))
     }
 
-    fn write_config(&self, node: NodeName) -> Result {
+    fn write_config(&self, node: DevNodeName) -> Result {
         let path = self.config_path(node);
         let written = write_atomically(&path, node_config::render_toml(self, node).as_bytes());
         written
@@ -306,33 +306,33 @@ impl Layout {
     }
 
     /// Returns all nodes, controllers first.
-    pub(crate) fn nodes(&self) -> Vec<NodeName> {
+    pub(crate) fn nodes(&self) -> Vec<DevNodeName> {
         let controllers = self
             .file
             .controllers
             .iter()
-            .map(|entry| NodeName::controller(entry.id));
+            .map(|entry| DevNodeName::controller(entry.id));
         controllers
             .chain(
                 self.file
                     .brokers
                     .iter()
-                    .map(|entry| NodeName::broker(entry.id)),
+                    .map(|entry| DevNodeName::broker(entry.id)),
             )
             .collect()
     }
 
     /// Returns the `host:port` of a broker's client listener or a controller's listener. Empty for
     /// an unknown node.
-    pub(crate) fn address(&self, node: NodeName) -> String {
+    pub(crate) fn address(&self, node: DevNodeName) -> String {
         let port = match node.role {
-            NodeRole::Controller => self
+            DevNodeRole::Controller => self
                 .file
                 .controllers
                 .iter()
                 .find(|entry| entry.id == node.id)
                 .map(|p| p.port),
-            NodeRole::Broker => self
+            DevNodeRole::Broker => self
                 .file
                 .brokers
                 .iter()
@@ -385,7 +385,7 @@ impl Layout {
     }
 
     /// Returns the HTTP listener of a node, with its scheme.
-    pub(super) fn server(&self, node: NodeName) -> ServerAddress {
+    pub(super) fn server(&self, node: DevNodeName) -> ServerAddress {
         let scheme = if self.is_secure() {
             Scheme::Https
         } else {
@@ -395,7 +395,7 @@ impl Layout {
     }
 
     /// Returns the nodes of `role`, with the credentials of a super user.
-    pub(super) fn target(&self, role: NodeRole) -> Target {
+    pub(super) fn target(&self, role: DevNodeRole) -> Target {
         let nodes = self.nodes().into_iter().filter(|node| node.role == role);
         let mut target = Target {
             servers: nodes.map(|node| self.server(node)).collect(),
@@ -411,7 +411,7 @@ impl Layout {
 
     /// Returns the brokers, with the administrator's credentials.
     pub(crate) fn broker_target(&self) -> Target {
-        self.target(NodeRole::Broker)
+        self.target(DevNodeRole::Broker)
     }
 
     /// Returns the absolute path of the cluster's directory.
@@ -420,22 +420,22 @@ impl Layout {
     }
 
     /// Returns the path of the node's configuration file.
-    pub(super) fn config_path(&self, node: NodeName) -> PathBuf {
+    pub(super) fn config_path(&self, node: DevNodeName) -> PathBuf {
         self.directory.join("config").join(format!("{node}.toml"))
     }
 
     /// Returns the node's data directory.
-    pub(super) fn data_path(&self, node: NodeName) -> PathBuf {
+    pub(super) fn data_path(&self, node: DevNodeName) -> PathBuf {
         self.directory.join(node.to_string())
     }
 
     /// Returns the path of the node's log file.
-    pub(super) fn log_path(&self, node: NodeName) -> PathBuf {
+    pub(super) fn log_path(&self, node: DevNodeName) -> PathBuf {
         self.directory.join("logs").join(format!("{node}.log"))
     }
 
     /// Returns the path of the node's audit log.
-    pub(super) fn audit_log_path(&self, node: NodeName) -> PathBuf {
+    pub(super) fn audit_log_path(&self, node: DevNodeName) -> PathBuf {
         self.log_path(node).with_extension("audit.log")
     }
 }

@@ -28,7 +28,7 @@ fn a_second_start_finds_the_same_cluster() {
         .map(|node| reopened.address(node))
         .collect();
     assert_eq!(addresses.len(), 4, "{addresses:?}");
-    assert_eq!(reopened.address(NodeName::broker(9)), "");
+    assert_eq!(reopened.address(DevNodeName::broker(9)), "");
     let servers = reopened.bootstrap_servers();
     assert_eq!(servers.matches("127.0.0.1:").count(), 2, "{servers}");
 }
@@ -44,7 +44,7 @@ fn added_broker_persists_across_starts() {
     };
     let mut layout = Layout::open_or_create(directory.path(), options).unwrap();
     let added = layout.add_broker().unwrap();
-    assert_eq!(added, NodeName::broker(3));
+    assert_eq!(added, DevNodeName::broker(3));
     assert!(layout.config_path(added).is_file());
     // Both the original and the current broker count are accepted.
     for brokers in [None, Some(2), Some(3)] {
@@ -117,7 +117,7 @@ fn secure_cluster_resumes_without_the_flag_and_secures_an_added_broker() {
     assert!(security.certificates.keystore_path("broker-2").is_file());
     let kcat = fs::read_to_string(security.kcat_config).unwrap();
     assert!(kcat.contains(&node_config::on_localhost(&layout.kafka_address(added.id))));
-    for role in [NodeRole::Broker, NodeRole::Controller] {
+    for role in [DevNodeRole::Broker, DevNodeRole::Controller] {
         let target = layout.target(role);
         assert!(target.servers.iter().all(ServerAddress::uses_tls));
         crate::connection::http_client(&target).unwrap();

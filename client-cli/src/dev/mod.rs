@@ -31,7 +31,7 @@ pub(crate) use banner::curl_command;
 pub(crate) use cluster::Cluster;
 pub(crate) use control::running_targets;
 pub(crate) use layout::{Layout, LayoutOptions};
-pub(crate) use node_name::NodeName;
+pub(crate) use node_name::DevNodeName;
 pub(crate) use programs::{Programs, controller_program};
 pub(crate) use signals::Signals;
 pub(crate) use up::{stop, supervise};
@@ -111,7 +111,7 @@ enum DevCommand {
 #[derive(Debug, Args)]
 struct NodeArguments {
     /// The node name, such as broker-2 or controller-1.
-    node: NodeName,
+    node: DevNodeName,
     /// The cluster's directory.
     #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     data: PathBuf,

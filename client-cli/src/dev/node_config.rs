@@ -4,16 +4,16 @@
 use std::path::Path;
 
 use super::layout::Layout;
-use super::node_name::{NodeName, NodeRole};
+use super::node_name::{DevNodeName, DevNodeRole};
 use super::security::{OPERATOR, SecurityFiles};
 use crate::certs::COMMON_NAME_RULES;
 
 /// Returns the TOML configuration of `node`.
-pub(super) fn render_toml(layout: &Layout, node: NodeName) -> String {
-    let controllers: Vec<NodeName> = layout
+pub(super) fn render_toml(layout: &Layout, node: DevNodeName) -> String {
+    let controllers: Vec<DevNodeName> = layout
         .nodes()
         .into_iter()
-        .filter(|node| node.role == NodeRole::Controller)
+        .filter(|node| node.role == DevNodeRole::Controller)
         .collect();
     let data = quoted(&layout.data_path(node).to_string_lossy());
     let head = "# Written by `trimaran dev` at each start: changes made here are lost.\n";
@@ -21,7 +21,7 @@ pub(super) fn render_toml(layout: &Layout, node: NodeName) -> String {
     let security =
         security.map_or_else(String::new, |files| security_settings(layout, &files, node));
     match node.role {
-        NodeRole::Controller => {
+        DevNodeRole::Controller => {
             let voters = controllers
                 .iter()
                 .map(|voter| quoted(&format!("{}@{}", voter.id, layout.address(*voter))));
@@ -31,7 +31,7 @@ pub(super) fn render_toml(layout: &Layout, node: NodeName) -> String {
                 joined(voters),
             )
         }
-        NodeRole::Broker => {
+        DevNodeRole::Broker => {
             let servers = controllers
                 .iter()
                 .map(|server| quoted(&layout.address(*server)));
@@ -46,7 +46,7 @@ pub(super) fn render_toml(layout: &Layout, node: NodeName) -> String {
     }
 }
 
-fn listener_settings(layout: &Layout, broker: NodeName) -> String {
+fn listener_settings(layout: &Layout, broker: DevNodeName) -> String {
     let client = on_localhost(&layout.address(broker));
     let inter_node = layout.inter_node_address(broker.id);
     let kafka = on_localhost(&layout.kafka_address(broker.id));
@@ -60,7 +60,7 @@ fn listener_settings(layout: &Layout, broker: NodeName) -> String {
     }
 }
 
-fn security_settings(layout: &Layout, files: &SecurityFiles, node: NodeName) -> String {
+fn security_settings(layout: &Layout, files: &SecurityFiles, node: DevNodeName) -> String {
     let path = |path: &Path| quoted(&path.to_string_lossy());
     let mut settings = vec![
         (
@@ -74,10 +74,10 @@ fn security_settings(layout: &Layout, files: &SecurityFiles, node: NodeName) -> 
         ("audit.log", path(&layout.audit_log_path(node))),
     ];
     match node.role {
-        NodeRole::Controller => {
+        DevNodeRole::Controller => {
             settings.push(("super.users", quoted(&format!("User:CN={OPERATOR}"))))
         }
-        NodeRole::Broker => settings.extend([
+        DevNodeRole::Broker => settings.extend([
             ("listener.name.https.ssl.client.auth", quoted("requested")),
             ("ssl.principal.mapping.rules", quoted(COMMON_NAME_RULES)),
             ("authorizer.mode", quoted("enforce")),
@@ -130,15 +130,15 @@ mod tests {
         };
         let layout = Layout::open_or_create(&directory, options).unwrap();
         let parse = |node| render_toml(&layout, node).parse::<toml::Table>().unwrap();
-        let controller = parse(NodeName::controller(2));
+        let controller = parse(DevNodeName::controller(2));
         let voters = value(&controller, "controller.quorum.voters");
-        let expected = format!("2@{}", layout.address(NodeName::controller(2)));
+        let expected = format!("2@{}", layout.address(DevNodeName::controller(2)));
         assert_eq!(
             voters.as_array().unwrap()[1].as_str(),
             Some(expected.as_str())
         );
-        let broker = parse(NodeName::broker(2));
-        let client = layout.address(NodeName::broker(2));
+        let broker = parse(DevNodeName::broker(2));
+        let client = layout.address(DevNodeName::broker(2));
         let client = client.replace("127.0.0.1", "localhost");
         assert_eq!(
             value(&broker, "listeners.client").as_str(),
@@ -146,7 +146,7 @@ mod tests {
         );
         assert_eq!(
             value(&broker, "log.dirs").as_str(),
-            layout.data_path(NodeName::broker(2)).to_str()
+            layout.data_path(DevNodeName::broker(2)).to_str()
         );
     }
 
@@ -158,7 +158,7 @@ mod tests {
             ..LayoutOptions::default()
         };
         let layout = Layout::open_or_create(directory.path(), options).unwrap();
-        let text = render_toml(&layout, NodeName::broker(2));
+        let text = render_toml(&layout, DevNodeName::broker(2));
         let table = text.parse::<toml::Table>().unwrap();
         let setting = |key| value(&table, key).as_str().unwrap().to_owned();
         let listeners = setting("listeners");

@@ -1,4 +1,4 @@
-//! [`NodeName`]: the name of a node, such as `broker-2` or `controller-1`.
+//! [`DevNodeName`]: the name of a node, such as `broker-2` or `controller-1`.
 
 use std::str::FromStr;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The role of a node. Controllers sort first, because brokers depend on them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum NodeRole {
+pub(crate) enum DevNodeRole {
     Controller,
     Broker,
 }
@@ -15,8 +15,8 @@ pub(crate) enum NodeRole {
 /// One node of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct NodeName {
-    pub(crate) role: NodeRole,
+pub(crate) struct DevNodeName {
+    pub(crate) role: DevNodeRole,
     /// The node's `node.id`, starting at 1.
     pub(crate) id: u32,
 }
@@ -24,39 +24,39 @@ pub(crate) struct NodeName {
 /// The error for a string that is not a valid node name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid node name '{0}': expected broker-1, controller-2 and so on")]
-pub(crate) struct InvalidNodeName(String);
+pub(crate) struct InvalidDevNodeName(String);
 
-impl NodeName {
+impl DevNodeName {
     pub(crate) const fn controller(id: u32) -> Self {
         Self {
-            role: NodeRole::Controller,
+            role: DevNodeRole::Controller,
             id,
         }
     }
 
     pub(crate) const fn broker(id: u32) -> Self {
         Self {
-            role: NodeRole::Broker,
+            role: DevNodeRole::Broker,
             id,
         }
     }
 }
 
-impl std::fmt::Display for NodeName {
+impl std::fmt::Display for DevNodeName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let role = match self.role {
-            NodeRole::Controller => "controller",
-            NodeRole::Broker => "broker",
+            DevNodeRole::Controller => "controller",
+            DevNodeRole::Broker => "broker",
         };
         write!(f, "{role}-{}", self.id)
     }
 }
 
-impl FromStr for NodeName {
-    type Err = InvalidNodeName;
+impl FromStr for DevNodeName {
+    type Err = InvalidDevNodeName;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let invalid = || InvalidNodeName(text.chars().take(64).collect());
+        let invalid = || InvalidDevNodeName(text.chars().take(64).collect());
         let (role, id) = text.split_once('-').ok_or_else(invalid)?;
         let id = id.parse().map_err(|_| invalid())?;
         match role {
@@ -68,16 +68,16 @@ impl FromStr for NodeName {
     }
 }
 
-impl TryFrom<String> for NodeName {
-    type Error = InvalidNodeName;
+impl TryFrom<String> for DevNodeName {
+    type Error = InvalidDevNodeName;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         text.parse()
     }
 }
 
-impl From<NodeName> for String {
-    fn from(name: NodeName) -> Self {
+impl From<DevNodeName> for String {
+    fn from(name: DevNodeName) -> Self {
         name.to_string()
     }
 }
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn names_round_trip_and_controllers_sort_first() {
         for text in ["controller-1", "broker-12"] {
-            assert_eq!(text.parse::<NodeName>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<DevNodeName>().unwrap().to_string(), text);
         }
         for text in [
             "",
@@ -100,8 +100,8 @@ mod tests {
             "Broker-1",
             "x-1",
         ] {
-            assert!(text.parse::<NodeName>().is_err(), "{text}");
+            assert!(text.parse::<DevNodeName>().is_err(), "{text}");
         }
-        assert!(NodeName::controller(9) < NodeName::broker(1));
+        assert!(DevNodeName::controller(9) < DevNodeName::broker(1));
     }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::node_name::NodeName;
+use super::node_name::DevNodeName;
 
 /// The lifecycle state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,7 +41,7 @@ impl NodeState {
 /// The status of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeView {
-    pub(crate) node: NodeName,
+    pub(crate) node: DevNodeName,
     pub(crate) state: NodeState,
     /// The reason why the node is not ready, or its exit status.
     pub(crate) detail: Option<String>,

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-use super::node_name::NodeRole;
+use super::node_name::DevNodeRole;
 use crate::failure::{Failure, Result};
 
 /// The environment variable that overrides the directory of the executables.
@@ -42,10 +42,10 @@ impl Programs {
     }
 
     /// Returns the executable for nodes with this role.
-    pub(super) fn for_role(&self, role: NodeRole) -> &PathBuf {
+    pub(super) fn for_role(&self, role: DevNodeRole) -> &PathBuf {
         match role {
-            NodeRole::Controller => &self.controller,
-            NodeRole::Broker => &self.broker,
+            DevNodeRole::Controller => &self.controller,
+            DevNodeRole::Broker => &self.broker,
         }
     }
 }
@@ -118,9 +118,9 @@ mod tests {
             std::fs::write(paths[directory].join(name), "").unwrap();
         }
         let found = Programs::find_in(&paths).unwrap();
-        assert_eq!(found.for_role(NodeRole::Broker), &paths[0].join(BROKER));
+        assert_eq!(found.for_role(DevNodeRole::Broker), &paths[0].join(BROKER));
         assert_eq!(
-            found.for_role(NodeRole::Controller),
+            found.for_role(DevNodeRole::Controller),
             &paths[1].join(CONTROLLER)
         );
     }

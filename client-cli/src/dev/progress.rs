@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::node_name::NodeName;
+use super::node_name::DevNodeName;
 use super::node_view::{NodeState, NodeView};
 
 /// Without a terminal, a start that finishes within this time prints no progress.
@@ -18,8 +18,8 @@ const QUIET_PERIOD: Duration = Duration::from_secs(5);
 pub(super) struct Progress {
     started: Instant,
     bars: MultiProgress,
-    by_node: BTreeMap<NodeName, ProgressBar>,
-    last_shown: BTreeMap<NodeName, String>,
+    by_node: BTreeMap<DevNodeName, ProgressBar>,
+    last_shown: BTreeMap<DevNodeName, String>,
 }
 
 impl Progress {

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 
-use super::node_name::{NodeName, NodeRole};
+use super::node_name::{DevNodeName, DevNodeRole};
 use crate::certs::{
     AUTHORITY_DAYS, CERTIFICATE_DAYS, CertificateDirectory, LOOPBACK_HOSTS, read_certificate,
 };
@@ -52,16 +52,16 @@ impl SecurityFiles {
     }
 
     /// Returns the credentials of a super user on nodes of `role`.
-    pub(super) fn credentials(&self, role: NodeRole) -> Credentials {
+    pub(super) fn credentials(&self, role: DevNodeRole) -> Credentials {
         match role {
-            NodeRole::Broker => Credentials {
+            DevNodeRole::Broker => Credentials {
                 login: Some(Login::Password {
                     user: self.user.to_owned(),
                     password: Some(Material::File(self.password_file.clone())),
                 }),
                 certificate: None,
             },
-            NodeRole::Controller => Credentials {
+            DevNodeRole::Controller => Credentials {
                 login: None,
                 certificate: Some(Material::File(self.certificates.keystore_path(OPERATOR))),
             },
@@ -70,7 +70,7 @@ impl SecurityFiles {
 
     /// Creates the files that are missing, renews certificates that expire soon, and rewrites the
     /// client configurations. The CA and the password never change.
-    pub(super) fn write(&self, nodes: &[NodeName], bootstrap_servers: &str) -> Result {
+    pub(super) fn write(&self, nodes: &[DevNodeName], bootstrap_servers: &str) -> Result {
         self.write_certificates(nodes)?;
         if !self.password_file.exists() {
             let line = format!("{}\n", password::generate());
@@ -81,7 +81,7 @@ impl SecurityFiles {
         self.write_client_configs(bootstrap_servers)
     }
 
-    fn write_certificates(&self, nodes: &[NodeName]) -> Result {
+    fn write_certificates(&self, nodes: &[DevNodeName]) -> Result {
         let certificates = &self.certificates;
         let is_new = !certificates.has_authority();
         if is_new {
@@ -158,7 +158,7 @@ fn property_value(text: &str) -> String {
 mod tests {
     use super::*;
 
-    const NODES: [NodeName; 2] = [NodeName::controller(1), NodeName::broker(1)];
+    const NODES: [DevNodeName; 2] = [DevNodeName::controller(1), DevNodeName::broker(1)];
 
     #[test]
     fn restart_renews_only_expiring_certificates() {

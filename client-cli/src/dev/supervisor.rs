@@ -8,7 +8,7 @@ use tokio::task::AbortHandle;
 use super::child::{Child, StopMode, last_lines};
 use super::event::{Action, ActionResult, Event, NodeRun};
 use super::layout::Layout;
-use super::node_name::NodeName;
+use super::node_name::DevNodeName;
 use super::node_view::{NodeState, NodeView};
 use super::programs::Programs;
 use super::readiness::{self, Readiness};
@@ -28,17 +28,17 @@ pub(crate) struct SupervisorHandle {
 
 impl SupervisorHandle {
     /// Starts a stopped node without waiting for it to become ready.
-    pub(crate) async fn start(&self, node: NodeName) -> ActionResult {
+    pub(crate) async fn start(&self, node: DevNodeName) -> ActionResult {
         self.request_action(node, Action::Start).await
     }
 
     /// Stops a node gracefully and waits until it has exited.
-    pub(crate) async fn stop(&self, node: NodeName) -> ActionResult {
+    pub(crate) async fn stop(&self, node: DevNodeName) -> ActionResult {
         self.request_action(node, Action::Stop).await
     }
 
     /// Kills a node with SIGKILL and waits until it has exited.
-    pub(crate) async fn kill(&self, node: NodeName) -> ActionResult {
+    pub(crate) async fn kill(&self, node: DevNodeName) -> ActionResult {
         self.request_action(node, Action::Kill).await
     }
 
@@ -47,7 +47,7 @@ impl SupervisorHandle {
         self.request(Event::AddBrokerRequested).await
     }
 
-    async fn request_action(&self, node: NodeName, action: Action) -> ActionResult {
+    async fn request_action(&self, node: DevNodeName, action: Action) -> ActionResult {
         self.request(|reply| Event::ActionRequested(node, action, reply))
             .await
     }
@@ -84,7 +84,7 @@ pub(super) struct Supervisor {
     layout: Layout,
     programs: Programs,
     http: reqwest::Client,
-    slots: BTreeMap<NodeName, NodeSlot>,
+    slots: BTreeMap<DevNodeName, NodeSlot>,
     run_count: u64,
     events: mpsc::Sender<Event>,
     views: watch::Sender<Vec<NodeView>>,
@@ -164,7 +164,7 @@ impl Supervisor {
 
     fn handle_action(
         &mut self,
-        node: NodeName,
+        node: DevNodeName,
         action: Action,
         reply: oneshot::Sender<ActionResult>,
     ) {
@@ -218,7 +218,7 @@ impl Supervisor {
         Ok(self.view(node))
     }
 
-    fn start(&mut self, node: NodeName) -> Result<(), String> {
+    fn start(&mut self, node: DevNodeName) -> Result<(), String> {
         self.run_count += 1;
         let run = NodeRun {
             node,
@@ -290,7 +290,7 @@ impl Supervisor {
         };
     }
 
-    fn view(&self, node: NodeName) -> NodeView {
+    fn view(&self, node: DevNodeName) -> NodeView {
         let slot = self.slots.get(&node);
         NodeView {
             node,

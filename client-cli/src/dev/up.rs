@@ -13,7 +13,7 @@ use super::UpArguments;
 use super::banner;
 use super::cluster::{Cluster, not_running};
 use super::layout::Layout;
-use super::node_name::NodeName;
+use super::node_name::DevNodeName;
 use super::node_view::{HEADER, NodeState, NodeView, row};
 use super::programs::Programs;
 use super::signals::Signals;
@@ -105,7 +105,7 @@ fn print_summary(
 /// Reports nodes that exit unexpectedly, until a shutdown signal arrives.
 pub(crate) async fn supervise(cluster: &Cluster, signals: &mut Signals) {
     let mut nodes = cluster.nodes().clone();
-    let mut reported: BTreeSet<NodeName> = BTreeSet::new();
+    let mut reported: BTreeSet<DevNodeName> = BTreeSet::new();
     loop {
         for view in nodes.views() {
             if view.state != NodeState::Died {

@@ -7,7 +7,7 @@ use trimaran_types::PartitionIndex;
 
 use super::batch_limit::BatchLimit;
 use super::request::{REQUEST_BYTES_MAX, Request, RequestWriter};
-use super::{EmbeddedFormat, RecordRef};
+use super::{DataFormat, RecordRef};
 
 /// Consecutive records of one format.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(super) struct BatchBuilder {
 
 #[derive(Debug)]
 struct OpenBatch {
-    format: EmbeddedFormat,
+    format: DataFormat,
     limit: BatchLimit,
     layout: Layout,
     writers: Vec<RequestWriter>,
@@ -128,7 +128,7 @@ impl BatchBuilder {
         })
     }
 
-    fn start_batch(&self, format: EmbeddedFormat) -> OpenBatch {
+    fn start_batch(&self, format: DataFormat) -> OpenBatch {
         let limit = self.next_limit;
         let partitions = self.partitions.unwrap_or(1).max(1);
         let requests = limit.requests().min(partitions as usize);

@@ -10,7 +10,7 @@ use trimaran_schemas::{Schema, SchemaType, wire};
 use trimaran_types::TopicName;
 
 use super::input::{RecordCallback, StopReason};
-use super::{BadLine, Datum, EmbeddedFormat, ProduceRecord, RecordRef};
+use super::{BadLine, DataFormat, Datum, ProduceRecord, RecordRef};
 use crate::failure::{Failure, Result};
 use crate::output::printable;
 use crate::schema::{Registry, SubjectVersion, VersionSelector, optional};
@@ -131,14 +131,9 @@ impl PartEncoder {
     }
 
     /// Encodes a key or value that has the form `embedded` in a request of this format.
-    fn encode(
-        &self,
-        embedded: &str,
-        format: EmbeddedFormat,
-        is_key: bool,
-    ) -> Result<Vec<u8>, String> {
+    fn encode(&self, embedded: &str, format: DataFormat, is_key: bool) -> Result<Vec<u8>, String> {
         // Text is embedded as a JSON string.
-        if format != EmbeddedFormat::Binary {
+        if format != DataFormat::Binary {
             return self.encode_json(embedded);
         }
         // The binary format no longer tells JSON from text.
@@ -173,12 +168,12 @@ fn message_index(schema: &Schema, name: &str) -> Result<u32> {
 }
 
 /// Returns the bytes that a broker stores for a value that has the form `embedded` in a request.
-fn stored_bytes(embedded: &str, format: EmbeddedFormat) -> Result<Vec<u8>, String> {
+fn stored_bytes(embedded: &str, format: DataFormat) -> Result<Vec<u8>, String> {
     let text = || serde_json::from_str::<String>(embedded).ok();
     let bytes = match format {
-        EmbeddedFormat::Json => Some(embedded.as_bytes().to_vec()),
-        EmbeddedFormat::Text => text().map(String::into_bytes),
-        EmbeddedFormat::Binary => text().and_then(|text| STANDARD.decode(text).ok()),
+        DataFormat::Json => Some(embedded.as_bytes().to_vec()),
+        DataFormat::Text => text().map(String::into_bytes),
+        DataFormat::Binary => text().and_then(|text| STANDARD.decode(text).ok()),
     };
     bytes.ok_or_else(|| "is malformed".to_owned())
 }

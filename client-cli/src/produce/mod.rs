@@ -10,7 +10,7 @@ mod bad_line;
 mod batch;
 mod batch_limit;
 mod batches;
-mod embedded_format;
+
 mod encode;
 mod input;
 mod key_field;
@@ -35,7 +35,7 @@ use trimaran_api::rest::{PartitionV2, TopicV2};
 
 pub(crate) use arguments::ProduceArguments;
 pub(crate) use bad_line::BadLine;
-pub(crate) use embedded_format::EmbeddedFormat;
+
 pub(crate) use input::keyed_values;
 pub(crate) use outcome::Outcome;
 pub(crate) use record::{Datum, Header, ProduceRecord};
@@ -45,6 +45,7 @@ use crate::connection::Connection;
 use crate::dev::Signals;
 use crate::failure::{Failure, Result};
 use crate::output::Printer;
+use crate::record_json::DataFormat;
 use crate::schema::Registry;
 use batches::Batches;
 use pipeline::{Pipeline, PipelineEvent};

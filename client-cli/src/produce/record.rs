@@ -7,7 +7,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use trimaran_types::{PartitionIndex, Timestamp};
 
 use super::key_field::find_field;
-use super::{BadLine, EmbeddedFormat, RecordRef};
+use super::{BadLine, DataFormat, RecordRef};
 
 /// A key or value, tagged with its input format. A null key or value is represented by `None`.
 #[derive(Debug, Clone)]
@@ -37,7 +37,7 @@ pub(crate) struct ProduceRecord {
     pub(crate) value: Box<RawValue>,
     timestamp: Option<Timestamp>,
     headers: Vec<Header>,
-    format: EmbeddedFormat,
+    format: DataFormat,
 }
 
 impl Datum {
@@ -73,10 +73,10 @@ impl Datum {
         matches!(self, Self::Json(json) if json.get() == "null")
     }
 
-    fn encode_as(self, format: EmbeddedFormat) -> Box<RawValue> {
+    fn encode_as(self, format: DataFormat) -> Box<RawValue> {
         match (self, format) {
-            (Self::Json(json), EmbeddedFormat::Json) => json,
-            (Self::Text(text), EmbeddedFormat::Text) => quoted(&text),
+            (Self::Json(json), DataFormat::Json) => json,
+            (Self::Text(text), DataFormat::Text) => quoted(&text),
             (Self::Json(json), _) => quoted(&STANDARD.encode(json.get())),
             (Self::Text(text), _) => quoted(&STANDARD.encode(text)),
             (Self::Bytes(bytes), _) => quoted(&STANDARD.encode(bytes)),
@@ -192,17 +192,17 @@ impl ProduceRecord {
 
 /// Returns the most readable format that can carry both key and value. Null in a request means a
 /// tombstone, so a JSON null value is sent as binary.
-fn select_format(key: Option<&Datum>, value: Option<&Datum>) -> EmbeddedFormat {
+fn select_format(key: Option<&Datum>, value: Option<&Datum>) -> DataFormat {
     let is_json = |datum: &Datum| matches!(datum, Datum::Json(_));
     let is_text = |datum: &Datum| matches!(datum, Datum::Text(_));
     if value.is_some_and(Datum::is_json_null) {
-        EmbeddedFormat::Binary
+        DataFormat::Binary
     } else if key.is_none_or(is_json) && value.is_none_or(is_json) {
-        EmbeddedFormat::Json
+        DataFormat::Json
     } else if key.is_none_or(is_text) && value.is_none_or(is_text) {
-        EmbeddedFormat::Text
+        DataFormat::Text
     } else {
-        EmbeddedFormat::Binary
+        DataFormat::Binary
     }
 }
 
@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn embedded_format_preserves_key_and_value_bytes() {
-        use EmbeddedFormat as F;
+        use DataFormat as F;
         for (key, value, format, expected) in [
             (
                 None,

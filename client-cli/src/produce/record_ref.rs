@@ -7,7 +7,7 @@ use trimaran_records::partition_for_key;
 use trimaran_rest_body::v2::decode_key;
 use trimaran_types::{PartitionIndex, Timestamp};
 
-use super::{EmbeddedFormat, Header};
+use super::{DataFormat, Header};
 
 /// The borrowed form of a [`ProduceRecord`](super::ProduceRecord).
 #[derive(Debug, Clone, Copy)]
@@ -19,7 +19,7 @@ pub(super) struct RecordRef<'a> {
     pub(super) value: &'a str,
     pub(super) timestamp: Option<Timestamp>,
     pub(super) headers: &'a [Header],
-    pub(super) format: EmbeddedFormat,
+    pub(super) format: DataFormat,
 }
 
 impl RecordRef<'_> {

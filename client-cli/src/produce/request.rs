@@ -4,7 +4,7 @@ use bytes::Bytes;
 use trimaran_types::PartitionIndex;
 use trimaran_types::limits::REQUEST_RECORDS_MAX;
 
-use super::{EmbeddedFormat, RecordRef};
+use super::{DataFormat, RecordRef};
 
 /// Maximum bytes per request, which is also the default limit of common reverse proxies. A larger
 /// record is sent alone.
@@ -16,7 +16,7 @@ const BODY_END: &[u8] = b"]}";
 /// Records of one format, in the order of the input.
 #[derive(Debug)]
 pub(super) struct Request {
-    pub(super) format: EmbeddedFormat,
+    pub(super) format: DataFormat,
     /// The partition of all records. If absent, each record or the broker determines it.
     pub(super) partition: Option<PartitionIndex>,
     pub(super) body: Bytes,
@@ -68,7 +68,7 @@ impl RequestWriter {
 
     pub(super) fn finish(
         mut self,
-        format: EmbeddedFormat,
+        format: DataFormat,
         partition: Option<PartitionIndex>,
     ) -> Request {
         self.body.extend_from_slice(BODY_END);
@@ -114,7 +114,7 @@ mod tests {
             let record = ProduceRecord::new(None, Some(Datum::json(value, line).unwrap()));
             writer.push(line, record.borrowed());
         }
-        let request = writer.finish(EmbeddedFormat::Json, Some(PartitionIndex(6)));
+        let request = writer.finish(DataFormat::Json, Some(PartitionIndex(6)));
         let parts: Vec<Request> = request.split(2).collect();
         let bodies: Vec<_> = parts.iter().map(|part| part.body.clone()).collect();
         assert_eq!(

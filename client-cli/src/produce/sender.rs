@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::batch_limit::INITIAL_RECORDS;
 use super::outcome::{self, AttemptResult};
 use super::request::{Request, RequestWriter};
-use super::{EmbeddedFormat, Outcome, ProduceRecord, response};
+use super::{DataFormat, Outcome, ProduceRecord, response};
 use crate::connection::Connection;
 use crate::failure::Failure;
 
@@ -80,7 +80,7 @@ impl<'a> Sender<'a> {
             writer.push(line, record.borrowed());
         }
         let first = records.first().map(ProduceRecord::borrowed);
-        let request = writer.finish(first.map_or(EmbeddedFormat::Json, |it| it.format), None);
+        let request = writer.finish(first.map_or(DataFormat::Json, |it| it.format), None);
         let mut outcomes = [Vec::new()];
         self.send_batch(&[request], &mut outcomes).await;
         let [outcomes] = outcomes;
@@ -413,7 +413,7 @@ mod tests {
         let requests = [1, 2].map(|line| {
             let mut writer = RequestWriter::with_capacity(0);
             writer.push(line, records(&["1"])[0].borrowed());
-            writer.finish(EmbeddedFormat::Json, None)
+            writer.finish(DataFormat::Json, None)
         });
         let mut outcomes = [Vec::new(), Vec::new()];
         sender.send_batch(&requests, &mut outcomes).await;

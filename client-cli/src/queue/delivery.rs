@@ -66,7 +66,7 @@ impl Delivery {
 
     /// Returns the titles of the columns of [`Delivery::row`].
     pub(super) fn header() -> String {
-        line(["PARTITION", "OFFSET", "DELIVERY", "RECEIPT", "KEY", "VALUE"])
+        line("PARTITION", "OFFSET", "DELIVERY", "RECEIPT", "KEY", "VALUE")
     }
 
     /// Formats the record as one line of a table.
@@ -77,7 +77,7 @@ impl Delivery {
             }
             _ => escape_controls(&Self::text(field, format)),
         };
-        line([
+        line(
             &self.partition.to_string(),
             &self.offset.to_string(),
             &self.delivery_count.to_string(),
@@ -88,7 +88,7 @@ impl Delivery {
                     .map(|it| cell(it, self.key_format.unwrap_or(self.format))),
             ),
             &or_dash(self.value.as_deref().map(|it| cell(it, self.format))),
-        ])
+        )
     }
 
     /// Returns the JSON text of a key or value, or the content of its string in the other formats.
@@ -102,7 +102,14 @@ impl Delivery {
 }
 
 /// Formats a line with fixed column widths, so that the lines of later batches are aligned too.
-fn line([partition, offset, delivery, receipt, key, value]: [&str; 6]) -> String {
+fn line(
+    partition: &str,
+    offset: &str,
+    delivery: &str,
+    receipt: &str,
+    key: &str,
+    value: &str,
+) -> String {
     format!("{partition:9}  {offset:10}  {delivery:8}  {receipt:60}  {key:10}  {value}")
 }
 

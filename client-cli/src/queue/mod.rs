@@ -159,7 +159,7 @@ async fn delete(
 ) -> Result {
     if !is_confirmed {
         let effect = "its workers may then receive acknowledged records again";
-        require_confirmation(["Delete", "deleting", "deleted"], group, effect)?;
+        require_confirmation("Delete", "deleting", "deleted", group, effect)?;
     }
     connection
         .send_mutation::<(), ()>(Method::DELETE, &group.path(paths::QUEUE), None)
@@ -171,7 +171,9 @@ async fn delete(
 
 /// Asks before a change with `effect`. The first argument has three forms of the change's verb.
 fn require_confirmation(
-    [imperative, gerund, participle]: [&str; 3],
+    imperative: &str,
+    gerund: &str,
+    participle: &str,
     group: &Group,
     effect: &str,
 ) -> Result {

@@ -61,7 +61,7 @@ impl SeekArguments {
                 }
                 _ => "it gives up all earlier records, and delivers all later ones again",
             };
-            require_confirmation(["Move", "moving", "moved"], &self.group, effect)?;
+            require_confirmation("Move", "moving", "moved", &self.group, effect)?;
         }
         let body = QueueSeekBody {
             to,

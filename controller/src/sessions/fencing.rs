@@ -168,17 +168,18 @@ pub(super) async fn fence(
     epoch: BrokerEpoch,
     cause: Cause,
 ) -> Result<(), ProposeError> {
-    let registered = (broker, epoch);
     let move_urgent_partitions = |partition_filter: Option<Vec<TopicIdPartition>>| {
         propose_step(
             sessions,
-            registered,
+            broker,
+            epoch,
             cause,
             Confirm::Nothing,
             move |view, reason| {
                 brokers::fence_urgent_partitions(
                     view,
-                    registered,
+                    broker,
+                    epoch,
                     reason,
                     partition_filter.as_deref(),
                 )
@@ -194,7 +195,8 @@ pub(super) async fn fence(
     loop {
         let proposal = propose_step(
             sessions,
-            registered,
+            broker,
+            epoch,
             cause,
             Confirm::Quorum,
             move |view, reason| brokers::fence(view, broker, epoch, reason),
@@ -224,7 +226,8 @@ pub(super) async fn fence(
 /// records.
 async fn propose_step(
     sessions: &Arc<BrokerSessions>,
-    (broker, _): (BrokerId, BrokerEpoch),
+    broker: BrokerId,
+    _: BrokerEpoch,
     cause: Cause,
     confirm: Confirm,
     decide: impl FnOnce(&MetadataImage, FenceReason) -> Result<Decision<FollowUp>, DecisionError>

@@ -11,7 +11,7 @@ use trimaran_types::{BrokerEpoch, BrokerId};
 use crate::config::ReplicationConfig;
 use crate::failures::Failures;
 use crate::follower_reads::FollowerReads;
-use crate::lease::Lease;
+use crate::lease::LeaderLease;
 use crate::network::Network;
 use crate::partition::LogDefaults;
 
@@ -28,7 +28,7 @@ pub struct BrokerContext {
     pub image: watch::Receiver<Arc<MetadataImage>>,
     /// While this lease is valid, local leaders need not confirm their leadership with the
     /// controllers.
-    pub lease: watch::Receiver<Option<Lease>>,
+    pub lease: watch::Receiver<Option<LeaderLease>>,
     /// The replication settings.
     pub replication: ReplicationConfig,
     /// The log settings that apply unless a topic overrides them.

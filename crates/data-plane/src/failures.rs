@@ -54,20 +54,20 @@ impl FailureKind {
 
 /// The replica or leader broker that a failure affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Subject {
+pub enum FailureSubject {
     /// This broker's replica of a partition.
     Replica(TopicIdPartition),
     /// Every partition that this broker replicates from a leader broker.
     Leader(BrokerId),
 }
 
-impl From<TopicIdPartition> for Subject {
+impl From<TopicIdPartition> for FailureSubject {
     fn from(partition: TopicIdPartition) -> Self {
         Self::Replica(partition)
     }
 }
 
-impl From<BrokerId> for Subject {
+impl From<BrokerId> for FailureSubject {
     fn from(leader: BrokerId) -> Self {
         Self::Leader(leader)
     }
@@ -79,7 +79,7 @@ pub struct Failure {
     /// The kind of failure.
     pub kind: FailureKind,
     /// The affected replica or leader broker.
-    pub subject: Subject,
+    pub subject: FailureSubject,
     /// The error of the latest attempt.
     pub cause: String,
     /// The time since the first failed attempt.
@@ -102,14 +102,19 @@ impl Entry {
 /// The current failures of one broker's data plane.
 #[derive(Debug, Default)]
 pub struct Failures {
-    entries: Mutex<BTreeMap<(FailureKind, Subject), Entry>>,
+    entries: Mutex<BTreeMap<(FailureKind, FailureSubject), Entry>>,
     /// Lets [`Failures::resolve`] skip the lock on the paths of successful appends and fetches.
     has_entries: AtomicBool,
 }
 
 impl Failures {
     /// Records a failed attempt.
-    pub fn record(&self, kind: FailureKind, subject: impl Into<Subject>, cause: &dyn Display) {
+    pub fn record(
+        &self,
+        kind: FailureKind,
+        subject: impl Into<FailureSubject>,
+        cause: &dyn Display,
+    ) {
         self.record_since(kind, subject.into(), cause, Instant::now());
     }
 
@@ -117,7 +122,7 @@ impl Failures {
     pub(crate) fn record_since(
         &self,
         kind: FailureKind,
-        subject: Subject,
+        subject: FailureSubject,
         cause: &dyn Display,
         started: Instant,
     ) {
@@ -131,14 +136,14 @@ impl Failures {
     }
 
     /// Records a successful attempt, which ends the failure if there is one.
-    pub fn resolve(&self, kind: FailureKind, subject: impl Into<Subject>) {
+    pub fn resolve(&self, kind: FailureKind, subject: impl Into<FailureSubject>) {
         if self.has_entries.load(Ordering::Relaxed) {
             self.entries.lock().remove(&(kind, subject.into()));
         }
     }
 
     /// Returns whether the latest attempt failed, however recently the failure began.
-    pub(crate) fn is_failing(&self, kind: FailureKind, subject: impl Into<Subject>) -> bool {
+    pub(crate) fn is_failing(&self, kind: FailureKind, subject: impl Into<FailureSubject>) -> bool {
         self.has_entries.load(Ordering::Relaxed)
             && self.entries.lock().contains_key(&(kind, subject.into()))
     }
@@ -146,11 +151,14 @@ impl Failures {
     /// Returns the leaders from which fetches began to fail less than `window` ago.
     pub fn leaders_lost_within(&self, window: Duration) -> Vec<BrokerId> {
         let entries = self.entries.lock();
-        let first_key = (FailureKind::FetchFailing, Subject::Leader(BrokerId(0)));
+        let first_key = (
+            FailureKind::FetchFailing,
+            FailureSubject::Leader(BrokerId(0)),
+        );
         let lost = entries
             .range(first_key..)
             .filter_map(|(key, entry)| match key {
-                (FailureKind::FetchFailing, Subject::Leader(leader))
+                (FailureKind::FetchFailing, FailureSubject::Leader(leader))
                     if entry.first.elapsed() < window =>
                 {
                     Some(*leader)
@@ -161,7 +169,7 @@ impl Failures {
     }
 
     /// Removes the failures that have expired, and those for which `applies` returns false.
-    pub(crate) fn retain(&self, applies: impl Fn(FailureKind, Subject) -> bool) {
+    pub(crate) fn retain(&self, applies: impl Fn(FailureKind, FailureSubject) -> bool) {
         let now = Instant::now();
         let mut entries = self.entries.lock();
         entries.retain(|(kind, subject), entry| {
@@ -207,7 +215,7 @@ mod tests {
         failures.record(FailureKind::FetchFailing, LEADER, &"second");
         let expected = Failure {
             kind: FailureKind::FetchFailing,
-            subject: Subject::Leader(LEADER),
+            subject: FailureSubject::Leader(LEADER),
             cause: "second".to_owned(),
             duration: REPORT_AFTER,
         };

@@ -1,4 +1,4 @@
-//! [`Lease`]: the period in which no newer leader can expose records that this broker's leaders do not know about.
+//! [`LeaderLease`]: the period in which no newer leader can expose records that this broker's leaders do not know about.
 //!
 //! A paused or partitioned broker still considers itself the leader, and its high watermark may be
 //! lower than that of a newer leader. The lease rules this out without a request to the
@@ -28,12 +28,12 @@ const CLOCK_DRIFT_DIVISOR: u32 = 10;
 
 /// The lease that the latest heartbeat response granted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lease {
+pub struct LeaderLease {
     expires_at: Instant,
     metadata_end: MetadataOffset,
 }
 
-impl Lease {
+impl LeaderLease {
     /// Creates the lease for a heartbeat sent at `sent`. It is capped at `lag_time_max`, after
     /// which a leader may remove this broker from an ISR.
     pub fn new(sent: Instant, granted: SessionLease, lag_time_max: Duration) -> Self {
@@ -65,7 +65,7 @@ mod tests {
             quorum_age_ms: 350,
             metadata_end: MetadataOffset(7),
         };
-        let lease = Lease::new(sent, granted, Duration::from_secs(10));
+        let lease = LeaderLease::new(sent, granted, Duration::from_secs(10));
         let at = |ms| sent + Duration::from_millis(ms);
         assert!(lease.is_valid(at(999), MetadataOffset(7)));
         assert!(
@@ -76,13 +76,15 @@ mod tests {
             !lease.is_valid(at(0), MetadataOffset(6)),
             "the image is behind"
         );
-        let lagging = Lease::new(sent, granted, Duration::from_millis(500));
+        let lagging = LeaderLease::new(sent, granted, Duration::from_millis(500));
         assert!(lagging.is_valid(at(99), MetadataOffset(8)));
         assert!(!lagging.is_valid(at(100), MetadataOffset(8)));
         let old = SessionLease {
             quorum_age_ms: 9_000,
             ..granted
         };
-        assert!(!Lease::new(sent, old, Duration::from_secs(10)).is_valid(sent, MetadataOffset(7)));
+        assert!(
+            !LeaderLease::new(sent, old, Duration::from_secs(10)).is_valid(sent, MetadataOffset(7))
+        );
     }
 }

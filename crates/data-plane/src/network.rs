@@ -41,7 +41,7 @@ pub trait Network: Debug + Send + Sync {
         &'a self,
         partition: &'a TopicPartition,
         timeout: Duration,
-    ) -> BoxFuture<'a, Option<Leadership>>;
+    ) -> BoxFuture<'a, Option<PartitionLeadership>>;
 
     /// Queries the broker `follower` at `address` for its view of the partitions that this broker
     /// leads. This broker has applied the metadata before `metadata_end`. Returns `None` if there
@@ -66,7 +66,7 @@ pub enum FollowerView {
 
 /// The current leader of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Leadership {
+pub struct PartitionLeadership {
     /// The id of the topic that currently has the requested name.
     pub topic_id: TopicId,
     /// The leader and its epoch, or `None` if the partition has no leader.

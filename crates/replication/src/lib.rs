@@ -20,7 +20,7 @@ mod positions;
 
 pub use committed_state::CommittedState;
 pub use durability::Durability;
-pub use peers::{Peer, Peers};
+pub use peers::{ReplicaBroker, ReplicaBrokers};
 pub use positions::LogPositions;
 
 /// The diverging epoch that a leader sends to make a follower discard its log and replicate it from

@@ -1,4 +1,4 @@
-//! [`Peers`]: the registration state of the brokers that host a partition.
+//! [`ReplicaBrokers`]: the registration state of the brokers that host a partition.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use trimaran_types::{BrokerEpoch, BrokerId};
 
 /// One registered broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Peer {
+pub struct ReplicaBroker {
     /// The epoch of the current registration. A fetch with another epoch does not prove that the
     /// broker is in sync (KIP-903).
     pub broker_epoch: BrokerEpoch,
@@ -15,4 +15,4 @@ pub struct Peer {
 }
 
 /// The registered brokers among a partition's replicas.
-pub type Peers = BTreeMap<BrokerId, Peer>;
+pub type ReplicaBrokers = BTreeMap<BrokerId, ReplicaBroker>;

@@ -61,12 +61,12 @@ pub fn parse_schema_records(
     schema_type: SchemaType,
 ) -> Result<ParsedBody<'_>, ApiError> {
     let body = parse_body(body)?;
-    let selector = |fields: SchemaFields<'_>, names| {
-        let selector = fields.into_selector(schema_type, names);
+    let selector = |fields: SchemaFields<'_>, text_name, id_name| {
+        let selector = fields.into_selector(schema_type, text_name, id_name);
         selector.map_err(|error| error.to_api_error(None))
     };
-    let key_schema = selector(body.key_schema, ("key_schema", "key_schema_id"))?;
-    let value_schema = selector(body.value_schema, ("value_schema", "value_schema_id"))?;
+    let key_schema = selector(body.key_schema, "key_schema", "key_schema_id")?;
+    let value_schema = selector(body.value_schema, "value_schema", "value_schema_id")?;
     let missing = |code, field: &str| {
         let message =
             format!("the request has {field}s, but neither {field}_schema nor {field}_schema_id");
@@ -180,7 +180,8 @@ impl SchemaFields<'_> {
     fn into_selector(
         self,
         schema_type: SchemaType,
-        (text_name, id_name): (&'static str, &'static str),
+        text_name: &'static str,
+        id_name: &'static str,
     ) -> Result<Option<SchemaSelector>, RecordError> {
         let source = match (self.id, self.text) {
             (Some(id), _) => {

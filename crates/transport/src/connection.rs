@@ -27,7 +27,7 @@ use trimaran_certificates::CertificateInfo;
 
 use crate::attachments::Attachments;
 use crate::simulated::{SimulatedSocket, SimulatedStream};
-use crate::tls::{HANDSHAKE_RECORD, Session};
+use crate::tls::{HANDSHAKE_RECORD, TlsSession};
 
 /// The client of a request. A request without a connection, as in tests, has a peer that never
 /// closes. The socket stays open until all handles are dropped, or one of them closes it.
@@ -62,7 +62,7 @@ enum Socket {
 #[derive(Debug)]
 struct TlsState {
     /// Only [`Peer::close`] competes with the connection's task for this lock.
-    session: Mutex<Session>,
+    session: Mutex<TlsSession>,
     certificate: Option<CertificateInfo>,
 }
 
@@ -275,7 +275,7 @@ impl Connection {
     }
 
     /// Passes all further data through `session`, whose handshake is complete.
-    pub(crate) fn start_tls(&self, session: Session, certificate: Option<CertificateInfo>) {
+    pub(crate) fn start_tls(&self, session: TlsSession, certificate: Option<CertificateInfo>) {
         let session = Mutex::new(session);
         self.shared.tls.get_or_init(|| {
             Box::new(TlsState {
@@ -285,7 +285,7 @@ impl Connection {
         });
     }
 
-    fn session(&self) -> Option<&Mutex<Session>> {
+    fn session(&self) -> Option<&Mutex<TlsSession>> {
         self.shared.tls.get().map(|tls| &tls.session)
     }
 

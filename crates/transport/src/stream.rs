@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::simulated::{SimulatedSocket, SimulatedStream};
-use crate::tls::Session;
+use crate::tls::TlsSession;
 
 /// An outgoing connection to another node.
 #[derive(Debug)]
@@ -19,12 +19,12 @@ pub struct Stream(Socket);
 #[derive(Debug)]
 enum Socket {
     Plaintext(TcpStream),
-    Tls(TcpStream, Box<Session>),
+    Tls(TcpStream, Box<TlsSession>),
     Simulated(Box<SimulatedSocket>),
 }
 
 impl Stream {
-    pub(crate) fn new(socket: TcpStream, tls: Option<Session>) -> Self {
+    pub(crate) fn new(socket: TcpStream, tls: Option<TlsSession>) -> Self {
         Self(match tls {
             Some(session) => Socket::Tls(socket, Box::new(session)),
             None => Socket::Plaintext(socket),

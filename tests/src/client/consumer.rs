@@ -75,8 +75,16 @@ impl Consumer {
         let mut position = Offset::ZERO;
         while !*self.stop.borrow() {
             let broker = self.rest.any_broker();
-            let location = (self.plan.topic.as_str(), partition, position);
-            match read(&self.rest, broker, location, LONG_POLL).await? {
+            match read(
+                &self.rest,
+                broker,
+                self.plan.topic.as_str(),
+                partition,
+                position,
+                LONG_POLL,
+            )
+            .await?
+            {
                 ReadOutcome::Records(records) => {
                     let from = position;
                     position = records.last().map_or(from, |record| record.offset.next());
@@ -112,7 +120,9 @@ impl Consumer {
 pub(super) async fn read(
     rest: &Rest,
     broker: &str,
-    (topic, partition, from): (&str, PartitionIndex, Offset),
+    topic: &str,
+    partition: PartitionIndex,
+    from: Offset,
     wait: Duration,
 ) -> Result<ReadOutcome> {
     let path = format!(

@@ -52,8 +52,7 @@ pub async fn read_whole(
     );
     crate::until(&what, TIMEOUT, async || {
         while position < offsets.end_offset {
-            let location = (topic, partition, position);
-            let outcome = read(rest, broker, location, Duration::ZERO).await?;
+            let outcome = read(rest, broker, topic, partition, position, Duration::ZERO).await?;
             let ReadOutcome::Records(fetched) = outcome else {
                 return Ok(None);
             };

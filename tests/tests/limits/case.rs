@@ -121,13 +121,13 @@ impl Case {
                 error_code,
                 fragment,
                 retriable,
-            } => compare_error(response, (*status, *error_code), fragment, *retriable),
+            } => compare_error(response, *status, *error_code, fragment, *retriable),
             Expected::RejectedWrite {
                 status,
                 error_code,
                 fragment,
             } => {
-                compare_error(response, (*status, *error_code), fragment, Some(true))?;
+                compare_error(response, *status, *error_code, fragment, Some(true))?;
                 let outcome = response
                     .body
                     .pointer("/details/outcome")
@@ -151,7 +151,8 @@ impl Case {
 
 fn compare_error(
     response: &RawResponse,
-    (status, error_code): (u16, u64),
+    status: u16,
+    error_code: u64,
     fragment: &str,
     retriable: Option<bool>,
 ) -> Result<()> {

@@ -81,14 +81,15 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
     ensure!(trimmed.body["log_start_offset"] == before, "{trimmed}");
     assert_log_starts_at(&rest, before).await?;
 
-    on_the_next_leader(cluster, &rest, &admin, (before, end)).await
+    on_the_next_leader(cluster, &rest, &admin, before, end).await
 }
 
 async fn on_the_next_leader(
     cluster: &mut Cluster,
     rest: &Rest,
     admin: &Admin,
-    (before, end): (i64, i64),
+    before: i64,
+    end: i64,
 ) -> Result<()> {
     let leader = admin.partition(TOPIC, 0).await?.leader;
     let leader = leader.map_or(1, |leader| leader.0);

@@ -34,7 +34,8 @@ impl Prober {
     async fn wait_for(
         &self,
         cluster: &Cluster,
-        (node, path): (NodeName, &str),
+        node: NodeName,
+        path: &str,
         status: u16,
         text: &str,
     ) -> Result<String> {
@@ -62,13 +63,16 @@ fn restarted_broker_passes_the_probe_once_it_is_in_sync() {
         cluster.cut(&[restarted], &others)?;
         cluster.restart(restarted).await?;
         let reason = "not in sync with their leaders yet (orders-0, orders-1, orders-2)";
-        let probe = (restarted, ROLLOUT);
-        prober.wait_for(cluster, probe, 503, reason).await?;
+        prober
+            .wait_for(cluster, restarted, ROLLOUT, 503, reason)
+            .await?;
         let plain = prober.get(cluster, restarted, PLAIN).await?;
         ensure!(plain.0 == 200, "{plain:?}");
 
         cluster.heal(&[restarted], &others)?;
-        prober.wait_for(cluster, probe, 200, "").await?;
+        prober
+            .wait_for(cluster, restarted, ROLLOUT, 200, "")
+            .await?;
         let topic = admin.topic(TOPIC).await?;
         let is_in_sync = topic.partitions.iter().all(|it| it.isr.len() == 3);
         ensure!(is_in_sync, "{topic:?}");
@@ -104,11 +108,14 @@ fn restarted_controller_passes_the_probe_once_it_has_the_committed_log() {
 
         cluster.cut(&[restarted], &others)?;
         cluster.node_mut(restarted)?.start()?;
-        let probe = (restarted, ROLLOUT);
         let reason = "no active controller is known";
-        prober.wait_for(cluster, probe, 503, reason).await?;
+        prober
+            .wait_for(cluster, restarted, ROLLOUT, 503, reason)
+            .await?;
         cluster.heal(&[restarted], &others)?;
-        prober.wait_for(cluster, probe, 200, "").await?;
+        prober
+            .wait_for(cluster, restarted, ROLLOUT, 200, "")
+            .await?;
         // Each controller serves the snapshot from its own state.
         let (_, image) = prober
             .get(cluster, restarted, "/v1/metadata/snapshot")
@@ -118,8 +125,9 @@ fn restarted_controller_passes_the_probe_once_it_has_the_committed_log() {
         for other in others {
             cluster.kill(other)?;
         }
-        let plain = (restarted, PLAIN);
-        prober.wait_for(cluster, plain, 503, reason).await?;
+        prober
+            .wait_for(cluster, restarted, PLAIN, 503, reason)
+            .await?;
         let response = prober.get(cluster, restarted, ROLLOUT).await?;
         ensure!(response.0 == 200, "{response:?}");
         Ok(())
@@ -143,7 +151,7 @@ fn anonymous_probes_work_with_tls_and_reveal_no_topic() {
         async |cluster| {
             let prober = Prober::new(cluster)?;
             for node in [controller, broker] {
-                prober.wait_for(cluster, (node, ROLLOUT), 200, "").await?;
+                prober.wait_for(cluster, node, ROLLOUT, 200, "").await?;
                 for path in ["/readyz?probe=rolout", "/readyz?probe="] {
                     let (status, body) = prober.get(cluster, node, path).await?;
                     ensure!(status == 400 && body.contains("probe=rollout"), "{body}");
@@ -156,11 +164,15 @@ fn anonymous_probes_work_with_tls_and_reveal_no_topic() {
             cluster.node_mut(broker)?.terminate(TIMEOUT).await?;
             cluster.node_mut(broker)?.wipe()?;
             cluster.restart(broker).await?;
-            let (probe, reason) = ((broker, ROLLOUT), "has lost its replicas");
-            let body = prober.wait_for(cluster, probe, 503, reason).await?;
+            let reason = "has lost its replicas";
+            let body = prober
+                .wait_for(cluster, broker, ROLLOUT, 503, reason)
+                .await?;
             ensure!(!body.contains(TOPIC), "{body}");
             let operator = Prober(cluster.http().clone());
-            operator.wait_for(cluster, probe, 503, "(orders-0)").await?;
+            operator
+                .wait_for(cluster, broker, ROLLOUT, 503, "(orders-0)")
+                .await?;
 
             cluster.stop_all().await?;
             for node in [controller, broker] {

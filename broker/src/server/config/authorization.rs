@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use trimaran_broker_ops::security::AuthorizerMode;
+use trimaran_broker_ops::security::bootstrap::BootstrapAdmin;
 use trimaran_config::{ConfigError, Settings};
 use trimaran_logging::AuditDestination;
 use trimaran_security::acl::AclPolicy;
 use trimaran_security::{Principal, Secret};
 
 use super::ListenersConfig;
-use crate::ops::security::AuthorizerMode;
-use crate::ops::security::bootstrap::BootstrapAdmin;
 
 const MODE: &str = "authorizer.mode";
 const CLASS: &str = "authorizer.class.name";

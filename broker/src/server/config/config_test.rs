@@ -273,7 +273,7 @@ fn empty_values_leave_settings_unset() {
 
 #[test]
 fn replica_selector_accepts_only_kafkas_own_classes() {
-    use crate::ops::records::fetch::ReplicaSelector;
+    use trimaran_broker_ops::ReplicaSelector;
 
     let selector = |class: &str| {
         let setting = format!("replica.selector.class = 'org.apache.kafka.common.replica.{class}'");

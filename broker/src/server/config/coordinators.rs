@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use trimaran_broker_coordinators::groups::{GroupsConfig, OFFSETS_TOPIC};
+use trimaran_broker_coordinators::runtime::InternalTopicConfig;
+use trimaran_broker_coordinators::transactions::{TRANSACTIONS_TOPIC, TransactionsConfig};
 use trimaran_config::{ConfigError, Settings};
 use trimaran_coordinator::{CoordinatorSettings, TransactionSettings};
 
 use super::{DAY_MS, MIB, NEVER_MS, duration_setting, replication_factor};
-use crate::coordinators::groups::{GroupsConfig, OFFSETS_TOPIC};
-use crate::coordinators::runtime::InternalTopicConfig;
-use crate::coordinators::transactions::{TRANSACTIONS_TOPIC, TransactionsConfig};
 
 /// The maximum offset retention in minutes, as in Kafka.
 const RETENTION_MINUTES_MAX: u64 = i32::MAX as u64;

@@ -7,6 +7,9 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
+use trimaran_broker_ops::security::authentication::{
+    AuthenticationConfig, HttpScheme, TokenConfig,
+};
 use trimaran_config::{ConfigError, LISTENER_PREFIX, Settings, listener_prefix};
 use trimaran_security::jwt::TokenRules;
 use trimaran_security::sasl::SaslMechanism;
@@ -16,7 +19,6 @@ use trimaran_transport::{ClientAuth, TlsSettings};
 
 use super::listener_names::{CONTROLLER, INTER_NODE, PROTOCOL_MAP, ProtocolMap};
 use super::{ClientListenerConfig, DAY_MS, ListenersConfig, MIB, NEVER_MS, duration_setting};
-use crate::ops::security::authentication::{AuthenticationConfig, HttpScheme, TokenConfig};
 
 const KEYSTORE: &str = "ssl.keystore.location";
 const INLINE_KEY: &str = "ssl.keystore.key";

@@ -34,11 +34,12 @@ pub use listener_names::INTER_NODE;
 pub use listener_security::{ClientSecurityConfig, NodeSecurityConfig};
 pub use logs::LogsConfig;
 
-use crate::cluster::session::SessionConfig;
-use crate::coordinators::groups::GroupsConfig;
-use crate::coordinators::transactions::TransactionsConfig;
-use crate::ops::{RequestsConfig, TopicDefaults};
-use crate::rest::RestCompat;
+use trimaran_broker_cluster::session::SessionConfig;
+use trimaran_broker_coordinators::groups::GroupsConfig;
+use trimaran_broker_coordinators::transactions::TransactionsConfig;
+use trimaran_broker_ops::{RequestsConfig, TopicDefaults};
+use trimaran_broker_rest::RestCompat;
+
 use crate::server::logging;
 
 /// The configuration of a broker.

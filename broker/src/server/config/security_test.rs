@@ -1,12 +1,12 @@
 //! Tests that parse named listeners and security settings.
 
+use trimaran_broker_ops::security::AuthorizerMode;
 use trimaran_logging::AuditDestination;
 use trimaran_security::SecurityProtocol;
 use trimaran_transport::ClientAuth;
 
 use super::config_test::parse_config;
 use super::*;
-use crate::ops::security::AuthorizerMode;
 
 const KEYSTORE: &str = "ssl.keystore.location = '/b.pem'\nssl.truststore.location = '/ca.pem'\n";
 const SECURE_LISTENERS: &str =

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use trimaran_api::controller::{AlterBrokerConfigsRequest, BrokerConfigs, ConfigEntry};
 use trimaran_api::paths;
 use trimaran_api::rpc::{CallError, Request};
+use trimaran_broker_cluster::ControllerClient;
 use trimaran_commit_log::{Disk, LogDir};
 use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
@@ -27,7 +28,6 @@ use super::Fatal;
 use super::config::BrokerConfig;
 use super::membership::RegisteredBroker;
 use super::tasks::Tasks;
-use crate::cluster::ControllerClient;
 
 /// The timeout for committing the changes, and again for receiving them in the metadata feed.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -20,7 +20,7 @@ pub(super) use table::TableOptions;
 
 use super::key_field::find_field;
 use super::record_limit::RecordLimit;
-use super::{BadLine, Datum, EmbeddedFormat, Header, ProduceRecord, RecordRef};
+use super::{BadLine, DataFormat, Datum, Header, ProduceRecord, RecordRef};
 use decoded::DecodedText;
 use text_lines::TextLines;
 
@@ -167,7 +167,7 @@ impl InputOptions {
             value: text,
             timestamp: None,
             headers: &self.headers,
-            format: EmbeddedFormat::Json,
+            format: DataFormat::Json,
         })
     }
 

@@ -114,7 +114,7 @@ pub(super) fn heartbeat_with_budget(
             return Ok(decision(current, (records, FollowUp::DecideAgain)));
         }
     }
-    let work = transition(view, registration, (current, next), budget)?;
+    let work = transition(view, registration, current, next, budget)?;
     // The broker stays in its old state until all its partitions have been moved.
     let reached = if work.1 == FollowUp::DecideAgain {
         current
@@ -165,7 +165,8 @@ fn transfer_leaderships(
 fn transition(
     view: &MetadataImage,
     registration: &BrokerRegistration,
-    (current, next): (ControlState, ControlState),
+    current: ControlState,
+    next: ControlState,
     budget: RecordBudget,
 ) -> Result<(Vec<MetadataRecord>, FollowUp), DecisionError> {
     let is_same = current == next || (current.is_fenced() && next.is_fenced());

@@ -28,7 +28,7 @@ pub(crate) fn fence(
     reason: FenceReason,
 ) -> Result<Decision<FollowUp>, DecisionError> {
     let budget = RecordBudget::small_batch();
-    fence_with_budget(view, (broker, epoch), reason, budget)
+    fence_with_budget(view, broker, epoch, reason, budget)
 }
 
 /// Performs the urgent part of fencing a broker with many replicas. Moves its leaderships to other
@@ -39,7 +39,8 @@ pub(crate) fn fence(
 /// Fails if the broker is not registered with `epoch`.
 pub(crate) fn fence_urgent_partitions(
     view: &MetadataImage,
-    (broker, epoch): (BrokerId, BrokerEpoch),
+    broker: BrokerId,
+    epoch: BrokerEpoch,
     reason: FenceReason,
     only: Option<&[TopicIdPartition]>,
 ) -> Result<Decision<FollowUp>, DecisionError> {
@@ -58,7 +59,8 @@ pub(crate) fn fence_urgent_partitions(
 
 pub(super) fn fence_with_budget(
     view: &MetadataImage,
-    (broker, epoch): (BrokerId, BrokerEpoch),
+    broker: BrokerId,
+    epoch: BrokerEpoch,
     reason: FenceReason,
     budget: RecordBudget,
 ) -> Result<Decision<FollowUp>, DecisionError> {
@@ -136,7 +138,7 @@ pub(super) fn leave_urgent_partitions(
     }
     let after = view_after(view, &change.into())?;
     let mut budget = RecordBudget::small_batch();
-    let changes = urgent_departure_changes(&after, broker, (reason, only), &mut budget);
+    let changes = urgent_departure_changes(&after, broker, reason, only, &mut budget);
     Ok(changes.into_iter().map(Into::into).collect())
 }
 

@@ -31,10 +31,9 @@ pub(in crate::decide) fn departure_changes(
     reason: ChangeReason,
     budget: &mut RecordBudget,
 ) -> (Vec<PartitionChange>, bool) {
-    let departing = (broker, loss, reason);
     let hosted = view.partitions_hosted_on(broker);
     collect_within_budget(
-        hosted.filter_map(|partition| departure_change(view, partition, departing)),
+        hosted.filter_map(|partition| departure_change(view, partition, broker, loss, reason)),
         budget,
     )
 }
@@ -44,11 +43,12 @@ pub(in crate::decide) fn departure_changes(
 pub(in crate::decide) fn urgent_departure_changes(
     view: &MetadataImage,
     broker: BrokerId,
-    (reason, only): (ChangeReason, Option<&[TopicIdPartition]>),
+    reason: ChangeReason,
+    only: Option<&[TopicIdPartition]>,
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
     let change =
-        |partition| departure_change(view, partition, (broker, RestartLoss::Nothing, reason));
+        |partition| departure_change(view, partition, broker, RestartLoss::Nothing, reason);
     let (changes, _) = match only {
         None => collect_within_budget(view.partitions_led_by(broker).filter_map(change), budget),
         Some(ids) => {
@@ -63,7 +63,9 @@ pub(in crate::decide) fn urgent_departure_changes(
 fn departure_change(
     view: &MetadataImage,
     partition: PartitionRef<'_>,
-    (broker, loss, reason): (BrokerId, RestartLoss, ChangeReason),
+    broker: BrokerId,
+    loss: RestartLoss,
+    reason: ChangeReason,
 ) -> Option<PartitionChange> {
     let state = partition.state;
     if !state.isr.contains(&broker) && !state.eligible_leader_replicas.contains(&broker) {

@@ -54,10 +54,12 @@ pub(crate) fn reassign(
             return Err(DecisionError::new(KafkaError::InvalidRequest, message));
         }
         let change = reassignment_change(
-            (view, full_replicas),
+            view,
+            full_replicas,
             partition_ref,
             reassignment,
-            (&name, &mut load),
+            &name,
+            &mut load,
         )?;
         let epoch_increment = i32::from(change.is_some() && !request.validate_only);
         partitions.push(ReassignedPartition {
@@ -149,10 +151,12 @@ fn find_partition<'a>(
 /// Validates one reassignment and returns its change, or `None` if it is already in progress or
 /// complete.
 fn reassignment_change(
-    (view, full_replicas): (&MetadataImage, &FullReplicas),
+    view: &MetadataImage,
+    full_replicas: &FullReplicas,
     partition_ref: PartitionRef<'_>,
     reassignment: &Reassignment,
-    (name, load): (&str, &mut DirectoryLoad<'_>),
+    name: &str,
+    load: &mut DirectoryLoad<'_>,
 ) -> Result<Option<PartitionChange>, DecisionError> {
     let state = partition_ref.state;
     if let Some(from) = &reassignment.from
@@ -193,7 +197,7 @@ fn reassignment_change(
     {
         check_receiver(view, full_replicas, *broker, name)?;
     }
-    start_reassignment(view, partition_ref, (name, target), load).map(Some)
+    start_reassignment(view, partition_ref, name, target, load).map(Some)
 }
 
 fn check_target(
@@ -264,7 +268,8 @@ fn check_receiver(
 fn start_reassignment(
     view: &MetadataImage,
     partition_ref: PartitionRef<'_>,
-    (name, target): (&str, &[BrokerId]),
+    name: &str,
+    target: &[BrokerId],
     load: &mut DirectoryLoad<'_>,
 ) -> Result<PartitionChange, DecisionError> {
     let (current_state, adding) = (partition_ref.state, &partition_ref.state.adding_replicas);

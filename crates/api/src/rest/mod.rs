@@ -3,6 +3,7 @@
 
 pub mod clients;
 mod consumers;
+mod embedded_format;
 pub(crate) mod lenient;
 mod produce_batch;
 pub mod queue_settings;
@@ -20,6 +21,7 @@ pub use consumers::{
     CreateConsumerBody, CreatedConsumer, SeekBody, SubscriptionBody, SubscriptionV2,
     TopicPartitionV2,
 };
+pub use embedded_format::EmbeddedFormat;
 pub use produce_batch::{BatchFailure, BatchResults, BatchSuccess};
 pub use v2::{
     BrokersV2, FetchedRecord, MessageV1, OffsetsAtTimeV2, OffsetsV2, PartitionV2, ProduceOffset,

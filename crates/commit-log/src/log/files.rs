@@ -42,7 +42,8 @@ impl Shared {
     pub(crate) fn corruption_error(
         &self,
         base: Offset,
-        (position, offset): (u64, Offset),
+        position: u64,
+        offset: Offset,
         cause: Damage,
     ) -> ReadError {
         ReadError::Corrupt {

@@ -142,7 +142,7 @@ fn expected_contents(fixture: &DirFixture) -> Vec<ObservedLog> {
     let read_logs = |tree: Tree| -> Vec<ObservedLog> {
         let dir = open_dir(&SimDisk::from_tree(tree)).unwrap();
         let read_one =
-            |number| observe(fixture, &dir, (number, Offset(i64::MAX)), &fixture.name).unwrap();
+            |number| observe(fixture, &dir, number, Offset(i64::MAX), &fixture.name).unwrap();
         (0..fixture.logs).map(read_one).collect()
     };
     // Also collect the batches below the log start offset.
@@ -172,7 +172,7 @@ fn check_logs(
     let mut outcome = Outcome::Exact;
     for number in numbers {
         let expected = &expected_logs[number];
-        let log_outcome = match observe(fixture, dir, (number, expected.end), name) {
+        let log_outcome = match observe(fixture, dir, number, expected.end, name) {
             None => Outcome::Reported,
             Some(batches) => expected.compare(&batches, fixture, undetectable, name),
         };

@@ -16,7 +16,8 @@ const STEPS_AFTER: usize = 12;
 fn fail_call(
     seed: u64,
     call: usize,
-    (fault, has_journal): (Fault, bool),
+    fault: Fault,
+    has_journal: bool,
     stats: &mut FaultStats,
 ) -> bool {
     let name = format!("seed {seed}, call {call}, {fault:?}, journal: {has_journal}");
@@ -82,8 +83,7 @@ fn fail_every_call(fault: Fault) {
 fn fail_every_call_of(fault: Fault, has_journal: bool) {
     let mut stats = FaultStats::default();
     for seed in crate::seeds(if has_journal { 2 } else { 5 }, 200) {
-        let scenario = (fault, has_journal);
-        let calls = (1..).take_while(|call| fail_call(seed, *call, scenario, &mut stats));
+        let calls = (1..).take_while(|call| fail_call(seed, *call, fault, has_journal, &mut stats));
         assert!(calls.count() > 150, "{stats:?}");
     }
     println!("{fault:?}, journal: {has_journal}: {stats:?}");

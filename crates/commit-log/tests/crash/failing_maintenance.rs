@@ -52,7 +52,7 @@ fn continue_after_failure(driver: &mut MaintenanceDriver, action_index: usize, n
     );
 }
 
-fn fail_call(call: usize, (fault, has_journal): (Fault, bool), stats: &mut FaultStats) -> bool {
+fn fail_call(call: usize, fault: Fault, has_journal: bool, stats: &mut FaultStats) -> bool {
     let disk = SimDisk::empty();
     disk.fail_at(call, fault);
     let mut driver = MaintenanceDriver::new(disk.clone(), has_journal);
@@ -142,7 +142,6 @@ fn recover_all_restart_states(
 fn fail_every_call(fault: Fault) {
     for has_journal in [false, true] {
         let mut stats = FaultStats::default();
-        let scenario = (fault, has_journal);
         // Most calls are the same with and without a journal.
         let stride = if has_journal && !crate::is_long() {
             3
@@ -150,7 +149,7 @@ fn fail_every_call(fault: Fault) {
             1
         };
         let calls = (1..).step_by(stride);
-        let calls = calls.take_while(|call| fail_call(*call, scenario, &mut stats));
+        let calls = calls.take_while(|call| fail_call(*call, fault, has_journal, &mut stats));
         let calls = calls.count() * stride;
         println!("{fault:?}, journal: {has_journal}: {stats:?}");
         let failed = stats.offline + stats.rejected + stats.redundant;

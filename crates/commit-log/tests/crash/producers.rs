@@ -249,7 +249,8 @@ fn producer_state_matches_batches_after_a_power_cut_with_a_journal() {
 fn fail_call(
     seed: u64,
     call: usize,
-    (fault, has_journal): (Fault, bool),
+    fault: Fault,
+    has_journal: bool,
     stats: &mut FaultStats,
 ) -> bool {
     let disk = SimDisk::empty();
@@ -299,9 +300,8 @@ fn fail_call(
 fn fail_every_call(fault: Fault, has_journal: bool, seeds: Range<u64>, stride: usize) {
     let mut stats = FaultStats::default();
     for seed in seeds {
-        let scenario = (fault, has_journal);
         let calls = (1..).step_by(stride);
-        let calls = calls.take_while(|call| fail_call(seed, *call, scenario, &mut stats));
+        let calls = calls.take_while(|call| fail_call(seed, *call, fault, has_journal, &mut stats));
         assert!(calls.count() * stride > 100, "{stats:?}");
     }
     println!("{fault:?}, journal: {has_journal}: {stats:?}");

@@ -23,7 +23,7 @@ fn aborted_log(rig: &Rig) -> Log {
     let mut log = rig.fresh();
     for n in 0..20 {
         for producer in [1, 2] {
-            append(&mut log, vec![sequenced_batch((producer, 0), n, 1, true)]).unwrap();
+            append(&mut log, vec![sequenced_batch(producer, 0, n, 1, true)]).unwrap();
         }
         for producer in [1, 2] {
             let marker = end_marker((producer, 0), TransactionEnd::Abort);
@@ -184,7 +184,7 @@ fn checkpoint_checksums_cover_all_entries_below_the_recovery_point() {
     let rig = Rig::new();
     let mut log = rig.fresh();
     let abort = |log: &mut Log, sequence| {
-        append(log, vec![sequenced_batch((1, 0), sequence, 1, true)]).unwrap();
+        append(log, vec![sequenced_batch(1, 0, sequence, 1, true)]).unwrap();
         let marker = end_marker((1, 0), TransactionEnd::Abort);
         log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     };
@@ -215,7 +215,7 @@ fn failed_checksum_write_on_close_does_not_advance_the_recovery_point() {
         let (rig, faults) = Rig::faulty();
         let context = rig.context();
         let mut log = log_in(&context, &rig.dir(), &rig.config);
-        append(&mut log, vec![sequenced_batch((1, 0), 0, 1, true)]).unwrap();
+        append(&mut log, vec![sequenced_batch(1, 0, 0, 1, true)]).unwrap();
         let marker = end_marker((1, 0), TransactionEnd::Abort);
         log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
         let end = log.log_end();
@@ -236,7 +236,7 @@ fn failed_checksum_write_on_close_does_not_advance_the_recovery_point() {
 fn log_without_aborted_transactions_has_no_checksum_file() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    append(&mut log, vec![sequenced_batch((1, 0), 0, 2, true)]).unwrap();
+    append(&mut log, vec![sequenced_batch(1, 0, 0, 2, true)]).unwrap();
     let marker = end_marker((1, 0), TransactionEnd::Commit);
     log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     let end = log.close().unwrap();

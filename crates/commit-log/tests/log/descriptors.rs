@@ -317,7 +317,6 @@ fn open_close_and_set_aside_can_be_retried() {
 /// Rolling a segment is atomic: if it fails, the append is rejected and can be retried.
 #[test]
 fn roll_without_descriptors_never_drops_the_indexes() {
-    let producer = (1, 0);
     for has_aborted in [false, true] {
         let mut failures = 0;
         for opens in 0..OPENS_MAX {
@@ -325,8 +324,8 @@ fn roll_without_descriptors_never_drops_the_indexes() {
             let context = rig.context();
             let mut log = open(&rig, &context);
             if has_aborted {
-                append(&mut log, vec![sequenced_batch(producer, 0, 1, true)]).unwrap();
-                let abort = end_marker(producer, TransactionEnd::Abort);
+                append(&mut log, vec![sequenced_batch(1, 0, 0, 1, true)]).unwrap();
+                let abort = end_marker((1, 0), TransactionEnd::Abort);
                 log.append_as_coordinator(vec![abort], LeaderEpoch(0), NOW)
                     .unwrap();
             }

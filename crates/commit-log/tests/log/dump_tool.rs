@@ -143,13 +143,13 @@ fn transactions(writer: &mut DirWriter) {
         log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     };
     for round in 0..12 {
-        append(&mut log, sequenced_batch((1, 0), round * 3, 3, false));
-        append(&mut log, sequenced_batch((2, 0), round * 2, 2, true));
-        append(&mut log, sequenced_batch((3, 0), round, 1, true));
+        append(&mut log, sequenced_batch(1, 0, round * 3, 3, false));
+        append(&mut log, sequenced_batch(2, 0, round * 2, 2, true));
+        append(&mut log, sequenced_batch(3, 0, round, 1, true));
         end(&mut log, (2, 0), TransactionEnd::Abort);
         end(&mut log, (3, 0), TransactionEnd::Commit);
     }
-    append(&mut log, sequenced_batch((4, 0), 0, 2, true));
+    append(&mut log, sequenced_batch(4, 0, 0, 2, true));
     writer.close("transactions-4", log);
 }
 

@@ -359,15 +359,15 @@ fn producer_state_and_directory_files_are_reported() {
     append(
         &mut log,
         vec![
-            sequenced_batch((7, 1), 0, 3, false),
-            sequenced_batch((8, 0), 0, 2, true),
+            sequenced_batch(7, 1, 0, 3, false),
+            sequenced_batch(8, 0, 0, 2, true),
         ],
     )
     .unwrap();
     let abort = end_marker((8, 0), TransactionEnd::Abort);
     log.append_as_coordinator(vec![abort], LeaderEpoch(0), NOW)
         .unwrap();
-    append(&mut log, vec![sequenced_batch((8, 0), 2, 1, true)]).unwrap();
+    append(&mut log, vec![sequenced_batch(8, 0, 2, 1, true)]).unwrap();
     log.close().unwrap();
     dir.mark_clean_shutdown(Some(BrokerEpoch(12))).unwrap();
 

@@ -183,16 +183,10 @@ impl Run {
             .unwrap_or_default()
     }
 
-    fn send(
-        &mut self,
-        (producer, epoch): (i64, i16),
-        first: i32,
-        count: usize,
-        transactional: bool,
-    ) {
+    fn send(&mut self, producer: i64, epoch: i16, first: i32, count: usize, transactional: bool) {
         let end = self.log().log_end().0;
         let last = end + i64::try_from(count).unwrap() - 1;
-        let batch = sequenced_batch((producer, epoch), first, count, transactional);
+        let batch = sequenced_batch(producer, epoch, first, count, transactional);
         let offsets = append(self.log(), vec![batch]).unwrap();
         assert_eq!(offsets, [(end, last, false)]);
         let kind = BatchKind::Data {
@@ -230,16 +224,22 @@ impl Run {
                 transactional,
             } => {
                 let state = self.producer_state(producer);
-                let identity = (producer, state.epoch);
                 if state.open.is_some() && !transactional {
                     self.assert_rejected(sequenced_batch(
-                        identity,
+                        producer,
+                        state.epoch,
                         state.next_sequence(),
                         count,
                         false,
                     ));
                 } else {
-                    self.send(identity, state.next_sequence(), count, transactional);
+                    self.send(
+                        producer,
+                        state.epoch,
+                        state.next_sequence(),
+                        count,
+                        transactional,
+                    );
                 }
             }
             Step::Resend(producer) => self.resend(producer),
@@ -290,22 +290,16 @@ impl Run {
         };
         let (epoch, next_sequence) = (state.epoch, state.next_sequence());
         match step {
-            Step::SkipSequence(_) => self.assert_rejected(sequenced_batch(
-                (producer, epoch),
-                next_sequence + 3,
-                1,
-                true,
-            )),
-            Step::BumpEpoch(_) => {
-                self.assert_rejected(sequenced_batch((producer, epoch + 1), 1, 1, true));
-                self.send((producer, epoch + 1), 0, 2, state.open.is_some());
+            Step::SkipSequence(_) => {
+                self.assert_rejected(sequenced_batch(producer, epoch, next_sequence + 3, 1, true))
             }
-            _ if epoch > 0 => self.assert_rejected(sequenced_batch(
-                (producer, epoch - 1),
-                next_sequence,
-                1,
-                true,
-            )),
+            Step::BumpEpoch(_) => {
+                self.assert_rejected(sequenced_batch(producer, epoch + 1, 1, 1, true));
+                self.send(producer, epoch + 1, 0, 2, state.open.is_some());
+            }
+            _ if epoch > 0 => {
+                self.assert_rejected(sequenced_batch(producer, epoch - 1, next_sequence, 1, true))
+            }
             _ => {}
         }
     }
@@ -317,7 +311,7 @@ impl Run {
             .map(|&(first, base, last)| {
                 let count = usize::try_from(last - base + 1).unwrap();
                 (
-                    sequenced_batch((producer, state.epoch), first, count, true),
+                    sequenced_batch(producer, state.epoch, first, count, true),
                     (base, last, true),
                 )
             })
@@ -328,7 +322,7 @@ impl Run {
         // Only the last five batches are detected as duplicates.
         if let Some(&(first, base, last)) = state.batches.iter().rev().nth(5) {
             let count = usize::try_from(last - base + 1).unwrap();
-            self.assert_rejected(sequenced_batch((producer, state.epoch), first, count, true));
+            self.assert_rejected(sequenced_batch(producer, state.epoch, first, count, true));
         }
     }
 

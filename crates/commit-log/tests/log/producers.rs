@@ -14,7 +14,8 @@ pub(crate) const EPOCH: LeaderEpoch = LeaderEpoch(0);
 
 /// Builds a batch of `count` records that starts at `sequence`.
 pub(crate) fn sequenced_batch(
-    (producer, epoch): (i64, i16),
+    producer: i64,
+    epoch: i16,
     sequence: i32,
     count: usize,
     transactional: bool,
@@ -68,22 +69,21 @@ fn expect_rejection(
 fn duplicate_returns_its_original_offsets_and_is_not_written() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let identity = (1, 0);
     let first = append(
         &mut log,
-        vec![batch_of(&[b"x"]), sequenced_batch(identity, 0, 3, false)],
+        vec![batch_of(&[b"x"]), sequenced_batch(1, 0, 0, 3, false)],
     );
     assert_eq!(first.unwrap(), [(0, 0, false), (1, 3, false)]);
     // The batch is not flushed yet, so the caller must wait for a duplicate's offsets as for new
     // ones.
     assert_eq!(log.flushed_end(), Offset(0));
-    let retried = append(&mut log, vec![sequenced_batch(identity, 0, 3, false)]);
+    let retried = append(&mut log, vec![sequenced_batch(1, 0, 0, 3, false)]);
     assert_eq!(retried.unwrap(), [(1, 3, true)]);
     assert_eq!(log.log_end(), Offset(4));
     let mixed = vec![
-        sequenced_batch(identity, 3, 2, false),
-        sequenced_batch(identity, 0, 3, false),
-        sequenced_batch(identity, 3, 2, false),
+        sequenced_batch(1, 0, 3, 2, false),
+        sequenced_batch(1, 0, 0, 3, false),
+        sequenced_batch(1, 0, 3, 2, false),
         batch_of(&[b"y"]),
     ];
     let offsets = append(&mut log, mixed).unwrap();
@@ -101,11 +101,10 @@ fn snapshot_older_than_deleted_batches_rejects_no_producer() {
     let mut rig = Rig::new();
     rig.config.retention_bytes = Some(0);
     let mut log = rig.fresh();
-    let identity = (1, 0);
-    append(&mut log, vec![sequenced_batch(identity, 0, 1, false)]).unwrap();
+    append(&mut log, vec![sequenced_batch(1, 0, 0, 1, false)]).unwrap();
     let point = log.close().unwrap().0;
     let (mut log, _) = rig.open(point, true).unwrap();
-    append(&mut log, vec![sequenced_batch(identity, 1, 1, false)]).unwrap();
+    append(&mut log, vec![sequenced_batch(1, 0, 1, 1, false)]).unwrap();
     flush(&mut log);
     let end = log.log_end();
     let retained = log.apply_retention(end, NOW).unwrap().unwrap();
@@ -121,7 +120,7 @@ fn snapshot_older_than_deleted_batches_rejects_no_producer() {
     rig.log_start = Some(end);
     let (mut log, _) = rig.open(point, false).unwrap();
     log.assign_epoch(EPOCH, end).unwrap();
-    let offsets = append(&mut log, vec![sequenced_batch(identity, 2, 1, false)]).unwrap();
+    let offsets = append(&mut log, vec![sequenced_batch(1, 0, 2, 1, false)]).unwrap();
     assert_eq!(offsets, [(end.0, end.0, false)]);
 }
 
@@ -129,12 +128,11 @@ fn snapshot_older_than_deleted_batches_rejects_no_producer() {
 fn rejected_batch_fails_the_whole_append_before_any_write() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let identity = (1, 0);
-    append(&mut log, vec![sequenced_batch(identity, 0, 3, false)]).unwrap();
+    append(&mut log, vec![sequenced_batch(1, 0, 0, 3, false)]).unwrap();
     let before = fs::read(&rig.segments()[&0]).unwrap();
     let batches = vec![
-        sequenced_batch((2, 0), 0, 1, false),
-        sequenced_batch(identity, 4, 1, false),
+        sequenced_batch(2, 0, 0, 1, false),
+        sequenced_batch(1, 0, 4, 1, false),
     ];
     let groups: Vec<&[RecordBatch]> = batches.chunks(1).collect();
     let errors = log.validate_producer_batches(&groups, NOW);
@@ -149,7 +147,7 @@ fn rejected_batch_fails_the_whole_append_before_any_write() {
     assert_eq!(fs::read(&rig.segments()[&0]).unwrap(), before);
     // The valid batch in the rejected append must not have changed the producer state either.
     assert_eq!(
-        append(&mut log, vec![sequenced_batch((2, 0), 9, 1, false)]).unwrap(),
+        append(&mut log, vec![sequenced_batch(2, 0, 9, 1, false)]).unwrap(),
         [(3, 3, false)]
     );
 }
@@ -158,16 +156,15 @@ fn rejected_batch_fails_the_whole_append_before_any_write() {
 fn rejected_group_does_not_affect_other_groups() {
     let rig = Rig::new();
     let mut log = rig.fresh();
-    let identity = (1, 0);
     let groups = [
-        vec![sequenced_batch(identity, 0, 2, false)],
+        vec![sequenced_batch(1, 0, 0, 2, false)],
         vec![
-            sequenced_batch((2, 0), 0, 1, false),
-            sequenced_batch(identity, 9, 1, false),
+            sequenced_batch(2, 0, 0, 1, false),
+            sequenced_batch(1, 0, 9, 1, false),
         ],
         vec![
-            sequenced_batch(identity, 2, 1, false),
-            sequenced_batch((2, 0), 5, 1, false),
+            sequenced_batch(1, 0, 2, 1, false),
+            sequenced_batch(2, 0, 5, 1, false),
         ],
         vec![batch_of(&[b"plain"])],
     ];
@@ -221,7 +218,7 @@ fn producers_expire_by_the_clock_of_the_log_and_not_of_their_records() {
     let mut log = rig.fresh();
     let later = |ms: i64| trimaran_types::Timestamp(NOW.0 * 2 + ms);
     let send = |log: &mut Log, producer: i64, sequence: i32, at: i64| {
-        let batches = vec![sequenced_batch((producer, 0), sequence, 1, false)];
+        let batches = vec![sequenced_batch(producer, 0, sequence, 1, false)];
         log.append_as_leader(batches, EPOCH, later(at))
             .unwrap()
             .batches[0]
@@ -248,7 +245,7 @@ fn short_expiration_is_enforced_on_leader_and_coordinator_appends() {
         let mut log = rig.fresh();
         // The first expiration check runs on the second append, and the next one two seconds later.
         for (producer, sequence, at) in [(1, 0, 0), (2, 0, 1_500), (2, 1, 3_000), (2, 2, 3_600)] {
-            let batches = vec![sequenced_batch((producer, 0), sequence, 1, false)];
+            let batches = vec![sequenced_batch(producer, 0, sequence, 1, false)];
             let now = trimaran_types::Timestamp(NOW.0 + at);
             append(&mut log, batches, EPOCH, now).unwrap();
         }
@@ -262,7 +259,7 @@ fn short_expiration_is_enforced_on_leader_and_coordinator_appends() {
 fn roll_without_snapshot(kind: std::io::ErrorKind) -> (Rig, Log) {
     let (rig, faults) = Rig::faulty();
     let mut log = rig.fresh();
-    append(&mut log, vec![sequenced_batch((1, 0), 0, 1, false)]).unwrap();
+    append(&mut log, vec![sequenced_batch(1, 0, 0, 1, false)]).unwrap();
     *faults.snapshots.lock().unwrap() = Some(kind);
     while rig.segments().len() == 1 {
         rig.fill(&mut log, 1, 400);
@@ -276,7 +273,7 @@ fn failed_snapshot_write_fails_the_directory_unless_the_disk_is_full() {
     log.close()
         .expect("a full disk does not fail the directory");
     let (rig, mut log) = roll_without_snapshot(std::io::ErrorKind::Other);
-    let rejected = log.append_as_leader(vec![sequenced_batch((1, 0), 1, 1, false)], EPOCH, NOW);
+    let rejected = log.append_as_leader(vec![sequenced_batch(1, 0, 1, 1, false)], EPOCH, NOW);
     assert!(
         matches!(rejected, Err(AppendError::DirFailed(_))),
         "{rejected:?}"
@@ -293,22 +290,21 @@ fn bounded_duplicate_search_covers_recent_batches() {
         ..rig.config
     };
     let mut log = rig.fresh();
-    let identity = (1, 0);
     // Append more batches than the search reads, followed by the producer's recent ones.
     for _ in 0..50 {
         append(&mut log, vec![batch_of(&[b"x"]); 2001]).unwrap();
     }
     for n in 0..3 {
-        append(&mut log, vec![sequenced_batch(identity, n, 1, false)]).unwrap();
+        append(&mut log, vec![sequenced_batch(1, 0, n, 1, false)]).unwrap();
         append(&mut log, vec![batch_of(&[b"x"]); 20_000]).unwrap();
     }
     let last = log.log_end().0;
-    append(&mut log, vec![sequenced_batch(identity, 3, 1, false)]).unwrap();
+    append(&mut log, vec![sequenced_batch(1, 0, 3, 1, false)]).unwrap();
     let end = log.close().unwrap();
     let (mut log, _) = rig.open(end.0, true).unwrap();
     for n in [2, 1, 0] {
         let at = last - i64::from(3 - n) * 20_001;
-        let offsets = append(&mut log, vec![sequenced_batch(identity, n, 1, false)]).unwrap();
+        let offsets = append(&mut log, vec![sequenced_batch(1, 0, n, 1, false)]).unwrap();
         assert_eq!(offsets, [(at, at, true)], "batch {n}");
     }
     assert_eq!(log.log_end(), end);
@@ -318,8 +314,7 @@ fn bounded_duplicate_search_covers_recent_batches() {
 /// like any other read.
 #[test]
 fn duplicate_is_never_resolved_from_a_corrupt_batch() {
-    let identity = (1, 0);
-    let batch_bytes = sequenced_batch(identity, 0, 1, false).bytes().len();
+    let batch_bytes = sequenced_batch(1, 0, 0, 1, false).bytes().len();
     // Either drop the bytes from inside the header of batch 1 to the same position in batch 2, or
     // flip a bit that the checksum of batch 2 covers.
     let corrupt = |bytes: &mut Vec<u8>, drops_bytes: bool| {
@@ -333,11 +328,7 @@ fn duplicate_is_never_resolved_from_a_corrupt_batch() {
         let rig = Rig::new();
         let mut log = rig.fresh();
         for sequence in 0..4 {
-            append(
-                &mut log,
-                vec![sequenced_batch(identity, sequence, 1, false)],
-            )
-            .unwrap();
+            append(&mut log, vec![sequenced_batch(1, 0, sequence, 1, false)]).unwrap();
         }
         let end = log.close().unwrap();
         for is_corrupt in [false, true] {
@@ -349,7 +340,7 @@ fn duplicate_is_never_resolved_from_a_corrupt_batch() {
                 corrupt(&mut bytes, drops_bytes);
                 fs::write(path, bytes).unwrap();
             }
-            let retried = append(&mut log, vec![sequenced_batch(identity, 2, 1, false)]);
+            let retried = append(&mut log, vec![sequenced_batch(1, 0, 2, 1, false)]);
             if is_corrupt {
                 let (_, cause) = expect_rejection(retried);
                 let is_rejected = matches!(cause, ProducerStateError::OutOfOrderSequence { .. });

@@ -43,7 +43,7 @@ fn roll_writes_the_transaction_index_on_a_full_disk() {
     std::fs::write(rig.root.path().join(RESERVED), [1; 65_536]).unwrap();
     let context = rig.context();
     let mut log = log_in(&context, &rig.dir(), &rig.config);
-    append(&mut log, vec![sequenced_batch((1, 0), 0, 1, true)]).unwrap();
+    append(&mut log, vec![sequenced_batch(1, 0, 0, 1, true)]).unwrap();
     let marker = end_marker((1, 0), TransactionEnd::Abort);
     log.append_as_coordinator(vec![marker], EPOCH, NOW).unwrap();
     flush(&mut log);

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use trimaran_types::TopicId;
 use uuid::Uuid;
 
-use super::{AssignedTopic, AssignorName, MemberSpec, assign};
+use super::{AssignorName, MemberSpec, TopicToAssign, assign};
 use crate::MemberId;
 use crate::records::Partitions;
 
@@ -28,8 +28,8 @@ fn test_member(number: usize, topics: &[usize]) -> TestMember {
     }
 }
 
-fn topics(counts: &[usize]) -> Vec<AssignedTopic<'static>> {
-    let topic = |(index, count): (usize, &usize)| AssignedTopic {
+fn topics(counts: &[usize]) -> Vec<TopicToAssign<'static>> {
+    let topic = |(index, count): (usize, &usize)| TopicToAssign {
         topic_id: TopicId::from_uuid(Uuid::from_u128(index as u128 + 1)),
         partitions: (0..*count)
             .map(|number| vec![["r0", "r1", "r2"][number % 3]])
@@ -41,7 +41,7 @@ fn topics(counts: &[usize]) -> Vec<AssignedTopic<'static>> {
 /// Runs the assignor, updates each member's target and returns the number of moved partitions.
 fn reassign(
     assignor: AssignorName,
-    topics: &[AssignedTopic<'_>],
+    topics: &[TopicToAssign<'_>],
     specs: &mut [TestMember],
 ) -> usize {
     let candidates: Vec<MemberSpec<'_>> = specs
@@ -68,7 +68,7 @@ fn counts(specs: &[TestMember]) -> Vec<usize> {
 }
 
 /// Returns how many partitions of `topic` each member has.
-fn topic_counts(topic: &AssignedTopic<'_>, specs: &[TestMember]) -> Vec<usize> {
+fn topic_counts(topic: &TopicToAssign<'_>, specs: &[TestMember]) -> Vec<usize> {
     let is_of_topic = |it: &&trimaran_types::TopicIdPartition| it.topic_id == topic.topic_id;
     specs
         .iter()

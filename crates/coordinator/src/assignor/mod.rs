@@ -48,7 +48,7 @@ impl AssignorName {
 
 /// A topic whose partitions are to be assigned.
 #[derive(Debug, Clone)]
-pub(crate) struct AssignedTopic<'a> {
+pub(crate) struct TopicToAssign<'a> {
     pub(crate) topic_id: TopicId,
     /// The replica racks of each partition, empty if they are unknown.
     pub(crate) partitions: Vec<Vec<&'a str>>,
@@ -69,7 +69,7 @@ pub(crate) struct MemberSpec<'a> {
 /// Returns each member's target assignment, in the order of `members`.
 pub(crate) fn assign(
     assignor: AssignorName,
-    topics: &[AssignedTopic<'_>],
+    topics: &[TopicToAssign<'_>],
     members: &[MemberSpec<'_>],
 ) -> Vec<Partitions> {
     let owners = match assignor {

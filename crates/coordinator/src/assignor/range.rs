@@ -4,10 +4,10 @@
 //! restarts. Topics with the same subscribers and partition count are split identically, so a
 //! consumer can join their records.
 
-use super::{AssignedTopic, MemberSpec, subscribers};
+use super::{MemberSpec, TopicToAssign, subscribers};
 
 pub(super) fn owners(
-    topics: &[AssignedTopic<'_>],
+    topics: &[TopicToAssign<'_>],
     members: &[MemberSpec<'_>],
 ) -> Vec<Vec<Option<usize>>> {
     let mut order: Vec<usize> = (0..members.len()).collect();
@@ -19,7 +19,7 @@ pub(super) fn owners(
     for (position, index) in order.into_iter().enumerate() {
         rank[index] = position;
     }
-    let split_topic = |topic: &AssignedTopic<'_>, mut member_indexes: Vec<usize>| {
+    let split_topic = |topic: &TopicToAssign<'_>, mut member_indexes: Vec<usize>| {
         member_indexes.sort_by_key(|index| rank[*index]);
         ranges(topic.partitions.len(), &member_indexes)
     };

@@ -10,10 +10,10 @@
 
 use trimaran_types::{PartitionIndex, TopicIdPartition};
 
-use super::{AssignedTopic, MemberSpec, subscribers};
+use super::{MemberSpec, TopicToAssign, subscribers};
 
 pub(super) fn owners(
-    topics: &[AssignedTopic<'_>],
+    topics: &[TopicToAssign<'_>],
     members: &[MemberSpec<'_>],
 ) -> Vec<Vec<Option<usize>>> {
     let mut builder = AssignmentBuilder::from_previous_targets(topics, members);
@@ -26,7 +26,7 @@ pub(super) fn owners(
 
 /// An assignment under construction. Members and topics are identified by their indexes.
 struct AssignmentBuilder<'a> {
-    topics: &'a [AssignedTopic<'a>],
+    topics: &'a [TopicToAssign<'a>],
     members: &'a [MemberSpec<'a>],
     /// The subscribers of each topic.
     subscribers: Vec<Vec<usize>>,
@@ -38,7 +38,7 @@ struct AssignmentBuilder<'a> {
 
 impl<'a> AssignmentBuilder<'a> {
     fn from_previous_targets(
-        topics: &'a [AssignedTopic<'a>],
+        topics: &'a [TopicToAssign<'a>],
         members: &'a [MemberSpec<'a>],
     ) -> Self {
         let mut owners: Vec<_> = topics
@@ -165,7 +165,7 @@ impl<'a> AssignmentBuilder<'a> {
 /// Returns the partitions of `topic` in the member's previous target.
 fn previous_partitions<'a>(
     member: &MemberSpec<'a>,
-    topic: &AssignedTopic<'_>,
+    topic: &TopicToAssign<'_>,
 ) -> impl Iterator<Item = &'a TopicIdPartition> {
     let topic_id = topic.topic_id;
     let partition_at = |partition_index| TopicIdPartition {

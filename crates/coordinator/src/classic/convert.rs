@@ -3,7 +3,7 @@
 use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicPartition;
 
-use super::group::{ClassicGroup, ClassicMember, Phase};
+use super::group::{ClassicGroup, ClassicMember, RebalancePhase};
 use crate::consumer::{ConsumerGroup, CurrentAssignment, MemberMetadata};
 use crate::records::{
     GroupEpoch, MemberSubscription, Partitions, Payload, decode_assignment, encode_assignment,
@@ -108,7 +108,7 @@ pub(crate) fn downgrade_to_classic(
         let epoch = current.map_or(0, |current| current.epoch.0);
         classic.generation = classic.generation.max(epoch);
     }
-    classic.phase = Phase::Stable;
+    classic.phase = RebalancePhase::Stable;
     classic.protocol = classic.elect_protocol();
     (!classic.members.is_empty()).then_some(classic)
 }

@@ -16,7 +16,7 @@ const REBALANCE_MS_MIN: u64 = 1_000;
 
 /// The rebalance phase of a classic group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum RebalancePhase {
     /// The group has no members.
     Empty,
     /// The group is waiting for members to join, and removes those that miss the deadline.
@@ -52,7 +52,7 @@ pub(crate) struct ClassicMember {
 /// A group whose leader computes the assignment.
 #[derive(Debug, Clone)]
 pub(crate) struct ClassicGroup {
-    pub(crate) phase: Phase,
+    pub(crate) phase: RebalancePhase,
     pub(crate) generation: i32,
     pub(crate) protocol_type: String,
     pub(crate) protocol: Option<String>,
@@ -65,7 +65,7 @@ pub(crate) struct ClassicGroup {
 impl ClassicGroup {
     pub(crate) fn new(protocol_type: &str) -> Self {
         Self {
-            phase: Phase::Empty,
+            phase: RebalancePhase::Empty,
             generation: 0,
             protocol_type: protocol_type.to_owned(),
             protocol: None,
@@ -95,9 +95,9 @@ impl ClassicGroup {
         };
         Self {
             phase: if value.members.is_empty() {
-                Phase::Empty
+                RebalancePhase::Empty
             } else {
-                Phase::Stable
+                RebalancePhase::Stable
             },
             generation: value.generation,
             protocol: value.protocol.clone(),
@@ -133,10 +133,10 @@ impl ClassicGroup {
 
     pub(crate) const fn state(&self) -> GroupState {
         match self.phase {
-            Phase::Empty => GroupState::Empty,
-            Phase::Joining { .. } => GroupState::PreparingRebalance,
-            Phase::Syncing => GroupState::CompletingRebalance,
-            Phase::Stable => GroupState::Stable,
+            RebalancePhase::Empty => GroupState::Empty,
+            RebalancePhase::Joining { .. } => GroupState::PreparingRebalance,
+            RebalancePhase::Syncing => GroupState::CompletingRebalance,
+            RebalancePhase::Stable => GroupState::Stable,
         }
     }
 

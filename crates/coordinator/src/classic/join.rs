@@ -1,8 +1,8 @@
 //! [`join`]: JoinGroup handling for classic groups.
 
-use super::group::{ClassicMember, Phase};
+use super::group::{ClassicMember, RebalancePhase};
 use super::messages::{ClassicJoin, ClassicResponse};
-use super::operation::GroupOperation;
+use super::operation::ClassicOperation;
 use super::rebalance::{complete_if_all_joined, rebalance};
 use crate::records::MemberSubscription;
 use crate::timers::Timer;
@@ -11,7 +11,7 @@ use crate::{CoordinatorSettings, GroupError, InstanceId, MemberId};
 /// Handles a JoinGroup request. Unless it is rejected, the response is sent once a generation has
 /// started.
 pub(crate) fn join(
-    step: &mut GroupOperation<'_, '_>,
+    step: &mut ClassicOperation<'_, '_>,
     request: &ClassicJoin,
 ) -> Result<(), GroupError> {
     let holder = request
@@ -65,7 +65,7 @@ pub(crate) fn check_session_timeout(
     })
 }
 
-fn check_group_size(step: &GroupOperation<'_, '_>, member: &MemberId) -> Result<(), GroupError> {
+fn check_group_size(step: &ClassicOperation<'_, '_>, member: &MemberId) -> Result<(), GroupError> {
     let limit = step.settings.group_size_max;
     let size = step.group.members.len() + step.group.pending_members.len();
     if size < limit || step.group.pending_members.contains(member) {
@@ -79,7 +79,7 @@ fn check_group_size(step: &GroupOperation<'_, '_>, member: &MemberId) -> Result<
 
 /// Handles a join that carries a member id.
 fn join_with_member_id(
-    step: &mut GroupOperation<'_, '_>,
+    step: &mut ClassicOperation<'_, '_>,
     request: &ClassicJoin,
     member: &MemberId,
     instance: Option<&InstanceId>,
@@ -96,10 +96,10 @@ fn join_with_member_id(
     let is_leader = step.group.leader.as_ref() == Some(member);
     match step.group.phase {
         // The member may have missed the response to its previous join.
-        Phase::Syncing if subscription_unchanged => {
+        RebalancePhase::Syncing if subscription_unchanged => {
             respond_immediately(step, request, member, true)
         }
-        Phase::Stable if subscription_unchanged && !is_leader => {
+        RebalancePhase::Stable if subscription_unchanged && !is_leader => {
             respond_immediately(step, request, member, false)
         }
         _ => await_next_generation(step, request, member),
@@ -108,7 +108,7 @@ fn join_with_member_id(
 }
 
 fn respond_immediately(
-    step: &mut GroupOperation<'_, '_>,
+    step: &mut ClassicOperation<'_, '_>,
     request: &ClassicJoin,
     member: &MemberId,
     with_members: bool,
@@ -120,7 +120,7 @@ fn respond_immediately(
 
 /// Adds a new member, if the group is not full.
 fn add_member(
-    step: &mut GroupOperation<'_, '_>,
+    step: &mut ClassicOperation<'_, '_>,
     request: &ClassicJoin,
     member: &MemberId,
 ) -> Result<(), GroupError> {
@@ -136,7 +136,7 @@ fn add_member(
 
 /// Holds the member's join until the next generation, which starts once all members have joined.
 fn await_next_generation(
-    step: &mut GroupOperation<'_, '_>,
+    step: &mut ClassicOperation<'_, '_>,
     request: &ClassicJoin,
     member: &MemberId,
 ) {
@@ -160,7 +160,7 @@ fn await_next_generation(
     };
     step.group.members.insert(member.clone(), joining);
     step.renew_session(member);
-    if let Phase::Joining {
+    if let RebalancePhase::Joining {
         open_until,
         deadline: give_up_at,
     } = &mut step.group.phase
@@ -188,7 +188,7 @@ fn same_topics(previous: &[u8], current: &[u8]) -> bool {
 /// Replaces a static member with its restarted instance. No rebalance is needed if its subscription
 /// is unchanged.
 fn replace_static_member(
-    step: &mut GroupOperation<'_, '_>,
+    step: &mut ClassicOperation<'_, '_>,
     request: &ClassicJoin,
     instance: &InstanceId,
     holder: &MemberId,
@@ -215,7 +215,7 @@ fn replace_static_member(
         step.group.leader = Some(member.clone());
     }
     let keeps_protocol = step.group.elect_protocol() == step.group.protocol;
-    if step.group.phase != Phase::Stable || !subscription_unchanged || !keeps_protocol {
+    if step.group.phase != RebalancePhase::Stable || !subscription_unchanged || !keeps_protocol {
         await_next_generation(step, request, member);
         return Ok(());
     }

@@ -1,13 +1,13 @@
 //! [`remove`]: members of a classic group leave or time out.
 
-use super::group::Phase;
-use super::operation::GroupOperation;
+use super::group::RebalancePhase;
+use super::operation::ClassicOperation;
 use super::rebalance::{complete_if_all_joined, rebalance};
 use crate::MemberId;
 use crate::timers::Timer;
 
 /// Removes members, and ids that were issued but not used yet. The remaining members have to rejoin.
-pub(crate) fn remove(step: &mut GroupOperation<'_, '_>, members: &[MemberId]) {
+pub(crate) fn remove(step: &mut ClassicOperation<'_, '_>, members: &[MemberId]) {
     let mut removed_any = false;
     for id in members {
         step.timers
@@ -20,8 +20,8 @@ pub(crate) fn remove(step: &mut GroupOperation<'_, '_>, members: &[MemberId]) {
         }
     }
     match step.group.phase {
-        Phase::Joining { .. } => complete_if_all_joined(step),
-        Phase::Syncing | Phase::Stable if removed_any => rebalance(step),
-        Phase::Empty | Phase::Syncing | Phase::Stable => {}
+        RebalancePhase::Joining { .. } => complete_if_all_joined(step),
+        RebalancePhase::Syncing | RebalancePhase::Stable if removed_any => rebalance(step),
+        RebalancePhase::Empty | RebalancePhase::Syncing | RebalancePhase::Stable => {}
     }
 }

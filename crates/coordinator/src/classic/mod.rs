@@ -27,7 +27,7 @@ pub use messages::{
     ClassicJoin, ClassicLeave, ClassicResponse, ClassicSender, ClassicSync, Completion, Join, Sync,
     WaiterId,
 };
-pub(crate) use operation::GroupOperation;
+pub(crate) use operation::ClassicOperation;
 pub(crate) use rebalance::{on_join_timeout, on_sync_timeout, rebalance_after_downgrade};
 pub(crate) use sender::{check_committer, heartbeat};
 pub(crate) use sync::sync;

@@ -1,4 +1,4 @@
-//! [`GroupOperation`]: the state that one operation on a classic group can access.
+//! [`ClassicOperation`]: the state that one operation on a classic group can access.
 
 use trimaran_types::{MonotonicTime, Timestamp};
 
@@ -10,7 +10,7 @@ use crate::timers::{Timer, Timers};
 use crate::{CoordinatorSettings, GroupError, GroupId, MemberId};
 
 /// An operation in progress on a classic group, with the state that it reads and changes.
-pub(crate) struct GroupOperation<'a, 'g> {
+pub(crate) struct ClassicOperation<'a, 'g> {
     pub(crate) id: &'a GroupId,
     pub(crate) group: &'a mut ClassicGroup,
     pub(crate) changes: &'a mut Changes<'g>,
@@ -21,7 +21,7 @@ pub(crate) struct GroupOperation<'a, 'g> {
     pub(crate) completions: &'a mut Vec<Completion>,
 }
 
-impl GroupOperation<'_, '_> {
+impl ClassicOperation<'_, '_> {
     pub(super) fn respond(
         &mut self,
         waiter: WaiterId,

@@ -1,15 +1,15 @@
 //! The rebalance of a classic group, which leads from one generation to the next.
 
-use super::group::Phase;
+use super::group::RebalancePhase;
 use super::leave::remove;
 use super::messages::ClassicResponse;
-use super::operation::GroupOperation;
+use super::operation::ClassicOperation;
 use crate::MemberId;
 use crate::timers::Timer;
 
 /// Starts a rebalance, which makes all members rejoin. An empty group first waits for the initial
 /// rebalance delay.
-pub(super) fn rebalance(step: &mut GroupOperation<'_, '_>) {
+pub(super) fn rebalance(step: &mut ClassicOperation<'_, '_>) {
     let error = step.rebalance_in_progress();
     for id in step.group.members.keys().cloned().collect::<Vec<_>>() {
         let syncing = step
@@ -22,12 +22,12 @@ pub(super) fn rebalance(step: &mut GroupOperation<'_, '_>) {
             step.renew_session(&id);
         }
     }
-    if step.group.phase == Phase::Syncing {
+    if step.group.phase == RebalancePhase::Syncing {
         // The leader has sent no assignments for this generation, so the stored ones will be two
         // generations old when the next one starts.
         step.group.clear_assignments();
     }
-    let is_new = step.group.phase == Phase::Empty;
+    let is_new = step.group.phase == RebalancePhase::Empty;
     let delay = if is_new {
         step.settings.classic_join_delay_ms
     } else {
@@ -35,7 +35,7 @@ pub(super) fn rebalance(step: &mut GroupOperation<'_, '_>) {
     };
     let give_up_at = step.now.plus_ms(step.group.rebalance_timeout_ms());
     let open_until = step.now.plus_ms(delay).min(give_up_at);
-    step.group.phase = Phase::Joining {
+    step.group.phase = RebalancePhase::Joining {
         open_until,
         deadline: give_up_at,
     };
@@ -49,7 +49,7 @@ pub(super) fn rebalance(step: &mut GroupOperation<'_, '_>) {
 /// Starts a rebalance of a group that was just converted from a consumer group. The group is
 /// persisted without members until the rebalance completes, so that after a crash no member
 /// continues with a partial assignment.
-pub(crate) fn rebalance_after_downgrade(step: &mut GroupOperation<'_, '_>) {
+pub(crate) fn rebalance_after_downgrade(step: &mut ClassicOperation<'_, '_>) {
     let members = std::mem::take(&mut step.group.members);
     step.persist();
     step.group.members = members;
@@ -57,8 +57,8 @@ pub(crate) fn rebalance_after_downgrade(step: &mut GroupOperation<'_, '_>) {
 }
 
 /// Starts the next generation if all members have joined.
-pub(super) fn complete_if_all_joined(step: &mut GroupOperation<'_, '_>) {
-    let Phase::Joining { open_until, .. } = step.group.phase else {
+pub(super) fn complete_if_all_joined(step: &mut ClassicOperation<'_, '_>) {
+    let RebalancePhase::Joining { open_until, .. } = step.group.phase else {
         return;
     };
     let all_joined = step.group.pending_members.is_empty()
@@ -73,8 +73,8 @@ pub(super) fn complete_if_all_joined(step: &mut GroupOperation<'_, '_>) {
 }
 
 /// Handles the expiry of the rebalance timeout or of the initial rebalance delay.
-pub(crate) fn on_join_timeout(step: &mut GroupOperation<'_, '_>) {
-    let Phase::Joining {
+pub(crate) fn on_join_timeout(step: &mut ClassicOperation<'_, '_>) {
+    let RebalancePhase::Joining {
         deadline: give_up_at,
         ..
     } = step.group.phase
@@ -92,7 +92,7 @@ pub(crate) fn on_join_timeout(step: &mut GroupOperation<'_, '_>) {
 
 /// Starts a generation with the members that have joined. Static members that have not joined
 /// remain until their sessions expire.
-fn begin_generation(step: &mut GroupOperation<'_, '_>) {
+fn begin_generation(step: &mut ClassicOperation<'_, '_>) {
     let absent: Vec<MemberId> = step
         .group
         .members
@@ -119,7 +119,7 @@ fn begin_generation(step: &mut GroupOperation<'_, '_>) {
         } else {
             // No joined member can lead. Wait until the static members rejoin or their sessions
             // expire.
-            step.group.phase = Phase::Joining {
+            step.group.phase = RebalancePhase::Joining {
                 open_until: step.now,
                 deadline: timeout,
             };
@@ -138,7 +138,7 @@ fn begin_generation(step: &mut GroupOperation<'_, '_>) {
     step.group.generation = step.group.generation.saturating_add(1);
     step.changes.count_rebalance();
     step.group.protocol = step.group.elect_protocol();
-    step.group.phase = Phase::Syncing;
+    step.group.phase = RebalancePhase::Syncing;
     step.timers.clear(&Timer::JoinPhase(step.id.clone()));
     step.timers.set(Timer::SyncPhase(step.id.clone()), timeout);
     for member in step.group.members.values_mut() {
@@ -158,10 +158,10 @@ fn begin_generation(step: &mut GroupOperation<'_, '_>) {
     }
 }
 
-fn become_empty(step: &mut GroupOperation<'_, '_>) {
+fn become_empty(step: &mut ClassicOperation<'_, '_>) {
     step.group.generation = step.group.generation.saturating_add(1);
     step.changes.count_rebalance();
-    step.group.phase = Phase::Empty;
+    step.group.phase = RebalancePhase::Empty;
     step.group.protocol = None;
     step.group.leader = None;
     step.timers.clear(&Timer::JoinPhase(step.id.clone()));
@@ -169,7 +169,7 @@ fn become_empty(step: &mut GroupOperation<'_, '_>) {
 }
 
 /// Removes the members that have not sent SyncGroup in time.
-pub(crate) fn on_sync_timeout(step: &mut GroupOperation<'_, '_>) {
+pub(crate) fn on_sync_timeout(step: &mut ClassicOperation<'_, '_>) {
     let unsynced: Vec<MemberId> = step
         .group
         .members
@@ -177,7 +177,11 @@ pub(crate) fn on_sync_timeout(step: &mut GroupOperation<'_, '_>) {
         .filter(|(_, member)| !member.synced)
         .map(|(id, _)| id.clone())
         .collect();
-    if matches!(step.group.phase, Phase::Syncing | Phase::Stable) && !unsynced.is_empty() {
+    if matches!(
+        step.group.phase,
+        RebalancePhase::Syncing | RebalancePhase::Stable
+    ) && !unsynced.is_empty()
+    {
         remove(step, &unsynced);
     }
 }

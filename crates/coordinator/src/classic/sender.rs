@@ -1,22 +1,22 @@
 //! Validation of a request's member id and generation, for heartbeats, syncs and commits.
 
-use super::group::{ClassicGroup, Phase};
+use super::group::{ClassicGroup, RebalancePhase};
 use super::messages::ClassicSender;
-use super::operation::GroupOperation;
+use super::operation::ClassicOperation;
 use crate::{GroupError, GroupId, InstanceId, MemberId, instance};
 
 /// Handles a heartbeat by renewing the member's session. Returns an error if the member must
 /// rejoin.
 pub(crate) fn heartbeat(
-    step: &mut GroupOperation<'_, '_>,
+    step: &mut ClassicOperation<'_, '_>,
     sender: &ClassicSender,
 ) -> Result<(), GroupError> {
     step.check_sender(sender)?;
     step.renew_session(&sender.member);
     match step.group.phase {
-        Phase::Empty => Err(step.unknown_member(&sender.member)),
-        Phase::Joining { .. } => Err(step.rebalance_in_progress()),
-        Phase::Syncing | Phase::Stable => Ok(()),
+        RebalancePhase::Empty => Err(step.unknown_member(&sender.member)),
+        RebalancePhase::Joining { .. } => Err(step.rebalance_in_progress()),
+        RebalancePhase::Syncing | RebalancePhase::Stable => Ok(()),
     }
 }
 
@@ -29,12 +29,12 @@ pub(crate) fn check_committer(
 ) -> Result<(), GroupError> {
     group.check_sender(id, sender)?;
     match group.phase {
-        Phase::Syncing => Err(GroupError::RebalanceInProgress { group: id.clone() }),
-        Phase::Empty | Phase::Joining { .. } | Phase::Stable => Ok(()),
+        RebalancePhase::Syncing => Err(GroupError::RebalanceInProgress { group: id.clone() }),
+        RebalancePhase::Empty | RebalancePhase::Joining { .. } | RebalancePhase::Stable => Ok(()),
     }
 }
 
-impl GroupOperation<'_, '_> {
+impl ClassicOperation<'_, '_> {
     pub(super) fn check_sender(&self, sender: &ClassicSender) -> Result<(), GroupError> {
         self.group.check_sender(self.id, sender)
     }

@@ -1,15 +1,15 @@
 //! [`sync`]: SyncGroup handling for classic groups.
 
-use super::group::Phase;
+use super::group::RebalancePhase;
 use super::messages::{ClassicResponse, ClassicSync};
-use super::operation::GroupOperation;
+use super::operation::ClassicOperation;
 use crate::GroupError;
 use crate::timers::Timer;
 
 /// Handles a SyncGroup request. Unless it is rejected, the response is sent once the leader has
 /// submitted the assignment.
 pub(crate) fn sync(
-    step: &mut GroupOperation<'_, '_>,
+    step: &mut ClassicOperation<'_, '_>,
     request: &ClassicSync,
 ) -> Result<(), GroupError> {
     let id = &request.sender.member;
@@ -27,9 +27,9 @@ pub(crate) fn sync(
         });
     }
     match step.group.phase {
-        Phase::Empty => return Err(step.unknown_member(id)),
-        Phase::Joining { .. } => return Err(step.rebalance_in_progress()),
-        Phase::Syncing | Phase::Stable => {}
+        RebalancePhase::Empty => return Err(step.unknown_member(id)),
+        RebalancePhase::Joining { .. } => return Err(step.rebalance_in_progress()),
+        RebalancePhase::Syncing | RebalancePhase::Stable => {}
     }
     let error = step.rebalance_in_progress();
     let previous_waiter = step.group.members.get_mut(id).and_then(|member| {
@@ -39,7 +39,7 @@ pub(crate) fn sync(
     if let Some(previous_waiter) = previous_waiter {
         step.respond(previous_waiter, Err(error));
     }
-    if step.group.phase == Phase::Syncing && step.group.leader.as_ref() == Some(id) {
+    if step.group.phase == RebalancePhase::Syncing && step.group.leader.as_ref() == Some(id) {
         // A member that the leader omits must not keep the assignment of an earlier generation.
         step.group.clear_assignments();
         for (member, assignment) in &request.assignments {
@@ -47,10 +47,10 @@ pub(crate) fn sync(
                 member.assignment.clone_from(assignment);
             }
         }
-        step.group.phase = Phase::Stable;
+        step.group.phase = RebalancePhase::Stable;
         step.persist();
     }
-    if step.group.phase == Phase::Stable {
+    if step.group.phase == RebalancePhase::Stable {
         complete_pending_syncs(step);
     } else {
         step.renew_session(id);
@@ -58,7 +58,7 @@ pub(crate) fn sync(
     Ok(())
 }
 
-fn complete_pending_syncs(step: &mut GroupOperation<'_, '_>) {
+fn complete_pending_syncs(step: &mut ClassicOperation<'_, '_>) {
     for id in step.group.members.keys().cloned().collect::<Vec<_>>() {
         let waiter = step
             .group

@@ -6,7 +6,7 @@ use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_types::{BrokerId, TopicId};
 
 use super::ConsumerGroup;
-use crate::assignor::{AssignedTopic, MemberSpec, assign};
+use crate::assignor::{MemberSpec, TopicToAssign, assign};
 use crate::groups::Changes;
 use crate::records::{GroupEpoch, Partitions, Payload, SubscribedTopic, SubscribedTopics};
 use crate::{AssignorName, Context, GroupId, MemberId, Subscription};
@@ -111,7 +111,7 @@ fn new_targets(group: &ConsumerGroup, image: &MetadataImage) -> Vec<(MemberId, P
 
 /// The topics to assign, and for each subscription the indexes of its topics.
 struct SubscriptionIndex<'a> {
-    topics: Vec<AssignedTopic<'a>>,
+    topics: Vec<TopicToAssign<'a>>,
     subscriptions: Vec<(&'a Subscription, Vec<usize>)>,
 }
 
@@ -148,7 +148,7 @@ fn assigned_topic<'a>(
     topic: &TopicImage,
     image: &'a MetadataImage,
     with_racks: bool,
-) -> AssignedTopic<'a> {
+) -> TopicToAssign<'a> {
     let racks = |replicas: &[BrokerId]| {
         let rack = |broker| image.brokers.get(broker)?.rack.as_deref();
         replicas.iter().copied().filter_map(rack).collect()
@@ -163,7 +163,7 @@ fn assigned_topic<'a>(
             }
         })
         .collect();
-    AssignedTopic {
+    TopicToAssign {
         topic_id: topic.topic_id,
         partitions,
     }

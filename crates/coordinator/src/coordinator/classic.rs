@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use trimaran_types::MonotonicTime;
 
 use super::Coordinator;
-use crate::classic::{self, ClassicGroup, GroupOperation};
+use crate::classic::{self, ClassicGroup, ClassicOperation};
 use crate::groups::Changes;
 use crate::instance::check_instance;
 use crate::offsets::{CommitKind, delete_group_metadata};
@@ -135,12 +135,12 @@ impl Coordinator {
         &mut self,
         context: Context<'_>,
         id: &GroupId,
-        work: impl FnOnce(&mut GroupOperation<'_, '_>) -> Result<(), GroupError>,
+        work: impl FnOnce(&mut ClassicOperation<'_, '_>) -> Result<(), GroupError>,
     ) -> Result<Decision<()>, GroupError> {
         let mut changes = Changes::new(&mut self.groups);
         let mut completions = Vec::new();
         let unknown = || GroupError::UnknownGroup { group: id.clone() };
-        let mut step = GroupOperation {
+        let mut step = ClassicOperation {
             id,
             group: self.classic.get_mut(id).ok_or_else(unknown)?,
             changes: &mut changes,

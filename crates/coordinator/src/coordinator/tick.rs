@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use trimaran_types::MonotonicTime;
 
 use super::Coordinator;
-use crate::classic::{self, GroupOperation};
+use crate::classic::{self, ClassicOperation};
 use crate::groups::Changes;
 use crate::timers::Timer;
 use crate::{Context, Decision, GroupId, MemberId, consumer, offsets};
@@ -14,7 +14,7 @@ use crate::{Context, Decision, GroupId, MemberId, consumer, offsets};
 const TIMERS_MAX: usize = 1_000;
 
 /// The handler of a classic group's join or sync timeout.
-type TimeoutHandler = fn(&mut GroupOperation<'_, '_>);
+type TimeoutHandler = fn(&mut ClassicOperation<'_, '_>);
 
 /// The timers that have expired.
 #[derive(Default)]
@@ -120,7 +120,7 @@ impl Coordinator {
         &mut self,
         context: Context<'_>,
         group: &GroupId,
-        action: impl FnOnce(&mut GroupOperation<'_, '_>),
+        action: impl FnOnce(&mut ClassicOperation<'_, '_>),
     ) -> Decision<()> {
         let result = self.with_classic_group(context, group, |step| {
             action(step);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use trimaran_types::{Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
 
 use super::progress::{Delivery, Position, raise};
-use super::{ConsumerProgress, DeliveryId, PartitionOffsets};
+use super::{ConsumerProgress, DeliveryId, OffsetsByPartition};
 use crate::OffsetRange;
 
 type Stored<T> = Vec<(TopicId, PartitionIndex, T)>;
@@ -170,8 +170,8 @@ impl ConsumerProgress {
         let Some((checkpoint, written_at)) = self.restored.take() else {
             return;
         };
-        let processed: PartitionOffsets = decode(&checkpoint.positions).collect();
-        let mut delivered: PartitionOffsets =
+        let processed: OffsetsByPartition = decode(&checkpoint.positions).collect();
+        let mut delivered: OffsetsByPartition =
             checkpoint.delivered.iter().flat_map(decode).collect();
         for (id, position) in &mut self.positions {
             let (processed, delivered) = (processed.get(id).copied(), delivered.remove(id));

@@ -21,7 +21,7 @@ enum Stage {
     Start(ReadKind),
     Deliver(ReadAttempt, Offset, Option<Offset>),
     Write(ReadAttempt, OffsetRange, DeliveryId),
-    Judge(DeliveryId, Verdict),
+    Judge(DeliveryId, DeliveryVerdict),
     Commit(Option<DeliveryId>),
 }
 
@@ -128,7 +128,7 @@ impl World {
         all.extend(
             self.progress
                 .pending_verdict()
-                .map(|id| self.after(|it| it.progress.judge(id, Verdict::Overdue))),
+                .map(|id| self.after(|it| it.progress.judge(id, DeliveryVerdict::Overdue))),
         );
         let requests = self
             .messages
@@ -178,9 +178,9 @@ impl World {
                 }
                 // A proxy may swallow a response, but a plain poll needs its connection to close then.
                 let verdict = if is_awaited || attempt.kind != ReadKind::Plain {
-                    Verdict::Written
+                    DeliveryVerdict::Written
                 } else {
-                    Verdict::Lost
+                    DeliveryVerdict::Lost
                 };
                 (token == attempt.id && attempt.kind.needs_verdict())
                     .then_some(Stage::Judge(token, verdict))

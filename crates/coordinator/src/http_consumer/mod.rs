@@ -35,7 +35,7 @@ pub use progress::ConsumerProgress;
 use crate::OffsetRange;
 
 /// An offset for each of some partitions.
-pub type PartitionOffsets = BTreeMap<TopicIdPartition, Offset>;
+pub type OffsetsByPartition = BTreeMap<TopicIdPartition, Offset>;
 /// The offsets that one response covers.
 pub type DeliveryRanges = BTreeMap<TopicIdPartition, OffsetRange>;
 
@@ -108,7 +108,7 @@ pub struct ReadAttempt {
 
 /// What became of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum DeliveryVerdict {
     /// All of it was written to the client's open connection.
     Written,
     /// The client cannot have all of it.

@@ -6,8 +6,8 @@ use trimaran_types::{Offset, Timestamp, TopicIdPartition};
 
 use super::numbers::{Continuation, PollNumbers};
 use super::{
-    Checkpoint, CheckpointDue, DeliveryId, DeliveryRanges, PartitionOffsets, ReadAttempt,
-    ReadError, ReadKind, UnknownDeliveries, Verdict,
+    Checkpoint, CheckpointDue, DeliveryId, DeliveryRanges, DeliveryVerdict, OffsetsByPartition,
+    ReadAttempt, ReadError, ReadKind, UnknownDeliveries,
 };
 
 /// The most unconfirmed deliveries. A client with tokens has one for each copy of its request.
@@ -70,7 +70,7 @@ pub struct ConsumerProgress {
     pub(super) numbers: PollNumbers,
     /// The ends of records that the client may have, but that no position covers any more. The next
     /// commit without offsets fails unless the group has committed them.
-    pub(super) uncovered: PartitionOffsets,
+    pub(super) uncovered: OffsetsByPartition,
     /// The id of the last commit that failed for that reason, and the partition. Its retries fail too.
     pub(super) reported: Option<(u64, TopicIdPartition)>,
     /// Whether automatic commits are off, or the client has sent a commit without offsets.
@@ -155,7 +155,7 @@ impl ConsumerProgress {
     /// Acknowledges the last poll of a client that stops reading.
     pub fn stop(&mut self) {
         if let Some(id) = self.pending_verdict() {
-            self.judge(id, Verdict::Overdue);
+            self.judge(id, DeliveryVerdict::Overdue);
         }
         // A plain poll cannot fail without a pending verdict.
         let _ = self.start(NO_READ);
@@ -272,12 +272,12 @@ impl ConsumerProgress {
     }
 
     /// Applies a verdict. One that is repeated, or arrives after the next read, has no effect.
-    pub fn judge(&mut self, id: DeliveryId, verdict: Verdict) {
+    pub fn judge(&mut self, id: DeliveryId, verdict: DeliveryVerdict) {
         let index = self
             .deliveries
             .iter()
             .position(|it| it.id == id && it.needs_verdict);
-        if verdict == Verdict::Lost
+        if verdict == DeliveryVerdict::Lost
             && let Some(reader) = self
                 .reader
                 .as_mut()
@@ -287,20 +287,20 @@ impl ConsumerProgress {
         }
         let Some(index) = index else { return };
         match verdict {
-            Verdict::Written => {
+            DeliveryVerdict::Written => {
                 self.confirm(id);
             }
-            Verdict::Lost => {
+            DeliveryVerdict::Lost => {
                 self.deliveries.remove(index);
             }
-            Verdict::Overdue => {
+            DeliveryVerdict::Overdue => {
                 self.deliveries[index].is_overdue = true;
                 for (id, range) in &self.deliveries[index].ranges {
                     raise(&mut self.uncovered, *id, range.end);
                 }
             }
         }
-        if verdict != Verdict::Lost {
+        if verdict != DeliveryVerdict::Lost {
             self.numbers.record_response(true);
         }
         self.deliveries_changed(CheckpointDue::Soon);
@@ -440,7 +440,7 @@ impl ConsumerProgress {
     }
 
     /// Returns the offsets for an automatic commit.
-    pub fn uncommitted_processed(&self) -> PartitionOffsets {
+    pub fn uncommitted_processed(&self) -> OffsetsByPartition {
         let changed = self
             .positions
             .iter()
@@ -458,7 +458,7 @@ impl ConsumerProgress {
     pub fn begin_commit(
         &mut self,
         token: Option<DeliveryId>,
-    ) -> Result<PartitionOffsets, UnknownDeliveries> {
+    ) -> Result<OffsetsByPartition, UnknownDeliveries> {
         (self.commits_manually, self.due) = (true, CheckpointDue::Now);
         match token {
             Some(token) if !self.confirm(token) => Err(UnknownDeliveries::UnknownToken),
@@ -513,7 +513,7 @@ impl ConsumerProgress {
     }
 }
 
-pub(super) fn raise(offsets: &mut PartitionOffsets, id: TopicIdPartition, end: Offset) {
+pub(super) fn raise(offsets: &mut OffsetsByPartition, id: TopicIdPartition, end: Offset) {
     let known = offsets.entry(id).or_insert(end);
     *known = end.max(*known);
 }
@@ -546,7 +546,7 @@ mod tests {
                 [(id, OffsetRange::new(Offset(5), Offset(9)))].into(),
             )
             .unwrap();
-        progress.judge(attempt.id, Verdict::Written);
+        progress.judge(attempt.id, DeliveryVerdict::Written);
         for committed in [7, 20] {
             progress.record_commit(id, Offset(committed));
             assert_eq!(poll(&mut progress), Some(Offset(9)));

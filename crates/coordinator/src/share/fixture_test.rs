@@ -21,7 +21,7 @@ pub(super) const LEASE_MS: u32 = 1_000;
 pub(super) const RELEASE: Disposition = Disposition::Release { delay_ms: None };
 
 pub(super) const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
-pub(super) const LOCKS_MAX: &str = "share.partition.max.record.locks";
+pub(super) const LEASED_RECORDS_MAX: &str = "share.partition.max.record.locks";
 pub(super) const BACKOFF: &str = "share.retry.backoff.ms";
 pub(super) const BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
 pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
@@ -103,8 +103,8 @@ impl Queue {
 
     /// Reports the offsets of the log. A partition that the group has never read starts at the first.
     pub(super) fn observe(&mut self, log: Range<i64>) {
-        self.run(|groups, context, key| {
-            groups.observe(context, key, bounds(log), Some(Offset::ZERO));
+        self.run(|groups, context, (id, partition)| {
+            groups.observe(context, id, partition, bounds(log), Some(Offset::ZERO));
         });
     }
 
@@ -173,13 +173,15 @@ impl Queue {
     }
 
     pub(super) fn finish_dead_letters(&mut self, offsets: Range<i64>, are_stored: bool) {
-        self.run(|groups, context, key| {
-            groups.finish_dead_letters(context, key, &[range(offsets)], are_stored);
+        self.run(|groups, context, (id, partition)| {
+            groups.finish_dead_letters(context, id, partition, &[range(offsets)], are_stored);
         });
     }
 
     pub(super) fn requeue(&mut self, offset: i64) -> bool {
-        self.run(|groups, context, key| groups.requeue(context, key, Offset(offset)))
+        self.run(|groups, context, (id, partition)| {
+            groups.requeue(context, id, partition, Offset(offset))
+        })
     }
 
     /// Advances the clock, and runs the timers that are due.

@@ -147,7 +147,7 @@ impl ShareGroups {
                 && has_leader(context, *partition)
             {
                 let rules = Rules::new(context, &settings, *partition);
-                state.acquire(rules, (*partition, request), &mut remaining, &mut leases);
+                state.acquire(rules, *partition, request, &mut remaining, &mut leases);
             }
         }
         for partition in leases
@@ -217,12 +217,13 @@ impl ShareGroups {
     pub fn observe(
         &mut self,
         context: Context<'_>,
-        (id, partition): (&GroupId, TopicIdPartition),
+        id: &GroupId,
+        partition: TopicIdPartition,
         bounds: LogBounds,
         start: Option<Offset>,
     ) {
         if let Some(start) = start {
-            self.begin_reading(context, (id, partition), start.max(bounds.log_start));
+            self.begin_reading(context, id, partition, start.max(bounds.log_start));
         }
         self.update(context, id, partition, |state, rules| {
             state.observe(rules, bounds)
@@ -249,7 +250,7 @@ impl ShareGroups {
             }
         }
         for (id, partition) in added {
-            self.begin_reading(context, (&id, partition), Offset::ZERO);
+            self.begin_reading(context, &id, partition, Offset::ZERO);
         }
     }
 
@@ -257,7 +258,8 @@ impl ShareGroups {
     fn begin_reading(
         &mut self,
         context: Context<'_>,
-        (id, partition): (&GroupId, TopicIdPartition),
+        id: &GroupId,
+        partition: TopicIdPartition,
         start: Offset,
     ) {
         if let Some(group) = self.by_id.get_mut(id)
@@ -278,11 +280,12 @@ impl ShareGroups {
     pub fn seek(
         &mut self,
         context: Context<'_>,
-        key: (&GroupId, TopicIdPartition),
+        id: &GroupId,
+        partition: TopicIdPartition,
         offset: Offset,
     ) {
-        self.begin_reading(context, key, offset);
-        self.update(context, key.0, key.1, |state, _| state.reset(offset));
+        self.begin_reading(context, id, partition, offset);
+        self.update(context, id, partition, |state, _| state.reset(offset));
     }
 
     /// Returns the first records that wait for their dead letters, at most `records_max`.
@@ -302,7 +305,8 @@ impl ShareGroups {
     pub fn finish_dead_letters(
         &mut self,
         context: Context<'_>,
-        (group, partition): (&GroupId, TopicIdPartition),
+        group: &GroupId,
+        partition: TopicIdPartition,
         ranges: &[OffsetRange],
         are_stored: bool,
     ) {
@@ -318,7 +322,8 @@ impl ShareGroups {
     pub fn requeue(
         &mut self,
         context: Context<'_>,
-        (group, partition): (&GroupId, TopicIdPartition),
+        group: &GroupId,
+        partition: TopicIdPartition,
         offset: Offset,
     ) -> bool {
         let result = self.update(context, group, partition, |state, rules| {
@@ -358,7 +363,7 @@ impl ShareGroups {
             });
         }
         for (partition, offset) in offsets.iter().filter(|it| it.1 >= Offset::ZERO) {
-            self.seek(context, (id, *partition), *offset);
+            self.seek(context, id, *partition, *offset);
         }
         self.remove_partitions(id, |partition| cleared.contains(partition));
         Ok(())

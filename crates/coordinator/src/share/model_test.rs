@@ -13,8 +13,8 @@ use proptest::test_runner::RngSeed;
 use trimaran_types::{MonotonicTime, Offset};
 
 use super::fixture_test::{
-    BACKOFF, BACKOFF_MAX, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, LEASE_MS, LOCKS_MAX, Queue, RELEASE,
-    release_after,
+    BACKOFF, BACKOFF_MAX, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, LEASE_MS, LEASED_RECORDS_MAX, Queue,
+    RELEASE, release_after,
 };
 use super::{AcknowledgeError, DeadLetterCause, Disposition, Holder, RecordState, ShareTotals};
 use crate::test_world::{context, group};
@@ -253,7 +253,7 @@ impl History {
             BACKOFF_MS[0].to_string(),
             BACKOFF_MS[1].to_string(),
         ];
-        let names = [DELIVERY_LIMIT, LOCKS_MAX, BACKOFF, BACKOFF_MAX].into_iter();
+        let names = [DELIVERY_LIMIT, LEASED_RECORDS_MAX, BACKOFF, BACKOFF_MAX].into_iter();
         let mut settings: Vec<_> = names.zip(numbers.iter().map(String::as_str)).collect();
         settings.extend(has_dead_letter_topic.then_some((DEAD_LETTER_TOPIC, "dead")));
         let log = FIRST_OFFSET..FIRST_OFFSET + 100;

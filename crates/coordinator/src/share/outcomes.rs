@@ -14,7 +14,7 @@ const EXCEPTIONS_MAX: usize = 64;
 
 /// How a record ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum RecordOutcome {
     /// The worker of its only delivery accepted it.
     AcceptedAtOnce,
     AcceptedBy(Holder),
@@ -39,14 +39,16 @@ impl Outcomes {
     }
 
     /// Returns the outcome of a finished record, unless it has been forgotten.
-    pub(super) fn of(&self, offset: Offset) -> Option<Outcome> {
+    pub(super) fn of(&self, offset: Offset) -> Option<RecordOutcome> {
         match self
             .exceptions
             .iter()
             .rfind(|(it, _)| (it.first..it.end).contains(&offset))
         {
-            Some((_, holder)) => Some(holder.map_or(Outcome::GivenUp, Outcome::AcceptedBy)),
-            None => (offset >= self.known_from).then_some(Outcome::AcceptedAtOnce),
+            Some((_, holder)) => {
+                Some(holder.map_or(RecordOutcome::GivenUp, RecordOutcome::AcceptedBy))
+            }
+            None => (offset >= self.known_from).then_some(RecordOutcome::AcceptedAtOnce),
         }
     }
 

@@ -7,7 +7,7 @@ use trimaran_metadata::ShareGroupSettings;
 use trimaran_types::{MonotonicTime, Offset, Timestamp, TopicIdPartition};
 
 use super::messages::Losses;
-use super::outcomes::{Outcome, Outcomes};
+use super::outcomes::{Outcomes, RecordOutcome};
 use super::runs::{RecordState, Run, Runs};
 use super::{
     AcknowledgeError, Acknowledgement, Acquire, DELAY_MS_MAX, DeadLetter, DeadLetterCause,
@@ -147,12 +147,12 @@ impl SharePartition {
     /// Returns the records that the next lease may contain.
     pub(super) fn next_leasable(&self, rules: Rules<'_>) -> Option<Run> {
         // A redrive holds the letters that it cannot send back while it continues with the others.
-        let locks_max = if rules.is_dead_letter_topic {
+        let leased_max = if rules.is_dead_letter_topic {
             u64::MAX
         } else {
-            rules.settings.record_locks_max.into()
+            rules.settings.leased_records_max.into()
         };
-        let free_locks = locks_max.saturating_sub(self.runs.counts().leased);
+        let leasable = leased_max.saturating_sub(self.runs.counts().leased);
         let run = self.runs.first_available().unwrap_or_else(|| {
             let unread = OffsetRange::new(self.progress.next_offset, self.readable_end);
             Run {
@@ -161,7 +161,7 @@ impl SharePartition {
                 state: RecordState::Available,
             }
         });
-        let range = truncate(run.range, free_locks);
+        let range = truncate(run.range, leasable);
         (range.count() > 0).then_some(Run { range, ..run })
     }
 
@@ -169,7 +169,8 @@ impl SharePartition {
     pub(super) fn acquire(
         &mut self,
         rules: Rules<'_>,
-        (partition, request): (TopicIdPartition, &Acquire),
+        partition: TopicIdPartition,
+        request: &Acquire,
         remaining: &mut u64,
         leases: &mut Vec<Lease>,
     ) {
@@ -295,8 +296,8 @@ impl SharePartition {
     ) -> Result<(), AcknowledgeError> {
         match self.progress.outcomes.of(offset) {
             None => Err(AcknowledgeError::Finished(offset)),
-            Some(Outcome::GivenUp) => Err(AcknowledgeError::GivenUp(offset)),
-            Some(Outcome::AcceptedBy(other)) if other != holder => {
+            Some(RecordOutcome::GivenUp) => Err(AcknowledgeError::GivenUp(offset)),
+            Some(RecordOutcome::AcceptedBy(other)) if other != holder => {
                 Err(AcknowledgeError::Accepted(offset))
             }
             Some(_) if disposition == Disposition::Accept => Ok(()),

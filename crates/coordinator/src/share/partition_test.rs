@@ -10,8 +10,8 @@ use super::AcknowledgeError::{
 };
 use super::Disposition::{Accept, Expired, Gap, Missing, Reject, Renew, Unsent};
 use super::fixture_test::{
-    A, B, BACKOFF, BACKOFF_MAX, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, LEASE_MS, LOCKS_MAX, Queue,
-    RELEASE, bounds, range, release_after,
+    A, B, BACKOFF, BACKOFF_MAX, DEAD_LETTER_TOPIC, DELIVERY_LIMIT, LEASE_MS, LEASED_RECORDS_MAX,
+    Queue, RELEASE, bounds, range, release_after,
 };
 use super::{
     DELAY_MS_MAX, DeadLetter, DeadLetterCause, LogBounds, ShareTotals, UNFINISHED_RECORDS_MAX,
@@ -216,8 +216,8 @@ fn last_delivery_is_made_alone() {
 }
 
 #[test]
-fn lock_limit_bounds_the_leased_records() {
-    let mut queue = Queue::new(0..9, &[(LOCKS_MAX, "3")]);
+fn limit_bounds_the_leased_records() {
+    let mut queue = Queue::new(0..9, &[(LEASED_RECORDS_MAX, "3")]);
     assert_eq!(queue.acquire(A, 9), [(0..3, 1)]);
     assert!(queue.acquire(B, 9).is_empty());
     queue.apply(A, 1..2, Accept);
@@ -249,7 +249,7 @@ fn slow_record_does_not_stall_later_ones() {
 
 #[test]
 fn unfinished_limit_stops_new_records_but_not_redeliveries() {
-    let mut queue = Queue::new(0..30_000, &[(LOCKS_MAX, "10000")]);
+    let mut queue = Queue::new(0..30_000, &[(LEASED_RECORDS_MAX, "10000")]);
     queue.acquire(A, 1);
     queue.apply(A, 0..1, Reject);
     for (offsets, delay_ms) in [(1..10_001, 100), (10_001..20_001, 200)] {
@@ -378,7 +378,9 @@ fn only_a_confirmed_log_end_truncates_the_state() {
         log_end: None,
         ..bounds(0..4)
     };
-    queue.run(|groups, context, key| groups.observe(context, key, lagging, None));
+    queue.run(|groups, context, (id, partition)| {
+        groups.observe(context, id, partition, lagging, None)
+    });
     assert_eq!(queue.state().leased, 7);
     queue.observe(0..4);
     let result = queue.try_apply(A, 0..5, Accept);
@@ -409,7 +411,9 @@ fn start_offset_is_set_once_and_not_before_the_log_start() {
     let partition = queue.select("t", 1);
     for (start, unread) in [(None, None), (Some(2), Some(5)), (Some(8), Some(5))] {
         let start = start.map(Offset);
-        queue.run(|groups, context, key| groups.observe(context, key, bounds(4..9), start));
+        queue.run(|groups, context, (id, partition)| {
+            groups.observe(context, id, partition, bounds(4..9), start)
+        });
         assert_eq!(queue.groups.unread_count(&group("g"), partition), unread);
     }
     assert_eq!(queue.state().totals.expired, 0);
@@ -481,7 +485,9 @@ fn seek_counts_the_offsets_that_it_finishes_and_reopens() {
     queue.apply(A, 5..8, Reject);
     assert_eq!(queue.state().losses.discarded.unwrap().first, Offset(5));
     for (offset, purged, requeued) in [(2, 2, 3), (100, 100, 3)] {
-        queue.run(|groups, context, key| groups.seek(context, key, Offset(offset)));
+        queue.run(|groups, context, (id, partition)| {
+            groups.seek(context, id, partition, Offset(offset))
+        });
         let state = queue.state();
         assert_eq!(
             (

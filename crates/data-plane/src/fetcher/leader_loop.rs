@@ -47,7 +47,8 @@ type LeaderEndpoint = (String, BrokerEpoch);
 
 impl LeaderLoop {
     pub(super) fn new(
-        (context, throttle): (BrokerContext, Arc<Throttle>),
+        context: BrokerContext,
+        throttle: Arc<Throttle>,
         leader: BrokerId,
         followed: Arc<FollowedPartitions>,
         fetch_failed: Arc<Notify>,
@@ -100,11 +101,15 @@ impl LeaderLoop {
         }
         let wait = self.context.replication.fetch_wait_max;
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        let (started, identity) = (Instant::now(), (self.context.broker_id, broker_epoch));
+        let started = Instant::now();
         let serves_consumers = self.serves_consumers();
-        let request = self
-            .positions
-            .build_request(started, identity, wait_ms, serves_consumers);
+        let request = self.positions.build_request(
+            started,
+            self.context.broker_id,
+            broker_epoch,
+            wait_ms,
+            serves_consumers,
+        );
         let Some(request) = request else {
             // Do not sleep while changes are pending: removals send no notification, and owners'
             // replies may be outstanding.

@@ -72,8 +72,13 @@ impl Fetchers {
             let followed = Arc::new(FollowedPartitions::default());
             let throttle = Arc::clone(&self.throttle);
             let fetch_failed = Arc::clone(&self.fetch_failed);
-            let shared = (self.context.clone(), throttle);
-            let leader_loop = LeaderLoop::new(shared, leader, Arc::clone(&followed), fetch_failed);
+            let leader_loop = LeaderLoop::new(
+                self.context.clone(),
+                throttle,
+                leader,
+                Arc::clone(&followed),
+                fetch_failed,
+            );
             (followed, tokio::spawn(leader_loop.run()))
         });
         followed.insert(handle, epoch);

@@ -154,7 +154,8 @@ impl Positions {
     pub(super) fn build_request(
         &mut self,
         now: Instant,
-        (replica_id, broker_epoch): (BrokerId, BrokerEpoch),
+        replica_id: BrokerId,
+        broker_epoch: BrokerEpoch,
         wait_ms: u64,
         serves_consumers: bool,
     ) -> Option<IncrementalFetchRequest> {

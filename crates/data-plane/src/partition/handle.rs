@@ -32,7 +32,7 @@ use super::owner::Owner;
 use super::parked_fetches::ParkedFetches;
 use super::read::DiskReads;
 use super::role::Assignment;
-use super::status::{PartitionRole, PartitionStatus, StatusPublisher};
+use super::status::{LocalReplicaStatus, PartitionRole, StatusPublisher};
 use super::topic_settings::TopicSettings;
 use crate::byte_budget::{ByteBudget, ByteShare};
 use crate::codec_work::CodecWork;
@@ -55,7 +55,7 @@ struct Inner {
     topic: TopicPartition,
     name: Arc<str>,
     mailbox: Arc<Mailbox>,
-    status: watch::Receiver<PartitionStatus>,
+    status: watch::Receiver<LocalReplicaStatus>,
     /// The log reader, and the limit on concurrent disk reads in its log directory.
     reader: (LogReader, DiskReads),
     /// When the owner started, and the log's size at that time.
@@ -93,10 +93,10 @@ pub struct PartitionStart {
 
 impl PartitionStart {
     /// Returns the status of the replica before it is assigned a role.
-    fn initial_status(&self) -> PartitionStatus {
+    fn initial_status(&self) -> LocalReplicaStatus {
         let (log_start, log_end) = (self.log.log_start(), self.log.log_end());
         let high_watermark = self.high_watermark.min(log_end).max(log_start);
-        PartitionStatus {
+        LocalReplicaStatus {
             role: PartitionRole::Idle,
             leader_epoch: None,
             log_start,
@@ -178,7 +178,7 @@ impl PartitionHandle {
 
     /// Returns the current status. A replica whose owner panicked is reported as failed.
     #[must_use]
-    pub fn status(&self) -> PartitionStatus {
+    pub fn status(&self) -> LocalReplicaStatus {
         let mut status = *self.0.status.borrow();
         if self.is_abandoned() {
             status.role = PartitionRole::Failed;
@@ -424,7 +424,8 @@ impl PartitionHandle {
         &self.0.parked_fetches
     }
 
-    pub(crate) fn reader(&self) -> &LogReader {
+    /// Returns the reader of the log, which also sees uncommitted records.
+    pub fn reader(&self) -> &LogReader {
         &self.0.reader.0
     }
 
@@ -436,7 +437,7 @@ impl PartitionHandle {
         &self.0.name
     }
 
-    pub(super) fn watch(&self) -> watch::Receiver<PartitionStatus> {
+    pub(super) fn watch(&self) -> watch::Receiver<LocalReplicaStatus> {
         self.0.status.clone()
     }
 

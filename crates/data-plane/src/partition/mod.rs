@@ -34,9 +34,9 @@ pub use dir_shared::{DirShared, FullDiskGate, LogStartWriter, RetentionTrigger};
 pub use error::{PartitionError, not_serving};
 pub use handle::{PartitionHandle, PartitionStart};
 pub use mailbox::{CloseMode, EpochEnd, NextFetch};
-pub use read::{DiskReads, ReadBounds, Records, last_batch};
+pub use read::{DiskReads, PartitionRecords, ReadBounds, last_batch};
 pub use role::{AssignedRole, Assignment};
-pub use status::{PartitionRole, PartitionStatus};
+pub use status::{LocalReplicaStatus, PartitionRole};
 pub use topic_settings::{LogDefaults, TopicSettings, batch_bytes_max, honoured_value};
 
 pub(crate) use dir_shared::RetentionRequests;

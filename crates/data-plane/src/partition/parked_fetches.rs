@@ -170,7 +170,7 @@ impl ParkedFetches {
                 Some(newer) if newer.waiter.sequence > sequence => newer.unsettle(self.partition),
                 slot => *slot = parked,
             },
-            None => add_follower(&mut followers, (fetch.replica, None, parked)),
+            None => add_follower(&mut followers, fetch.replica, None, parked),
         }
     }
 
@@ -278,7 +278,7 @@ impl ParkedFetches {
             .find(|follower| follower.replica == replica)
         else {
             let last_sent = Some((bounds, now));
-            add_follower(&mut followers, (replica, last_sent, None));
+            add_follower(&mut followers, replica, last_sent, None);
             return true;
         };
         let recently_sent = follower.sent.is_some_and(|(sent, sent_at)| {
@@ -294,7 +294,9 @@ impl ParkedFetches {
 /// Adds a follower without spare capacity, because a broker has thousands of these lists.
 fn add_follower(
     followers: &mut Vec<FollowerState>,
-    (replica, last_sent, parked): (BrokerId, Option<SentBounds>, Option<ParkedFetch>),
+    replica: BrokerId,
+    last_sent: Option<SentBounds>,
+    parked: Option<ParkedFetch>,
 ) {
     followers.reserve_exact(1);
     followers.push(FollowerState {

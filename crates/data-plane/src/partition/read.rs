@@ -18,13 +18,13 @@ use trimaran_types::{KafkaError, LeaderEpoch, Offset};
 
 use super::error::{PartitionError, not_serving};
 use super::handle::PartitionHandle;
-use super::status::{PartitionRole, PartitionStatus};
+use super::status::{LocalReplicaStatus, PartitionRole};
 use crate::blocking;
 use crate::blocking::BlockingTaskError;
 
 /// The result of a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Records {
+pub struct PartitionRecords {
     /// Whole batches, of which the first may start before the requested offset. Empty on timeout.
     pub bytes: Bytes,
     /// The high watermark, which is the first offset that consumers may not read.
@@ -48,7 +48,7 @@ pub struct ReadBounds {
     high_watermark: Offset,
 }
 
-impl Records {
+impl PartitionRecords {
     /// Returns the state of the replica in which these records were read.
     #[must_use]
     pub const fn bounds(&self) -> ReadBounds {
@@ -61,7 +61,7 @@ impl Records {
     }
 
     /// Returns the offsets of a replica that leads or follows, without any records.
-    fn of_status(status: &PartitionStatus) -> Option<Self> {
+    fn of_status(status: &LocalReplicaStatus) -> Option<Self> {
         let serves = matches!(status.role, PartitionRole::Leader | PartitionRole::Follower);
         Some(Self {
             bytes: Bytes::new(),
@@ -84,8 +84,8 @@ impl PartitionHandle {
     ) -> impl Future<Output = ()> + use<> {
         let mut watch = self.watch();
         async move {
-            let has_changed = |status: &PartitionStatus| {
-                let bounds = Records::of_status(status).map(|records| records.bounds());
+            let has_changed = |status: &LocalReplicaStatus| {
+                let bounds = PartitionRecords::of_status(status).map(|records| records.bounds());
                 bounds != Some(seen) || status.log_end < offset
             };
             // An error means that the owner has exited, which is a change too.
@@ -96,10 +96,10 @@ impl PartitionHandle {
     /// Locates committed records that can be sent from their file, as leader or follower, and returns
     /// them with the replica's offsets. Returns `None` if the caller must read the records instead.
     #[must_use]
-    pub fn locate_verified(&self, query: &ReadQuery) -> Option<(Records, FileRange)> {
+    pub fn locate_verified(&self, query: &ReadQuery) -> Option<(PartitionRecords, FileRange)> {
         let status = self.status();
         let (from, end) = (query.offset, status.end_for(query.isolation));
-        let mut records = Records::of_status(&status).filter(|_| from < end)?;
+        let mut records = PartitionRecords::of_status(&status).filter(|_| from < end)?;
         let bytes_max = query.bytes_max.min(READ_BYTES_MAX);
         let range = self.reader().locate_verified(from, end, bytes_max)?;
         if query.isolation == Isolation::ReadCommitted {
@@ -117,7 +117,7 @@ impl PartitionHandle {
     /// Fails with `OFFSET_OUT_OF_RANGE` (including the log's bounds) or `KAFKA_STORAGE_ERROR`.
     /// Fails with `NOT_LEADER_OR_FOLLOWER` if the replica is not the leader or loses leadership
     /// while the read waits.
-    pub async fn read(&self, query: &ReadQuery) -> Result<Records, PartitionError> {
+    pub async fn read(&self, query: &ReadQuery) -> Result<PartitionRecords, PartitionError> {
         self.read_as(PartitionRole::Leader, query).await
     }
 
@@ -127,7 +127,7 @@ impl PartitionHandle {
         &self,
         role: PartitionRole,
         query: &ReadQuery,
-    ) -> Result<Records, PartitionError> {
+    ) -> Result<PartitionRecords, PartitionError> {
         let wait = Duration::from_millis(query.wait_ms.min(LONG_POLL_MS_MAX));
         let deadline = Instant::now() + wait;
         let mut watch = self.watch();
@@ -140,7 +140,7 @@ impl PartitionHandle {
             let enough =
                 bytes.len() >= query.bytes_min.min(query.bytes_max) || bytes_end < Some(end);
             if (enough && !bytes.is_empty()) || Instant::now() >= deadline {
-                return Ok(Records {
+                return Ok(PartitionRecords {
                     aborted: self.aborted(query, bytes_end, &status).await?,
                     bytes,
                     high_watermark: status.high_watermark,
@@ -180,7 +180,7 @@ impl PartitionHandle {
     fn check_readable(
         &self,
         role: PartitionRole,
-        status: &PartitionStatus,
+        status: &LocalReplicaStatus,
         offset: Offset,
     ) -> Result<LeaderEpoch, PartitionError> {
         let leader_epoch = match (status.role, status.leader_epoch) {
@@ -209,7 +209,7 @@ impl PartitionHandle {
         &self,
         query: &ReadQuery,
         end: Offset,
-        status: &PartitionStatus,
+        status: &LocalReplicaStatus,
     ) -> Result<Bytes, PartitionError> {
         if query.offset >= end {
             return Ok(Bytes::new());
@@ -224,7 +224,7 @@ impl PartitionHandle {
         &self,
         query: &ReadQuery,
         bytes_end: Option<Offset>,
-        status: &PartitionStatus,
+        status: &LocalReplicaStatus,
     ) -> Result<Vec<AbortedRange>, PartitionError> {
         let Some(end) = bytes_end.filter(|_| query.isolation == Isolation::ReadCommitted) else {
             return Ok(Vec::new());
@@ -239,7 +239,7 @@ impl PartitionHandle {
     /// Runs `read`, and discards its result if the replica's role or leader epoch no longer matches `status`.
     async fn read_in_epoch<T: Send + 'static>(
         &self,
-        status: &PartitionStatus,
+        status: &LocalReplicaStatus,
         read: impl Fn(&LogReader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, PartitionError> {
         let result = self.read_log(read).await?;
@@ -248,7 +248,7 @@ impl PartitionHandle {
     }
 
     /// Checks that what was read since `status` was published belongs to the history that it describes.
-    fn check_history(&self, status: &PartitionStatus) -> Result<(), PartitionError> {
+    fn check_history(&self, status: &LocalReplicaStatus) -> Result<(), PartitionError> {
         // A leader's log is truncated only after its new role is published. A follower truncates committed records
         // only after an unclean election, and publishes its lower high watermark before it appends again. In both
         // cases an unchanged status proves that the records belong to the history that `status` describes.
@@ -264,7 +264,7 @@ impl PartitionHandle {
         Ok(())
     }
 
-    fn map_read_error(&self, error: ReadError, status: &PartitionStatus) -> PartitionError {
+    fn map_read_error(&self, error: ReadError, status: &LocalReplicaStatus) -> PartitionError {
         match error {
             ReadError::OutOfRange {
                 offset, log_start, ..

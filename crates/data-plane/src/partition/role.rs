@@ -6,7 +6,7 @@ use std::sync::Arc;
 use trimaran_metadata::{ChangeReason, LeaderRecovery, MetadataImage, PartitionState};
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Action, Leader, Suspended};
-use trimaran_replication::{CommittedState, Peer, Peers};
+use trimaran_replication::{CommittedState, ReplicaBroker, ReplicaBrokers};
 use trimaran_types::{BrokerId, LeaderEpoch, MonotonicTime, Offset, PartitionEpoch};
 
 use super::broker_shared::Clock;
@@ -35,7 +35,7 @@ pub struct Assignment {
     /// The committed partition state.
     pub state: CommittedState,
     /// The brokers that host the partition.
-    pub peers: Peers,
+    pub peers: ReplicaBrokers,
     /// The topic's settings.
     pub settings: Arc<TopicSettings>,
     /// Whether the partition is unchanged since its creation, so its replicas may not exist yet.
@@ -62,7 +62,7 @@ impl Assignment {
             let (broker_epoch, active) = (registration.broker_epoch, registration.is_active());
             Some((
                 *id,
-                Peer {
+                ReplicaBroker {
                     broker_epoch,
                     active,
                 },

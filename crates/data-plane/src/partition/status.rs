@@ -1,4 +1,4 @@
-//! [`PartitionStatus`]: the state that a replica's owner publishes, and the [`StatusPublisher`] that
+//! [`LocalReplicaStatus`]: the state that a replica's owner publishes, and the [`StatusPublisher`] that
 //! notifies the reads and fetches that wait for it.
 
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub enum PartitionRole {
 
 /// A snapshot of a replica's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PartitionStatus {
+pub struct LocalReplicaStatus {
     /// The current role.
     pub role: PartitionRole,
     /// The leader epoch in which the replica leads or follows.
@@ -61,7 +61,7 @@ pub struct PartitionStatus {
     pub lacks_space: bool,
 }
 
-impl PartitionStatus {
+impl LocalReplicaStatus {
     /// Returns the first offset that a consumer with this isolation level may not read.
     pub fn end_for(&self, isolation: Isolation) -> Offset {
         match (isolation, self.first_unstable) {
@@ -74,7 +74,7 @@ impl PartitionStatus {
 /// The owner's end of the status channel, and the followers' parked fetches.
 #[derive(Debug)]
 pub(super) struct StatusPublisher {
-    sender: watch::Sender<PartitionStatus>,
+    sender: watch::Sender<LocalReplicaStatus>,
     parked_fetches: Arc<ParkedFetches>,
     /// Whether the last append, as leader or follower, failed because the disk was full. It survives
     /// role changes, so that a leader that resigned because of a full disk does not appear healthy
@@ -84,9 +84,9 @@ pub(super) struct StatusPublisher {
 
 impl StatusPublisher {
     pub(super) fn new(
-        initial: PartitionStatus,
+        initial: LocalReplicaStatus,
         parked_fetches: Arc<ParkedFetches>,
-    ) -> (Self, watch::Receiver<PartitionStatus>) {
+    ) -> (Self, watch::Receiver<LocalReplicaStatus>) {
         let (sender, receiver) = watch::channel(initial);
         let publisher = Self {
             sender,
@@ -97,7 +97,7 @@ impl StatusPublisher {
     }
 
     /// Returns the status that was published last.
-    pub(super) fn current(&self) -> PartitionStatus {
+    pub(super) fn current(&self) -> LocalReplicaStatus {
         *self.sender.borrow()
     }
 
@@ -116,8 +116,8 @@ impl StatusPublisher {
 
     /// Publishes `latest`, and then raises the alarms that apply. Watchers are woken only if the
     /// status changed.
-    pub(super) fn publish(&self, latest: PartitionStatus, alarms: &Alarms) {
-        let bounds = |status: &PartitionStatus| (status.high_watermark, status.log_start);
+    pub(super) fn publish(&self, latest: LocalReplicaStatus, alarms: &Alarms) {
+        let bounds = |status: &LocalReplicaStatus| (status.high_watermark, status.log_start);
         let mut bounds_changed = false;
         self.sender.send_if_modified(|published| {
             let differs = *published != latest;

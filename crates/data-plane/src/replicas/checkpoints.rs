@@ -14,7 +14,7 @@ use trimaran_commit_log::LogDirError;
 use trimaran_types::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
 
 use super::{DataDir, Replicas};
-use crate::partition::{Event, PartitionHandle, PartitionRole, PartitionStatus};
+use crate::partition::{Event, LocalReplicaStatus, PartitionHandle, PartitionRole};
 
 /// How stale the recorded flushed end offsets may be after a power loss (ADR 0011).
 const FLUSHED_ENDS_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ const CONCURRENT_CHECKPOINTS_MAX: usize = 4;
 const CHECKPOINT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The logs whose last checkpoint had nothing to do, with their status at that time.
-pub(super) type IdleLogs = HashMap<TopicIdPartition, PartitionStatus>;
+pub(super) type IdleLogs = HashMap<TopicIdPartition, LocalReplicaStatus>;
 
 impl Replicas {
     /// Writes checkpoints until dropped. Directories are independent, so a hung disk does not delay

@@ -3,9 +3,12 @@
 //!
 //! A follower returns only records below its own high watermark, so they are committed. Its offsets can lag behind
 //! the leader's, which is why they need no proof of leadership.
+//!
+//! The large futures are boxed, so that the crates which await them neither embed nor compile them.
 
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -19,9 +22,10 @@ use trimaran_types::{KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::Replicas;
 use super::timestamp_search::search;
+use crate::partition::ReadBounds;
 use crate::partition::{
-    AppendOrder, AppendOrigin, EpochEnd, PartitionError, PartitionHandle, PartitionRole, Records,
-    not_serving,
+    AppendOrder, AppendOrigin, EpochEnd, PartitionError, PartitionHandle, PartitionRecords,
+    PartitionRole, not_serving,
 };
 
 impl Replicas {
@@ -31,70 +35,77 @@ impl Replicas {
     /// # Errors
     /// Fails like [`PartitionHandle::append`], and with `NOT_LEADER_OR_FOLLOWER` if this broker has
     /// no replica or is resigning.
-    pub async fn append(
+    pub fn append(
         &self,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
-    ) -> Result<AppendResponse, PartitionError> {
-        match marker_in(&batches) {
-            None => {
-                self.append_from(AppendOrigin::Client, partition, batches, acks, timeout)
-                    .await
-            }
-            Some((writer, marker)) => {
-                let keeper = self.marker_writer.get();
-                if let Some(keeper) = keeper.filter(|keeper| keeper.handles(partition)) {
-                    let is_bumped = batches.iter().any(EndMarker::is_bumped);
-                    return keeper.write(partition, writer, marker, is_bumped).await;
+    ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
+        Box::pin(async move {
+            match marker_in(&batches) {
+                None => {
+                    self.append_from(AppendOrigin::Client, partition, batches, acks, timeout)
+                        .await
                 }
-                let origin = AppendOrigin::Coordinator(None);
-                self.append_from(origin, partition, batches, acks, timeout)
-                    .await
+                Some((writer, marker)) => {
+                    let keeper = self.marker_writer.get();
+                    if let Some(keeper) = keeper.filter(|keeper| keeper.handles(partition)) {
+                        let is_bumped = batches.iter().any(EndMarker::is_bumped);
+                        return keeper.write(partition, writer, marker, is_bumped).await;
+                    }
+                    let origin = AppendOrigin::Coordinator(None);
+                    self.append_from(origin, partition, batches, acks, timeout)
+                        .await
+                }
             }
-        }
+        })
     }
 
     /// Appends batches from the given origin.
     ///
     /// # Errors
     /// Fails like [`Replicas::append`].
-    pub async fn append_from(
+    pub fn append_from(
         &self,
         origin: AppendOrigin,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
-    ) -> Result<AppendResponse, PartitionError> {
-        let handle = self.local_replica(partition)?;
-        let _in_flight = self.track_append(handle.topic())?;
-        let order = AppendOrder::default();
-        let appended = handle.append_ordered(order, origin, batches, acks, timeout);
-        let result = appended.await;
-        self.observe_append(partition, acks, timeout, &result);
-        result
+    ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
+        Box::pin(async move {
+            let handle = self.local_replica(partition)?;
+            let _in_flight = self.track_append(handle.topic())?;
+            let order = AppendOrder::default();
+            let appended = handle.append_ordered(order, origin, batches, acks, timeout);
+            let result = appended.await;
+            self.observe_append(partition, acks, timeout, &result);
+            result
+        })
     }
 
     /// Appends a client's batches, and releases `order` once no later append can overtake them.
     ///
     /// # Errors
     /// Fails like [`Replicas::append`].
-    pub async fn append_ordered(
+    pub fn append_ordered(
         &self,
         order: AppendOrder,
         partition: TopicIdPartition,
         batches: Vec<RecordBatch>,
         acks: RequiredAcks,
         timeout: Duration,
-    ) -> Result<AppendResponse, PartitionError> {
-        let handle = self.local_replica(partition)?;
-        let _in_flight = self.track_append(handle.topic())?;
-        let appended = handle.append_ordered(order, AppendOrigin::Client, batches, acks, timeout);
-        let result = appended.await;
-        self.observe_append(partition, acks, timeout, &result);
-        result
+    ) -> BoxFuture<'_, Result<AppendResponse, PartitionError>> {
+        Box::pin(async move {
+            let handle = self.local_replica(partition)?;
+            let _in_flight = self.track_append(handle.topic())?;
+            let appended =
+                handle.append_ordered(order, AppendOrigin::Client, batches, acks, timeout);
+            let result = appended.await;
+            self.observe_append(partition, acks, timeout, &result);
+            result
+        })
     }
 
     /// Returns the producer state of this broker's replica, whether it is the leader or a follower.
@@ -115,28 +126,31 @@ impl Replicas {
     /// no replica. An offset beyond the log end is reported as out of range only after the
     /// controllers or the followers confirm this broker's leadership. If neither can, the read
     /// fails with `OFFSET_NOT_AVAILABLE`.
-    pub async fn read(
-        &self,
+    pub fn read<'a>(
+        &'a self,
         partition: TopicIdPartition,
-        query: &ReadQuery,
-    ) -> Result<Records, PartitionError> {
-        let handle = self.local_replica(partition)?;
-        let status = handle.status();
-        match handle.read(query).await {
-            Err(error @ PartitionError::OffsetOutOfRange { .. })
-                if query.offset > status.log_start =>
-            {
-                let epoch = status.leader_epoch;
-                self.leader_proof.confirm(&handle, epoch).await?;
-                Err(error)
+        query: &'a ReadQuery,
+    ) -> BoxFuture<'a, Result<PartitionRecords, PartitionError>> {
+        Box::pin(async move {
+            self.read_count.fetch_add(1, Ordering::Relaxed);
+            let handle = self.local_replica(partition)?;
+            let status = handle.status();
+            match handle.read(query).await {
+                Err(error @ PartitionError::OffsetOutOfRange { .. })
+                    if query.offset > status.log_start =>
+                {
+                    let epoch = status.leader_epoch;
+                    self.leader_proof.confirm(&handle, epoch).await?;
+                    Err(error)
+                }
+                Err(error) if error.kafka_error() == KafkaError::KafkaStorageError => {
+                    let before = handle.status().high_watermark;
+                    self.verify_corruption(&handle, query.offset, before).await;
+                    Err(error)
+                }
+                result => result,
             }
-            Err(error) if error.kafka_error() == KafkaError::KafkaStorageError => {
-                let before = handle.status().high_watermark;
-                self.verify_corruption(&handle, query.offset, before).await;
-                Err(error)
-            }
-            result => result,
-        }
+        })
     }
 
     /// Rereads a range after a failed read, and takes the replica out of service if it is corrupt.
@@ -162,11 +176,72 @@ impl Replicas {
     /// Fails like [`PartitionHandle::offsets`], with `NOT_LEADER_OR_FOLLOWER` if this broker has no
     /// replica or is no longer the leader, and with `OFFSET_NOT_AVAILABLE` if its leadership cannot
     /// be confirmed.
-    pub async fn offsets(
+    pub fn offsets(
+        &self,
+        partition: TopicIdPartition,
+    ) -> BoxFuture<'_, Result<PartitionOffsets, PartitionError>> {
+        Box::pin(async move { self.offsets_of(&self.local_replica(partition)?).await })
+    }
+
+    /// Returns the offsets and, with a `query`, the record that matches it.
+    ///
+    /// # Errors
+    /// Fails like [`Replicas::offsets`] or [`Replicas::offsets_by_time`].
+    pub async fn query_offsets(
+        &self,
+        partition: TopicIdPartition,
+        query: Option<TimestampQuery>,
+    ) -> Result<PartitionOffsets, PartitionError> {
+        match query {
+            None => self.offsets(partition).await,
+            Some(query) => Box::pin(self.offsets_by_time(partition, query)).await,
+        }
+    }
+
+    /// Returns the offsets without confirming the leadership, so they are stale if this broker has been
+    /// deposed.
+    ///
+    /// # Errors
+    /// Fails like [`PartitionHandle::offsets`], or if this broker has no replica.
+    pub fn unconfirmed_offsets(
         &self,
         partition: TopicIdPartition,
     ) -> Result<PartitionOffsets, PartitionError> {
-        self.offsets_of(&self.local_replica(partition)?).await
+        self.local_replica(partition)?.offsets()
+    }
+
+    /// Returns whether the local replica is the leader, or has failed and stays offline until the next
+    /// start.
+    pub fn leads(&self, partition: TopicIdPartition) -> bool {
+        let role = self.get(partition).map(|it| it.status().role);
+        matches!(role, Some(PartitionRole::Leader | PartitionRole::Failed))
+    }
+
+    /// Completes when a read at `offset` would no longer report `seen`, or would fail.
+    pub fn wait_for_change(
+        &self,
+        partition: TopicIdPartition,
+        seen: ReadBounds,
+        offset: Offset,
+    ) -> BoxFuture<'static, ()> {
+        match self.get(partition) {
+            Some(handle) => Box::pin(handle.wait_for_change(seen, offset)),
+            None => Box::pin(std::future::ready(())),
+        }
+    }
+
+    /// Completes when reads from the partition's log directory are stalled, and the broker has other
+    /// directories.
+    pub async fn directory_stalled(&self, partition: TopicIdPartition) {
+        match self.get(partition) {
+            Some(handle) => handle.directory_stalled().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Returns the number of calls to [`Replicas::read`] and [`Replicas::read_replica`] since start-up.
+    pub fn read_count(&self) -> u64 {
+        self.read_count.load(Ordering::Relaxed)
     }
 
     /// Implements [`Replicas::offsets`] for a given replica.
@@ -300,44 +375,48 @@ impl Replicas {
     ///
     /// # Errors
     /// See [`Replicas::read`]. A follower's `OFFSET_OUT_OF_RANGE` describes only its own log.
-    pub async fn read_replica(
-        &self,
+    pub fn read_replica<'a>(
+        &'a self,
         partition: TopicIdPartition,
-        query: &ReadQuery,
-    ) -> Result<Records, PartitionError> {
-        match self.read(partition, query).await {
-            Err(error) if error.kafka_error() == KafkaError::NotLeaderOrFollower => {}
-            result => return result,
-        }
-        let handle = self.local_replica(partition)?;
-        let result = handle.read_as(PartitionRole::Follower, query).await;
-        if result.as_ref().err().map(PartitionError::kafka_error)
-            == Some(KafkaError::KafkaStorageError)
-        {
-            let high_watermark = handle.status().high_watermark;
-            self.verify_corruption(&handle, query.offset, high_watermark)
-                .await;
-        }
-        result
+        query: &'a ReadQuery,
+    ) -> BoxFuture<'a, Result<PartitionRecords, PartitionError>> {
+        Box::pin(async move {
+            match self.read(partition, query).await {
+                Err(error) if error.kafka_error() == KafkaError::NotLeaderOrFollower => {}
+                result => return result,
+            }
+            let handle = self.local_replica(partition)?;
+            let result = handle.read_as(PartitionRole::Follower, query).await;
+            if result.as_ref().err().map(PartitionError::kafka_error)
+                == Some(KafkaError::KafkaStorageError)
+            {
+                let high_watermark = handle.status().high_watermark;
+                self.verify_corruption(&handle, query.offset, high_watermark)
+                    .await;
+            }
+            result
+        })
     }
 
     /// Searches the whole local log by timestamp, including records that are not committed yet.
     ///
     /// # Errors
     /// Those of [`Replicas::replica_state`], and those of the search in [`Replicas::offsets_by_time`].
-    pub async fn search_replica(
+    pub fn search_replica(
         &self,
         partition: TopicIdPartition,
         query: TimestampQuery,
-    ) -> Result<Option<OffsetAndTimestamp>, PartitionError> {
-        let handle = self.local_replica(partition)?;
-        let log_end = state_of(&handle)?.offsets.log_end;
-        let reader = handle.reader().clone();
-        let search = move || search(&reader, query, log_end);
-        match self.searches.run(&handle, search).await? {
-            Ok(found) => Ok(found),
-            Err(error) => Err(self.search_failed(&handle, log_end, error).await),
-        }
+    ) -> BoxFuture<'_, Result<Option<OffsetAndTimestamp>, PartitionError>> {
+        Box::pin(async move {
+            let handle = self.local_replica(partition)?;
+            let log_end = state_of(&handle)?.offsets.log_end;
+            let reader = handle.reader().clone();
+            let search = move || search(&reader, query, log_end);
+            match self.searches.run(&handle, search).await? {
+                Ok(found) => Ok(found),
+                Err(error) => Err(self.search_failed(&handle, log_end, error).await),
+            }
+        })
     }
 }
 

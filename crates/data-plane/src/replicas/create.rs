@@ -178,7 +178,7 @@ impl Replicas {
             if is_damaged {
                 // The corrupt log may be in a different directory from its replacement.
                 for dir in replicas.dirs.working() {
-                    replicas.quarantine(dir, (id.topic_id, &name))?;
+                    replicas.quarantine(dir, id.topic_id, &name)?;
                 }
                 // Remove the entry now, so that a retry does not quarantine the remains of a failed
                 // attempt.
@@ -187,8 +187,7 @@ impl Replicas {
             if set_aside_stale_log(&log_dir.dir, &name, id)? {
                 replicas.dirs.count_strays();
             }
-            let log =
-                replicas.open_and_record(log_dir, (&name, id), &settings, (origin, is_spare))?;
+            let log = replicas.open_and_record(log_dir, &name, id, &settings, origin, is_spare)?;
             Ok((log, settings))
         });
         let opened = opened.await.map_err(|_| CreateError::Panicked {
@@ -210,7 +209,7 @@ impl Replicas {
         let dir = log_dir.ok_or_else(|| CreateError::DirectoryOffline {
             partition: topic.clone(),
         })?;
-        Ok(self.start_replica(dir, (topic, id), log, settings, false))
+        Ok(self.start_replica(dir, topic, id, log, settings, false))
     }
 
     /// Returns the replica's log directory, computed as the controllers do.
@@ -233,15 +232,17 @@ impl Replicas {
     fn open_and_record(
         &self,
         log_dir: &DataDir,
-        (topic, id): (&TopicPartition, TopicIdPartition),
+        topic: &TopicPartition,
+        id: TopicIdPartition,
         settings: &TopicSettings,
-        (origin, is_spare): (LogOrigin, bool),
+        origin: LogOrigin,
+        is_spare: bool,
     ) -> Result<Log, CreateError> {
         let dir = &log_dir.dir;
         let opened = match open_log(dir, topic, id, settings, origin) {
             Err(CreateError::Open { cause, .. }) if is_spare && damage_of(&cause).is_some() => {
                 tracing::warn!(partition = %topic, %cause, "a log is damaged");
-                self.quarantine(log_dir, (id.topic_id, topic))?;
+                self.quarantine(log_dir, id.topic_id, topic)?;
                 open_log(dir, topic, id, settings, LogOrigin::New)
             }
             opened => opened,
@@ -261,7 +262,8 @@ impl Replicas {
     pub(super) fn start_replica(
         &self,
         dir: &DataDir,
-        (topic, id): (TopicPartition, TopicIdPartition),
+        topic: TopicPartition,
+        id: TopicIdPartition,
         log: Log,
         settings: TopicSettings,
         existed_at_startup: bool,

@@ -15,7 +15,7 @@ use trimaran_types::{BrokerId, DirectoryId, LeaderEpoch, TopicId, TopicPartition
 
 use super::startup_scan::{is_relied_on, is_spare};
 use super::{CreateError, DataDir, Replicas};
-use crate::failures::{FailureKind, Subject};
+use crate::failures::{FailureKind, FailureSubject};
 use crate::partition::{CloseMode, Event, PartitionHandle, PartitionRole};
 
 /// When the corruption was detected, and whether the replica has stopped.
@@ -159,7 +159,7 @@ impl Replicas {
             tracing::warn!(partition = %handle.topic(), cause, "a damaged replica did not close its log");
         }
         // Clear this replica's failures, so that its replacement does not inherit them.
-        let replica = Subject::Replica(partition);
+        let replica = FailureSubject::Replica(partition);
         self.context
             .failures
             .retain(|_, subject| subject != replica);
@@ -293,7 +293,8 @@ impl Replicas {
     pub(super) fn quarantine(
         &self,
         log_dir: &DataDir,
-        (topic_id, topic): (TopicId, &TopicPartition),
+        topic_id: TopicId,
+        topic: &TopicPartition,
     ) -> Result<(), CreateError> {
         let failed = |cause| CreateError::SetAside {
             partition: topic.clone(),

@@ -14,8 +14,8 @@ use trimaran_types::replica::{AppendResponse, RequiredAcks};
 use trimaran_types::{KafkaError, Offset, TopicIdPartition};
 
 use super::Replicas;
-use crate::failures::{FailureKind, Subject};
-use crate::partition::{PartitionError, PartitionRole, PartitionStatus};
+use crate::failures::{FailureKind, FailureSubject};
+use crate::partition::{LocalReplicaStatus, PartitionError, PartitionRole};
 
 /// Interval between samples of the high watermarks.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -66,7 +66,7 @@ impl Replicas {
         &self,
         image: &MetadataImage,
         id: TopicIdPartition,
-        status: &PartitionStatus,
+        status: &LocalReplicaStatus,
     ) -> String {
         let offset = status.high_watermark;
         if status.acks_require_sync && status.flushed_end <= offset {
@@ -102,10 +102,15 @@ impl Replicas {
         }
     }
 
-    fn failure_applies(&self, image: &MetadataImage, kind: FailureKind, subject: Subject) -> bool {
+    fn failure_applies(
+        &self,
+        image: &MetadataImage,
+        kind: FailureKind,
+        subject: FailureSubject,
+    ) -> bool {
         let id = match subject {
-            Subject::Leader(leader) => return image.brokers.is_active(leader),
-            Subject::Replica(id) => id,
+            FailureSubject::Leader(leader) => return image.brokers.is_active(leader),
+            FailureSubject::Replica(id) => id,
         };
         let Some(status) = self.table.get(id).map(|handle| handle.status()) else {
             return false;

@@ -48,11 +48,13 @@ pub(super) type CheckedResult = (FetchPartitionResult, bool);
 /// Builds the result of a fetch in `epoch`, or returns `None` if there is nothing to send now.
 /// Completes on the first poll unless `may_wait` is set and the records are not cached.
 pub(super) async fn checked_result(
-    (handle, epoch, reply): (PartitionHandle, LeaderEpoch, FetchReply),
+    handle: PartitionHandle,
+    epoch: LeaderEpoch,
+    reply: FetchReply,
     bytes_max: Option<usize>,
     may_wait: bool,
 ) -> Option<CheckedResult> {
-    let result = result_of((&handle, epoch, &reply), bytes_max, may_wait).await?;
+    let result = result_of(&handle, epoch, &reply, bytes_max, may_wait).await?;
     let is_damaged = match reply.decision {
         FetchDecision::Read { from, before } => {
             result.error == Some(KafkaError::KafkaStorageError)
@@ -64,7 +66,9 @@ pub(super) async fn checked_result(
 }
 
 async fn result_of(
-    (handle, epoch, reply): (&PartitionHandle, LeaderEpoch, &FetchReply),
+    handle: &PartitionHandle,
+    epoch: LeaderEpoch,
+    reply: &FetchReply,
     bytes_max: Option<usize>,
     may_wait: bool,
 ) -> Option<FetchPartitionResult> {
@@ -206,7 +210,8 @@ pub(super) fn rotate_from(
 }
 
 pub(super) fn follower_fetch(
-    (replica, broker_epoch): (BrokerId, BrokerEpoch),
+    replica: BrokerId,
+    broker_epoch: BrokerEpoch,
     requested: &FetchPartition,
 ) -> FollowerFetch {
     FollowerFetch {

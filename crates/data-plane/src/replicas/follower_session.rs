@@ -278,8 +278,8 @@ impl Replicas {
                 .filter(|entry| entry.handle.directory_id() == log_dir)
                 .count()
                 < READS_MAX;
-            let fetch_reply = (handle.clone(), epoch, reply);
-            let mut checked = checked_result(fetch_reply, budget.next_limit(), may_wait).boxed();
+            let mut checked =
+                checked_result(handle.clone(), epoch, reply, budget.next_limit(), may_wait).boxed();
             if let Some(checked) = checked.as_mut().now_or_never() {
                 results.extend(self.finish_result(&handle, checked, &mut budget));
                 continue;
@@ -340,7 +340,8 @@ impl Replicas {
         let Some(handle) = self.table.get(id) else {
             return not_leader();
         };
-        let fetch = follower_fetch(follower, requested);
+        let (replica, broker_epoch) = follower;
+        let fetch = follower_fetch(replica, broker_epoch, requested);
         if handle.parked_fetches().park_again(&fetch, &session.waiter) {
             session.mark_parked(id);
             return None;

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use trimaran_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 
 use crate::context::BrokerContext;
-use crate::network::{FollowerView, Leadership};
+use crate::network::{FollowerView, PartitionLeadership};
 use crate::partition::{PartitionError, PartitionHandle};
 
 /// How long the controllers may take to confirm a leadership.
@@ -34,7 +34,7 @@ const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct LeaderProof {
     context: BrokerContext,
-    queries: SingleFlight<Option<Leadership>>,
+    queries: SingleFlight<Option<PartitionLeadership>>,
     /// One request to each follower broker serves all partitions that wait for it.
     follower_requests: SingleFlight<Option<FollowerView>, BrokerId>,
     /// Set when the controllers fail to respond, and cleared by a response or a valid lease. While
@@ -156,7 +156,7 @@ impl LeaderProof {
         let response = response.await.flatten();
         self.quorum_is_unavailable
             .store(response.is_none(), Ordering::Relaxed);
-        check_leadership(response, partition, (self.context.broker_id, epoch))
+        check_leadership(response, partition, self.context.broker_id, epoch)
     }
 }
 
@@ -182,11 +182,12 @@ fn check_follower_views(
 
 /// Checks the controllers' response against this broker's id and leader epoch.
 fn check_leadership(
-    response: Option<Leadership>,
+    response: Option<PartitionLeadership>,
     partition: TopicIdPartition,
-    (local, epoch): (BrokerId, Option<LeaderEpoch>),
+    local: BrokerId,
+    epoch: Option<LeaderEpoch>,
 ) -> Result<(), PartitionError> {
-    let Some(Leadership { topic_id, leader }) = response else {
+    let Some(PartitionLeadership { topic_id, leader }) = response else {
         return Err(PartitionError::Unconfirmed);
     };
     let local = epoch.map(|epoch| (local, epoch));
@@ -340,9 +341,10 @@ mod tests {
             (None, Some(KafkaError::OffsetNotAvailable)),
         ];
         for (response, expected) in table {
-            let response = response.map(|(topic_id, leader)| Leadership { topic_id, leader });
+            let response =
+                response.map(|(topic_id, leader)| PartitionLeadership { topic_id, leader });
             for (epoch, expected) in [(Some(EPOCH), expected), (None, expected.or(deposed))] {
-                let result = check_leadership(response, partition, (LOCAL, epoch));
+                let result = check_leadership(response, partition, LOCAL, epoch);
                 let error = result.err().map(|failure| failure.kafka_error());
                 assert_eq!(error, expected, "{response:?}");
             }

@@ -64,6 +64,7 @@ pub struct Replicas {
     reports: report::Reports,
     /// The number of corrupt replicas recreated since start-up.
     recreated_count: AtomicU64,
+    read_count: AtomicU64,
     marker_writer: OnceLock<Arc<dyn MarkerWriter>>,
 }
 
@@ -83,6 +84,7 @@ impl Replicas {
             searches: timestamp_search::SearchLimiter::default(),
             reports: report::Reports::default(),
             recreated_count: AtomicU64::new(0),
+            read_count: AtomicU64::new(0),
             marker_writer: OnceLock::new(),
             context,
         })

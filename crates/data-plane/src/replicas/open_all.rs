@@ -319,7 +319,7 @@ impl Replicas {
         };
         match log {
             Ok((log, settings)) => {
-                self.start_replica(dir, (topic, id), log, settings, !refetched);
+                self.start_replica(dir, topic, id, log, settings, !refetched);
             }
             Err(cause) => {
                 let damage = Damage::at_opening(topic, cause);
@@ -362,7 +362,7 @@ impl Replicas {
         if !is_spare {
             return Ok(RecoveryOutcome::out_of_service(damage_cause));
         }
-        match self.quarantine(log_dir, (id.topic_id, &topic)) {
+        match self.quarantine(log_dir, id.topic_id, &topic) {
             Err(error @ CreateError::TooManyDamaged { .. }) => {
                 tracing::error!(%error, "a damaged replica stays out of service");
                 return Ok(RecoveryOutcome::out_of_service(damage_cause));

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
+use trimaran_types::replica::{ReplicaEnd, ReplicaSize};
 use trimaran_types::{DirectoryId, TopicIdPartition};
 
 use super::Replicas;
@@ -158,6 +159,32 @@ impl Replicas {
     /// Returns the number of corrupt replicas recreated since start-up.
     pub fn recreated_replicas(&self) -> u64 {
         self.recreated_count.load(Ordering::Relaxed)
+    }
+
+    /// Returns the size of the local replica's log.
+    pub fn log_bytes(&self, partition: TopicIdPartition) -> Option<u64> {
+        Some(self.get(partition)?.size().bytes)
+    }
+
+    /// Returns the sizes of the local replicas of partitions that are being reassigned.
+    pub fn reassigning_replicas(&self) -> Vec<ReplicaSize> {
+        let image = self.context.current_image();
+        let reassigning = image.partitions().filter(|it| it.state.is_reassigning());
+        let local = reassigning.filter_map(|it| self.get(it.id()));
+        local.map(|replica| replica.size()).collect()
+    }
+
+    /// Returns the end positions of the local replicas of these partitions.
+    pub async fn replica_ends(&self, partitions: Vec<TopicIdPartition>) -> Vec<ReplicaEnd> {
+        let replicas: Vec<_> = partitions
+            .into_iter()
+            .filter_map(|it| self.get(it))
+            .collect();
+        // Each replica's last batch may have to be read from disk.
+        let read = move || replicas.iter().map(PartitionHandle::end).collect();
+        trimaran_runtime::spawn_blocking(read)
+            .await
+            .unwrap_or_default()
     }
 
     /// Returns the status of every log directory.

@@ -90,7 +90,7 @@ impl Replicas {
                 let Some((id, (_, state))) = state.filter(|(_, (name, _))| *name == topic.topic)
                 else {
                     let kind =
-                        classify_unassigned((log_dir, &topic, topic_id), removed, image, local_id);
+                        classify_unassigned(log_dir, &topic, topic_id, removed, image, local_id);
                     if let Unassigned::Misnamed(id) = kind {
                         seen.insert(id, dir);
                     }
@@ -249,7 +249,9 @@ pub(super) enum Unassigned {
 /// of deletion. Absence from `image` proves nothing, because the controller quorum may have been
 /// recreated (P-TOMBSTONE).
 pub(super) fn classify_unassigned(
-    (dir, name, stored_id): (&DataDir, &TopicPartition, Option<TopicId>),
+    dir: &DataDir,
+    name: &TopicPartition,
+    stored_id: Option<TopicId>,
     removed: &BTreeSet<TopicId>,
     image: &MetadataImage,
     local_id: BrokerId,

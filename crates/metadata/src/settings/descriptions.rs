@@ -187,7 +187,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("share.isolation.level", "Whether the group receives all records (read_uncommitted) or skips aborted and waits for open transactions (read_committed)."),
     ("share.partition.max.record.locks", "Maximum number of records in flight per partition."),
     ("share.record.lock.duration.ms", "How long a worker holds a record before it can be delivered again."),
-    ("share.renew.acknowledge.enable", "Whether a worker may extend its lock on a record."),
+    ("share.renew.acknowledge.enable", "Whether a worker may extend its lease on a record."),
     ("share.retry.backoff.max.ms", "Maximum delay that the backoff adds before a delivery."),
     ("share.retry.backoff.ms", "Delay before the second delivery of a record; it doubles with each further delivery."),
     ("share.session.timeout.ms", "Time without a heartbeat after which a share consumer is removed from the group."),

@@ -18,8 +18,8 @@ const OFFSET_RESET: &str = "share.auto.offset.reset";
 const DELIVERY_COUNT_LIMIT: &str = "share.delivery.count.limit";
 const HEARTBEAT_INTERVAL: &str = "share.heartbeat.interval.ms";
 const ISOLATION_LEVEL: &str = "share.isolation.level";
-const RECORD_LOCKS_MAX: &str = "share.partition.max.record.locks";
-const LOCK_DURATION: &str = "share.record.lock.duration.ms";
+const LEASED_RECORDS_MAX: &str = "share.partition.max.record.locks";
+const LEASE_DURATION: &str = "share.record.lock.duration.ms";
 const RENEW: &str = "share.renew.acknowledge.enable";
 const RETRY_BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
 const RETRY_BACKOFF: &str = "share.retry.backoff.ms";
@@ -71,8 +71,8 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
     define(DELIVERY_COUNT_LIMIT, int(1, 1_000), "5"),
     define(HEARTBEAT_INTERVAL, int(100, 600_000), "5000"),
     define(ISOLATION_LEVEL, ISOLATION_LEVELS, "read_uncommitted"),
-    define(RECORD_LOCKS_MAX, int(1, 10_000), "2000"),
-    define(LOCK_DURATION, int(1_000, 3_600_000), "30000"),
+    define(LEASED_RECORDS_MAX, int(1, 10_000), "2000"),
+    define(LEASE_DURATION, int(1_000, 3_600_000), "30000"),
     define(RENEW, BOOLEAN, "true"),
     define(RETRY_BACKOFF_MAX, int(0, 86_400_000), "900000"),
     define(RETRY_BACKOFF, int(0, 86_400_000), "0"),
@@ -135,13 +135,13 @@ impl GroupSetting {
 /// The effective settings of a share group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareGroupSettings {
-    /// `share.record.lock.duration.ms`: how long a worker holds a record unless it renews the lock.
-    pub lock_duration_ms: u32,
+    /// `share.record.lock.duration.ms`: how long a worker holds a record unless it extends its lease.
+    pub lease_ms: u32,
     /// `share.delivery.count.limit`: the maximum number of deliveries of a record.
     pub delivery_count_limit: u16,
     /// `share.partition.max.record.locks`: the maximum number of records in flight per partition.
-    pub record_locks_max: u32,
-    /// `share.renew.acknowledge.enable`: whether workers may renew locks.
+    pub leased_records_max: u32,
+    /// `share.renew.acknowledge.enable`: whether workers may extend leases.
     pub is_renew_enabled: bool,
     /// `share.auto.offset.reset`, or `None` if the group does not set it. The unset value is
     /// described as `latest`, but a partition that an HTTP worker reads first starts at `earliest`.
@@ -166,9 +166,9 @@ pub struct ShareGroupSettings {
 impl Default for ShareGroupSettings {
     fn default() -> Self {
         Self {
-            lock_duration_ms: 30_000,
+            lease_ms: 30_000,
             delivery_count_limit: 5,
-            record_locks_max: 2_000,
+            leased_records_max: 2_000,
             is_renew_enabled: true,
             offset_reset: None,
             is_read_committed: false,
@@ -205,8 +205,8 @@ impl ShareGroupSettings {
             DELIVERY_COUNT_LIMIT => parse_into(&mut self.delivery_count_limit, value),
             HEARTBEAT_INTERVAL => parse_into(&mut self.heartbeat_interval_ms, value),
             ISOLATION_LEVEL => self.is_read_committed = value == "read_committed",
-            RECORD_LOCKS_MAX => parse_into(&mut self.record_locks_max, value),
-            LOCK_DURATION => parse_into(&mut self.lock_duration_ms, value),
+            LEASED_RECORDS_MAX => parse_into(&mut self.leased_records_max, value),
+            LEASE_DURATION => parse_into(&mut self.lease_ms, value),
             RENEW => parse_into(&mut self.is_renew_enabled, value),
             RETRY_BACKOFF_MAX => parse_into(&mut self.retry_backoff_max_ms, value),
             RETRY_BACKOFF => parse_into(&mut self.retry_backoff_ms, value),
@@ -270,17 +270,17 @@ mod tests {
             (DELIVERY_COUNT_LIMIT, "1000"),
             (HEARTBEAT_INTERVAL, "100"),
             (ISOLATION_LEVEL, "read_committed"),
-            (RECORD_LOCKS_MAX, "7"),
-            (LOCK_DURATION, "1001"),
+            (LEASED_RECORDS_MAX, "7"),
+            (LEASE_DURATION, "1001"),
             (RENEW, "false"),
             (RETRY_BACKOFF_MAX, "9"),
             (RETRY_BACKOFF, "8"),
             (SESSION_TIMEOUT, "2000"),
         ]);
         let expected = ShareGroupSettings {
-            lock_duration_ms: 1_001,
+            lease_ms: 1_001,
             delivery_count_limit: 1_000,
-            record_locks_max: 7,
+            leased_records_max: 7,
             is_renew_enabled: false,
             offset_reset: Some(ShareOffsetReset::Earliest),
             is_read_committed: true,

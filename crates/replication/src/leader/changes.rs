@@ -5,7 +5,7 @@ use trimaran_types::{BrokerId, MonotonicTime};
 use super::isr_state::IsrState;
 use super::progress::FollowerProgress;
 use super::{Action, Leader, LeaderSettings};
-use crate::{CommittedState, Durability, Peers};
+use crate::{CommittedState, Durability, ReplicaBrokers};
 
 impl Leader {
     /// Applies a newly committed partition state, which resolves any pending ISR proposal.
@@ -66,7 +66,7 @@ impl Leader {
     pub fn on_peers_changed(
         &mut self,
         now: MonotonicTime,
-        peers: Peers,
+        peers: ReplicaBrokers,
         actions: &mut Vec<Action>,
     ) {
         for (id, follower) in self.followers.iter_mut() {

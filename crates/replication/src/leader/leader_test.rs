@@ -12,7 +12,7 @@ use trimaran_types::{
 };
 
 use super::*;
-use crate::{Durability, Peer};
+use crate::{Durability, ReplicaBroker};
 
 const EPOCH: LeaderEpoch = LeaderEpoch(5);
 const LAG_MS: u64 = 10_000;
@@ -36,8 +36,8 @@ fn committed(isr: &[u32], partition_epoch: i32) -> CommittedState {
     }
 }
 
-fn peers() -> Peers {
-    let peer = |id: u32| Peer {
+fn peers() -> ReplicaBrokers {
+    let peer = |id: u32| ReplicaBroker {
         broker_epoch: BrokerEpoch(u64::from(id) * 100),
         active: true,
     };
@@ -93,7 +93,7 @@ enum Event {
     IsrResult(i32, IsrResponse),
     State(CommittedState),
     Settings(LeaderSettings),
-    Peers(Peers),
+    Peers(ReplicaBrokers),
     Tick,
 }
 

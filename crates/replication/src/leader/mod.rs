@@ -58,7 +58,7 @@ use self::isr_state::IsrState;
 use self::progress::FollowerProgress;
 use self::purges::Purges;
 use self::waiters::Waiters;
-use crate::{CommittedState, LogPositions, Peers};
+use crate::{CommittedState, LogPositions, ReplicaBrokers};
 
 /// The leader's side of a partition during one leader epoch.
 #[derive(Debug)]
@@ -67,7 +67,7 @@ pub struct Leader {
     committed: CommittedState,
     isr_state: IsrState,
     settings: LeaderSettings,
-    peers: Peers,
+    peers: ReplicaBrokers,
     positions: LogPositions,
     high_watermark: Offset,
     /// The start offset of this epoch. A follower below it may lack records from earlier leaders.
@@ -95,7 +95,7 @@ pub struct LeaderStart {
     /// The partition's replication settings.
     pub settings: LeaderSettings,
     /// The brokers that host the partition.
-    pub peers: Peers,
+    pub peers: ReplicaBrokers,
     /// The offsets of this replica's log.
     pub positions: LogPositions,
     /// The last known high watermark, from the replica's time as a follower or its previous run.

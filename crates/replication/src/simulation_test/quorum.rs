@@ -4,14 +4,14 @@
 use trimaran_types::{BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, PartitionEpoch};
 
 use crate::leader::{IsrProposal, IsrResponse};
-use crate::{CommittedState, Peer, Peers};
+use crate::{CommittedState, ReplicaBroker, ReplicaBrokers};
 
 pub(super) struct Quorum {
     pub(super) state: CommittedState,
     pub(super) eligible: Vec<BrokerId>,
     pub(super) min_isr: usize,
     pub(super) leader: Option<BrokerId>,
-    pub(super) peers: Peers,
+    pub(super) peers: ReplicaBrokers,
     pub(super) elections: u64,
     next_broker_epoch: u64,
     pub(super) checks_broker_epochs: bool,
@@ -25,7 +25,7 @@ impl Quorum {
         let peer = |id: &BrokerId| {
             (
                 *id,
-                Peer {
+                ReplicaBroker {
                     broker_epoch: BrokerEpoch(u64::from(id.0)),
                     active: true,
                 },
@@ -157,7 +157,7 @@ impl Quorum {
         let broker_epoch = BrokerEpoch(self.next_broker_epoch);
         self.peers.insert(
             id,
-            Peer {
+            ReplicaBroker {
                 broker_epoch,
                 active: true,
             },

@@ -78,7 +78,6 @@ impl Decoder {
                 return Ok(());
             }
             self.charge(VALUE_BYTES)?;
-            let tag = (number, wire_type);
             if let Some(field) = descriptor.and_then(|message| message.get_field(number)) {
                 // Setting a member of a oneof clears each of the others.
                 self.charge(
@@ -86,12 +85,26 @@ impl Decoder {
                         .containing_oneof()
                         .map_or(0, |oneof| oneof.fields().len()),
                 )?;
-                self.scan_field(&field.kind(), field.is_list(), tag, input, depth)
-                    .map_err(|error| error.in_field(field.name()))?;
+                self.scan_field(
+                    &field.kind(),
+                    field.is_list(),
+                    number,
+                    wire_type,
+                    input,
+                    depth,
+                )
+                .map_err(|error| error.in_field(field.name()))?;
             } else if let Some(field) = descriptor.and_then(|message| message.get_extension(number))
             {
-                self.scan_field(&field.kind(), field.is_list(), tag, input, depth)
-                    .map_err(|error| error.in_field(field.full_name()))?;
+                self.scan_field(
+                    &field.kind(),
+                    field.is_list(),
+                    number,
+                    wire_type,
+                    input,
+                    depth,
+                )
+                .map_err(|error| error.in_field(field.full_name()))?;
             } else if wire_type == WireType::StartGroup {
                 self.scan_message(None, input, Some(number), depth + 1)?;
             } else {
@@ -108,7 +121,8 @@ impl Decoder {
         &mut self,
         kind: &Kind,
         is_list: bool,
-        (number, wire_type): (u32, WireType),
+        number: u32,
+        wire_type: WireType,
         input: &mut &[u8],
         depth: usize,
     ) -> Result<(), DataError> {

@@ -494,7 +494,7 @@ fn security_settings_without_effect_are_skipped() {
 #[test]
 fn mounted_file_does_not_abandon_the_data_in_the_default_directory() {
     let abandoned = |files| {
-        topology::abandoned_directory(("log.dirs", "/new"), Platform::Container, &FakeHost(files))
+        topology::abandoned_directory("log.dirs", "/new", Platform::Container, &FakeHost(files))
     };
     const OLD: &str = "/bitnami/kafka/data/meta.properties";
     assert_eq!(abandoned(&[OLD]), Some("/bitnami/kafka/data"));

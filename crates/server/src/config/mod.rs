@@ -175,8 +175,7 @@ fn read_files(
         let unusable = |error| InvalidConfig(format!("cannot use {file}: {error}"));
         for (key, value) in trimaran_config::read_file(path).map_err(unusable)? {
             if may_abandon_data
-                && let Some(directory) =
-                    topology::abandoned_directory((&key, &value), platform, host)
+                && let Some(directory) = topology::abandoned_directory(&key, &value, platform, host)
             {
                 notes.push(format!(
                     "skipped {key} in {file}: the data is in {directory}; move it to {value}"

@@ -259,7 +259,8 @@ fn has_data(host: &dyn Host, directory: &str) -> bool {
 
 /// Returns the default directory if it has data, and the setting would replace it with empty ones.
 pub(super) fn abandoned_directory(
-    (key, value): (&str, &str),
+    key: &str,
+    value: &str,
     platform: Platform,
     host: &dyn Host,
 ) -> Option<&'static str> {

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::failure::to_io_error;
-use super::{HANDSHAKE_RECORD, Session, Tls};
+use super::{HANDSHAKE_RECORD, Tls, TlsSession};
 use crate::connection::Connection;
 use crate::simulated::unsupported_error;
 use crate::{Limits, Peer};
@@ -103,7 +103,7 @@ async fn negotiate(
 
 async fn handshake(connection: &mut Connection, tls: &Tls, limit: Duration) -> io::Result<()> {
     let server = ServerConnection::new(tls.server_config()).map_err(to_io_error)?;
-    let mut session = Session::new(server);
+    let mut session = TlsSession::new(server);
     let socket = connection.read_half().ok_or_else(unsupported_error)?;
     let result = timeout(limit, session.handshake(&mut *socket)).await;
     let result = result.unwrap_or_else(|_| {

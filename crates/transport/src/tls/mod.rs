@@ -16,7 +16,7 @@ mod stores;
 
 pub use context::{Tls, TlsStatus};
 pub use inbound::RejectionObserver;
-pub(crate) use session::Session;
+pub(crate) use session::TlsSession;
 pub use settings::{ClientAuth, TlsSettings};
 pub use stores::TlsError;
 

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use trimaran_certificates::{CertificateInfo, NodeName, NodeRole};
 
 use super::failure::to_io_error;
-use super::{HANDSHAKE_RECORD, Session, Tls};
+use super::{HANDSHAKE_RECORD, Tls, TlsSession};
 
 /// The first byte of a TLS alert.
 const ALERT_RECORD: u8 = 0x15;
@@ -33,7 +33,7 @@ impl NodeTls {
         socket: &mut TcpStream,
         host: &str,
         target: Option<NodeName>,
-    ) -> io::Result<Option<Session>> {
+    ) -> io::Result<Option<TlsSession>> {
         let Some(mut session) = handshake(self.tls.client_config(), socket, host).await? else {
             if self.tls.allows_plaintext() {
                 return Ok(None);
@@ -77,12 +77,12 @@ pub(crate) async fn handshake(
     config: Arc<ClientConfig>,
     socket: &mut TcpStream,
     host: &str,
-) -> io::Result<Option<Session>> {
+) -> io::Result<Option<TlsSession>> {
     let name = match ServerName::try_from(host.trim_matches(['[', ']'])) {
         Ok(name) => name.to_owned(),
         Err(_) => ServerName::from(socket.peer_addr()?.ip()),
     };
-    let mut session = Session::new(ClientConnection::new(config, name).map_err(to_io_error)?);
+    let mut session = TlsSession::new(ClientConnection::new(config, name).map_err(to_io_error)?);
     let mut first = [0];
     let response = async {
         std::future::poll_fn(|cx| session.poll_flush(cx, socket)).await?;

@@ -1,4 +1,4 @@
-//! [`Session`]: encrypts and decrypts the data of one connection.
+//! [`TlsSession`]: encrypts and decrypts the data of one connection.
 //!
 //! It drives rustls directly, so that a TLS connection behaves like a TCP one:
 //!
@@ -26,7 +26,7 @@ const READ_BYTES_MAX: usize = 64 * 1024;
 const WRITE_BYTES_MAX: usize = 128 * 1024;
 
 /// The TLS state of one connection. The caller owns the socket, and passes it to each method.
-pub(crate) struct Session {
+pub(crate) struct TlsSession {
     tls: rustls::Connection,
     /// Received records. The buffer is freed when it is consumed, so an idle connection has none.
     input: Vec<u8>,
@@ -36,7 +36,7 @@ pub(crate) struct Session {
     unreported_bytes: usize,
 }
 
-impl Session {
+impl TlsSession {
     pub(crate) fn new(tls: impl Into<rustls::Connection>) -> Self {
         let mut tls = tls.into();
         tls.set_buffer_limit(Some(WRITE_BYTES_MAX));
@@ -48,7 +48,7 @@ impl Session {
         }
     }
 
-    /// Completes the handshake. After a failure, [`Session::close`] sends the alert.
+    /// Completes the handshake. After a failure, [`TlsSession::close`] sends the alert.
     ///
     /// # Errors
     /// Returns an error whose message names the cause.
@@ -201,7 +201,7 @@ impl Session {
 }
 
 /// Omits the buffers and the keys.
-impl fmt::Debug for Session {
+impl fmt::Debug for TlsSession {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Session").finish_non_exhaustive()
     }

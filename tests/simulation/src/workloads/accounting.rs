@@ -181,7 +181,7 @@ async fn produce(client: &mut Client, partition: u32) -> CallResult<()> {
     let headers = "content-type: application/vnd.kafka.json.v2+json\r\n";
     let body = json!({ "records": [{ "value": 0 }] });
     client
-        .http(("POST", &path), headers, Some(&body))
+        .http("POST", &path, headers, Some(&body))
         .await
         .map(drop)
 }
@@ -189,7 +189,7 @@ async fn produce(client: &mut Client, partition: u32) -> CallResult<()> {
 async fn put(client: &mut Client, path: &str, body: &Value) -> CallResult<()> {
     let headers = "content-type: application/json\r\n";
     client
-        .http(("PUT", path), headers, Some(body))
+        .http("PUT", path, headers, Some(body))
         .await
         .map(drop)
 }

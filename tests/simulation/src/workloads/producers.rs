@@ -155,7 +155,7 @@ async fn post(
         records[0].value.producer, records[0].value.sequence
     );
     let (body, invoked) = (request.body(), client.now());
-    let result = client.http(("POST", &path), &headers, Some(&body)).await;
+    let result = client.http("POST", &path, &headers, Some(&body)).await;
     let outcomes = match &result {
         Ok(response) | Err(CallError::Http(response)) => request.outcomes(response),
         Err(CallError::Unavailable(_)) => Vec::new(),

@@ -193,8 +193,13 @@ impl Instance {
         let coordinator = Coordinator::Transaction(self.identity.name);
         let mut is_in_doubt = false;
         let attempt = async |client: &mut Client| {
-            let request = (version, request.clone());
-            let call = client.call_coordinator(coordinator, request, REQUEST_TIMEOUT, error_code);
+            let call = client.call_coordinator(
+                coordinator,
+                version,
+                request.clone(),
+                REQUEST_TIMEOUT,
+                error_code,
+            );
             let result = call.await;
             is_in_doubt |= result.as_ref().is_err_and(|error| !error.is_definite());
             result
@@ -301,11 +306,17 @@ impl Instance {
         };
         let (coordinator, version) = (Coordinator::Group(name), if is_legacy { 3 } else { 5 });
         let attempt = async |client: &mut Client| {
-            let (request, invoked) = ((version, request.clone()), client.now());
-            let call = client.call_coordinator(coordinator, request, REQUEST_TIMEOUT, |response| {
-                let entry = response.topics.first().and_then(|it| it.partitions.first());
-                entry.map_or(ErrorCode(-1), |entry| entry.error_code)
-            });
+            let (request, invoked) = (request.clone(), client.now());
+            let call = client.call_coordinator(
+                coordinator,
+                version,
+                request,
+                REQUEST_TIMEOUT,
+                |response| {
+                    let entry = response.topics.first().and_then(|it| it.partitions.first());
+                    entry.map_or(ErrorCode(-1), |entry| entry.error_code)
+                },
+            );
             let result = call.await.map(drop);
             // With a shared epoch, a delayed request would put this offset into the next transaction.
             self.needs_new_epoch |= is_legacy && result.as_ref().is_err_and(|it| !it.is_definite());

@@ -101,7 +101,7 @@ pub(super) async fn measure_gaps(
     admin.create_topic(TOPIC, 1, 3, &[]).await?;
     let (mut gaps, mut steps) = (Vec::new(), Steps::default());
     for _ in 0..count {
-        gaps.push(ms(measure_gap(cluster, &admin, (fault, &mut steps)).await?));
+        gaps.push(ms(measure_gap(cluster, &admin, fault, &mut steps).await?));
     }
     Ok((gaps, steps))
 }
@@ -109,7 +109,8 @@ pub(super) async fn measure_gaps(
 async fn measure_gap(
     cluster: &mut Cluster,
     admin: &Admin,
-    (fault, steps): (Fault, &mut Steps),
+    fault: Fault,
+    steps: &mut Steps,
 ) -> Result<Duration> {
     wait_until_healthy(admin).await?;
     let partition = admin.partition(TOPIC, 0).await?;

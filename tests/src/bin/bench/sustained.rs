@@ -256,7 +256,8 @@ async fn generate_load(servers: &[String], topic: &str, length: Duration) -> Res
             server,
             requests,
             index,
-            (start, length),
+            start,
+            length,
             Arc::clone(&pauses),
         ));
     }
@@ -293,7 +294,8 @@ async fn run_client(
     server: String,
     requests: Arc<[Vec<u8>]>,
     index: usize,
-    (start, length): (Instant, Duration),
+    start: Instant,
+    length: Duration,
     pauses: Arc<Mutex<Pauses>>,
 ) -> Result<(Histogram<u64>, Failures)> {
     let mut connection = None;

@@ -20,7 +20,8 @@ pub(super) async fn check(
     cluster: &Cluster,
     client: &Client<'_>,
     cases: &[Case<'_>],
-    (mode, failed_logins): (Mode, usize),
+    mode: Mode,
+    failed_logins: usize,
 ) -> Result<()> {
     until("the audit log", TIMEOUT, async || {
         let events = read_events(cluster)?;

@@ -84,8 +84,14 @@ fn run(mode: Mode) -> Result<()> {
             matrix.failures.borrow_mut().extend(changes);
         }
         for_each(&cases, |case| matrix.try_served_requests(case, mode)).await?;
-        let expected = (mode, matrix.failed_logins.get());
-        let audited = audit::check(cluster, &matrix.client, &cases, expected).await;
+        let audited = audit::check(
+            cluster,
+            &matrix.client,
+            &cases,
+            mode,
+            matrix.failed_logins.get(),
+        )
+        .await;
         let mut failures = matrix.failures.take();
         failures.extend(audited.err().map(|error| format!("{error:#}")));
         ensure!(failures.is_empty(), "\n{}", failures.join("\n"));
@@ -169,7 +175,8 @@ impl<'a> Matrix<'a> {
     async fn expect(
         &self,
         case: &Case<'_>,
-        (caller, login): (&str, &Login),
+        caller: &str,
+        login: &Login,
         forms: &[Form],
         is_expected: impl Fn(&Outcome, &Form) -> bool,
     ) -> Result<Vec<Outcome>> {
@@ -202,9 +209,14 @@ impl<'a> Matrix<'a> {
             } => {
                 self.try_without_valid_login(case, &forms).await?;
                 if case.row.has_owner() {
-                    let caller = ("another user than the owner", &self.login(NEIGHBOUR));
-                    self.expect(case, caller, &forms, Outcome::is_forbidden)
-                        .await?;
+                    self.expect(
+                        case,
+                        "another user than the owner",
+                        &self.login(NEIGHBOUR),
+                        &forms,
+                        Outcome::is_forbidden,
+                    )
+                    .await?;
                 }
             }
             Role::Permitted { .. } => {}
@@ -215,7 +227,8 @@ impl<'a> Matrix<'a> {
                 };
                 self.expect(
                     case,
-                    (&caller, &self.login(&case.caller())),
+                    &caller,
+                    &self.login(&case.caller()),
                     &forms,
                     is_restricted,
                 )
@@ -244,7 +257,8 @@ impl<'a> Matrix<'a> {
         let forms = if is_http { forms } else { first };
         self.expect(
             case,
-            ("no login", &Login::None),
+            "no login",
+            &Login::None,
             forms,
             is_expected(row.is_open),
         )
@@ -252,12 +266,18 @@ impl<'a> Matrix<'a> {
         // An HTTP connection records the same credentials only once, so each case has another password.
         let wrong_password = Login::password(INTRUDER, &case.resources.number);
         self.failed_logins.set(self.failed_logins.get() + 1);
-        for (caller, forms) in [
-            (("a wrong password", &wrong_password), first),
-            (("a forged token", &self.forged_token), last),
+        for (caller, login, forms) in [
+            ("a wrong password", &wrong_password, first),
+            ("a forged token", &self.forged_token, last),
         ] {
-            self.expect(case, caller, forms, is_expected(row.is_open && is_http))
-                .await?;
+            self.expect(
+                case,
+                caller,
+                login,
+                forms,
+                is_expected(row.is_open && is_http),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -276,7 +296,7 @@ impl<'a> Matrix<'a> {
         let is_restricted =
             |outcome: &Outcome, form: &Form| outcome.is_restricted(need, form, &case.resources);
         let existing = self
-            .expect(case, (&caller, &login), &forms, is_restricted)
+            .expect(case, &caller, &login, &forms, is_restricted)
             .await?;
         if !need.otherwise.is_denial() {
             return Ok(());
@@ -332,13 +352,8 @@ impl<'a> Matrix<'a> {
         };
         let is_served =
             |outcome: &Outcome, form: &Form| outcome.is_served(case.row, form, &case.resources);
-        self.expect(
-            case,
-            (&caller, &self.login(&case.caller())),
-            forms,
-            is_served,
-        )
-        .await?;
+        self.expect(case, &caller, &self.login(&case.caller()), forms, is_served)
+            .await?;
         Ok(())
     }
 }

@@ -32,13 +32,14 @@ fn fence_writes_partition_changes_then_broker_in_one_entry() {
 fn oversized_fence_is_split_with_the_broker_record_last() {
     let mut cluster = TestCluster::with_brokers(2);
     cluster.create_topic("t", &[&[1, 2][..]; 5], &[]);
-    let registered = (BrokerId(1), cluster.epoch(1));
+    let epoch = cluster.epoch(1);
     let mut sizes = Vec::new();
     loop {
         let budget = RecordBudget::with_record_limit(3);
         let decision = fence_with_budget(
             &cluster.image,
-            registered,
+            BrokerId(1),
+            epoch,
             FenceReason::SessionTimeout,
             budget,
         )
@@ -60,13 +61,13 @@ fn split_fence_completes_while_the_broker_keeps_replicating() {
     let mut cluster = TestCluster::with_brokers(2);
     cluster.create_topic("t", &[&[2, 1][..]; 5], &[]);
     cluster.unresponsive.insert(BrokerId(1));
-    let registered = (BrokerId(1), cluster.epoch(1));
+    let epoch = cluster.epoch(1);
     for _ in 0..3 {
         let (reason, budget) = (
             FenceReason::SessionTimeout,
             RecordBudget::with_record_limit(3),
         );
-        let part = fence_with_budget(&cluster.image, registered, reason, budget);
+        let part = fence_with_budget(&cluster.image, BrokerId(1), epoch, reason, budget);
         cluster.commit(part.unwrap());
         for partition in 0..5 {
             // The follower never lagged, so its leader immediately requests to add it back.
@@ -81,8 +82,8 @@ fn split_fence_completes_while_the_broker_keeps_replicating() {
 fn leaderships_move_first_for_a_broker_with_many_replicas() {
     let reason = FenceReason::ConnectionRefused;
     let fence_urgent = |cluster: &TestCluster| {
-        let registered = (BrokerId(1), cluster.epoch(1));
-        let urgent = fence_urgent_partitions(&cluster.image, registered, reason, None);
+        let epoch = cluster.epoch(1);
+        let urgent = fence_urgent_partitions(&cluster.image, BrokerId(1), epoch, reason, None);
         urgent.unwrap()
     };
     let mut cluster = TestCluster::with_brokers(3);
@@ -111,10 +112,11 @@ fn fence_moves_written_partitions_first() {
     cluster.create_topic("many", &vec![&[1, 2][..]; SINGLE_ENTRY_REPLICAS_MAX], &[]);
     cluster.create_topic("written", &[&[1, 3], &[2, 1], &[1, 2]], &[]);
     let written = [0, 1].map(|partition| cluster.partition_id("written", partition));
-    let registered = (BrokerId(1), cluster.epoch(1));
+    let epoch = cluster.epoch(1);
     let reason = FenceReason::ConnectionRefused;
     let urgent =
-        fence_urgent_partitions(&cluster.image, registered, reason, Some(&written)).unwrap();
+        fence_urgent_partitions(&cluster.image, BrokerId(1), epoch, reason, Some(&written))
+            .unwrap();
     assert_eq!(urgent.records.len(), 2);
     cluster.commit(urgent);
     assert_eq!(cluster.state("written", 0).leader, Some(BrokerId(3)));

@@ -32,6 +32,7 @@ struct Inner {
     fault_hit: Option<&'static str>,
     /// The disk's capacity in pages, if limited.
     pages_max: Option<usize>,
+    reported_space: Option<(u64, u64)>,
     /// The number of operations recorded before the injected fault.
     ops_before_fault: usize,
     gate: Option<Gate>,
@@ -295,6 +296,11 @@ impl SimDisk {
         self.0.lock().unwrap().pages_max = None;
     }
 
+    /// Sets the sizes that the disk reports. They do not limit writes.
+    pub fn report_space(&self, total_bytes: u64, free_bytes: u64) {
+        self.0.lock().unwrap().reported_space = Some((total_bytes, free_bytes));
+    }
+
     /// Makes reads of one page of a file fail.
     pub fn make_page_unreadable(&self, path: &Path, page: usize) {
         let mut inner = self.0.lock().unwrap();
@@ -374,6 +380,10 @@ fn plain(
 }
 
 impl Disk for SimDisk {
+    fn space(&self, _path: &Path) -> Option<(u64, u64)> {
+        self.0.lock().unwrap().reported_space
+    }
+
     fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let mut inner = self.plain_call("open")?;
         let (dir, name) = inner.parent(path)?;

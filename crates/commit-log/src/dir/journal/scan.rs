@@ -89,7 +89,7 @@ impl JournalScan {
         let end = file.bytes()?.min(HALF_BYTES_MAX);
         let (mut window, mut at, mut unreadable) = (Vec::new(), 0, 0);
         loop {
-            unreadable += read_window(file, (at, end), &mut window)?;
+            unreadable += read_window(file, at, end, &mut window)?;
             let window_bytes = window.len();
             if window_bytes < BLOCK_BYTES {
                 return Ok(unreadable);
@@ -229,11 +229,7 @@ impl JournalScan {
 
 /// Reads a window of the range `at..end`. Unreadable blocks are replaced with zeros, which never
 /// parse as a group. Returns the number of such blocks.
-fn read_window(
-    file: &dyn DiskFile,
-    (at, end): (u64, u64),
-    window: &mut Vec<u8>,
-) -> io::Result<usize> {
+fn read_window(file: &dyn DiskFile, at: u64, end: u64, window: &mut Vec<u8>) -> io::Result<usize> {
     window.clear();
     let remaining = usize::try_from(end.saturating_sub(at)).unwrap_or(usize::MAX);
     let bytes = remaining.min(WINDOW_BYTES);

@@ -17,7 +17,8 @@ type LastBatch = Option<(u64, Offset)>;
 pub(super) fn check_before_gap(
     segment: &InspectedSegment<'_>,
     last: LastBatch,
-    (end, next_offset): (Offset, Offset),
+    end: Offset,
+    next_offset: Offset,
 ) -> Option<Finding> {
     let last = last.filter(|_| !segment.gaps_allowed)?;
     Some(finding(segment, last, end, Some(next_offset)))
@@ -28,7 +29,8 @@ pub(super) fn check_before_gap(
 pub(super) fn check_before_damage(
     segment: &InspectedSegment<'_>,
     last: LastBatch,
-    (position, end): (u64, Offset),
+    position: u64,
+    end: Offset,
 ) -> io::Result<Option<Finding>> {
     let Some(last) = last.filter(|_| !segment.is_truncated_at(position, end)) else {
         return Ok(None);

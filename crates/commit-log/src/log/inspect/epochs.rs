@@ -20,7 +20,9 @@ use crate::segment::names::LEADER_EPOCH_CHECKPOINT;
 pub(super) fn inspect(
     disk: &dyn Disk,
     dir: &Path,
-    (scanned, checkpointed, start): (&ScanProgress, &Checkpointed, &RecoveryOutcome),
+    scanned: &ScanProgress,
+    checkpointed: &Checkpointed,
+    start: &RecoveryOutcome,
     reporter: &mut Reporter<'_, '_>,
 ) -> Result<(), InspectStop> {
     let file = dir.join(LEADER_EPOCH_CHECKPOINT);

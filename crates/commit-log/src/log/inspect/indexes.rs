@@ -54,7 +54,8 @@ pub(super) fn inspect(
     disk: &dyn Disk,
     dir: &Path,
     base: Offset,
-    (scanned, is_complete): (&ScannedBatches, bool),
+    scanned: &ScannedBatches,
+    is_complete: bool,
     reporter: &mut Reporter<'_, '_>,
 ) -> Result<(), InspectStop> {
     let is_checkable = |last: u32| is_complete || scanned.end().is_some_and(|end| last <= end);

@@ -250,7 +250,9 @@ impl PartitionInspector<'_> {
         epochs::inspect(
             disk,
             dir,
-            (progress, self.checkpointed, self.recovery),
+            progress,
+            self.checkpointed,
+            self.recovery,
             reporter,
         )?;
         self.report_recovery_failure(reporter)
@@ -296,7 +298,7 @@ impl PartitionInspector<'_> {
         };
         let mut scanned = ScannedBatches::default();
         let is_complete = scan_segment(&segment, progress, &mut scanned, reporter)?;
-        indexes::inspect(disk, dir, base, (&scanned, is_complete), reporter)?;
+        indexes::inspect(disk, dir, base, &scanned, is_complete, reporter)?;
         producers::aborted(disk, dir, base, reporter)
     }
 }

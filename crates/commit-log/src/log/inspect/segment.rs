@@ -150,7 +150,7 @@ pub(super) fn scan_segment(
             Ok(good) => good,
             Err(cause) => {
                 let mut findings =
-                    findings_at_stop(segment, progress, last, (position, expected), cause)?
+                    findings_at_stop(segment, progress, last, position, expected, cause)?
                         .into_iter();
                 findings.try_for_each(|finding| reporter.report(finding))?;
                 return Ok(false);
@@ -159,8 +159,7 @@ pub(super) fn scan_segment(
         let header = *batch.header();
         if header.base_offset > expected {
             let gap = gap(segment, position, expected, header.base_offset);
-            let before =
-                contiguity::check_before_gap(segment, last, (expected, header.base_offset));
+            let before = contiguity::check_before_gap(segment, last, expected, header.base_offset);
             let mut findings = before.into_iter().chain([gap]);
             findings.try_for_each(|finding| reporter.report(finding))?;
         }
@@ -194,7 +193,8 @@ fn findings_at_stop(
     segment: &InspectedSegment<'_>,
     progress: &mut ScanProgress,
     last: Option<(u64, Offset)>,
-    (position, expected): (u64, Offset),
+    position: u64,
+    expected: Offset,
     cause: Damage,
 ) -> io::Result<Vec<Finding>> {
     // A running broker truncates files that it is removing. The caller retries on `NotFound`.
@@ -205,7 +205,7 @@ fn findings_at_stop(
         progress.end = Some(expected.max(segment.base));
         return Ok(vec![preallocated]);
     }
-    let before = contiguity::check_before_damage(segment, last, (position, expected))?;
+    let before = contiguity::check_before_damage(segment, last, position, expected)?;
     let finding = finding(segment, position, expected, cause)?;
     Ok(before.into_iter().chain([finding]).collect())
 }

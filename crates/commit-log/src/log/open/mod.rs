@@ -107,11 +107,11 @@ impl Log {
             let stored_epochs = epochs.clone().unwrap_or_default();
             (
                 stored_epochs,
-                Recovery::new(context, dir, &config, (&params, synced), listing, epochs).run()?,
+                Recovery::new(context, dir, &config, &params, synced, listing, epochs).run()?,
             )
         };
-        let restore_params = (&params, config.compacted);
-        let restored = producer_files.restore(context, dir, restore_params, &recovered)?;
+        let restored =
+            producer_files.restore(context, dir, &params, config.compacted, &recovered)?;
         let flushed_end_slot = claim_flushed_end_slot(context, dir, &params, recovered.log_end)?;
         let parts = LogParts {
             epochs_on_disk: epochs,

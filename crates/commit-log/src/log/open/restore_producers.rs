@@ -52,7 +52,8 @@ impl ProducerFiles {
         self,
         context: &LogContext,
         dir: &Path,
-        (params, gaps_allowed): (&LogOpenParams, bool),
+        params: &LogOpenParams,
+        gaps_allowed: bool,
         recovered: &RecoveredState,
     ) -> Result<RestoredProducers, OpenError> {
         let clean = params.clean_shutdown;

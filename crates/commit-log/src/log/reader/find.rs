@@ -126,7 +126,7 @@ pub(crate) fn find_batch(shared: &Shared, from: Offset) -> Result<Option<Located
     }
     let segment = &plan.segment;
     let missing_batch_error =
-        |cause| shared.corruption_error(segment.base, (segment.bytes, from), cause);
+        |cause| shared.corruption_error(segment.base, segment.bytes, from, cause);
     match plan.next_base {
         // Even with gaps allowed, the last batch of a sealed segment extends to the next segment.
         Some(found) => Err(missing_batch_error(Damage::SegmentNotContiguous {
@@ -254,10 +254,12 @@ impl HeaderScanner<'_> {
                     expected: next,
                     found,
                 };
-                let location = (positioned.position, next);
-                return Err(self
-                    .shared
-                    .corruption_error(self.segment.base, location, cause));
+                return Err(self.shared.corruption_error(
+                    self.segment.base,
+                    positioned.position,
+                    next,
+                    cause,
+                ));
             }
             if last >= from {
                 return Ok(Some(positioned));
@@ -300,7 +302,7 @@ impl HeaderScanner<'_> {
             HeaderIterError::Io(source) => self.shared.io_error(base, source),
             HeaderIterError::Batch { position, cause } => {
                 self.shared
-                    .corruption_error(base, (position, offset), cause.into())
+                    .corruption_error(base, position, offset, cause.into())
             }
         }
     }

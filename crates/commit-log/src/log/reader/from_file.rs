@@ -52,10 +52,14 @@ pub(super) fn read(
         remaining_bytes,
         gaps_allowed: shared.gaps_allowed(),
     };
-    let location = (first.position, first.header.base_offset);
-    let (valid_bytes, valid_end) = verifier
-        .valid_prefix(end)
-        .map_err(|cause| shared.corruption_error(segment.base, location, cause))?;
+    let (valid_bytes, valid_end) = verifier.valid_prefix(end).map_err(|cause| {
+        shared.corruption_error(
+            segment.base,
+            first.position,
+            first.header.base_offset,
+            cause,
+        )
+    })?;
     let offsets = first.header.base_offset..valid_end;
     Ok((buffer.into_prefix(valid_bytes), offsets))
 }

@@ -138,7 +138,7 @@ impl LogReader {
                 }
             }
         }
-        self.max_by_scan((from, range.end), log_start, best)
+        self.max_by_scan(from, range.end, log_start, best)
     }
 
     /// Returns the first record with the largest timestamp in the batch that contains `offset`.
@@ -159,7 +159,8 @@ impl LogReader {
     /// the largest timestamp and the one that contains the log start offset.
     fn max_by_scan(
         &self,
-        (from, end): (Offset, Offset),
+        from: Offset,
+        end: Offset,
         log_start: Offset,
         best: Option<Candidate>,
     ) -> Result<Option<Candidate>, ReadError> {

@@ -209,9 +209,8 @@ impl LogReader {
             }
         };
         let corrupt = |at: BatchBoundary, cause| {
-            let location = (at.position, at.expected);
             self.shared
-                .corruption_error(plan.view.base, location, cause)
+                .corruption_error(plan.view.base, at.position, at.expected, cause)
         };
         let mut latest_epoch = plan.cursor.latest_epoch;
         let bytes = self.read_batches_at(plan, file.as_ref(), at, bytes_max)?;

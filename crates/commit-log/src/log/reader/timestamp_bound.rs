@@ -117,7 +117,7 @@ impl TimestampBound {
         let relative_end = end.distance_from(segment.base);
         let offset = pending.offset.or_else(|| {
             let kind = SegmentFile::OffsetIndex;
-            floor_in(shared, segment, (kind, pending.offsets_written), |entry| {
+            floor_in(shared, segment, kind, pending.offsets_written, |entry| {
                 let OffsetEntry { last, .. } = entry;
                 i64::from(last) < relative_end
             })
@@ -152,9 +152,9 @@ fn time_in_file(
     count: Option<usize>,
     offset: OffsetEntry,
 ) -> Option<TimeEntry> {
-    let index_file = (SegmentFile::TimeIndex, count);
     let is_before = |entry: TimeEntry| entry.relative_offset <= offset.last;
-    let (time, next) = floor_and_next_in(shared, segment, index_file, is_before)?;
+    let (time, next) =
+        floor_and_next_in(shared, segment, SegmentFile::TimeIndex, count, is_before)?;
     let next_matches = next.is_none_or(|next| matches_batch(shared, segment, next));
     time.filter(|_| next_matches)
 }
@@ -169,17 +169,19 @@ fn floor<E: IndexEntry>(entries: &[E], is_at_most: impl Fn(&E) -> bool) -> Optio
 fn floor_in<E: IndexEntry>(
     shared: &Shared,
     segment: &SegmentView,
-    (kind, count): (SegmentFile, Option<usize>),
+    kind: SegmentFile,
+    count: Option<usize>,
     is_at_most: impl Fn(E) -> bool,
 ) -> Option<E> {
-    floor_and_next_in(shared, segment, (kind, count), is_at_most)?.0
+    floor_and_next_in(shared, segment, kind, count, is_at_most)?.0
 }
 
 /// Returns the last entry in an index file that satisfies `is_at_most`, and the entry after it.
 fn floor_and_next_in<E: IndexEntry>(
     shared: &Shared,
     segment: &SegmentView,
-    (kind, count): (SegmentFile, Option<usize>),
+    kind: SegmentFile,
+    count: Option<usize>,
     is_at_most: impl Fn(E) -> bool,
 ) -> Option<(Option<E>, Option<E>)> {
     let search = || -> io::Result<(Option<E>, Option<E>)> {

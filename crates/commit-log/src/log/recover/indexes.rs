@@ -68,7 +68,7 @@ impl Recovery<'_> {
         let (Some(offsets), Some(times)) = (offsets, times) else {
             return Ok(IndexPrefix::empty(base));
         };
-        IndexPrefix::verified(file, (base, bytes), target, offsets, times)
+        IndexPrefix::verified(file, base, bytes, target, offsets, times)
             .map_err(at_path(&SegmentFile::Log.path(self.dir, base)))
     }
 

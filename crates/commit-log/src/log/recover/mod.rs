@@ -123,7 +123,8 @@ impl<'a> Recovery<'a> {
         context: &'a LogContext,
         dir: &'a Path,
         config: &'a LogConfig,
-        (params, synced): (&LogOpenParams, SyncedEnd),
+        params: &LogOpenParams,
+        synced: SyncedEnd,
         listing: Listing,
         epochs: Option<EpochCache>,
     ) -> Self {

@@ -25,7 +25,8 @@ impl Recovery<'_> {
         &self,
         at_segment: usize,
         file: &dyn DiskFile,
-        (position, end): (u64, Offset),
+        position: u64,
+        end: Offset,
     ) -> Result<bool, OpenError> {
         let (base, bytes) = self.segments[at_segment];
         let has_all_records = match self.segments.get(at_segment + 1) {
@@ -70,10 +71,10 @@ impl Recovery<'_> {
         let file = self.open(&path)?;
         let start = self.last_indexed(base).unwrap_or(0);
         let scanned = end_of_headers(file.as_ref(), start, base, bytes).map_err(at_path(&path))?;
-        if let Some(data_end) = scanned
-            && self.is_preallocated(at, file.as_ref(), data_end)?
+        if let Some((position, end)) = scanned
+            && self.is_preallocated(at, file.as_ref(), position, end)?
         {
-            self.truncate_preallocated(at, file.as_ref(), data_end.0)?;
+            self.truncate_preallocated(at, file.as_ref(), position)?;
             file.sync_data()
                 .map_err(|error| self.sync_error(&path, &error))?;
         }

@@ -27,9 +27,7 @@ impl Recovery<'_> {
         let next = self.segments.get(at_segment + 1).map(|(base, _)| *base);
         let expected = scanned.end;
         let position = scanned.position;
-        if scanned.damage.is_some()
-            && self.is_preallocated(at_segment, file, (position, expected))?
-        {
+        if scanned.damage.is_some() && self.is_preallocated(at_segment, file, position, expected)? {
             return self.truncate_preallocated(at_segment, file, position);
         }
         if let Some((position, offset, cause)) = missing_offsets(scanned) {

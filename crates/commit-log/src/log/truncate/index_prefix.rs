@@ -55,7 +55,8 @@ impl IndexPrefix {
     /// segment at `base`.
     pub(crate) fn verified(
         file: &dyn DiskFile,
-        (base, bytes): (Offset, u64),
+        base: Offset,
+        bytes: u64,
         target: Offset,
         mut offsets: Vec<OffsetEntry>,
         mut times: Vec<TimeEntry>,
@@ -87,15 +88,15 @@ impl IndexPrefix {
         // An offset entry implies a time entry, but a power failure may have lost only the time
         // index.
         let is_valid = match times.last().copied() {
-            Some(largest) => matches_batch(file, (base, bytes), &offsets, largest)?,
+            Some(largest) => matches_batch(file, base, bytes, &offsets, largest)?,
             None => false,
         };
         if !is_valid {
             return Ok(Self::empty(base));
         }
         if let Some(next) = later.first()
-            && !matches_batch(file, (base, bytes), &offsets, *next)?
-            && !is_largest_timestamp(file, bytes, (base, &offsets), times.last())?
+            && !matches_batch(file, base, bytes, &offsets, *next)?
+            && !is_largest_timestamp(file, bytes, base, &offsets, times.last())?
         {
             return Ok(Self::empty(base));
         }
@@ -120,7 +121,8 @@ const fn only(entries: &[TimeEntry]) -> Option<TimeEntry> {
 /// Whether there is a batch that ends with the entry's offset and has its timestamp.
 fn matches_batch(
     file: &dyn DiskFile,
-    (base, bytes): (Offset, u64),
+    base: Offset,
+    bytes: u64,
     offsets: &[OffsetEntry],
     time: TimeEntry,
 ) -> io::Result<bool> {
@@ -147,7 +149,8 @@ fn matches_batch(
 fn is_largest_timestamp(
     file: &dyn DiskFile,
     bytes: u64,
-    (base, offsets): (Offset, &[OffsetEntry]),
+    base: Offset,
+    offsets: &[OffsetEntry],
     time: Option<&TimeEntry>,
 ) -> io::Result<bool> {
     let Some(end) = offsets.last() else {

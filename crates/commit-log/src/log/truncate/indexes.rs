@@ -40,7 +40,7 @@ impl Log {
         let times = index::load::<TimeEntry>(time_file.as_ref(), bytes_max)?;
         let prefix = match (offsets, times) {
             (Some(offsets), Some(times)) => {
-                IndexPrefix::verified(file, (segment.base, segment.bytes), end, offsets, times)?
+                IndexPrefix::verified(file, segment.base, segment.bytes, end, offsets, times)?
             }
             _ => IndexPrefix::empty(segment.base),
         };

@@ -83,7 +83,7 @@ impl Log {
         self.lower_checkpoints(end, end)?;
         self.purge_from_journal()?;
         let removed = self.publish_truncation(segment, position, end);
-        self.truncate_files(&removed, segment, (position, end), files)
+        self.truncate_files(&removed, segment, position, end, files)
             .map_err(|error| self.context().health.fail("truncate", self.dir(), &error))?;
         self.producers = producers;
         Ok(end)
@@ -236,7 +236,8 @@ impl Log {
         &mut self,
         removed: &[SegmentView],
         segment: SegmentView,
-        (position, end): (u64, Offset),
+        position: u64,
+        end: Offset,
         files: TruncationFiles,
     ) -> io::Result<()> {
         let TruncationFiles {

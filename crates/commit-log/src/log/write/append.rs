@@ -16,7 +16,7 @@ use crate::log::open::replay::read_producer_batch;
 use crate::log::write::run::{Run, RunPlanner};
 use crate::segment::damage::{Damage, epoch_text};
 use crate::segment::producers::{
-    AppendDecision, AppendOrigin, AppendValidator, ProducerBatch, ProducerStateError,
+    AppendDecision, AppendValidator, BatchAuthor, ProducerBatch, ProducerStateError,
 };
 use crate::segment::scan::check_order;
 
@@ -130,7 +130,7 @@ impl Log {
         now: Timestamp,
     ) -> Result<AppendInfo, AppendError> {
         self.prepare_producers(&batches, now);
-        self.append(batches, epoch, now, AppendOrigin::Client)
+        self.append(batches, epoch, now, BatchAuthor::Client)
     }
 
     /// Appends a coordinator's batches: transaction markers, and records whose sequence numbers are
@@ -146,7 +146,7 @@ impl Log {
     ) -> Result<AppendInfo, AppendError> {
         // Nothing else expires the producers of the group coordinator's log.
         self.expire_producers(now);
-        self.append(batches, epoch, now, AppendOrigin::Coordinator)
+        self.append(batches, epoch, now, BatchAuthor::Coordinator)
     }
 
     fn append(
@@ -154,7 +154,7 @@ impl Log {
         batches: Vec<RecordBatch>,
         epoch: LeaderEpoch,
         now: Timestamp,
-        origin: AppendOrigin,
+        origin: BatchAuthor,
     ) -> Result<AppendInfo, AppendError> {
         self.context().health.check()?;
         let latest = self.latest_epoch();

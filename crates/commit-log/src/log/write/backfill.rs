@@ -110,7 +110,7 @@ impl Log {
                     HeaderIterError::Io(source) => self.shared.io_error(segment.base, source),
                     HeaderIterError::Batch { position, cause } => {
                         self.shared
-                            .corruption_error(segment.base, (position, next), cause.into())
+                            .corruption_error(segment.base, position, next, cause.into())
                     }
                 })?;
                 let header = positioned.header;
@@ -118,7 +118,7 @@ impl Log {
                     .check_contiguous(next, gaps_allowed)
                     .map_err(|cause| {
                         self.shared
-                            .corruption_error(segment.base, (position, next), cause)
+                            .corruption_error(segment.base, position, next, cause)
                     })?;
                 (position, next) = (positioned.position, header.next_offset());
                 scanned_batches += 1;
@@ -142,7 +142,7 @@ impl Log {
                 .check_contiguous(next, gaps_allowed)
                 .map_err(|cause| {
                     self.shared
-                        .corruption_error(segment.base, (position, next), cause)
+                        .corruption_error(segment.base, position, next, cause)
                 })?;
         }
         Ok(Some(recent))
@@ -157,18 +157,23 @@ impl Log {
             .shared
             .file(segment, SegmentFile::Log, OpenMode::Existing)
             .map_err(|source| self.shared.io_error(segment.base, source))?;
-        let at = (positioned.position, positioned.header.base_offset);
         let batch = positioned
             .read(file.as_ref())
             .map_err(|source| self.shared.io_error(segment.base, source))?;
-        let batch =
-            batch.map_err(|cause| self.shared.corruption_error(segment.base, at, cause.into()))?;
+        let (position, offset) = (positioned.position, positioned.header.base_offset);
+        let batch = batch.map_err(|cause| {
+            self.shared
+                .corruption_error(segment.base, position, offset, cause.into())
+        })?;
         let producer_batch = ProducerBatch::from_header(batch.header(), || None::<EndMarker>);
         // The header had a producer id when it was scanned, so the batch must have changed.
         let changed = || Damage::OffsetOutOfOrder {
-            expected: at.1,
+            expected: offset,
             found: batch.header().base_offset,
         };
-        producer_batch.ok_or_else(|| self.shared.corruption_error(segment.base, at, changed()))
+        producer_batch.ok_or_else(|| {
+            self.shared
+                .corruption_error(segment.base, position, offset, changed())
+        })
     }
 }

@@ -12,7 +12,7 @@ use crate::log::Log;
 use crate::log::open::replay::{ProducerReplay, read_producer_batch};
 use crate::log::reader::{ReadError, find_batch};
 use crate::segment::producers::{
-    AppendOrigin, AppendValidator, ProducerPosition, ProducerStateError, ProducerStates,
+    AppendValidator, BatchAuthor, ProducerPosition, ProducerStateError, ProducerStates,
     SnapshotProducer,
 };
 
@@ -63,7 +63,7 @@ impl Log {
         let producers = batches.filter_map(|batch| batch.header().producer);
         self.producers
             .evict_keys_for(producers.map(|producer| producer.id));
-        let mut validator = AppendValidator::new(&self.producers, AppendOrigin::Client);
+        let mut validator = AppendValidator::new(&self.producers, BatchAuthor::Client);
         let mut next = self.log_end;
         groups
             .iter()

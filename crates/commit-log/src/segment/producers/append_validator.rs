@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use trimaran_types::ProducerId;
 
 use super::batch::ProducerBatch;
-use super::check::{AppendDecision, AppendOrigin, ProducerStateError, check};
+use super::check::{AppendDecision, BatchAuthor, ProducerStateError, check};
 use super::entry::ProducerEntry;
 use super::states::ProducerStates;
 
@@ -16,13 +16,13 @@ use super::states::ProducerStates;
 #[derive(Debug, Clone)]
 pub(crate) struct AppendValidator<'a> {
     states: &'a ProducerStates,
-    origin: AppendOrigin,
+    origin: BatchAuthor,
     changed: HashMap<ProducerId, ProducerEntry>,
     added: usize,
 }
 
 impl<'a> AppendValidator<'a> {
-    pub(crate) fn new(states: &'a ProducerStates, origin: AppendOrigin) -> Self {
+    pub(crate) fn new(states: &'a ProducerStates, origin: BatchAuthor) -> Self {
         Self {
             states,
             origin,

@@ -14,7 +14,7 @@ pub const LOOKUP_EPOCH: ProducerEpoch = ProducerEpoch(-2);
 
 /// The source of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AppendOrigin {
+pub(crate) enum BatchAuthor {
     /// A client, which may retry batches and may not write markers.
     Client,
     /// A coordinator. The sequence numbers of its batches are not checked.
@@ -107,7 +107,7 @@ impl ProducerStateError {
 pub(super) fn check(
     entry: Option<&ProducerEntry>,
     batch: &ProducerBatch,
-    origin: AppendOrigin,
+    origin: BatchAuthor,
 ) -> Result<AppendDecision, ProducerStateError> {
     match batch.kind {
         BatchKind::Data { first, .. }
@@ -126,14 +126,14 @@ pub(super) fn check(
             first,
             transactional,
         } => {
-            if origin == AppendOrigin::Client && (first.0 < 0 || batch.epoch.0 < 0) {
+            if origin == BatchAuthor::Client && (first.0 < 0 || batch.epoch.0 < 0) {
                 return Err(ProducerStateError::InvalidClientBatch);
             }
             let Some(entry) = entry else {
                 return Ok(AppendDecision::New);
             };
             check_epoch(entry, batch)?;
-            if origin == AppendOrigin::Client {
+            if origin == BatchAuthor::Client {
                 let last = first.plus(batch.offset_delta());
                 if batch.epoch == entry.epoch
                     && let Some(duplicate) = entry.find(first, last)
@@ -148,7 +148,7 @@ pub(super) fn check(
                 });
             }
         }
-        BatchKind::End(_) | BatchKind::EmptyControl if origin == AppendOrigin::Client => {
+        BatchKind::End(_) | BatchKind::EmptyControl if origin == BatchAuthor::Client => {
             return Err(ProducerStateError::InvalidClientBatch);
         }
         BatchKind::End(marker) => {

@@ -23,7 +23,7 @@ mod states_test;
 
 pub(crate) use append_validator::AppendValidator;
 pub(crate) use batch::ProducerBatch;
-pub(crate) use check::{AppendDecision, AppendOrigin};
+pub(crate) use check::{AppendDecision, BatchAuthor};
 pub use check::{LOOKUP_EPOCH, ProducerStateError};
 pub use entry::ProducerPosition;
 pub use sequence::Sequence;

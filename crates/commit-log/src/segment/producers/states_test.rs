@@ -6,7 +6,7 @@ use trimaran_types::{Offset, ProducerEpoch, ProducerId, Timestamp};
 use super::Sequence;
 use super::append_validator::AppendValidator;
 use super::batch::{BatchKind, ProducerBatch};
-use super::check::{AppendDecision, AppendOrigin, ProducerStateError};
+use super::check::{AppendDecision, BatchAuthor, ProducerStateError};
 use super::snapshot::{format, parse};
 use super::states::ProducerStates;
 use crate::segment::aborted::AbortedTransaction;
@@ -63,7 +63,7 @@ fn validate(
     states: &ProducerStates,
     batch: ProducerBatch,
 ) -> Result<AppendDecision, ProducerStateError> {
-    AppendValidator::new(states, AppendOrigin::Client).check(&batch)
+    AppendValidator::new(states, BatchAuthor::Client).check(&batch)
 }
 
 fn duplicate_at(decision: Result<AppendDecision, ProducerStateError>) -> Option<(i64, i64)> {
@@ -180,7 +180,7 @@ fn only_the_latest_coordinator_may_write_markers() {
     let client = validate(&states, end(7, 1, TransactionEnd::Commit, 12));
     assert_eq!(client, Err(ProducerStateError::InvalidClientBatch));
     let by_coordinator =
-        |batch| AppendValidator::new(&states, AppendOrigin::Coordinator).check(&batch);
+        |batch| AppendValidator::new(&states, BatchAuthor::Coordinator).check(&batch);
     let marker = end(7, 1, TransactionEnd::Abort, 12);
     assert_eq!(by_coordinator(marker), Ok(AppendDecision::New));
     assert!(matches!(
@@ -223,7 +223,7 @@ fn producer_limit_rejects_new_producers_until_some_expire() {
     };
     states.apply(&batch_from(1, 0), Some(Timestamp(0)));
     states.apply(&batch_from(2, 1), Some(Timestamp(DAY_MS)));
-    let mut draft = AppendValidator::new(&states, AppendOrigin::Client);
+    let mut draft = AppendValidator::new(&states, BatchAuthor::Client);
     let rejection = Err(ProducerStateError::TooManyProducers);
     assert_eq!(draft.check(&batch_from(3, 2)), rejection);
     assert_eq!(duplicate_at(draft.check(&batch_from(2, 2))), Some((1, 1)));

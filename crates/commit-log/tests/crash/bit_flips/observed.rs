@@ -68,7 +68,8 @@ fn unless_corrupt<T>(result: Result<T, ReadError>, name: &str) -> Readable<T> {
 pub(super) fn observe(
     fixture: &DirFixture,
     dir: &LogDir,
-    (number, before): (usize, Offset),
+    number: usize,
+    before: Offset,
     name: &str,
 ) -> Option<ObservedLog> {
     match fixture.open(dir, number) {

@@ -181,7 +181,7 @@ impl ProducerWorkload {
         self.reopen();
     }
 
-    fn producer(&self, (id, epoch): (i64, i16), base_sequence: i32) -> BatchBuilder {
+    fn producer(&self, id: i64, epoch: i16, base_sequence: i32) -> BatchBuilder {
         BatchBuilder::new(TimestampType::CreateTime).producer(BatchProducer {
             id: ProducerId(id),
             epoch: ProducerEpoch(epoch),
@@ -214,7 +214,7 @@ impl ProducerWorkload {
                 state.epoch += 1;
                 state.batches.clear();
             }
-            let builder = self.producer((id, state.epoch), state.next_sequence());
+            let builder = self.producer(id, state.epoch, state.next_sequence());
             if state.open.is_some() || choice.is_multiple_of(2) {
                 builder.transactional()
             } else {

@@ -67,7 +67,8 @@ impl Replica {
     /// possible range.
     fn expected_log_start(
         &self,
-        (bytes_max, ms_max): (Option<u64>, Option<u64>),
+        bytes_max: Option<u64>,
+        ms_max: Option<u64>,
         pick_write_time: fn((i64, i64)) -> i64,
     ) -> Option<i64> {
         let segments = self.segments();
@@ -101,8 +102,8 @@ impl Replica {
             ..self.log.config().clone()
         };
         self.log.set_config(config).unwrap();
-        let at_least = self.expected_log_start((bytes, ms), |(_, latest)| latest);
-        let at_most = self.expected_log_start((bytes, ms), |(earliest, _)| earliest);
+        let at_least = self.expected_log_start(bytes, ms, |(_, latest)| latest);
+        let at_most = self.expected_log_start(bytes, ms, |(earliest, _)| earliest);
         let committed = Offset(self.model.committed);
         let retained = self.log.apply_retention(committed, self.now()).unwrap();
         let start = retained.map(|retained| retained.log_start.0);

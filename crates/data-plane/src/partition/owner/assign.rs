@@ -6,7 +6,7 @@ use std::sync::Arc;
 use trimaran_commit_log::LogConfig;
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Action, Leader, LeaderSettings, LeaderStart, Suspended};
-use trimaran_replication::{CommittedState, Peers};
+use trimaran_replication::{CommittedState, ReplicaBrokers};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset};
 
 use super::Owner;
@@ -20,7 +20,7 @@ const REPLICA_CREATION_GRACE_MS: u64 = 120_000;
 
 /// Returns whether too few brokers are active to reach the minimum ISR, so that waiting for replica
 /// creation cannot help.
-fn has_too_few_brokers(state: &CommittedState, peers: &Peers, min_isr: usize) -> bool {
+fn has_too_few_brokers(state: &CommittedState, peers: &ReplicaBrokers, min_isr: usize) -> bool {
     let active = peers.values().filter(|peer| peer.active);
     state.isr.len() < min_isr && active.count() < min_isr
 }

@@ -28,7 +28,7 @@ use super::handle::PartitionStart;
 use super::mailbox::{AppendRequest, CloseMode, Event, Inbox};
 use super::pending::{PendingAppends, PendingDeletions};
 use super::role::{Replication, Role};
-use super::status::{PartitionRole, PartitionStatus, StatusPublisher};
+use super::status::{LocalReplicaStatus, PartitionRole, StatusPublisher};
 use super::topic_settings::TopicSettings;
 use crate::partition::Clock;
 
@@ -325,7 +325,7 @@ impl Owner {
             Role::Leader(leader) => Some(leader.epoch_start()),
             _ => None,
         };
-        let latest = PartitionStatus {
+        let latest = LocalReplicaStatus {
             role,
             leader_epoch: self.replication.role().leader_epoch(),
             log_start: self.log.log_start(),

@@ -12,7 +12,7 @@ use trimaran_commit_log::{
 use trimaran_records::{BatchBuilder, RecordBatch, TimestampType, split};
 use trimaran_replication::follower::FetchPosition;
 use trimaran_replication::leader::{FollowerFetch, Outcome};
-use trimaran_replication::{CommittedState, Peer};
+use trimaran_replication::{CommittedState, ReplicaBroker};
 use trimaran_sim_disk::RuledDisk;
 use trimaran_types::replica::{FetchPartitionResult, Isolation, ReadQuery, RequiredAcks};
 use trimaran_types::{
@@ -131,7 +131,7 @@ pub(super) fn assignment(
     epoch: i32,
     min_isr: usize,
 ) -> Assignment {
-    let peer = |id: u64| Peer {
+    let peer = |id: u64| ReplicaBroker {
         broker_epoch: BrokerEpoch(id),
         active: true,
     };
@@ -170,7 +170,7 @@ impl Fixture {
                 .await
         );
         let mut watch = self.handle.watch();
-        let leads = |status: &PartitionStatus| status.leader_epoch == Some(LeaderEpoch(epoch));
+        let leads = |status: &LocalReplicaStatus| status.leader_epoch == Some(LeaderEpoch(epoch));
         watch.wait_for(leads).await.unwrap();
     }
 
@@ -265,8 +265,8 @@ impl Fixture {
 
     pub(super) async fn wait_for_status(
         &self,
-        mut condition: impl FnMut(&PartitionStatus) -> bool,
-    ) -> PartitionStatus {
+        mut condition: impl FnMut(&LocalReplicaStatus) -> bool,
+    ) -> LocalReplicaStatus {
         let mut watch = self.handle.watch();
         let status = tokio::time::timeout(LONG, watch.wait_for(|status| condition(status))).await;
         *status.expect("in time").unwrap()

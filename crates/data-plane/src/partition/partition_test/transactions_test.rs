@@ -7,7 +7,9 @@ use trimaran_replication::leader::Outcome;
 use trimaran_types::replica::{AbortedRange, Isolation, ReadQuery, RequiredAcks};
 use trimaran_types::{KafkaError, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
-use super::super::{AppendOrder, AppendOrigin, PartitionError, Records, VerificationGuard};
+use super::super::{
+    AppendOrder, AppendOrigin, PartitionError, PartitionRecords, VerificationGuard,
+};
 use super::fixture::{Fixture, LOCAL, LONG, batch, fixture};
 
 fn transactional_batch(producer: i64, sequence: i32) -> RecordBatch {
@@ -57,7 +59,7 @@ impl Fixture {
         self.write(origin, batch).await.unwrap();
     }
 
-    async fn committed(&self) -> Records {
+    async fn committed(&self) -> PartitionRecords {
         let query = ReadQuery {
             offset: Offset(0),
             bytes_max: 1 << 20,

@@ -192,7 +192,7 @@ async fn new_replica_adopts_a_log_start_offset_inside_a_batch() {
     pair.delete_log_dir(TWO, "flights-0");
     pair.restart(TWO).await;
     pair.until_isr(id, &[ONE, TWO]).await;
-    let bounds = |status: &crate::partition::PartitionStatus| (status.log_start, status.log_end);
+    let bounds = |status: &crate::partition::LocalReplicaStatus| (status.log_start, status.log_end);
     pair.until(TWO, id, |status| bounds(status) == (Offset(4), Offset(9)))
         .await;
     // The log is consistent, so it reopens after a crash.
@@ -242,7 +242,8 @@ async fn retention_bytes_deletes_segments_on_every_replica() {
     }
     // The new setting applies to the open log: all records are deleted, and appends still succeed.
     pair.set_config(id, "retention.bytes", "0");
-    let emptied = |status: &crate::partition::PartitionStatus| status.log_start == status.log_end;
+    let emptied =
+        |status: &crate::partition::LocalReplicaStatus| status.log_start == status.log_end;
     pair.until(ONE, id, emptied).await;
     pair.until(TWO, id, emptied).await;
     let appended = pair.append(ONE, id, "next").await.unwrap();

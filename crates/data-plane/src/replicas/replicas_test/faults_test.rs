@@ -15,7 +15,7 @@ use super::super::FollowerSession;
 use super::super::checkpoints::IdleLogs;
 use super::bad_disk::{BadDisk, EIO, EMFILE, ENOSPC};
 use super::pair::{ONE, Pair, TWO, directory, read_all};
-use crate::partition::{PartitionRole, PartitionStatus};
+use crate::partition::{LocalReplicaStatus, PartitionRole};
 
 const NAME: &str = "flights-0";
 const LOG: &str = "flights-0/00000000000000000000.log";
@@ -126,7 +126,7 @@ async fn slow_read_for_a_follower_does_not_block_other_partitions() {
     pair.disk = Arc::new(RuledDisk::new(disk.clone()));
     assert!(pair.stop(ONE).await);
     pair.restart(ONE).await;
-    let leads = |status: &PartitionStatus| status.role == PartitionRole::Leader;
+    let leads = |status: &LocalReplicaStatus| status.role == PartitionRole::Leader;
     pair.until(ONE, old, leads).await;
     disk.hang_reads(&pair.log_dir(ONE, "old-0").join("00000000000000000000.log"));
     pair.restart(TWO).await;
@@ -335,7 +335,8 @@ async fn follower_with_a_hung_sync_fetches_new_partitions() {
 async fn hang_checkpoint(
     pair: &Pair,
     disk: &BadDisk,
-    (id, name): (TopicIdPartition, &str),
+    id: TopicIdPartition,
+    name: &str,
 ) -> JoinHandle<()> {
     disk.hang_syncs(&pair.log_dir(ONE, name).join("leader-epoch-checkpoint.tmp"));
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
@@ -371,7 +372,7 @@ async fn hung_leader_checkpoint_does_not_block_other_partitions() {
     let others = async {
         pair.until(TWO, slow, |status| status.log_end == Offset(2))
             .await;
-        let checkpoint = hang_checkpoint(&pair, &leader_disk, (slow, "slow-0")).await;
+        let checkpoint = hang_checkpoint(&pair, &leader_disk, slow, "slow-0").await;
         // The follower now sends a new position to the blocked owner.
         follower_disk.repair();
         for text in ["b", "c", "d"] {
@@ -401,7 +402,7 @@ async fn follower_gets_records_appended_after_an_overdue_reply() {
     pair.broker(TWO).fetchers.stop();
 
     let replicas = Arc::clone(&pair.broker(ONE).replicas);
-    let checkpoint = hang_checkpoint(&pair, &disk, (id, NAME)).await;
+    let checkpoint = hang_checkpoint(&pair, &disk, id, NAME).await;
     let mut session = FollowerSession::default();
     let mut request = IncrementalFetchRequest {
         replica_id: TWO,

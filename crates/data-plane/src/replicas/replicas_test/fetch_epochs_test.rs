@@ -12,7 +12,7 @@ use trimaran_types::replica::{
 use trimaran_types::{BrokerEpoch, KafkaError, LeaderEpoch, Offset, TopicIdPartition};
 
 use super::pair::{ONE, Pair, TWO, batch};
-use crate::partition::{FetchReply, PartitionRole, PartitionStatus};
+use crate::partition::{FetchReply, LocalReplicaStatus, PartitionRole};
 use crate::replicas::fetch::checked_result;
 
 const LONG: Duration = Duration::from_secs(20);
@@ -71,7 +71,7 @@ async fn expect_error(response: JoinHandle<Vec<FetchPartitionResult>>) -> KafkaE
     }
 }
 
-fn leads_in(epoch: i32) -> impl Fn(&PartitionStatus) -> bool {
+fn leads_in(epoch: i32) -> impl Fn(&LocalReplicaStatus) -> bool {
     move |status| {
         status.role == PartitionRole::Leader && status.leader_epoch == Some(LeaderEpoch(epoch))
     }
@@ -156,10 +156,15 @@ async fn records_read_during_a_leader_change_are_not_sent() {
         purge_count: 0,
     };
     let sent = async |epoch| {
-        let fetch_reply = (handle.clone(), LeaderEpoch(epoch), reply);
-        let (result, _) = checked_result(fetch_reply, Some(1 << 20), true)
-            .await
-            .unwrap();
+        let (result, _) = checked_result(
+            handle.clone(),
+            LeaderEpoch(epoch),
+            reply,
+            Some(1 << 20),
+            true,
+        )
+        .await
+        .unwrap();
         (result.error, result.records.is_empty())
     };
     assert_eq!(sent(0).await, (None, false));

@@ -12,7 +12,7 @@ use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
 use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
 
 use super::quorum::Quorum;
-use crate::network::{FetchStream, FollowerView, Leadership, Network, RpcError};
+use crate::network::{FetchStream, FollowerView, Network, PartitionLeadership, RpcError};
 use crate::replicas::{FollowerSession, Replicas};
 
 /// Runs before each fetch is served.
@@ -93,7 +93,7 @@ impl Network for Links {
         &'a self,
         _partition: &'a TopicPartition,
         _timeout: Duration,
-    ) -> BoxFuture<'a, Option<Leadership>> {
+    ) -> BoxFuture<'a, Option<PartitionLeadership>> {
         std::future::ready(None).boxed()
     }
 

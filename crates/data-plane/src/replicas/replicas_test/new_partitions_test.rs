@@ -11,7 +11,7 @@ use trimaran_types::Offset;
 use super::super::checkpoints::IdleLogs;
 use super::bad_disk::BadDisk;
 use super::pair::{ONE, Pair, TWO, create_topic, directory};
-use crate::partition::{PartitionRole, PartitionStatus};
+use crate::partition::{LocalReplicaStatus, PartitionRole};
 
 /// Enough to expose a follower that restarts its fetch for each new partition.
 const CREATED_MAX: usize = 40;
@@ -34,7 +34,7 @@ async fn new_partitions_do_not_block_existing_fetches() {
                 return;
             }
             let both = [ONE, TWO];
-            let id = create_topic(&quorum, &format!("new-{number}"), (&both, &both), 0);
+            let id = create_topic(&quorum, &format!("new-{number}"), &both, &both, 0);
             let follows = || {
                 let handle = follower.upgrade()?.get(id)?;
                 handle.status().leader_epoch
@@ -144,9 +144,9 @@ async fn bulk_election_reaches_every_partition() {
     for (leader, follower) in [(ONE, TWO), (TWO, ONE)] {
         pair.elect_in(&ids, leader);
         for id in &ids {
-            let leads = |status: &PartitionStatus| status.role == PartitionRole::Leader;
+            let leads = |status: &LocalReplicaStatus| status.role == PartitionRole::Leader;
             pair.until(leader, *id, leads).await;
-            let follows = |status: &PartitionStatus| status.role == PartitionRole::Follower;
+            let follows = |status: &LocalReplicaStatus| status.role == PartitionRole::Follower;
             pair.until(follower, *id, follows).await;
         }
     }

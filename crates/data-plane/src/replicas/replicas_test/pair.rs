@@ -28,8 +28,8 @@ use crate::config::ReplicationConfig;
 use crate::context::BrokerContext;
 use crate::fetcher::Fetchers;
 use crate::isr_changes::IsrWorker;
-use crate::lease::Lease;
-use crate::partition::{LogDefaults, PartitionError, PartitionHandle, PartitionStatus};
+use crate::lease::LeaderLease;
+use crate::partition::{LocalReplicaStatus, LogDefaults, PartitionError, PartitionHandle};
 use crate::replicas::{DataDirs, OpenProgress, OpenReport, Replicas};
 
 use super::links::{Fetches, Links};
@@ -60,7 +60,7 @@ pub(super) struct Pair {
     /// The topics whose removal a starting broker has replayed from the metadata log.
     pub(super) removed: BTreeSet<TopicId>,
     pub(super) fetches: Arc<Fetches>,
-    lease: watch::Sender<Option<Lease>>,
+    lease: watch::Sender<Option<LeaderLease>>,
 }
 
 fn broker_index(id: BrokerId) -> usize {
@@ -119,7 +119,7 @@ impl Pair {
             quorum_age_ms: 0,
             metadata_end: self.image().position.next_offset,
         };
-        let lease = Lease::new(
+        let lease = LeaderLease::new(
             tokio::time::Instant::now(),
             granted,
             Duration::from_secs(600),
@@ -327,7 +327,7 @@ impl Pair {
         isr: &[BrokerId],
         number: usize,
     ) -> TopicIdPartition {
-        create_topic(&self.quorum, name, (replicas, isr), number)
+        create_topic(&self.quorum, name, replicas, isr, number)
     }
 
     pub(super) fn delete(&self, id: TopicIdPartition) {
@@ -461,7 +461,7 @@ impl Pair {
         &self,
         broker_id: BrokerId,
         id: TopicIdPartition,
-        condition: impl Fn(&PartitionStatus) -> bool,
+        condition: impl Fn(&LocalReplicaStatus) -> bool,
     ) {
         let current_status = || {
             self.broker(broker_id)
@@ -511,7 +511,8 @@ impl Pair {
 pub(super) fn create_topic(
     quorum: &Quorum,
     name: &str,
-    (replicas, isr): (&[BrokerId], &[BrokerId]),
+    replicas: &[BrokerId],
+    isr: &[BrokerId],
     number: usize,
 ) -> TopicIdPartition {
     let topic_id = TopicId::from_uuid(quorum.fresh_uuid());

@@ -228,7 +228,7 @@ fn only_an_active_broker_of_the_registered_epoch_joins() {
         let mut peers = peers();
         peers.insert(
             BrokerId(3),
-            Peer {
+            ReplicaBroker {
                 broker_epoch: BrokerEpoch(epoch),
                 active,
             },
@@ -417,7 +417,7 @@ fn reregistration_resets_follower_progress() {
     let mut reregistered = peers();
     reregistered.insert(
         BrokerId(2),
-        Peer {
+        ReplicaBroker {
             broker_epoch: BrokerEpoch(900),
             active: true,
         },

@@ -27,17 +27,19 @@ impl Client {
     /// Consecutive requests go to the same broker until one fails or the client pauses.
     pub(crate) async fn http(
         &mut self,
-        (method, path): (&str, &str),
+        method: &str,
+        path: &str,
         headers: &str,
         body: Option<&Value>,
     ) -> CallResult<JsonResponse> {
-        Ok(self.http_with_token((method, path), headers, body).await?.0)
+        Ok(self.http_with_token(method, path, headers, body).await?.0)
     }
 
     /// Like [`Self::http`], and also returns the response's `Consumer-Token`.
     pub(super) async fn http_with_token(
         &mut self,
-        (method, path): (&str, &str),
+        method: &str,
+        path: &str,
         headers: &str,
         body: Option<&Value>,
     ) -> CallResult<(JsonResponse, Option<String>)> {
@@ -84,13 +86,13 @@ impl Client {
 
     /// Sends a `GET` request and returns the body of the response.
     pub(crate) async fn get(&mut self, path: &str) -> CallResult<Value> {
-        Ok(self.http(("GET", path), "", None).await?.body)
+        Ok(self.http("GET", path, "", None).await?.body)
     }
 
     /// Sends a `POST` request and returns the body of the response.
     pub(crate) async fn post(&mut self, path: &str, body: &Value) -> CallResult<Value> {
         let headers = "content-type: application/json\r\n";
-        Ok(self.http(("POST", path), headers, Some(body)).await?.body)
+        Ok(self.http("POST", path, headers, Some(body)).await?.body)
     }
 
     /// Requests records in the JSON format, and returns each with the index of its partition.
@@ -99,7 +101,7 @@ impl Client {
         path: &str,
     ) -> CallResult<Vec<(u32, ObservedRecord)>> {
         let headers = "accept: application/vnd.kafka.json.v2+json\r\n";
-        let response = match self.http(("GET", path), headers, None).await {
+        let response = match self.http("GET", path, headers, None).await {
             Err(CallError::Http(response))
                 if response.body["kafka_error"] == KafkaError::OffsetOutOfRange.name() =>
             {

@@ -47,7 +47,7 @@ impl Client {
             ..Default::default()
         };
         let (coordinator, invoked) = (Coordinator::Group(member.group), self.now());
-        let call = self.call_coordinator(coordinator, (9, request), REQUEST_TIMEOUT, |response| {
+        let call = self.call_coordinator(coordinator, 9, request, REQUEST_TIMEOUT, |response| {
             let entry = response.topics.first().and_then(|it| it.partitions.first());
             entry.map_or(ErrorCode(-1), |entry| entry.error_code)
         });
@@ -86,9 +86,7 @@ impl Client {
         };
         let (coordinator, invoked) = (Coordinator::Group(group), self.now());
         let response = self
-            .call_coordinator(coordinator, (7, request), REQUEST_TIMEOUT, |it| {
-                it.error_code
-            })
+            .call_coordinator(coordinator, 7, request, REQUEST_TIMEOUT, |it| it.error_code)
             .await?;
         let entry = response.topics.first().and_then(|it| it.partitions.first());
         let entry = entry.ok_or_else(|| CallError::missing(partition))?;

@@ -40,14 +40,14 @@ impl Proxy {
         let send_delayed = async {
             if let Some((method, path)) = delayed {
                 self.upstream.close_http();
-                let _ = self.upstream.http((method, &path), HEADERS, None).await;
+                let _ = self.upstream.http(method, &path, HEADERS, None).await;
             }
         };
         let send = async {
-            let mut result = client.http_with_token((method, path), HEADERS, None).await;
+            let mut result = client.http_with_token(method, path, HEADERS, None).await;
             if client.one_in(if result.is_ok() { 8 } else { 2 }) {
                 client.close_http();
-                result = client.http_with_token((method, path), HEADERS, None).await;
+                result = client.http_with_token(method, path, HEADERS, None).await;
             }
             match result {
                 Ok(_) if client.one_in(12) => Err(CallError::NoResponse(

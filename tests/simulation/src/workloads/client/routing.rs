@@ -171,7 +171,8 @@ impl Client {
     pub(crate) async fn call_coordinator<R: ApiRequest>(
         &mut self,
         coordinator: Coordinator,
-        (version, request): (i16, R),
+        version: i16,
+        request: R,
         limit: Duration,
         error_code: impl FnOnce(&R::Response) -> ErrorCode,
     ) -> CallResult<R::Response> {

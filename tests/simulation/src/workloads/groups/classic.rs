@@ -67,9 +67,7 @@ impl Member {
             group_instance_id: None,
         };
         client
-            .call_coordinator(COORDINATOR, (4, request), REQUEST_TIMEOUT, |it| {
-                it.error_code
-            })
+            .call_coordinator(COORDINATOR, 4, request, REQUEST_TIMEOUT, |it| it.error_code)
             .await?;
         let committer = Committer {
             group: GROUP,
@@ -90,9 +88,7 @@ impl Member {
             members: Vec::new(),
         };
         client
-            .call_coordinator(COORDINATOR, (2, request), REQUEST_TIMEOUT, |it| {
-                it.error_code
-            })
+            .call_coordinator(COORDINATOR, 2, request, REQUEST_TIMEOUT, |it| it.error_code)
             .await
             .map(drop)
     }
@@ -112,9 +108,7 @@ impl Member {
             ..Default::default()
         };
         let synced = client
-            .call_coordinator(COORDINATOR, (4, request), REBALANCE_LIMIT, |it| {
-                it.error_code
-            })
+            .call_coordinator(COORDINATOR, 4, request, REBALANCE_LIMIT, |it| it.error_code)
             .await?;
         let topics = ConsumerProtocolAssignment::partitions_from_bytes(synced.assignment)
             .map_err(|error| CallError::Invalid(format!("the assignment: {error}")))?;
@@ -149,7 +143,7 @@ impl Member {
                 response.error_code
             }
         };
-        let call = client.call_coordinator(COORDINATOR, (7, request), REBALANCE_LIMIT, error_code);
+        let call = client.call_coordinator(COORDINATOR, 7, request, REBALANCE_LIMIT, error_code);
         let response = call.await?;
         self.id.clone_from(&response.member_id);
         Ok(response)

@@ -95,9 +95,7 @@ impl Member {
         };
         let coordinator = Coordinator::Group(GROUP);
         client
-            .call_coordinator(coordinator, (1, request), REQUEST_TIMEOUT, |it| {
-                it.error_code
-            })
+            .call_coordinator(coordinator, 1, request, REQUEST_TIMEOUT, |it| it.error_code)
             .await
     }
 }

@@ -37,7 +37,7 @@ pub(crate) async fn consume(mut client: Client) -> Result<()> {
     // A commit also stores the initial position of a partition that has delivered nothing.
     for index in 0..PARTITIONS {
         let outcome = Outcome::Unknown("the initial position".to_owned());
-        record_commit(&client, (index, 0), client.now(), outcome);
+        record_commit(&client, index, 0, client.now(), outcome);
     }
     while client.pause(PAUSE_MS).await {
         let name = format!("consumer-{}", client.next_id());
@@ -57,7 +57,7 @@ pub(crate) async fn consume(mut client: Client) -> Result<()> {
         }
         // A consumer that is not deleted expires, so the result does not matter.
         if !client.one_in(3) {
-            let _ = client.http(("DELETE", &consumer.path), "", None).await;
+            let _ = client.http("DELETE", &consumer.path, "", None).await;
         }
     }
     Ok(())
@@ -136,7 +136,7 @@ impl Consumer {
         let copy = Outcome::Unknown(
             "a delayed copy of the last commit stores the new position".to_owned(),
         );
-        record_commit(client, (*index, range.end), client.now(), copy);
+        record_commit(client, *index, range.end, client.now(), copy);
         let target = json!({ "topic": INPUT_TOPIC, "partition": index, "offset": range.end });
         let path = format!("{}/positions", self.path);
         client.post(&path, &json!({ "offsets": [target] })).await?;
@@ -158,9 +158,9 @@ impl Consumer {
         for (index, range) in std::mem::take(&mut self.uncommitted) {
             // A failover may have moved the position back to the end of an earlier poll.
             for offset in range.clone().filter(|_| result.is_err()) {
-                record_commit(client, (index, offset), invoked, outcome.clone());
+                record_commit(client, index, offset, invoked, outcome.clone());
             }
-            record_commit(client, (index, range.end), invoked, outcome.clone());
+            record_commit(client, index, range.end, invoked, outcome.clone());
         }
         match result {
             Ok(_) => client.report_success(),
@@ -172,12 +172,7 @@ impl Consumer {
     }
 }
 
-fn record_commit(
-    client: &Client,
-    (index, offset): (u32, i64),
-    invoked: Duration,
-    outcome: Outcome,
-) {
+fn record_commit(client: &Client, index: u32, offset: i64, invoked: Duration, outcome: Outcome) {
     client.record(OffsetCommit {
         group: GROUP.to_owned(),
         topic: INPUT_TOPIC.to_owned(),

@@ -138,7 +138,7 @@ async fn send(
             .as_ref()
             .is_some_and(|it| it.failures.iter().all(|it| it.receipt != record.receipt));
         let error = result.as_ref().err().filter(|_| !is_applied);
-        record_acknowledgement(client, (&record.delivery, disposition), invoked, error);
+        record_acknowledgement(client, &record.delivery, disposition, invoked, error);
     }
     if failed.is_some() { Ok(()) } else { result }
 }

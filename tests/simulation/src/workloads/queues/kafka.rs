@@ -97,9 +97,7 @@ impl Member {
         };
         let coordinator = Coordinator::Group(GROUP);
         let result = client
-            .call_coordinator(coordinator, (1, request), REQUEST_TIMEOUT, |it| {
-                it.error_code
-            })
+            .call_coordinator(coordinator, 1, request, REQUEST_TIMEOUT, |it| it.error_code)
             .await;
         match result {
             Ok(response) => {
@@ -255,7 +253,8 @@ impl Member {
         for (delivery, disposition) in self.pending.drain(..) {
             record_acknowledgement(
                 client,
-                (&delivery, disposition),
+                &delivery,
+                disposition,
                 invoked,
                 result.as_ref().err(),
             );

@@ -48,7 +48,7 @@ pub(super) async fn configure(client: &mut Client) -> Result<()> {
     let path = format!("/v1/queues/{GROUP}/settings");
     let attempt = async |client: &mut Client| {
         let headers = "content-type: application/json\r\n";
-        client.http(("PUT", &path), headers, Some(&settings)).await
+        client.http("PUT", &path, headers, Some(&settings)).await
     };
     let result = client.retry(CREATION_LIMIT, attempt).await;
     result.map(drop).context("cannot configure the queue")
@@ -103,7 +103,8 @@ async fn work_slowly(client: &mut Client, lease: Duration) {
 /// Records an acknowledgement that has just completed.
 fn record_acknowledgement(
     client: &Client,
-    (delivery, disposition): (&Delivery, Disposition),
+    delivery: &Delivery,
+    disposition: Disposition,
     invoked: Duration,
     error: Option<&CallError>,
 ) {

@@ -62,7 +62,7 @@ async fn measure_rows(
         let mut points = Vec::new();
         for &rate in options.fixed_rates() {
             let label = format!("{name}, {rate} records/s");
-            let point = measure_row(options, cluster, (&topic, rate), &label, report).await?;
+            let point = measure_row(options, cluster, &topic, rate, &label, report).await?;
             let ratio = point.p50_ms / baseline_ms;
             report.add(PART, format!("{label}: p50 / bare pipeline"), ratio, "x");
             points.push(point);
@@ -73,14 +73,15 @@ async fn measure_rows(
     let configs = [("flush.messages", flush_messages)];
     admin.create_topic("wide", partitions, 3, &configs).await?;
     let label = format!("{name}, {rate} records/s, consumer of {partitions} partitions");
-    measure_row(options, cluster, ("wide", rate), &label, report).await?;
+    measure_row(options, cluster, "wide", rate, &label, report).await?;
     Ok(all_series)
 }
 
 async fn measure_row(
     options: &Options,
     cluster: &Cluster,
-    (topic, rate): (&str, u32),
+    topic: &str,
+    rate: u32,
     label: &str,
     report: &mut Report,
 ) -> Result<Point> {

@@ -1,0 +1,94 @@
+//! [`HttpConsumer`]: the state of one consumer that a client uses over HTTP.
+
+use std::collections::BTreeSet;
+
+use tokio::sync::watch;
+use trimaran_coordinator::{ConsumerProgress, DeliveryId, MemberEpoch, Subscription, TopicPattern};
+use trimaran_types::{MonotonicTime, TopicIdPartition};
+
+use super::settings::ConsumerSettings;
+use crate::groups::ClientIdentity;
+
+/// How a consumer selects its partitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ConsumerSubscription {
+    /// The consumer has no subscription or assignment.
+    Unsubscribed,
+    /// The consumer subscribes to topics as a group member.
+    Topics(Subscription),
+    /// The consumer has manually assigned partitions, regardless of other consumers.
+    Partitions(BTreeSet<TopicIdPartition>),
+}
+
+impl ConsumerSubscription {
+    pub(super) const fn pattern(&self) -> Option<&TopicPattern> {
+        match self {
+            Self::Topics(subscription) => subscription.pattern.as_ref(),
+            Self::Unsubscribed | Self::Partitions(_) => None,
+        }
+    }
+}
+
+/// The state of one HTTP consumer.
+#[derive(Debug)]
+pub(super) struct HttpConsumer {
+    /// The principal that created the consumer, with the address of its latest request.
+    pub(super) owner: ClientIdentity,
+    pub(super) settings: ConsumerSettings,
+    pub(super) subscription: ConsumerSubscription,
+    /// The member epoch, if the consumer has joined the group.
+    pub(super) epoch: Option<MemberEpoch>,
+    /// Whether the consumer has reached its target assignment.
+    pub(super) is_settled: bool,
+    pub(super) progress: ConsumerProgress,
+    /// The last delivery whose verdict a request has waited for, and when the first one began to wait.
+    pub(super) awaited: Option<(DeliveryId, MonotonicTime)>,
+    /// The deadline of a checkpoint that was put off.
+    pub(super) checkpoint_at: Option<MonotonicTime>,
+    /// The time of the last request.
+    pub(super) used_at: MonotonicTime,
+    /// The time of the last heartbeat.
+    pub(super) last_heartbeat_at: MonotonicTime,
+    /// When the periodic automatic commit and checkpoint last ran.
+    pub(super) persisted_at: MonotonicTime,
+    /// Incremented when the assignment or the positions change, to notify a poll in progress.
+    pub(super) changes: watch::Sender<u64>,
+}
+
+impl HttpConsumer {
+    pub(super) fn new(
+        settings: ConsumerSettings,
+        owner: ClientIdentity,
+        now: MonotonicTime,
+    ) -> Self {
+        Self {
+            owner,
+            progress: ConsumerProgress::new(!settings.auto_commit),
+            awaited: None,
+            checkpoint_at: None,
+            settings,
+            subscription: ConsumerSubscription::Unsubscribed,
+            epoch: None,
+            is_settled: true,
+            used_at: now,
+            last_heartbeat_at: now,
+            persisted_at: now,
+            changes: watch::Sender::new(0),
+        }
+    }
+
+    pub(super) const fn expires_at(&self) -> MonotonicTime {
+        self.used_at.plus_ms(self.settings.instance_timeout_ms)
+    }
+
+    /// Returns the group session timeout, which is twice the instance timeout. The shard tracks the
+    /// consumer's last use and removes it before its session can expire.
+    pub(super) fn session_timeout_ms(&self) -> u32 {
+        let twice = self.settings.instance_timeout_ms.saturating_mul(2);
+        u32::try_from(twice).unwrap_or(u32::MAX)
+    }
+
+    pub(super) fn notify_changed(&self) {
+        self.changes.send_modify(|version| *version += 1);
+    }
+}

@@ -1,0 +1,272 @@
+//! Manual and automatic offset commits of HTTP consumers, and seeks (P-COMMIT).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use trimaran_coordinator::{
+    CommittedOffset, Committer, DeliveryId, GroupId, MemberId, OffsetCommit, OffsetToCommit,
+};
+use trimaran_types::{KafkaError, Offset, TopicIdPartition, TopicPartition};
+
+use super::ConsumerName;
+use super::consumer::ConsumerSubscription;
+use crate::groups::inspection::ensure_none_rejected;
+use crate::groups::shard::Shard;
+use crate::runtime::CoordinationError;
+
+/// Why a commit without a body cannot cover a partition whose records are delivered again.
+const UNCOVERED: &str = "a rebalance revoked the partition or a broker's failure rewound it, so its \
+    uncommitted records will be delivered again; the positions in the assigned partitions were \
+    committed";
+
+/// An offset that a client requests to commit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PositionToCommit {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The offset of the next record to consume.
+    pub next_offset: Offset,
+    /// Client-defined metadata to store with the offset.
+    pub metadata: String,
+}
+
+/// The committed offset of a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommittedPosition {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The offset of the next record to consume, or `None` if nothing is committed.
+    pub next_offset: Option<Offset>,
+    /// The metadata that was stored with the offset.
+    pub metadata: String,
+}
+
+impl Shard {
+    /// Commits the position of every assigned partition, and so all records that were delivered.
+    /// All attempts at one client request have the same `id`.
+    ///
+    /// # Errors
+    /// The consumer does not exist, the group rejects the commit, or the commit cannot cover all delivered
+    /// records because of a failover or a rebalance.
+    pub(crate) fn commit_delivered(
+        &mut self,
+        name: &ConsumerName,
+        id: Option<u64>,
+        token: Option<DeliveryId>,
+    ) -> Result<(), CoordinationError> {
+        let received = self.touch_consumer(name)?.progress.begin_commit(token)?;
+        let committed = self.committed_by_id(&name.group);
+        let positions = received.iter().filter_map(|(id, next)| {
+            // Committing an unchanged offset again does not erase its metadata.
+            let unchanged = committed.get(id).filter(|it| it.next_offset == *next);
+            let metadata = unchanged.map(|it| it.metadata.clone()).unwrap_or_default();
+            Some(PositionToCommit {
+                metadata,
+                ..self.position_to_commit(*id, *next)?
+            })
+        });
+        self.commit(name, &positions.collect::<Vec<_>>())?;
+        let image = Arc::clone(&self.image);
+        let is_covered = |id, end| {
+            let next = received
+                .get(&id)
+                .or(committed.get(&id).map(|it| &it.next_offset));
+            next >= Some(&end) || image.partition(id).is_none()
+        };
+        // The token also identifies the copies that a proxy makes of the request.
+        let id = token.map(|it| it.0).or(id);
+        let uncovered = self
+            .touch_consumer(name)?
+            .progress
+            .finish_commit(id, is_covered);
+        match uncovered.and_then(|id| self.resolve_partition(id)) {
+            // Kafka's consumers get the same code when they commit after losing their assignment.
+            Some(partition) => Err(CoordinationError::OffsetRejected {
+                partition,
+                error: KafkaError::IllegalGeneration,
+                message: UNCOVERED.to_owned(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Commits the given offsets.
+    ///
+    /// # Errors
+    /// The consumer does not exist, a partition is not assigned to it, or the group rejects an offset.
+    pub(crate) fn commit_positions(
+        &mut self,
+        name: &ConsumerName,
+        positions: &[PositionToCommit],
+    ) -> Result<(), CoordinationError> {
+        // An empty list must still fail for an unknown consumer.
+        self.touch_consumer(name)?;
+        for position in positions {
+            self.assigned_partition_id(name, &position.partition)?;
+        }
+        self.commit(name, positions)
+    }
+
+    /// The committed offsets of a group in topics that exist.
+    pub(super) fn committed_by_id(
+        &self,
+        group: &GroupId,
+    ) -> BTreeMap<TopicIdPartition, CommittedOffset> {
+        let offsets = self.groups.offsets(&self.image, group);
+        offsets
+            .filter_map(|(partition, offset)| {
+                Some((self.image.resolve_partition_id(partition)?, offset.clone()))
+            })
+            .collect()
+    }
+
+    /// Returns the group's committed offsets for `partitions`, or for all if that is `None`.
+    pub fn committed_positions(
+        &mut self,
+        name: &ConsumerName,
+        partitions: Option<Vec<TopicPartition>>,
+    ) -> Result<Vec<CommittedPosition>, CoordinationError> {
+        self.touch_consumer(name)?;
+        let committed = self.offsets_of(&name.group);
+        let requested = partitions.unwrap_or_else(|| committed.keys().cloned().collect());
+        let positions = requested.into_iter().map(|partition| {
+            let offset = committed.get(&partition);
+            CommittedPosition {
+                next_offset: offset.map(|it| it.next_offset),
+                metadata: offset.map(|it| it.metadata.clone()).unwrap_or_default(),
+                partition,
+            }
+        });
+        Ok(positions.collect())
+    }
+
+    /// Sets the consumer's positions without committing them.
+    ///
+    /// # Errors
+    /// Fails if the consumer does not exist or a partition is not assigned to it.
+    pub fn seek(
+        &mut self,
+        name: &ConsumerName,
+        positions: &[(TopicPartition, Offset)],
+    ) -> Result<(), CoordinationError> {
+        let ids: Result<Vec<_>, _> = positions
+            .iter()
+            .map(|(partition, _)| self.assigned_partition_id(name, partition))
+            .collect();
+        let ids = ids?;
+        let consumer = self.touch_consumer(name)?;
+        for (id, (_, next)) in ids.into_iter().zip(positions) {
+            consumer.progress.seek(id, *next);
+        }
+        consumer.notify_changed();
+        Ok(())
+    }
+
+    /// Returns the id of `partition`, or an error if it is not assigned to the consumer.
+    fn assigned_partition_id(
+        &mut self,
+        name: &ConsumerName,
+        partition: &TopicPartition,
+    ) -> Result<TopicIdPartition, CoordinationError> {
+        let id = self.image.resolve_partition_id(partition);
+        let progress = &self.touch_consumer(name)?.progress;
+        id.filter(|id| progress.holds(*id))
+            .ok_or_else(|| CoordinationError::NotAssigned {
+                partition: partition.clone(),
+            })
+    }
+
+    /// Commits the processed offsets that changed in the selected partitions, if automatic commits are on.
+    pub(super) fn auto_commit(
+        &mut self,
+        name: &ConsumerName,
+        is_selected: &dyn Fn(&TopicIdPartition) -> bool,
+    ) {
+        let Some(consumer) = self
+            .consumers
+            .get(name)
+            .filter(|it| it.settings.auto_commit)
+        else {
+            return;
+        };
+        let changed = consumer
+            .progress
+            .uncommitted_processed()
+            .into_iter()
+            .filter(|(id, _)| is_selected(id))
+            .filter_map(|(id, next)| self.position_to_commit(id, next));
+        let mut changed: Vec<_> = changed.collect();
+        self.retain_committable(name, &mut changed);
+        if changed.is_empty() {
+            return;
+        }
+        match self.commit(name, &changed) {
+            Ok(()) => self.checkpoint(name),
+            Err(error) => tracing::warn!(
+                %error,
+                ?name,
+                "the offsets of an HTTP consumer were not committed; its group may read the last \
+                 records again"
+            ),
+        }
+    }
+
+    /// An offset without metadata; `None` if the topic was deleted.
+    pub(super) fn position_to_commit(
+        &self,
+        id: TopicIdPartition,
+        next: Offset,
+    ) -> Option<PositionToCommit> {
+        Some(PositionToCommit {
+            partition: self.resolve_partition(id)?,
+            next_offset: next,
+            metadata: String::new(),
+        })
+    }
+
+    /// Commits offsets for the group, and records the accepted ones in the consumer's positions.
+    pub(super) fn commit(
+        &mut self,
+        name: &ConsumerName,
+        positions: &[PositionToCommit],
+    ) -> Result<(), CoordinationError> {
+        let Some(consumer) = self.consumers.get(name).filter(|_| !positions.is_empty()) else {
+            return Ok(());
+        };
+        let member = MemberId::new(&name.instance).ok();
+        let committer = match (&consumer.subscription, member, consumer.epoch) {
+            (ConsumerSubscription::Topics(_), Some(member), Some(epoch)) => Committer::Member {
+                member,
+                epoch,
+                instance: None,
+            },
+            _ => Committer::Standalone,
+        };
+        let offsets = positions.iter().map(|position| {
+            let offset = OffsetToCommit {
+                next_offset: position.next_offset,
+                leader_epoch: None,
+                metadata: position.metadata.clone(),
+            };
+            (position.partition.clone(), offset)
+        });
+        let request = OffsetCommit {
+            group: name.group.clone(),
+            committer,
+            offsets: offsets.collect(),
+        };
+        let rejected = self.try_decide(|groups, context| groups.commit(context, &request))?;
+        let rejected_partitions: BTreeSet<_> = rejected.iter().map(|it| &it.partition).collect();
+        if let Some(consumer) = self.consumers.get_mut(name) {
+            for position in positions {
+                if !rejected_partitions.contains(&position.partition)
+                    && let Some(id) = self.image.resolve_partition_id(&position.partition)
+                {
+                    consumer.progress.record_commit(id, position.next_offset);
+                }
+            }
+        }
+        ensure_none_rejected(rejected)
+    }
+}

@@ -1,0 +1,172 @@
+//! Plans the reads of HTTP consumers, and records their deliveries.
+
+use std::collections::BTreeSet;
+
+use tokio::sync::watch;
+use trimaran_coordinator::{CheckpointDue, DeliveryId, DeliveryVerdict, ReadAttempt, ReadError};
+use trimaran_types::{Offset, TopicIdPartition, TopicName};
+
+use super::ConsumerName;
+use super::consumer::ConsumerSubscription;
+use super::settings::{ConsumerSettings, OffsetReset};
+use crate::groups::shard::Shard;
+use crate::runtime::CoordinationError;
+
+/// The interval between automatic commits (Kafka's `auto.commit.interval.ms`), and between checkpoints of
+/// processed offsets that are not committed.
+const PERSIST_INTERVAL_MS: u64 = 5_000;
+
+/// The partitions and positions that a poll or stream reads next.
+#[derive(Debug)]
+pub struct ReadPlan {
+    /// The consumer's settings.
+    pub settings: ConsumerSettings,
+    /// The position in each assigned partition.
+    pub positions: Vec<ConsumerPosition>,
+    /// The topics on which the reader needs Read. Empty unless the broker enforces ACLs.
+    pub topics: BTreeSet<TopicName>,
+    /// Notified when this plan is out of date.
+    pub changes: watch::Receiver<u64>,
+    /// Whether a stream must wait for the verdict on its last delivery.
+    pub is_blocked: bool,
+}
+
+/// A partition to read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsumerPosition {
+    /// The partition.
+    pub id: TopicIdPartition,
+    /// The topic name.
+    pub topic: TopicName,
+    /// The offset of the next record, or `None` if the start offset is not resolved yet.
+    pub next_offset: Option<Offset>,
+    /// The offset before which a repeated poll stops.
+    pub end: Option<Offset>,
+}
+
+impl Shard {
+    /// Starts a poll or a stream, which supersedes the previous one.
+    ///
+    /// # Errors
+    /// The errors of [`Self::plan_read`], a verdict is pending, or the poll's number is outdated.
+    pub fn start_read(
+        &mut self,
+        name: &ConsumerName,
+        attempt: ReadAttempt,
+    ) -> Result<ReadPlan, CoordinationError> {
+        let consumer = self.touch_consumer(name)?;
+        consumer.progress.start(attempt)?;
+        consumer.notify_changed();
+        self.plan_read(name, attempt)
+    }
+
+    /// Plans the next fetch of a poll or stream.
+    ///
+    /// # Errors
+    /// The consumer does not exist or has neither a subscription nor an assignment, or the read was superseded.
+    pub(crate) fn plan_read(
+        &mut self,
+        name: &ConsumerName,
+        attempt: ReadAttempt,
+    ) -> Result<ReadPlan, CoordinationError> {
+        let now = self.now;
+        let consumer = self.touch_consumer(name)?;
+        if consumer.subscription == ConsumerSubscription::Unsubscribed {
+            return Err(CoordinationError::NotSubscribed);
+        }
+        consumer.progress.check_reader(attempt)?;
+        if now.ms_since(consumer.persisted_at) >= PERSIST_INTERVAL_MS {
+            consumer.persisted_at = now;
+            self.auto_commit(name, &|_| true);
+            if self.touch_consumer(name)?.progress.checkpoint_due() != CheckpointDue::Never {
+                self.checkpoint(name);
+            }
+        }
+        let consumer = self
+            .consumers
+            .get(name)
+            .ok_or_else(|| name.unknown_error())?;
+        let positions = consumer
+            .progress
+            .read_bounds()
+            .filter_map(|(id, next_offset, end)| {
+                let topic = self.resolve_partition(id)?.topic;
+                Some(ConsumerPosition {
+                    id,
+                    topic,
+                    next_offset,
+                    end,
+                })
+            });
+        Ok(ReadPlan {
+            settings: consumer.settings.clone(),
+            positions: positions.collect(),
+            topics: match self.enforces_acls() {
+                true => self.consumer_scope(name)?.topics,
+                false => BTreeSet::new(),
+            },
+            changes: consumer.changes.subscribe(),
+            is_blocked: consumer.progress.is_blocked(),
+        })
+    }
+
+    /// Applies the verdict on a delivery, and wakes the requests that wait for it.
+    pub(crate) fn judge_delivery(
+        &mut self,
+        name: &ConsumerName,
+        id: DeliveryId,
+        verdict: DeliveryVerdict,
+    ) {
+        if let Some(consumer) = self.consumers.get_mut(name) {
+            consumer.progress.judge(id, verdict);
+            consumer.notify_changed();
+        }
+    }
+
+    /// Returns the consumer's settings and the partitions whose start offset is not resolved yet.
+    pub(crate) fn partitions_without_start(
+        &mut self,
+        name: &ConsumerName,
+    ) -> Result<(ConsumerSettings, Vec<TopicIdPartition>), CoordinationError> {
+        let consumer = self.touch_consumer(name)?;
+        let unknown = consumer
+            .progress
+            .read_bounds()
+            .filter(|(_, start, _)| start.is_none())
+            .map(|(id, ..)| id)
+            .collect();
+        Ok((consumer.settings.clone(), unknown))
+    }
+
+    /// Sets the positions that `auto.offset.reset` has resolved. A member that starts at the
+    /// end also commits them: otherwise the next owner would skip the records that arrive in between.
+    pub(crate) fn set_start_offsets(
+        &mut self,
+        name: &ConsumerName,
+        starts: &[(TopicIdPartition, Offset)],
+    ) -> Result<(), CoordinationError> {
+        let consumer = self.touch_consumer(name)?;
+        let is_member = matches!(consumer.subscription, ConsumerSubscription::Topics(_));
+        let commits_start = is_member && consumer.settings.reset == OffsetReset::Latest;
+        let mut started = starts.to_vec();
+        started.retain(|(id, start)| consumer.progress.resolve_start(*id, *start) && commits_start);
+        let mut to_commit: Vec<_> = started
+            .into_iter()
+            .filter_map(|(id, start)| self.position_to_commit(id, start))
+            .collect();
+        self.retain_committable(name, &mut to_commit);
+        self.commit(name, &to_commit)
+    }
+}
+
+impl From<ReadError> for CoordinationError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::VerdictPending => Self::VerdictPending,
+            ReadError::Outdated(number) => Self::OutdatedPoll { number },
+            ReadError::Superseded => Self::ReaderReplaced,
+            // This error makes the broker start the request again.
+            ReadError::Reloaded => Self::NotCoordinator,
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! [`ConsumerSettings`]: the settings of an HTTP consumer.
+
+use serde::{Deserialize, Serialize};
+use trimaran_api::replica::Isolation;
+use trimaran_api::rest::EmbeddedFormat;
+
+/// The settings of an HTTP consumer, which are fixed at its creation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConsumerSettings {
+    /// How keys and values are encoded in JSON.
+    pub format: EmbeddedFormat,
+    /// Where to start in a partition that has no committed offset.
+    pub reset: OffsetReset,
+    /// Whether processed offsets are committed automatically.
+    pub auto_commit: bool,
+    /// The number of record bytes that a poll waits for. By default, one record is enough.
+    pub fetch_min_bytes: Option<u64>,
+    /// How long a poll waits if it has no timeout of its own. The default is one second.
+    pub request_timeout_ms: Option<u64>,
+    /// The consumer is deleted after this long without a request.
+    pub instance_timeout_ms: u64,
+    /// The isolation level, which decides whether uncommitted records are visible.
+    #[serde(default)]
+    pub isolation: Isolation,
+}
+
+/// Where to start in a partition that has no committed offset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum OffsetReset {
+    /// At the log start offset.
+    Earliest,
+    /// After the last record.
+    Latest,
+}

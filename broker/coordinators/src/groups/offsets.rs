@@ -1,0 +1,105 @@
+//! Requests that commit, fetch and delete a group's offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use trimaran_coordinator::{
+    CommitOptions, CommittedOffset, GroupId, MemberEpoch, MemberId, OffsetCommit, RejectedOffset,
+};
+use trimaran_types::TopicPartition;
+
+use super::shard::Shard;
+use crate::runtime::{CoordinationError, Request};
+
+/// Commits offsets, and returns those that were rejected individually. It fails as a whole if the
+/// sender is not allowed to commit for the group.
+#[derive(Debug)]
+pub struct CommitOffsets {
+    /// The group, the sender and the offsets.
+    pub commit: OffsetCommit,
+    /// The options of old request versions.
+    pub options: CommitOptions,
+    /// Whether the group is created even if no offset is stored.
+    pub always_creates_group: bool,
+}
+
+impl Request<Shard> for CommitOffsets {
+    type Response = Vec<RejectedOffset>;
+
+    fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
+        let (commit, options) = (&self.commit, self.options);
+        shard.reject_share_group(&commit.group)?;
+        let rejected =
+            shard.try_decide(|groups, context| groups.commit_with(context, commit, options))?;
+        if self.always_creates_group {
+            shard.create_group(&commit.group);
+        }
+        Ok(rejected)
+    }
+}
+
+/// Returns a group's offsets. An unknown group has none.
+#[derive(Debug)]
+pub struct FetchOffsets {
+    /// The group.
+    pub group: GroupId,
+    /// The member that sent the request, which must be at this epoch.
+    pub member: Option<(MemberId, MemberEpoch)>,
+    /// The partitions, or `None` for all.
+    pub partitions: Option<BTreeSet<TopicPartition>>,
+    /// Whether to report the partitions whose offset an open transaction may change.
+    pub reports_pending: bool,
+}
+
+/// The response to [`FetchOffsets`].
+#[derive(Debug)]
+pub struct StoredOffsets {
+    /// The offsets exactly as they were committed, including negative ones.
+    pub committed: BTreeMap<TopicPartition, CommittedOffset>,
+    /// The partitions whose offset an open transaction may change.
+    pub pending: BTreeSet<TopicPartition>,
+}
+
+impl Request<Shard> for FetchOffsets {
+    type Response = StoredOffsets;
+
+    fn apply(self, shard: &mut Shard) -> Result<StoredOffsets, CoordinationError> {
+        if let Some((member, epoch)) = &self.member {
+            shard.groups.check_member(&self.group, member, *epoch)?;
+        }
+        let requested = self.partitions.as_ref();
+        let stored = shard.groups.stored_offsets(&shard.image, &self.group);
+        let committed = stored
+            .filter(|(partition, _)| requested.is_none_or(|set| set.contains(partition)))
+            .map(|(partition, offset)| (partition.clone(), offset.clone()))
+            .collect();
+        let pending = if self.reports_pending {
+            shard.groups.pending_offsets_of(&self.group)
+        } else {
+            BTreeSet::new()
+        };
+        Ok(StoredOffsets { committed, pending })
+    }
+}
+
+/// Deletes offsets, and returns those that are retained because the group subscribes to their
+/// topics. It fails if the group does not exist.
+#[derive(Debug)]
+pub struct DeleteOffsets {
+    /// The group.
+    pub group: GroupId,
+    /// The partitions, or `None` for all that have an offset.
+    pub partitions: Option<Vec<TopicPartition>>,
+}
+
+impl Request<Shard> for DeleteOffsets {
+    type Response = Vec<RejectedOffset>;
+
+    fn apply(self, shard: &mut Shard) -> Result<Self::Response, CoordinationError> {
+        let Self { group, partitions } = self;
+        let partitions = partitions.unwrap_or_else(|| {
+            let stored = shard.groups.stored_offsets(&shard.image, &group);
+            stored.map(|(partition, _)| partition.clone()).collect()
+        });
+        Ok(shard.try_decide(|groups, _| groups.delete_offsets(&group, &partitions))?)
+    }
+}

@@ -1,0 +1,172 @@
+//! [`CoordinationError`]: errors of requests to a group or transaction coordinator.
+
+use std::time::Duration;
+
+use trimaran_coordinator::{GroupError, TransactionError, UnknownDeliveries};
+use trimaran_data_plane::partition::PartitionError;
+use trimaran_types::{KafkaError, TopicPartition};
+
+/// The reason why a request to a coordinator failed.
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+pub enum CoordinationError {
+    /// The group coordinator rejected the request.
+    #[error(transparent)]
+    Group(#[from] GroupError),
+    /// The transaction coordinator rejected the request.
+    #[error(transparent)]
+    Transaction(#[from] TransactionError),
+    /// Another broker is the coordinator now.
+    #[error("this broker is no longer the coordinator")]
+    NotCoordinator,
+    /// The marker belongs to an earlier transaction.
+    #[error("the marker belongs to an earlier transaction")]
+    StaleMarker,
+    /// The marker comes from a transaction coordinator that has been replaced.
+    #[error("the marker comes from a transaction coordinator that has been replaced")]
+    DeposedCoordinator,
+    /// The coordinator did not respond in time. The request may still take effect.
+    #[error("the coordinator did not respond within {} s", waited.as_secs())]
+    TimedOut {
+        /// The timeout that expired.
+        waited: Duration,
+    },
+    /// Reading or writing the coordinator's log failed.
+    #[error("cannot access the coordinator's log: {0}")]
+    Log(PartitionError),
+    /// The coordinator's log is corrupt.
+    #[error("the coordinator's log is corrupt: {cause}")]
+    Damaged {
+        /// The decoding error.
+        cause: String,
+    },
+    /// The records of one operation do not fit into a batch.
+    #[error("the change has {bytes} bytes, which exceeds the maximum size of a record batch")]
+    TooLarge {
+        /// The size in bytes.
+        bytes: usize,
+    },
+    /// The HTTP consumer was never created, was deleted, or has expired.
+    #[error(
+        "Consumer instance not found: '{instance}' of group '{group}' was deleted or expired \
+         after being idle; create it again"
+    )]
+    UnknownInstance {
+        /// The group.
+        group: String,
+        /// The instance.
+        instance: String,
+    },
+    /// The group already has an HTTP consumer of this name.
+    #[error(
+        "Consumer with specified consumer ID already exists in the specified consumer group: \
+         '{instance}' of group '{group}'"
+    )]
+    InstanceExists {
+        /// The group.
+        group: String,
+        /// The instance.
+        instance: String,
+    },
+    /// The HTTP consumer belongs to another principal.
+    #[error("this consumer belongs to another user; create a consumer of your own")]
+    NotOwner,
+    /// The partition of `__consumer_offsets` has reached its limit of HTTP consumers.
+    #[error(
+        "this coordinator has reached its limit of {count} consumer instances; delete unused \
+         instances"
+    )]
+    TooManyInstances {
+        /// The number of existing consumers.
+        count: usize,
+    },
+    /// The partition of `__consumer_offsets` has reached its limit of share groups.
+    #[error("this coordinator has reached its limit of {count} queues; delete unused queues")]
+    TooManyQueues {
+        /// The limit.
+        count: usize,
+    },
+    /// The request would mix topic names, a pattern and manual assignment.
+    #[error("Subscription to topics, partitions and pattern are mutually exclusive")]
+    ConflictingSubscription,
+    /// The consumer has no subscription or assignment.
+    #[error(
+        "the consumer has no subscription or assignment; subscribe it to topics, or assign \
+         partitions to it"
+    )]
+    NotSubscribed,
+    /// A newer poll or stream has taken over the consumer.
+    #[error("another request took over this consumer; a consumer has one reader at a time")]
+    ReaderReplaced,
+    /// A broker has not yet reported whether it wrote the consumer's previous response.
+    #[error("the consumer's previous response is still being sent")]
+    VerdictPending,
+    /// A commit without offsets cannot tell which records the client has.
+    #[error("nothing was committed: {0}")]
+    UnknownDeliveries(#[from] UnknownDeliveries),
+    /// The consumer has already received a poll that follows this one.
+    #[error(
+        "read={number} is older than this consumer's latest poll; continue with the next number, or \
+         start again at 1"
+    )]
+    OutdatedPoll {
+        /// The number of the rejected poll.
+        number: u64,
+    },
+    /// The partition is not assigned to the consumer.
+    #[error(
+        "No current assignment for partition {partition}: another member of the group has it, or it \
+         was never assigned"
+    )]
+    NotAssigned {
+        /// The partition.
+        partition: TopicPartition,
+    },
+    /// The group rejected an offset.
+    #[error("the offset of {partition} was not committed: {message}")]
+    OffsetRejected {
+        /// The partition.
+        partition: TopicPartition,
+        /// The Kafka error.
+        error: KafkaError,
+        /// A human-readable explanation.
+        message: String,
+    },
+}
+
+impl CoordinationError {
+    pub(super) fn damaged(error: &dyn std::error::Error) -> Self {
+        Self::Damaged {
+            cause: error.to_string(),
+        }
+    }
+
+    /// Returns the corresponding Kafka error.
+    pub fn kafka_error(&self) -> KafkaError {
+        match self {
+            Self::UnknownDeliveries(_) => KafkaError::IllegalGeneration,
+            Self::Group(error) => error.kafka_error(),
+            Self::Transaction(error) => error.kafka_error(),
+            Self::NotCoordinator => KafkaError::NotCoordinator,
+            Self::StaleMarker => KafkaError::InvalidProducerEpoch,
+            Self::DeposedCoordinator => KafkaError::TransactionCoordinatorFenced,
+            Self::TimedOut { .. } => KafkaError::RequestTimedOut,
+            // Like Kafka's coordinator, report a failed append as a retriable error.
+            Self::Log(_) => KafkaError::CoordinatorNotAvailable,
+            Self::Damaged { .. } => KafkaError::UnknownServerError,
+            Self::TooLarge { .. } => KafkaError::MessageTooLarge,
+            Self::UnknownInstance { .. } => KafkaError::UnknownMemberId,
+            Self::NotOwner => KafkaError::GroupAuthorizationFailed,
+            Self::TooManyInstances { .. } | Self::TooManyQueues { .. } => {
+                KafkaError::ThrottlingQuotaExceeded
+            }
+            Self::InstanceExists { .. }
+            | Self::ConflictingSubscription
+            | Self::NotSubscribed
+            | Self::ReaderReplaced
+            | Self::VerdictPending
+            | Self::OutdatedPoll { .. }
+            | Self::NotAssigned { .. } => KafkaError::InvalidRequest,
+            Self::OffsetRejected { error, .. } => *error,
+        }
+    }
+}

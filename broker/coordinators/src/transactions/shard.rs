@@ -1,0 +1,204 @@
+//! [`TransactionShard`]: the transactional ids of one partition, and the tasks that write their markers.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::task::JoinSet;
+use trimaran_coordinator::{
+    PendingMarkers, TransactionDecision, TransactionSettings, TransactionState, Transactions,
+};
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{LeaderEpoch, MonotonicTime, Timestamp};
+
+use super::connection_order::{ConnectionId, ConnectionOrder};
+use super::markers::MarkerSender;
+use super::metrics::{OutcomeCounts, TransactionCounts};
+use crate::runtime::{
+    CoordinatedState, CoordinationError, Handle, InternalTopicConfig, LogRecord, PendingWrite,
+    ShardContext, TRANSACTIONS_TOPIC,
+};
+
+/// The configuration of the transaction coordinator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TransactionsConfig {
+    /// The settings of `__transaction_state`: `transaction.state.log.num.partitions`,
+    /// `transaction.state.log.replication.factor` and `transaction.state.log.segment.bytes`.
+    pub topic: InternalTopicConfig,
+    /// The timeouts of transactions and transactional ids.
+    pub transactions: TransactionSettings,
+}
+
+impl Default for TransactionsConfig {
+    fn default() -> Self {
+        Self {
+            topic: InternalTopicConfig::new(TRANSACTIONS_TOPIC),
+            transactions: TransactionSettings::default(),
+        }
+    }
+}
+
+/// The configuration, marker writer and counters that the shards of all partitions share.
+#[derive(Debug, Clone)]
+pub struct TransactionsContext {
+    /// The transaction configuration.
+    pub config: TransactionsConfig,
+    /// The writer of transaction markers.
+    pub markers: MarkerSender,
+    /// This broker's transaction counters.
+    pub counts: TransactionCounts,
+}
+
+impl TransactionsContext {
+    /// Creates the context with zeroed counters.
+    pub fn new(config: TransactionsConfig, markers: MarkerSender) -> Self {
+        Self {
+            config,
+            markers,
+            counts: TransactionCounts::default(),
+        }
+    }
+}
+
+/// The transactional ids of one partition.
+#[derive(Debug)]
+pub struct TransactionShard {
+    pub(super) transactions: Transactions,
+    pub(super) connections: ConnectionOrder,
+    /// An id greater than that of every connection that was open before this state began to load.
+    /// It also distinguishes this state from earlier loads of the partition.
+    pub(super) load_start: ConnectionId,
+    now: MonotonicTime,
+    pub(super) wall_time: Timestamp,
+    pending_writes: Vec<PendingWrite>,
+    /// The markers to write once the current round is committed.
+    pending_markers: Vec<PendingMarkers>,
+    /// The outcomes of the current round. Transactions prepared by an earlier coordinator are
+    /// excluded, because it counted them.
+    outcomes: OutcomeCounts,
+    counts: TransactionCounts,
+    /// The tasks that write markers. They are aborted with this state, and the next coordinator
+    /// writes all markers again.
+    marker_tasks: JoinSet<()>,
+    markers: MarkerSender,
+    epoch: LeaderEpoch,
+    handle: Handle<Self>,
+}
+
+impl CoordinatedState for TransactionShard {
+    type Shared = TransactionsContext;
+
+    const STATE_NAME: &'static str = "transactions";
+
+    fn topic(shared: &TransactionsContext) -> &InternalTopicConfig {
+        &shared.config.topic
+    }
+
+    fn new(context: ShardContext<'_, Self>) -> Self {
+        let TransactionsContext {
+            config,
+            markers,
+            counts,
+        } = context.shared;
+        Self {
+            transactions: Transactions::new(config.transactions.clone()),
+            connections: ConnectionOrder::default(),
+            load_start: ConnectionId(Instant::now()),
+            now: MonotonicTime(0),
+            wall_time: Timestamp(0),
+            pending_writes: Vec::new(),
+            pending_markers: Vec::new(),
+            outcomes: OutcomeCounts::default(),
+            counts: counts.clone(),
+            marker_tasks: JoinSet::new(),
+            markers: markers.clone(),
+            epoch: context.epoch,
+            handle: context.handle.clone(),
+        }
+    }
+
+    fn replay(&mut self, record: &LogRecord<'_>) {
+        if let Err(skipped) = self.transactions.replay(record.key, record.value) {
+            tracing::warn!(
+                %skipped,
+                "skipped an unreadable record of __transaction_state"
+            );
+        }
+    }
+
+    fn start(&mut self) {
+        self.pending_markers = self.transactions.pending_markers().collect();
+        // The log does not record connections, so any that is already open may hold a delayed request.
+        for (id, transaction) in self.transactions.iter() {
+            if transaction.state == TransactionState::Ongoing {
+                self.connections.track(id.clone(), self.load_start);
+            }
+        }
+    }
+
+    fn set_time(&mut self, now: MonotonicTime, wall_time: Timestamp) {
+        self.now = now;
+        self.wall_time = wall_time;
+    }
+
+    fn apply_image(&mut self, _: &Arc<MetadataImage>) {}
+
+    fn tick(&mut self) {
+        for decision in self.transactions.tick(self.wall_time) {
+            if decision.markers.is_some() {
+                self.outcomes.add_timeout();
+            }
+            // A timeout has no caller to reply to.
+            let _ = self.apply_decision(decision);
+        }
+    }
+
+    fn next_deadline(&self) -> Option<MonotonicTime> {
+        let deadline = self.transactions.next_deadline()?;
+        let remaining_ms = u64::try_from(deadline.0.saturating_sub(self.wall_time.0)).unwrap_or(0);
+        Some(self.now.plus_ms(remaining_ms))
+    }
+
+    fn take_pending_writes(&mut self) -> Vec<PendingWrite> {
+        std::mem::take(&mut self.pending_writes)
+    }
+
+    fn has_pending_responses(&self) -> bool {
+        false
+    }
+
+    fn on_round_finished(&mut self, outcome: &Result<(), CoordinationError>, _: Option<Duration>) {
+        if outcome.is_err() {
+            return;
+        }
+        self.counts.add(&std::mem::take(&mut self.outcomes));
+        while self.marker_tasks.try_join_next().is_some() {}
+        for pending in std::mem::take(&mut self.pending_markers) {
+            let (markers, handle) = (self.markers.clone(), self.handle.clone());
+            self.marker_tasks.spawn(markers.complete_transaction(
+                pending,
+                self.epoch,
+                self.load_start,
+                handle,
+            ));
+        }
+    }
+}
+
+impl TransactionShard {
+    /// Queues the record and the markers of a decision, and returns its reply.
+    pub(super) fn apply_decision<T>(
+        &mut self,
+        decision: TransactionDecision<T>,
+    ) -> Result<T, CoordinationError> {
+        let record = decision
+            .record
+            .map(|record| PendingWrite::Records(vec![record]));
+        self.pending_writes.extend(record);
+        if let Some(pending) = decision.markers {
+            self.connections.remove(&pending.id);
+            self.outcomes.add(pending.end);
+            self.pending_markers.push(pending);
+        }
+        Ok(decision.reply?)
+    }
+}

@@ -1,0 +1,120 @@
+//! [`App`]: the state shared by all listeners, which open before the broker is ready to serve.
+
+use std::sync::{Arc, OnceLock};
+
+use trimaran_broker_cluster::peer::server::{LocalBroker, PeerServer};
+
+use crate::memory::MemoryBudgets;
+use crate::readiness::Readiness;
+use crate::security::authentication::LoginContext;
+use crate::security::{AuthorizerMode, Security};
+use crate::status::{StatusOps, StatusSources};
+use crate::subjects::{Ops, OpsParts};
+use crate::{OpError, OpResult, RequestsConfig};
+
+/// State shared by all request handlers.
+#[derive(Debug)]
+pub struct App {
+    /// Whether the broker is ready to serve requests.
+    pub readiness: Arc<Readiness>,
+    /// The operations on this broker's problems and metrics.
+    pub status: Arc<StatusOps>,
+    /// The memory budgets of requests and responses.
+    pub memory: Arc<MemoryBudgets>,
+    /// What the listeners need to verify logins.
+    pub logins: LoginContext,
+    /// The authoriser settings and the audit log.
+    pub security: Arc<Security>,
+    /// Serves other brokers' requests for this broker's partitions.
+    pub peer_server: Arc<PeerServer>,
+    ops: OnceLock<Arc<Ops>>,
+}
+
+impl App {
+    /// Creates the state without the operations. Until they are set, all requests except health
+    /// checks are rejected.
+    pub fn new(readiness: Arc<Readiness>, config: &RequestsConfig, security: Security) -> Self {
+        let security = Arc::new(security);
+        let memory = Arc::new(MemoryBudgets::new(config, security.mode));
+        let (state, mode) = (Arc::clone(&readiness), security.mode);
+        let peer_server = PeerServer::new(
+            Arc::clone(&memory.bodies),
+            Arc::clone(&memory.responses),
+            move || not_ready_error(&state, mode).into(),
+        );
+        Self {
+            status: Arc::new(StatusOps::new(
+                Arc::clone(&readiness),
+                Arc::clone(&security),
+            )),
+            memory,
+            peer_server,
+            logins: LoginContext::new(Arc::clone(&readiness), Arc::clone(&security)),
+            readiness,
+            security,
+            ops: OnceLock::new(),
+        }
+    }
+
+    /// Creates the operations, once the broker knows its cluster and has opened its logs. Only the first
+    /// call takes effect.
+    pub fn start(&self, parts: OpsParts) -> &Arc<Ops> {
+        self.ops.get_or_init(|| {
+            if self.security.mode == AuthorizerMode::Enforce {
+                parts.groups.enforce_acls(&self.security.policy);
+            }
+            let replicas = Arc::clone(parts.router.local());
+            // The peer server starts first, because it checks the caller's cluster id for the operations too.
+            self.peer_server.start(LocalBroker {
+                broker_id: parts.broker_id,
+                cluster_id: parts.cluster_id,
+                images: parts.image.clone(),
+                partitions: Arc::clone(&replicas),
+                codecs: parts.codecs.clone(),
+            });
+            let ops = Ops::new(parts, &self.security, &self.memory, &self.status);
+            self.logins.start(Arc::clone(&ops.metadata));
+            self.status.start(StatusSources {
+                authorizer: Arc::clone(&ops.authorizer),
+                security: Arc::clone(&ops.security),
+                groups: Arc::clone(&ops.groups),
+                queues: Arc::clone(&ops.queues),
+                transactions: Arc::clone(&ops.transactions),
+                replicas,
+            });
+            Arc::new(ops)
+        })
+    }
+
+    /// Returns the operations, or `None` while the broker is starting.
+    pub fn ops(&self) -> Option<&Arc<Ops>> {
+        self.ops.get()
+    }
+
+    /// Returns the operations for a client's request.
+    ///
+    /// # Errors
+    /// Fails unless the broker accepts requests.
+    pub fn ready_ops(&self) -> OpResult<&Arc<Ops>> {
+        let ops = self.ops().filter(|_| self.readiness.accepts_requests());
+        ops.ok_or_else(|| not_ready_error(&self.readiness, self.security.mode))
+    }
+
+    /// Returns the operations for another node's request.
+    ///
+    /// # Errors
+    /// Fails until the logs are open.
+    pub fn started_ops(&self) -> OpResult<&Arc<Ops>> {
+        self.ops()
+            .ok_or_else(|| not_ready_error(&self.readiness, self.security.mode))
+    }
+}
+
+/// Returns the error for a request that arrives too early, with the reasons. A broker that
+/// enforces ACLs omits their details, because even the error for a node may reach any client.
+fn not_ready_error(readiness: &Readiness, mode: AuthorizerMode) -> OpError {
+    match mode {
+        AuthorizerMode::Enforce => readiness.not_ready_error_without_details(),
+        AuthorizerMode::Off | AuthorizerMode::Report => readiness.not_ready_error(),
+    }
+}

@@ -1,0 +1,92 @@
+//! [`BrokerMetadata`]: this broker's identity, and its view of the cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use trimaran_metadata::MetadataImage;
+use trimaran_types::{BrokerId, ClusterId, KafkaError, TopicIdPartition, TopicPartition};
+
+use crate::{OpError, OpResult, Reason};
+
+/// How long a response waits for a committed change to reach this broker's metadata.
+const METADATA_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The latest metadata that this broker has received. Front ends can read only the two ids.
+#[derive(Debug)]
+pub struct BrokerMetadata {
+    broker_id: BrokerId,
+    cluster_id: ClusterId,
+    image: watch::Receiver<Arc<MetadataImage>>,
+}
+
+impl BrokerMetadata {
+    pub(crate) const fn new(
+        broker_id: BrokerId,
+        cluster_id: ClusterId,
+        image: watch::Receiver<Arc<MetadataImage>>,
+    ) -> Self {
+        Self {
+            broker_id,
+            cluster_id,
+            image,
+        }
+    }
+
+    pub fn broker_id(&self) -> BrokerId {
+        self.broker_id
+    }
+
+    pub fn cluster_id(&self) -> ClusterId {
+        self.cluster_id
+    }
+
+    /// Returns the latest metadata image.
+    pub(crate) fn image(&self) -> Arc<MetadataImage> {
+        Arc::clone(&self.image.borrow())
+    }
+
+    /// Reads the latest metadata image without sharing it. `read` must be quick, because it delays the
+    /// next image.
+    pub(crate) fn with_image<T>(&self, read: impl FnOnce(&MetadataImage) -> T) -> T {
+        read(&self.image.borrow())
+    }
+
+    /// Returns a receiver for waiting on newer metadata images.
+    pub(crate) fn images(&self) -> watch::Receiver<Arc<MetadataImage>> {
+        self.image.clone()
+    }
+
+    /// Waits, up to a timeout, until a change made by the controllers appears in this broker's
+    /// metadata. The change is committed even if the wait times out.
+    pub(crate) async fn wait_until(&self, is_applied: impl Fn(&MetadataImage) -> bool) {
+        let mut images = self.images();
+        let applied = images.wait_for(|image| is_applied(image));
+        let _ = tokio::time::timeout(METADATA_WAIT_TIMEOUT, applied).await;
+    }
+
+    /// Resolves a topic name and a partition index in this broker's metadata.
+    ///
+    /// # Errors
+    /// Fails if the topic or the partition does not exist.
+    pub(crate) fn partition_id(&self, partition: &TopicPartition) -> OpResult<TopicIdPartition> {
+        let not_found = |reason, message: String| {
+            let error = OpError::new(KafkaError::UnknownTopicOrPartition, message);
+            error.with_reason(reason).with_retriable(false)
+        };
+        let TopicPartition { topic, partition } = partition;
+        let image = self.image();
+        let Some(topic_image) = image.topics.by_name(topic) else {
+            let message = format!("topic {topic} does not exist");
+            return Err(not_found(Reason::UnknownTopic, message));
+        };
+        if topic_image.partition(*partition).is_none() {
+            let message = format!("topic {topic} has no partition {partition}");
+            return Err(not_found(Reason::UnknownPartition, message));
+        }
+        Ok(TopicIdPartition {
+            topic_id: topic_image.topic_id,
+            partition: *partition,
+        })
+    }
+}

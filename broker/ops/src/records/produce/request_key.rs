@@ -1,0 +1,134 @@
+//! [`RequestKey`]: lets a log detect a retried request by its idempotency key.
+//!
+//! Each batch of the request gets its own producer id, derived from the key, and a checksum of the
+//! body as its sequence number. This reuses the idempotent producer state (KIP-98) on leaders and
+//! followers without a producer session: the same batch is detected as a duplicate, and a different
+//! body under the same key is rejected as out of sequence.
+
+use sha2::{Digest as _, Sha256};
+use trimaran_broker_cluster::wall_clock;
+use trimaran_commit_log::LOOKUP_EPOCH;
+use trimaran_records::{BatchBuilder, BatchProducer, RecordBatch, TimestampType};
+use trimaran_types::{MetadataOffset, ProducerEpoch, ProducerId};
+
+use crate::RequestContext;
+use crate::records::RecordOps;
+
+/// The identity of a request that has an idempotency key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestKey {
+    /// The SHA-256 of the key. Collision resistance prevents another key's records from being
+    /// treated as duplicates.
+    digest: [u8; 32],
+    sequence: i32,
+    /// The SHA-256 of `digest` and the caller's principal, from `metadata.version` 7 on.
+    scoped_digest: Option<[u8; 32]>,
+    /// Whether an earlier attempt may have been stored before the cluster reached that level.
+    may_span_upgrade: bool,
+}
+
+impl RequestKey {
+    /// Derives the identity from the idempotency key and the request body.
+    pub fn new(key: &[u8], body: &[u8]) -> Self {
+        Self {
+            digest: Sha256::digest(key).into(),
+            sequence: (crc32c::crc32c(body) >> 1).cast_signed(),
+            scoped_digest: None,
+            may_span_upgrade: false,
+        }
+    }
+
+    /// Returns a deterministic hash that selects the partition for records with neither a partition
+    /// nor a key.
+    pub(crate) fn partition_hash(&self) -> u32 {
+        let [.., a, b, c, d] = self.digest;
+        u32::from_be_bytes([a, b, c, d])
+    }
+
+    /// Returns the producer for the request's `number`-th batch in a partition.
+    pub fn producer(&self, number: u32) -> BatchProducer {
+        let hash = Sha256::new()
+            .chain_update(self.scoped_digest.unwrap_or(self.digest))
+            .chain_update(number.to_be_bytes());
+        let [a, b, c, d, e, f, g, h, ..] = <[u8; 32]>::from(hash.finalize());
+        BatchProducer {
+            id: ProducerId::from_key_digest(u64::from_be_bytes([a, b, c, d, e, f, g, h])),
+            epoch: ProducerEpoch(0),
+            base_sequence: self.sequence,
+        }
+    }
+
+    /// Returns a batch that asks the leader whether it stored the request's `number`-th batch before the
+    /// upgrade, or `None` if it cannot have.
+    pub(super) fn unscoped_lookup(&self, number: u32, batch: &RecordBatch) -> Option<RecordBatch> {
+        if !self.may_span_upgrade {
+            return None;
+        }
+        let unscoped = Self {
+            scoped_digest: None,
+            ..*self
+        };
+        let producer = BatchProducer {
+            epoch: LOOKUP_EPOCH,
+            ..unscoped.producer(number)
+        };
+        let mut lookup = BatchBuilder::new(TimestampType::CreateTime).producer(producer);
+        for _ in 0..batch.header().record_count {
+            lookup
+                .push(batch.header().max_timestamp, Some(&[]), None, &[])
+                .ok()?;
+        }
+        lookup.build()
+    }
+}
+
+impl RecordOps {
+    /// Makes `key` specific to the caller, once every broker that may receive a retry does so too.
+    pub(super) fn scope_key(&self, context: &RequestContext, key: RequestKey) -> RequestKey {
+        const EXPIRATION: &str = "producer.id.expiration.ms";
+        const EXPIRATION_MS_DEFAULT: i64 = 24 * 60 * 60 * 1_000;
+        let image = self.metadata.image();
+        let Some(upgrade) = image.features.history_origin() else {
+            return key;
+        };
+        let in_file = self.file_settings.get(EXPIRATION).map(String::as_str);
+        let expiration = image
+            .broker_config(self.metadata.broker_id(), EXPIRATION)
+            .or(in_file);
+        let expiration_ms = expiration
+            .and_then(|it| it.parse().ok())
+            .unwrap_or(EXPIRATION_MS_DEFAULT);
+        let hash = Sha256::new()
+            .chain_update(key.digest)
+            .chain_update(context.principal.to_string());
+        RequestKey {
+            scoped_digest: Some(hash.finalize().into()),
+            may_span_upgrade: upgrade.offset > MetadataOffset::ZERO
+                && wall_clock::now().0.saturating_sub(upgrade.at.0) < expiration_ms,
+            ..key
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn producer_ids_are_deterministic() {
+        let key = RequestKey::new(b"order-1", b"{}");
+        let producer = key.producer(0);
+        // These values must not change, so that logs written by other releases still detect the
+        // retry.
+        assert_eq!(
+            (producer.id.0, producer.base_sequence, key.partition_hash()),
+            (7_548_777_135_531_404_875, 347_990_101, 2_263_826_519)
+        );
+        assert!(producer.id.is_key_derived());
+        assert_ne!(key.producer(1).id, producer.id);
+        let other = RequestKey::new(b"order-1", b"{ }").producer(0);
+        assert_eq!(other.id, producer.id);
+        assert_ne!(other.base_sequence, producer.base_sequence);
+        assert_ne!(RequestKey::new(b"order-2", b"{}").producer(0).id, other.id);
+    }
+}

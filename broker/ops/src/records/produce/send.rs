@@ -1,0 +1,202 @@
+//! Sends batches to all partitions concurrently and returns one result per record.
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::Instant;
+use trimaran_api::replica::{AppendResponse, RequiredAcks};
+use trimaran_broker_cluster::peer::routing::{PartitionRouter, RoutingError};
+use trimaran_data_plane::codec_work::CodecWork;
+use trimaran_records::{RecordBatch, TopicCompression};
+use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicId, TopicIdPartition};
+
+use super::RequestKey;
+use super::assign::PartitionBatches;
+use super::compression::compress;
+use crate::OpResult;
+use crate::records::errors::append_error;
+
+/// The destination and options for a produce request.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ProduceTarget<'a> {
+    /// Routes the batches to their leaders.
+    pub(super) router: &'a PartitionRouter,
+    /// Runs the compression work.
+    pub(super) codecs: &'a CodecWork,
+    /// The topic's compression settings.
+    pub(super) compression: TopicCompression,
+    /// The topic.
+    pub(super) topic_id: TopicId,
+    /// The request's idempotency key.
+    pub(super) key: Option<&'a RequestKey>,
+    /// The required acknowledgement level.
+    pub(super) acks: RequiredAcks,
+    /// The time at which the request times out.
+    pub(super) deadline: Instant,
+}
+
+/// The result of producing one record.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RecordResult {
+    /// The record's partition.
+    pub partition: PartitionIndex,
+    /// The record's offset (`None` with `acks=none`), or an error that states whether the record may
+    /// have been written.
+    pub result: OpResult<Option<Offset>>,
+    /// The timestamp assigned by the leader, if the topic uses `LogAppendTime`.
+    pub append_time: Option<Timestamp>,
+    /// Whether an earlier request had already stored the record.
+    pub is_duplicate: bool,
+}
+
+/// Returns whether an earlier request had already stored every record.
+pub fn are_all_duplicates(results: &[Option<RecordResult>]) -> bool {
+    let is_duplicate = |result: &RecordResult| result.is_duplicate;
+    !results.is_empty()
+        && results
+            .iter()
+            .all(|it| it.as_ref().is_some_and(is_duplicate))
+}
+
+/// Sends the batches and returns the results of the request's `count` records, in request order.
+pub(super) async fn send(
+    target: ProduceTarget<'_>,
+    mut assigned: Vec<PartitionBatches>,
+    count: usize,
+) -> Vec<Option<RecordResult>> {
+    let mut results: Vec<Option<RecordResult>> = vec![None; count];
+    // Most requests are for one partition and need no set of futures.
+    if assigned.len() == 1
+        && let Some(only) = assigned.pop()
+    {
+        fill_results(&mut results, send_partition(target, only).await);
+        return results;
+    }
+    let mut sending: FuturesUnordered<_> = assigned
+        .into_iter()
+        .map(|assigned| send_partition(target, assigned))
+        .collect();
+    while let Some(sent) = sending.next().await {
+        fill_results(&mut results, sent);
+    }
+    results
+}
+
+/// The leader's responses for one partition, each with the indexes of the records that it covers.
+/// There is one response in total, or one per batch.
+struct PartitionOutcome {
+    partition: PartitionIndex,
+    responses: Vec<(Vec<usize>, Result<AppendResponse, RoutingError>)>,
+}
+
+fn fill_results(results: &mut [Option<RecordResult>], sent: PartitionOutcome) {
+    for (records, response) in sent.responses {
+        let response = response.map_err(append_error);
+        let appended = response.as_ref().ok();
+        let append_time = appended.and_then(|it| it.log_append_time);
+        let is_duplicate = appended.is_some_and(|it| it.is_duplicate);
+        for (delta, index) in (0_i64..).zip(records) {
+            let result = match &response {
+                Ok(appended) => Ok(appended.base_offset.map(|base| base.plus(delta))),
+                Err(error) => Err(error.clone()),
+            };
+            if let Some(slot) = results.get_mut(index) {
+                *slot = Some(RecordResult {
+                    partition: sent.partition,
+                    result,
+                    append_time,
+                    is_duplicate,
+                });
+            }
+        }
+    }
+}
+
+async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -> PartitionOutcome {
+    let partition = assigned.partition;
+    let mut records = assigned.records;
+    let batches = match compress(target.codecs, target.compression, assigned.batches).await {
+        Ok(batches) => batches,
+        Err(error) => {
+            let responses = vec![(records, Err(error))];
+            return PartitionOutcome {
+                partition,
+                responses,
+            };
+        }
+    };
+    let partition_id = TopicIdPartition {
+        topic_id: target.topic_id,
+        partition,
+    };
+    let append = |batches| {
+        target
+            .router
+            .append(partition_id, batches, target.acks, target.deadline)
+    };
+    let Some(key) = target.key else {
+        let response = append(batches).await;
+        let responses = vec![(records, response)];
+        return PartitionOutcome {
+            partition,
+            responses,
+        };
+    };
+    // An earlier attempt may have stored some batches at non-adjacent offsets, so append them one
+    // at a time.
+    let mut responses = Vec::with_capacity(batches.len());
+    for (number, batch) in (0..).zip(batches) {
+        let count = batch.header().record_count as usize;
+        let rest = records.split_off(count.min(records.len()));
+        let response = match Box::pin(find_unscoped(
+            target,
+            partition_id,
+            key.unscoped_lookup(number, &batch),
+        ))
+        .await
+        {
+            Some(response) => response,
+            None => append(vec![batch]).await.map_err(map_sequence_error),
+        };
+        let failed = response.as_ref().err().cloned();
+        responses.push((std::mem::replace(&mut records, rest), response));
+        if let Some(error) = failed {
+            // Fail the remaining records too, so that they cannot overtake the failed batch.
+            responses.push((records, Err(error)));
+            break;
+        }
+    }
+    PartitionOutcome {
+        partition,
+        responses,
+    }
+}
+
+/// Sends a lookup, and returns `None` if the leader has not stored the batch that it asks for.
+async fn find_unscoped(
+    target: ProduceTarget<'_>,
+    partition: TopicIdPartition,
+    lookup: Option<RecordBatch>,
+) -> Option<Result<AppendResponse, RoutingError>> {
+    // Without an acknowledgement, the response would not contain the result.
+    let acks = match target.acks {
+        RequiredAcks::None => RequiredAcks::Leader,
+        acks => acks,
+    };
+    match target
+        .router
+        .append(partition, vec![lookup?], acks, target.deadline)
+        .await
+    {
+        Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => None,
+        response => Some(response),
+    }
+}
+
+/// Reports a sequence error as reuse of the idempotency key, because the client does not use
+/// sequence numbers.
+fn map_sequence_error(error: RoutingError) -> RoutingError {
+    if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber {
+        return RoutingError::KeyReused;
+    }
+    error
+}

@@ -1,0 +1,52 @@
+//! Who a client is, what it may do, and the operations that manage users, ACLs and quotas.
+//!
+//! - `authentication` verifies the credentials that a front end receives.
+//! - `access` is the ACL check with which every operation begins, and `granted` caches its results.
+//! - `throttle` enforces the quotas, and `clients` lists who is connected.
+//! - `audit` records logins, denials and administrative changes.
+//! - `acls`, `users` and `quotas` list and change what their names say, and `bootstrap` creates the
+//!   first administrator.
+
+mod access;
+pub mod acls;
+mod audit;
+pub mod authentication;
+pub mod bootstrap;
+mod clients;
+mod granted;
+pub mod quotas;
+mod throttle;
+pub mod users;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use trimaran_broker_cluster::peer::PeerClient;
+use trimaran_data_plane::codec_work::CodecWork;
+
+use crate::controllers::Controllers;
+use crate::metadata::BrokerMetadata;
+
+pub use access::Authorizer;
+pub use access::{Access, AuthorizerMode, Security};
+pub(crate) use access::{is_topic_visible, require_on_topics};
+pub use audit::LoginAttempt;
+pub(crate) use audit::{audited_settings, is_denial, partition_details};
+pub use authentication::ListenerSecurity;
+pub use clients::{ClientRegistry, ListedConnection};
+pub use throttle::{Allowance, Throttles};
+
+/// The operations on users, ACLs, quotas and connected clients.
+#[derive(Debug, Clone)]
+pub struct SecurityOps {
+    pub(crate) metadata: Arc<BrokerMetadata>,
+    pub(crate) controllers: Arc<Controllers>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) peers: PeerClient,
+    pub(crate) codecs: CodecWork,
+    pub(crate) request_timeout: Duration,
+    /// What clients have used of their quotas.
+    pub(crate) throttles: Arc<Throttles>,
+    /// The connected clients.
+    pub(crate) clients: Arc<ClientRegistry>,
+}

@@ -1,0 +1,232 @@
+//! Describes the data plane's failures as problems, each with its cause and remedy.
+
+use std::collections::BTreeMap;
+
+use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_data_plane::failures::{Failure, FailureKind, FailureSubject};
+use trimaran_data_plane::replicas::{DataDirStatus, Replicas};
+use trimaran_metadata::MetadataImage;
+use trimaran_types::TopicIdPartition;
+
+/// The number of partitions that a summary lists by name.
+const NAMES_MAX: usize = 5;
+
+pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
+    let context = replicas.context();
+    let mut problems = of_failures(&context.current_image(), context.failures.current());
+    problems.extend(replicas.dir_statuses().iter().filter_map(of_directory));
+    problems.extend(of_offline_replicas(replicas));
+    problems.extend(of_set_aside_logs(replicas));
+    problems
+}
+
+fn of_directory(dir: &DataDirStatus) -> Option<Problem> {
+    let path = dir.path.display();
+    let (summary, cause, remedy) = match &dir.failure {
+        Some(failure) => (
+            format!("the log directory {path} has failed"),
+            failure.clone(),
+            "check the disk, then restart the broker",
+        ),
+        None => (
+            format!("the log directory {path} rejects writes"),
+            dir.warning()?,
+            "free disk space or file descriptors; writes then resume",
+        ),
+    };
+    Some(Problem {
+        kind: kinds::LOG_DIRECTORY.to_owned(),
+        severity: Severity::Degraded,
+        summary,
+        cause,
+        remedy: remedy.to_owned(),
+        partitions: dir.lacking_space + dir.unopened,
+    })
+}
+
+fn of_offline_replicas(replicas: &Replicas) -> Option<Problem> {
+    let cause = replicas.out_of_service_reasons().into_iter().next()?;
+    let names = replicas.out_of_service();
+    Some(Problem {
+        kind: kinds::REPLICAS_OFFLINE.to_owned(),
+        severity: Severity::Degraded,
+        summary: format!("replicas are out of service: {}", list(&names)),
+        cause,
+        remedy: "remove the cause; /readyz of this broker lists it for each replica".to_owned(),
+        partitions: names.len(),
+    })
+}
+
+fn of_set_aside_logs(replicas: &Replicas) -> impl Iterator<Item = Problem> {
+    let dirs = replicas.dirs();
+    let counts = [
+        (
+            dirs.strays_kept(),
+            "stray",
+            "the metadata does not assign them to this broker",
+        ),
+        (
+            dirs.damaged_logs_kept(),
+            "damaged",
+            "they failed verification",
+        ),
+        (
+            dirs.distrusted_logs_kept(),
+            "distrusted",
+            "they may differ from their leaders' logs",
+        ),
+    ];
+    let existing = counts.into_iter().filter(|(count, ..)| *count > 0);
+    existing.map(|(count, suffix, cause)| Problem {
+        kind: kinds::SET_ASIDE_LOGS.to_owned(),
+        severity: Severity::Note,
+        summary: format!("logs that were set aside as logs/*-{suffix}: {count}"),
+        cause: cause.to_owned(),
+        remedy: "inspect them with `trimaran log dump`; delete one only if its topic was deleted, \
+                 or its partition has these records elsewhere"
+            .to_owned(),
+        partitions: usize::try_from(count).unwrap_or(usize::MAX),
+    })
+}
+
+/// One problem for each kind of failure, and one for each leader that cannot be fetched from.
+fn of_failures(image: &MetadataImage, failures: Vec<Failure>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let mut by_kind: BTreeMap<FailureKind, BTreeMap<String, Failure>> = BTreeMap::new();
+    for failure in failures {
+        let id = match failure.subject {
+            FailureSubject::Replica(id) => id,
+            FailureSubject::Leader(leader) => {
+                problems.push(describe(&failure, &format!("broker {leader}"), 0));
+                continue;
+            }
+        };
+        // Report `CommitStalled` and `AppendsTimingOut` as one problem. The stall sorts first, so its more
+        // precise cause is used.
+        let kind = match failure.kind {
+            FailureKind::CommitStalled => FailureKind::AppendsTimingOut,
+            kind => kind,
+        };
+        if let Some(name) = reportable_name(image, kind, id) {
+            let of_kind = by_kind.entry(kind).or_default();
+            of_kind.entry(name).or_insert(failure);
+        }
+    }
+    for of_kind in by_kind.into_values() {
+        let names: Vec<String> = of_kind.keys().cloned().collect();
+        let first = of_kind.values().next();
+        problems.extend(first.map(|first| describe(first, &list(&names), names.len())));
+    }
+    problems
+}
+
+/// The partition's name, or `None` if the failure is not reported: the partition was deleted, or writes fail
+/// because the ISR is below its minimum, which the metadata already shows.
+fn reportable_name(
+    image: &MetadataImage,
+    kind: FailureKind,
+    id: TopicIdPartition,
+) -> Option<String> {
+    let (topic, state) = (image.topics.get(id.topic_id)?, image.partition(id)?);
+    let is_under_min_isr = state.isr.len() < image.min_insync_replicas(&topic.name, state);
+    let is_explained = kind == FailureKind::AppendsTimingOut && is_under_min_isr;
+    (!is_explained).then(|| format!("{}-{}", topic.name, id.partition))
+}
+
+fn describe(failure: &Failure, subjects: &str, partitions: usize) -> Problem {
+    let seconds = failure.duration.as_secs();
+    let (kind, severity, summary, remedy) = match failure.kind {
+        FailureKind::CommitStalled | FailureKind::AppendsTimingOut => (
+            kinds::WRITES_TIMING_OUT,
+            Severity::Critical,
+            format!("writes to {subjects} have been timing out for {seconds} s"),
+            "check the disks of the leader and its followers, the network between them, and \
+             `trimaran quorum`; stopping the faulty broker lets the other replicas continue",
+        ),
+        FailureKind::CompactionFailing => (
+            kinds::COMPACTION,
+            Severity::Degraded,
+            format!("the log cleaner has been failing to compact {subjects} for {seconds} s"),
+            "remove the cause; the cleaner retries by itself",
+        ),
+        FailureKind::CompactionAbandoned => (
+            kinds::COMPACTION,
+            Severity::Degraded,
+            format!(
+                "the log cleaner has given up on {subjects}, so the log grows without compaction"
+            ),
+            "inspect the log with `trimaran log verify`, remove the cause, and restart the broker",
+        ),
+        FailureKind::LastReplicaDamaged => (
+            kinds::DAMAGED_LOG,
+            Severity::Critical,
+            format!(
+                "the only in-sync replica of {subjects} is damaged; some records cannot be read"
+            ),
+            "check the disk and run `trimaran log verify`; restore the partition's folder from a copy, \
+             then restart the broker",
+        ),
+        FailureKind::FollowerStalled => (
+            kinds::REPLICATION,
+            Severity::Degraded,
+            format!("replication of {subjects} has made no progress for {seconds} s"),
+            "check this broker's disk, and the leader's log with `trimaran log verify`",
+        ),
+        FailureKind::FetchFailing => (
+            kinds::REPLICATION,
+            Severity::Degraded,
+            format!("replication from {subjects} has been failing for {seconds} s"),
+            "check the network between the two brokers, and the leader's advertised.listeners.inter_node",
+        ),
+    };
+    Problem {
+        kind: kind.to_owned(),
+        severity,
+        summary,
+        cause: failure.cause.clone(),
+        remedy: remedy.to_owned(),
+        partitions,
+    }
+}
+
+/// The first few names, and the number of the others.
+fn list(names: &[String]) -> String {
+    let (shown, rest) = names.split_at(names.len().min(NAMES_MAX));
+    match rest.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use trimaran_test_replicas::image;
+
+    use super::*;
+
+    #[test]
+    fn failures_of_one_kind_are_one_problem_that_counts_each_partition_once() {
+        let image = image("orders", &[Some(1); 7]);
+        let ids: Vec<TopicIdPartition> = image.partitions().map(|it| it.id()).collect();
+        let failure = |kind, id: &TopicIdPartition, cause: &str| Failure {
+            kind,
+            subject: FailureSubject::Replica(*id),
+            cause: cause.to_owned(),
+            duration: Duration::from_secs(12),
+        };
+        let mut failures = vec![failure(FailureKind::CommitStalled, &ids[0], "disk")];
+        let timeouts = ids.iter();
+        failures.extend(timeouts.map(|id| failure(FailureKind::AppendsTimingOut, id, "timeout")));
+        let [problem] = &of_failures(&image, failures)[..] else {
+            panic!("expected one problem");
+        };
+        assert_eq!(
+            problem.summary,
+            "writes to orders-0, orders-1, orders-2, orders-3, orders-4 and 2 more have been timing \
+             out for 12 s"
+        );
+        assert_eq!((problem.partitions, problem.cause.as_str()), (7, "disk"));
+    }
+}

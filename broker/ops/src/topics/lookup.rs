@@ -1,0 +1,144 @@
+//! Resolves a topic name, and queries the controllers if the topic is not in this broker's
+//! metadata.
+//!
+//! A client may create a topic through one broker and use it through another a moment later. An
+//! unknown name therefore triggers one short controller query and, if the topic exists, a wait for
+//! the metadata that contains it. An unknown topic is reported promptly even if no controller
+//! responds; in that case the error is marked as retriable.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use trimaran_api::controller::TopicStatus;
+use trimaran_api::paths;
+use trimaran_api::rpc::{CallError, Request};
+use trimaran_broker_coordinators::runtime::internal_topic_kind;
+use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicIdPartition, TopicName};
+
+use super::TopicOps;
+use crate::{OpError, OpResult, Reason};
+
+/// Timeout of the controller query.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// A topic and the metadata image in which it was resolved.
+#[derive(Debug, Clone)]
+pub(crate) struct ResolvedTopic {
+    image: Arc<MetadataImage>,
+    topic_id: TopicId,
+}
+
+impl ResolvedTopic {
+    fn from_image(image: Arc<MetadataImage>, name: &TopicName) -> Option<Self> {
+        let topic_id = image.topics.by_name(name)?.topic_id;
+        Some(Self { image, topic_id })
+    }
+
+    pub(crate) fn image(&self) -> &MetadataImage {
+        &self.image
+    }
+
+    pub(crate) fn topic(&self) -> &TopicImage {
+        self.image
+            .topics
+            .get(self.topic_id)
+            .expect("the image is immutable and contains the topic")
+    }
+
+    /// Returns the partition's id, or an error if the topic has no such partition.
+    pub(crate) fn partition(&self, partition: PartitionIndex) -> OpResult<TopicIdPartition> {
+        let topic = self.topic();
+        if topic.partition(partition).is_some() {
+            return Ok(TopicIdPartition {
+                topic_id: self.topic_id,
+                partition,
+            });
+        }
+        let message = format!("topic {} has no partition {partition}", topic.name);
+        Err(not_found(Reason::UnknownPartition, message))
+    }
+}
+
+impl TopicOps {
+    /// Resolves a topic by name. The caller checks the client's permission first, because the
+    /// result and the time it takes reveal whether the topic exists.
+    ///
+    /// # Errors
+    /// Fails if the topic is unknown. The error is retriable unless a controller confirmed it.
+    pub(crate) async fn resolve_topic(&self, name: &TopicName) -> OpResult<ResolvedTopic> {
+        if let Some(resolved) = ResolvedTopic::from_image(self.metadata.image(), name) {
+            return Ok(resolved);
+        }
+        let lookup = query_controllers(self, name).await;
+        if let ControllerLookup::Exists(topic_id) = lookup {
+            let is_in_metadata = |image: &MetadataImage| image.topics.get(topic_id).is_some();
+            self.metadata.wait_until(is_in_metadata).await;
+        }
+        ResolvedTopic::from_image(self.metadata.image(), name).ok_or_else(|| match lookup {
+            ControllerLookup::NotFound => {
+                not_found(Reason::UnknownTopic, format!("topic {name} does not exist"))
+            }
+            ControllerLookup::Exists(_) | ControllerLookup::Inconclusive => {
+                let message = format!("topic {name} is not in this broker's metadata yet");
+                not_found(Reason::UnknownTopic, message).with_retriable(true)
+            }
+        })
+    }
+
+    /// Resolves a topic that a client is about to write to.
+    ///
+    /// # Errors
+    /// Fails if the topic is internal or unknown.
+    pub(crate) async fn resolve_writable_topic(&self, name: &TopicName) -> OpResult<ResolvedTopic> {
+        check_writable(name.as_str())?;
+        self.resolve_topic(name).await
+    }
+}
+
+/// Rejects a client's write to an internal topic. Clients may read such a topic.
+pub(crate) fn check_writable(topic: &str) -> OpResult<()> {
+    let Some(content) = internal_topic_kind(topic) else {
+        return Ok(());
+    };
+    let message =
+        format!("{topic} is an internal topic for {content}; only coordinators may write to it");
+    Err(OpError::new(KafkaError::InvalidTopicException, message))
+}
+
+/// The result of looking up a topic name at the controllers.
+enum ControllerLookup {
+    /// The topic exists and has this id.
+    Exists(TopicId),
+    /// The topic does not exist.
+    NotFound,
+    /// The lookup was skipped, failed or timed out.
+    Inconclusive,
+}
+
+async fn query_controllers(ops: &TopicOps, name: &TopicName) -> ControllerLookup {
+    // Above the concurrency limit, rely on the local image, so that unknown names cannot flood the
+    // controllers.
+    let Ok(_permit) = ops.lookups.try_acquire() else {
+        return ControllerLookup::Inconclusive;
+    };
+    let path = paths::fill(paths::TOPIC, &[name]);
+    let request = Request::get(path).timeout(LOOKUP_TIMEOUT);
+    let query = ops.controllers.client.call::<TopicStatus>(request);
+    match tokio::time::timeout(LOOKUP_TIMEOUT, query).await {
+        Ok(Ok(status)) => ControllerLookup::Exists(status.topic_id),
+        Ok(Err(CallError::Refused(error)))
+            if error.body.kafka_error == Some(KafkaError::UnknownTopicOrPartition) =>
+        {
+            ControllerLookup::NotFound
+        }
+        Ok(Err(_)) | Err(_) => ControllerLookup::Inconclusive,
+    }
+}
+
+/// Creates an error that is not retriable, because a retry fails until the topic or partition is
+/// created.
+fn not_found(reason: Reason, message: String) -> OpError {
+    let error = OpError::new(KafkaError::UnknownTopicOrPartition, message);
+    error.with_reason(reason).with_retriable(false)
+}

@@ -1,0 +1,37 @@
+//! Operations on topics and their partitions: look up, describe, create, grow and delete.
+
+mod create;
+mod delete;
+mod describe;
+mod lookup;
+mod permissions;
+mod topic_ref;
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+
+use crate::TopicDefaults;
+use crate::controllers::Controllers;
+use crate::leaders::Leaders;
+use crate::metadata::BrokerMetadata;
+use crate::security::Authorizer;
+
+pub use delete::TopicIdentifier;
+pub use describe::{MetadataQuery, PageCursor, PageRequest, Replica, TopicPage, is_internal_topic};
+pub(super) use lookup::check_writable;
+pub use topic_ref::TopicRef;
+
+/// The operations on topics.
+#[derive(Debug, Clone)]
+pub struct TopicOps {
+    pub(crate) metadata: Arc<BrokerMetadata>,
+    pub(crate) controllers: Arc<Controllers>,
+    pub(crate) leaders: Arc<Leaders>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) topic_defaults: TopicDefaults,
+    /// One permit for each controller lookup of an unknown topic.
+    pub(crate) lookups: Arc<Semaphore>,
+}
+
+pub(crate) use topic_ref::partition_id;

@@ -1,0 +1,98 @@
+//! [`Traffic`]: counts the records that clients produce and fetch.
+
+mod throughput;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::registry::Registry;
+use trimaran_api::rest::summary::ThroughputSample;
+use trimaran_broker_cluster::wall_clock;
+
+use self::throughput::{ThroughputHistory, TrafficTotals, until_next_sample};
+
+pub(crate) use throughput::merge_throughput;
+
+/// The totals of this broker's client traffic, and their recent rates.
+#[derive(Debug, Default)]
+pub struct Traffic {
+    produced_records: Counter,
+    produced_bytes: Counter,
+    fetched_records: Counter,
+    fetched_bytes: Counter,
+    fetched_zero_copy_bytes: Counter,
+    throughput: Mutex<ThroughputHistory>,
+}
+
+impl Traffic {
+    /// Counts records that were sent to their leaders, and the `bytes` of their batches.
+    pub fn produced(&self, records: usize, bytes: usize) {
+        self.produced_records.inc_by(records as u64);
+        self.produced_bytes.inc_by(bytes as u64);
+    }
+
+    /// Counts records that were read for clients, and the `bytes` of their batches.
+    pub fn fetched(&self, records: usize, bytes: usize) {
+        self.fetched_records.inc_by(records as u64);
+        self.fetched_bytes.inc_by(bytes as u64);
+    }
+
+    /// Counts fetched `bytes` that are sent from their file without being copied.
+    pub(crate) fn fetched_zero_copy(&self, bytes: usize) {
+        self.fetched_zero_copy_bytes.inc_by(bytes as u64);
+    }
+
+    /// Samples the produced and fetched counters into the throughput history. It never returns.
+    pub async fn sample_throughput(self: Arc<Self>) {
+        loop {
+            let totals = TrafficTotals {
+                produced_records: self.produced_records.get(),
+                produced_bytes: self.produced_bytes.get(),
+                fetched_records: self.fetched_records.get(),
+                fetched_bytes: self.fetched_bytes.get(),
+            };
+            let now = wall_clock::now();
+            self.throughput.lock().record(now, totals);
+            tokio::time::sleep(until_next_sample(now)).await;
+        }
+    }
+
+    /// Returns the recent throughput, oldest first.
+    pub(crate) fn throughput(&self) -> Vec<ThroughputSample> {
+        self.throughput.lock().samples()
+    }
+
+    /// Adds the totals to the metrics page.
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        for (name, help, counter) in [
+            (
+                "produced_records",
+                "Records received from clients",
+                &self.produced_records,
+            ),
+            (
+                "produced_bytes",
+                "Bytes of record batches received from clients",
+                &self.produced_bytes,
+            ),
+            (
+                "fetched_records",
+                "Records sent to clients",
+                &self.fetched_records,
+            ),
+            (
+                "fetched_bytes",
+                "Bytes of record batches read for clients",
+                &self.fetched_bytes,
+            ),
+            (
+                "fetched_zero_copy_bytes",
+                "Fetched bytes that were sent with sendfile",
+                &self.fetched_zero_copy_bytes,
+            ),
+        ] {
+            registry.register(name, help, counter.clone());
+        }
+    }
+}

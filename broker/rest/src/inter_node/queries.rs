@@ -1,0 +1,140 @@
+//! Answers other nodes' queries about the state that only this broker has.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::extract::rejection::JsonRejection;
+use axum::extract::{Path, State};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use trimaran_api::controller::{ClusterStatus, PartitionSize};
+use trimaran_api::replica::{ReplicaSize, TransactionPartition};
+use trimaran_api::rest::clients::ClientList;
+use trimaran_api::{ApiError, paths};
+use trimaran_broker_ops::{App, ForwardedContext};
+use trimaran_transport::Peer;
+use trimaran_types::{KafkaError, TopicId};
+
+use super::{NodeResult, StartedOps, msgpack_response};
+
+pub(super) fn routes() -> Router<Arc<App>> {
+    Router::new()
+        .route(paths::MOVING_REPLICAS, get(reassigning_replicas))
+        .route(paths::LARGE_REPLICAS, get(largest_replicas))
+        .route(paths::CLIENTS, get(clients))
+        .route(paths::FILE_SETTINGS, get(file_settings))
+        .route(paths::COORDINATED_GROUPS, get(coordinated_groups))
+        .route(paths::COORDINATED_QUEUES, get(coordinated_queues))
+        .route(paths::LEADER_LOGS, get(leader_logs))
+        .route(paths::TOPIC_LEADER_LOGS, get(topic_leader_logs))
+        .route(paths::GROUP_REPORT, get(group_report))
+        .route(paths::USAGE_REPORT, get(usage_report))
+        .route(paths::TRANSACTION_PARTITION, post(verify_partition))
+        .route(paths::DIAGNOSIS_QUORUM, post(reaches_quorum))
+        .route(paths::DIAGNOSIS_VIEWS, post(controller_views))
+}
+
+/// Returns the routes whose caller need not know the cluster id.
+pub(crate) fn open_routes() -> Router<Arc<App>> {
+    Router::new().route(paths::CLUSTER, get(identity))
+}
+
+/// Returns the identity of this broker and its cluster.
+async fn identity(State(app): State<Arc<App>>) -> NodeResult<Json<ClusterStatus>> {
+    Ok(Json(app.ready_ops()?.cluster.describe_node()))
+}
+
+/// Returns the sizes of the local replicas of partitions that are being reassigned.
+async fn reassigning_replicas(StartedOps(ops): StartedOps) -> Json<Vec<ReplicaSize>> {
+    Json(ops.cluster.reassigning_local_replicas())
+}
+
+/// Returns this broker's largest replicas, for a rebalance plan.
+async fn largest_replicas(StartedOps(ops): StartedOps) -> Json<Vec<PartitionSize>> {
+    Json(ops.cluster.largest_local_replicas())
+}
+
+/// Returns this broker's static settings by name, as written in its configuration file.
+async fn file_settings(StartedOps(ops): StartedOps) -> Json<BTreeMap<String, String>> {
+    Json(ops.settings.local_file_settings())
+}
+
+/// Lists this broker's clients.
+async fn clients(StartedOps(ops): StartedOps) -> Json<ClientList> {
+    Json(ops.security.local_clients())
+}
+
+/// Lists the consumer groups that this broker coordinates.
+async fn coordinated_groups(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.groups.coordinated_groups().await?)
+}
+
+/// Describes the queues that this broker coordinates.
+async fn coordinated_queues(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.queues.coordinated_queues().await?)
+}
+
+/// Reports the logs that this broker leads.
+async fn leader_logs(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.summary.report_leader_logs(None).await?)
+}
+
+/// Reports the logs of one topic that this broker leads.
+async fn topic_leader_logs(
+    StartedOps(ops): StartedOps,
+    Path(topic_id): Path<TopicId>,
+) -> NodeResult {
+    msgpack_response(&ops.summary.report_leader_logs(Some(topic_id)).await?)
+}
+
+/// Reports the groups that this broker coordinates, and the logs that it leads.
+async fn group_report(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.summary.report_groups().await?)
+}
+
+/// Reports this broker's log directories and throughput.
+async fn usage_report(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.summary.report_usage().await?)
+}
+
+/// Returns whether this broker reaches a quorum of the controllers.
+async fn reaches_quorum(
+    StartedOps(ops): StartedOps,
+    peer: Peer,
+    body: JsonBody<ForwardedContext>,
+) -> NodeResult<Json<bool>> {
+    let context = parse_body(body)?.into_context(peer);
+    Ok(Json(ops.diagnosis.reaches_quorum(&context).await))
+}
+
+/// Relays the controllers' views to a broker that cannot reach a quorum for its diagnosis.
+async fn controller_views(
+    StartedOps(ops): StartedOps,
+    peer: Peer,
+    body: JsonBody<ForwardedContext>,
+) -> NodeResult {
+    let context = parse_body(body)?.into_context(peer);
+    msgpack_response(&ops.diagnosis.relay_controller_views(&context).await?)
+}
+
+/// Verifies for a partition's leader that the partition is part of a transaction that this broker
+/// coordinates.
+async fn verify_partition(
+    StartedOps(ops): StartedOps,
+    body: JsonBody<TransactionPartition>,
+) -> NodeResult<Json<()>> {
+    let request = parse_body(body)?;
+    ops.transactions
+        .verify_transaction_as_coordinator(request)
+        .await?;
+    Ok(Json(()))
+}
+
+/// A JSON request body, or the reason why it cannot be parsed.
+type JsonBody<T> = Result<Json<T>, JsonRejection>;
+
+fn parse_body<T>(body: JsonBody<T>) -> NodeResult<T> {
+    let Json(value) =
+        body.map_err(|error| ApiError::kafka(KafkaError::InvalidRequest, error.body_text()))?;
+    Ok(value)
+}

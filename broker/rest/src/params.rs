@@ -1,0 +1,251 @@
+//! Parses and validates the parameters of a request: those in its path and its query string, and
+//! the `Idempotency-Key` header, which makes a produce request safe to retry.
+
+use axum::extract::{FromRequestParts, Query, RawPathParams};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue};
+use trimaran_api::ApiError;
+use trimaran_api::headers::{IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED};
+use trimaran_broker_ops::Ops;
+use trimaran_types::{KafkaError, PartitionIndex, TopicName};
+
+use super::HttpError;
+
+/// Parses a topic name from a path.
+///
+/// # Errors
+/// Returns 40002 for an illegal topic name, which Kafka also rejects as invalid.
+pub(super) fn topic_name(text: &str) -> Result<TopicName, ApiError> {
+    TopicName::new(text)
+        .map_err(|invalid| ApiError::kafka(KafkaError::InvalidTopicException, invalid.to_string()))
+}
+
+/// Parses a partition index from a path.
+///
+/// # Errors
+/// Returns 40402 for a negative number, and 404 for anything else that is not a partition index.
+pub(super) fn partition_index(text: &str) -> Result<PartitionIndex, ApiError> {
+    text.parse().map(PartitionIndex).map_err(|_| {
+        if text.parse::<i32>().is_ok() {
+            return ApiError::new(40402, format!("there is no partition {text}"));
+        }
+        let truncated: String = text.chars().take(64).collect();
+        ApiError::new(404, format!("'{truncated}' is not a partition number"))
+    })
+}
+
+/// Rejects any cluster id other than this cluster's.
+pub(super) fn check_cluster(ops: &Ops, text: &str) -> Result<(), ApiError> {
+    if text == ops.metadata.cluster_id().to_string() {
+        return Ok(());
+    }
+    let truncated: String = text.chars().take(64).collect();
+    Err(ApiError::new(
+        404,
+        format!("Cluster {truncated} cannot be found."),
+    ))
+}
+
+/// Rejects invalid path parameters before the request is forwarded or handled.
+pub(super) fn validate_path(ops: &Ops, params: &RawPathParams) -> Result<(), ApiError> {
+    for (name, text) in params {
+        match name {
+            "cluster" => check_cluster(ops, text)?,
+            "topic" => drop(topic_name(text)?),
+            "partition" => drop(partition_index(text)?),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// The decoded path parameters. A field is empty if the route has no parameter of its name.
+///
+/// This custom extractor exists so that a parameter that is not UTF-8 gets an error in this API's
+/// format.
+#[derive(Debug, Default)]
+pub(super) struct PathParams {
+    pub(super) cluster: String,
+    pub(super) broker: String,
+    pub(super) topic: String,
+    pub(super) partition: String,
+    pub(super) group: String,
+    /// An HTTP consumer.
+    pub(super) instance: String,
+    /// A member of a group.
+    pub(super) consumer: String,
+    pub(super) user: String,
+    pub(super) subject: String,
+    pub(super) version: String,
+    /// The id of a schema.
+    pub(super) id: String,
+    pub(super) guid: String,
+    /// The name of a setting.
+    pub(super) name: String,
+    /// The segments that `{*path}` matches.
+    pub(super) remainder: String,
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for PathParams {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Self::Rejection> {
+        let unreadable = |_| ApiError::new(400, "the path is not valid UTF-8 once decoded");
+        let params = RawPathParams::from_request_parts(parts, state)
+            .await
+            .map_err(unreadable)?;
+        let mut path = Self::default();
+        for (name, value) in &params {
+            let field = match name {
+                "cluster" => &mut path.cluster,
+                "broker" => &mut path.broker,
+                "topic" => &mut path.topic,
+                "partition" => &mut path.partition,
+                "group" => &mut path.group,
+                "instance" => &mut path.instance,
+                "consumer" => &mut path.consumer,
+                "user" => &mut path.user,
+                "subject" => &mut path.subject,
+                "version" => &mut path.version,
+                "id" => &mut path.id,
+                "guid" => &mut path.guid,
+                "name" => &mut path.name,
+                "path" => &mut path.remainder,
+                _ => {
+                    return Err(ApiError::new(500, format!("unknown path parameter {name}")).into());
+                }
+            };
+            value.clone_into(field);
+        }
+        Ok(path)
+    }
+}
+
+/// The decoded query parameters, looked up by name.
+///
+/// An invalid number is rejected with status 400 and error code 40002, as in other REST proxies.
+/// Unknown parameters are ignored.
+#[derive(Debug, Default)]
+pub(super) struct QueryArgs(Vec<(String, String)>);
+
+impl<S: Send + Sync> FromRequestParts<S> for QueryArgs {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, HttpError> {
+        let parsed = Query::<Vec<(String, String)>>::from_request_parts(parts, state).await;
+        let Query(args) =
+            parsed.map_err(|error| bad_request(format!("invalid query string: {error}")))?;
+        Ok(Self(args))
+    }
+}
+
+impl QueryArgs {
+    /// Returns the parameter's value, if it is present and not empty.
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        let (_, value) = self.0.iter().find(|(key, _)| key == name)?;
+        (!value.is_empty()).then_some(value.as_str())
+    }
+
+    /// Returns all values of a repeated parameter in their order, including empty ones.
+    pub(super) fn all(&self, name: &str) -> Vec<String> {
+        let matching = self.0.iter().filter(|(key, _)| key == name);
+        matching.map(|(_, value)| value.clone()).collect()
+    }
+
+    /// Parses the parameter as a non-negative integer, if it is present.
+    pub(super) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
+        let Some(text) = self.text(name) else {
+            return Ok(None);
+        };
+        text.parse().map(Some).map_err(|_| {
+            let truncated: String = text.chars().take(64).collect();
+            bad_request(format!(
+                "invalid value '{truncated}' for '{name}': expected a non-negative integer"
+            ))
+        })
+    }
+}
+
+/// Creates an error with status 400 and error code 40002.
+pub(super) fn bad_request(message: String) -> ApiError {
+    ApiError::new(40002, message)
+}
+
+/// Maximum length of a key, in bytes.
+const KEY_BYTES_MAX: usize = 255;
+
+/// Returns the request's idempotency key, without the quotes of a structured field.
+///
+/// # Errors
+/// Returns 400 if the key is empty or too long, or if the header is repeated.
+pub(super) fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, ApiError> {
+    let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
+    let Some(value) = values.next() else {
+        return Ok(None);
+    };
+    let key = value.as_bytes().trim_ascii();
+    let unquoted = key
+        .strip_prefix(b"\"")
+        .and_then(|key| key.strip_suffix(b"\""));
+    let key = unquoted.unwrap_or(key);
+    if key.is_empty() || key.len() > KEY_BYTES_MAX || values.next().is_some() {
+        let message = format!(
+            "the Idempotency-Key header must appear once and have 1 to {KEY_BYTES_MAX} bytes; \
+             this one has {}",
+            key.len()
+        );
+        return Err(ApiError::new(400, message));
+    }
+    Ok(Some(key))
+}
+
+/// Returns the header that marks a response as replayed, or `None` if `is_replayed` is false.
+pub(super) fn replayed_header(is_replayed: bool) -> Option<[(&'static str, HeaderValue); 1]> {
+    is_replayed.then_some([(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"))])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_parameters_are_distinguished_from_missing_resources() {
+        let illegal = topic_name("a b").unwrap_err();
+        assert_eq!(
+            (illegal.status.as_u16(), illegal.body.error_code),
+            (400, 40002)
+        );
+        assert_eq!(topic_name("a.b").unwrap().as_str(), "a.b");
+        assert_eq!(partition_index("7").unwrap(), PartitionIndex(7));
+        for (text, code) in [
+            ("-1", 40402),
+            ("x", 404),
+            ("99999999999999999999", 404),
+            ("", 404),
+        ] {
+            let error = partition_index(text).unwrap_err();
+            assert_eq!(error.body.error_code, code, "{text}");
+        }
+    }
+
+    #[test]
+    fn key_is_unquoted_and_validated() {
+        let read = |values: &[&str]| {
+            let mut headers = HeaderMap::new();
+            for value in values {
+                headers.append(IDEMPOTENCY_KEY, value.parse().unwrap());
+            }
+            idempotency_key(&headers).map(|key| key.map(<[u8]>::to_vec))
+        };
+        let some = |key: &str| Some(key.as_bytes().to_vec());
+        assert_eq!(read(&[]).unwrap(), None);
+        assert_eq!(read(&["a b"]).unwrap(), some("a b"));
+        assert_eq!(read(&[" \"a b\" "]).unwrap(), some("a b"));
+        assert_eq!(read(&["\""]).unwrap(), some("\""));
+        let long = "x".repeat(256);
+        for bad in [&[""][..], &["\"\""], &[&long], &["a", "a"]] {
+            assert_eq!(read(bad).unwrap_err().status, 400, "{bad:?}");
+        }
+        assert!(read(&[&long[1..]]).is_ok());
+    }
+}

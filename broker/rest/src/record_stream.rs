@@ -1,0 +1,184 @@
+//! [`StreamFormat`]: the framing of an open-ended response that delivers records as they arrive.
+
+use std::io;
+
+use axum::extract::Request;
+use axum::http::{HeaderMap, Uri};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, stream};
+use serde_json::value::RawValue;
+use trimaran_api::{ApiError, accepted_media_types};
+use trimaran_broker_ops::consumers::{RecordStream, StreamItem};
+
+/// The response header that tells nginx to pass on each chunk as it arrives.
+pub(super) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
+
+/// How the items of a record stream are delimited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StreamFormat {
+    /// One JSON value per line. An empty line is a keep-alive.
+    Lines,
+    /// Server-sent events, named `record`, `ping` and `error`.
+    Events,
+}
+
+impl StreamFormat {
+    /// Returns the stream format that the request prefers, if its path supports streaming.
+    pub(super) fn from_request(request: &Request) -> Option<Self> {
+        is_streamable(request.uri())
+            .then(|| Self::from_accept(request.headers()))
+            .flatten()
+    }
+
+    /// Returns the client's most preferred media type, if that is a stream format.
+    pub(super) fn from_accept(headers: &HeaderMap) -> Option<Self> {
+        accepted_media_types(headers)?
+            .first()
+            .and_then(|preferred| {
+                [Self::Lines, Self::Events]
+                    .into_iter()
+                    .find(|format| format.content_type() == preferred)
+            })
+    }
+
+    /// Returns the media type of this format.
+    pub(super) const fn content_type(self) -> &'static str {
+        match self {
+            Self::Lines => "application/x-ndjson",
+            Self::Events => "text/event-stream",
+        }
+    }
+
+    /// Encodes a consumer's stream as the chunks of a response, which ends after the first error.
+    pub(super) fn encode_stream(
+        self,
+        records: RecordStream,
+    ) -> impl Stream<Item = io::Result<Bytes>> + Send {
+        stream::unfold(Some(records.into_items()), move |items| async move {
+            let mut items = items?;
+            let encoded = match items.next().await? {
+                Ok(StreamItem::Records(array)) => self.encode_records(&array).map(Bytes::from),
+                Ok(StreamItem::KeepAlive) => Ok(Bytes::from_static(self.ping())),
+                Ok(StreamItem::Error(error)) => Err(error.into()),
+                Err(broken) => return Some((Err(broken), None)),
+            };
+            Some(match encoded {
+                Ok(chunk) => (Ok(chunk), Some(items)),
+                Err(error) => (Ok(self.encode_error(&error).into()), None),
+            })
+        })
+    }
+
+    /// Encodes each element of a JSON array as a separate stream item.
+    fn encode_records(self, array: &[u8]) -> Result<Vec<u8>, ApiError> {
+        let records: Vec<&RawValue> = serde_json::from_slice(array).map_err(|error| {
+            ApiError::new(
+                500,
+                format!("the encoded records are not valid JSON: {error}"),
+            )
+        })?;
+        let mut out = Vec::with_capacity(array.len() + records.len() * 24);
+        for record in records {
+            self.push(&mut out, "record", record.get());
+        }
+        Ok(out)
+    }
+
+    /// Returns the bytes of a keep-alive.
+    const fn ping(self) -> &'static [u8] {
+        match self {
+            Self::Lines => b"\n",
+            Self::Events => b"event: ping\ndata: {}\n\n",
+        }
+    }
+
+    /// Encodes the error that ends the stream.
+    fn encode_error(self, error: &ApiError) -> Vec<u8> {
+        let text = serde_json::to_string(&error.body).unwrap_or_default();
+        let mut out = Vec::new();
+        self.push(&mut out, "error", &text);
+        out
+    }
+
+    /// Appends an item on a single line. Replacing line breaks with spaces is safe, because JSON
+    /// allows them only between tokens.
+    fn push(self, out: &mut Vec<u8>, event: &str, json: &str) {
+        if self == Self::Events {
+            out.extend_from_slice(b"event: ");
+            out.extend_from_slice(event.as_bytes());
+            out.extend_from_slice(b"\ndata: ");
+        }
+        let on_one_line = json.bytes().map(|byte| match byte {
+            b'\n' | b'\r' => b' ',
+            byte => byte,
+        });
+        out.extend(on_one_line);
+        out.extend_from_slice(match self {
+            Self::Lines => b"\n",
+            Self::Events => b"\n\n",
+        });
+    }
+}
+
+/// Returns whether the path is `…/instances/{instance}/records`, the only resource that can be
+/// streamed.
+fn is_streamable(uri: &Uri) -> bool {
+    let mut parts = uri.path().trim_end_matches('/').rsplit('/');
+    parts.next() == Some("records") && parts.nth(1) == Some("instances")
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+
+    use super::*;
+
+    fn requested_format(path: &str, accept: &str) -> Option<StreamFormat> {
+        let request = Request::get(path).header("accept", accept);
+        StreamFormat::from_request(&request.body(Body::empty()).unwrap())
+    }
+
+    #[test]
+    fn stream_is_selected_when_preferred_and_the_path_supports_it() {
+        let records = "/consumers/g/instances/i/records";
+        let json = "application/vnd.kafka.json.v2+json";
+        for (path, accept, expected) in [
+            (records, "text/event-stream", Some(StreamFormat::Events)),
+            (
+                records,
+                "application/x-ndjson, */*",
+                Some(StreamFormat::Lines),
+            ),
+            (records, json, None),
+            (
+                records,
+                "application/x-ndjson;q=0.1, application/json",
+                None,
+            ),
+            (
+                "/topics/instances/partitions/0/records",
+                "text/event-stream",
+                None,
+            ),
+            ("/topics", "text/event-stream", None),
+        ] {
+            assert_eq!(requested_format(path, accept), expected, "{path} {accept}");
+        }
+    }
+
+    #[test]
+    fn each_item_is_encoded_on_one_line() {
+        let array = b"[{\"value\":{\"a\":\r\n1}}, {\"value\":\"x\\ny\"}]";
+        let lines = StreamFormat::Lines.encode_records(array).unwrap();
+        let expected = "{\"value\":{\"a\":  1}}\n{\"value\":\"x\\ny\"}\n";
+        assert_eq!(std::str::from_utf8(&lines), Ok(expected));
+        let events = StreamFormat::Events.encode_records(b"[1]").unwrap();
+        assert_eq!(events, b"event: record\ndata: 1\n\n");
+        let end = StreamFormat::Events.encode_error(&ApiError::new(40403, "gone"));
+        let end = String::from_utf8(end).unwrap();
+        assert!(
+            end.starts_with("event: error\ndata: {\"error_code\":40403,"),
+            "{end}"
+        );
+    }
+}

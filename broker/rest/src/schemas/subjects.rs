@@ -1,0 +1,200 @@
+//! `/subjects` and `/compatibility`: subjects, their versions, and checks against them.
+
+use axum::response::IntoResponse as _;
+use trimaran_api::ApiError;
+use trimaran_api::rest::schemas::{CompatibilityData, SchemaBody, error_codes};
+use trimaran_broker_ops::schemas::ImportedIdentity;
+use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaVersion};
+
+use super::request::{self, Page, Submitted, deleted_versions, flag, subject_prefix};
+use super::response::{SchemaResponse, formatted_version};
+use crate::cluster_changes::json_response;
+use crate::params::{PathParams, QueryArgs, bad_request};
+use crate::{Caller, HttpError, HttpResult};
+
+/// Lists the subjects.
+pub(super) async fn list(Caller { ops, context, .. }: Caller, query: QueryArgs) -> HttpResult {
+    let page = Page::from_query(&query)?;
+    let subjects =
+        ops.schemas
+            .list_subjects(&context, subject_prefix(&query), deleted_versions(&query));
+    json_response(&page.select(subjects.await?))
+}
+
+/// Lists the version numbers of a subject.
+pub(super) async fn versions(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+) -> HttpResult {
+    let (subject, page) = (request::subject(&path.subject)?, Page::from_query(&query)?);
+    let versions = ops
+        .schemas
+        .list_subject_versions(&context, &subject, deleted_versions(&query));
+    json_response(&page.select(versions.await?))
+}
+
+/// Registers a schema, or returns the version that already has it.
+pub(super) async fn register(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+    Submitted(body): Submitted<true>,
+) -> HttpResult {
+    let (subject, identity) = (request::subject(&path.subject)?, imported_identity(&body)?);
+    let submission = request::submission(body, &query)?;
+    let version = ops
+        .schemas
+        .register_schema(&context, &subject, submission, identity);
+    let version = version.await?;
+    json_response(&formatted_version(&version, &ops, &query).await?)
+}
+
+fn imported_identity(body: &SchemaBody) -> Result<ImportedIdentity, ApiError> {
+    // Go clients send 0 for fields that they have not set, so the id 0 counts only with a version.
+    let version = body.version.filter(|it| *it > 0).map(SchemaVersion);
+    let id_min = i32::from(version.is_none());
+    let id = body.id.filter(|id| *id >= id_min).map(SchemaId);
+    let guid = body.guid.as_deref().filter(|_| id.is_some());
+    let guid = guid.map(str::parse::<SchemaGuid>).transpose();
+    Ok(ImportedIdentity {
+        id,
+        version,
+        guid: guid
+            .map_err(|error| ApiError::new(error_codes::INVALID_SCHEMA, error.to_string()))?,
+    })
+}
+
+/// Returns the version that has a schema.
+pub(super) async fn look_up(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+    Submitted(body): Submitted<false>,
+) -> HttpResult {
+    let subject = request::subject(&path.subject)?;
+    let submission = request::submission(body, &query)?;
+    let version =
+        ops.schemas
+            .look_up_schema(&context, &subject, submission, flag(&query, "deleted"));
+    let version = version.await?;
+    json_response(&formatted_version(&version, &ops, &query).await?)
+}
+
+/// Returns the latest version whose metadata has the properties in the query.
+pub(super) async fn latest_with_metadata(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+) -> HttpResult {
+    let subject = request::subject(&path.subject)?;
+    let (keys, values) = (query.all("key"), query.all("value"));
+    if keys.len() != values.len() {
+        let message = "the query must have one 'value' for each 'key'";
+        return Err(bad_request(message.to_owned()).into());
+    }
+    let properties = keys.into_iter().zip(values).collect();
+    let version =
+        ops.schemas
+            .latest_with_metadata(&context, &subject, properties, flag(&query, "deleted"));
+    let version = version.await?;
+    json_response(&formatted_version(&version, &ops, &query).await?)
+}
+
+/// Returns a version.
+pub(super) async fn version(caller: Caller, path: PathParams, query: QueryArgs) -> HttpResult {
+    json_response(&describe_version(&caller, &path, &query).await?)
+}
+
+/// Returns only the text of a version.
+pub(super) async fn version_text(caller: Caller, path: PathParams, query: QueryArgs) -> HttpResult {
+    let data = describe_version(&caller, &path, &query).await?;
+    Ok(data.fields.schema.into_response())
+}
+
+async fn describe_version(
+    Caller { ops, context, .. }: &Caller,
+    path: &PathParams,
+    query: &QueryArgs,
+) -> Result<SchemaResponse, HttpError> {
+    let (subject, selector) = (
+        request::subject(&path.subject)?,
+        request::version(&path.version)?,
+    );
+    let version =
+        ops.schemas
+            .describe_subject_version(context, &subject, selector, flag(query, "deleted"));
+    let version = version.await?;
+    Ok(formatted_version(&version, ops, query).await?)
+}
+
+/// Lists the ids of the schemas that refer to a version.
+pub(super) async fn referrers(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+) -> HttpResult {
+    let (subject, selector) = (
+        request::subject(&path.subject)?,
+        request::version(&path.version)?,
+    );
+    let page = Page::from_query(&query)?;
+    let ids = ops
+        .schemas
+        .list_referrers(&context, &subject, selector)
+        .await?;
+    json_response(&page.select(ids))
+}
+
+/// Deletes all versions of a subject, and returns their numbers.
+pub(super) async fn delete(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+) -> HttpResult {
+    let (subject, permanent) = (request::subject(&path.subject)?, flag(&query, "permanent"));
+    let deleted = ops
+        .schemas
+        .delete_schema_versions(&context, &subject, None, permanent);
+    json_response(&deleted.await?)
+}
+
+/// Deletes a version, and returns its number.
+pub(super) async fn delete_version(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+) -> HttpResult {
+    let (subject, selector) = (
+        request::subject(&path.subject)?,
+        request::version(&path.version)?,
+    );
+    let permanent = flag(&query, "permanent");
+    let deleted = ops
+        .schemas
+        .delete_schema_versions(&context, &subject, Some(selector), permanent);
+    json_response(&deleted.await?.first())
+}
+
+/// Checks a schema against the version in the path, or against those that the level requires.
+pub(super) async fn check(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+    query: QueryArgs,
+    Submitted(body): Submitted<false>,
+) -> HttpResult {
+    let subject = request::subject(&path.subject)?;
+    let selector = match path.version.as_str() {
+        "" => None,
+        text => Some(request::version(text)?),
+    };
+    let submission = request::submission(body, &query)?;
+    let messages = ops
+        .schemas
+        .check_schema_compatibility(&context, &subject, selector, submission);
+    let messages = messages.await?;
+    json_response(&CompatibilityData {
+        is_compatible: messages.is_empty(),
+        messages: flag(&query, "verbose").then_some(messages),
+    })
+}

@@ -1,0 +1,189 @@
+//! `…/offsets` and `…/positions`: the offsets that a consumer's group has committed, and the
+//! positions at which the consumer reads.
+
+use axum::http::HeaderMap;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use trimaran_api::rest::{
+    CommitBody, CommittedOffsets, ConsumerOffset, ConsumerPartitions, SeekBody,
+};
+use trimaran_api::{ApiError, time_text};
+use trimaran_broker_ops::consumers::{ConsumerName, OffsetsToCommit, PositionToCommit, SeekTarget};
+use trimaran_types::{Offset, TopicPartition};
+
+use super::request::{
+    ConsumerPath, OptionalBody, RawBody, json, listed_partitions, no_content, parse, token,
+};
+use crate::error::HttpResult;
+use crate::params::{QueryArgs, partition_index, topic_name};
+use crate::{Caller, RestCompat};
+
+/// The offset that is reported for a partition without a committed offset.
+const NOTHING_COMMITTED: Offset = Offset(-1);
+
+/// The fields allowed in a request that commits all delivered records.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct CommitAllBody {
+    #[serde(rename = "offsets")]
+    _offsets: IgnoredAny,
+    #[serde(rename = "partitions")]
+    _partitions: IgnoredAny,
+}
+
+/// Commits the offsets in the body or, if there are none, all records that were delivered.
+pub(crate) async fn commit(
+    Caller { ops, context, .. }: Caller,
+    ConsumerPath(name): ConsumerPath,
+    query: QueryArgs,
+    headers: HeaderMap,
+    RawBody(body): RawBody,
+) -> HttpResult {
+    let behaviour = RestCompat::from_headers(&headers)?.behaviour();
+    let CommitBody {
+        offsets,
+        partitions,
+    } = parse(&body)?;
+    let offsets =
+        offsets.filter(|position| !(position.is_empty() && behaviour.empty_commit_means_all));
+    let is_redpanda_form = offsets.is_none() && partitions.is_some();
+    let to_commit = if offsets.is_none() && partitions.is_none() {
+        // A misspelled field must not turn a commit of specific offsets into a commit of everything.
+        parse::<CommitAllBody>(&body)?;
+        OffsetsToCommit::Delivered
+    } else {
+        // Confluent's `offsets` name the last processed record, Redpanda's `partitions` the next one.
+        let mut to_commit = to_commit_positions(partitions.unwrap_or_default(), 0)?;
+        to_commit.extend(to_commit_positions(
+            offsets.unwrap_or_default(),
+            behaviour.commit_offset_delta,
+        )?);
+        OffsetsToCommit::Positions(to_commit)
+    };
+    ops.consumers
+        .commit_consumer(&context, name, to_commit, token(&query)?)
+        .await?;
+    if is_redpanda_form || behaviour.commit_returns_no_content {
+        return Ok(no_content());
+    }
+    // The response is the list of failed commits, which is always empty.
+    Ok(json::<[(); 0]>(&[])?)
+}
+
+fn to_commit_positions(
+    offsets: Vec<ConsumerOffset>,
+    offset_delta: i64,
+) -> Result<Vec<PositionToCommit>, ApiError> {
+    let position = |entry: ConsumerOffset| {
+        // Allow -1, the record before the first, so that clients that commit the last processed
+        // offset can rewind to 0.
+        let next = entry.offset.plus(offset_delta);
+        if next.0 < 0 {
+            let message = format!("invalid offset {}", entry.offset);
+            return Err(ApiError::new(40002, message));
+        }
+        Ok(PositionToCommit {
+            partition: TopicPartition {
+                topic: entry.topic,
+                partition: entry.partition,
+            },
+            next_offset: next,
+            metadata: entry.metadata,
+        })
+    };
+    offsets.into_iter().map(position).collect()
+}
+
+/// Returns the committed offsets of the partitions in the body or the query, or all of them if none
+/// is named.
+pub(crate) async fn committed(
+    Caller { ops, context, .. }: Caller,
+    ConsumerPath(name): ConsumerPath,
+    query: QueryArgs,
+    OptionalBody(body): OptionalBody<ConsumerPartitions>,
+) -> HttpResult {
+    let mut requested = listed_partitions(body);
+    if let (Some(topic), Some(partition)) = (query.text("topic"), query.text("partition")) {
+        requested.push(TopicPartition {
+            topic: topic_name(topic)?,
+            partition: partition_index(partition)?,
+        });
+    }
+    let requested = (!requested.is_empty()).then_some(requested);
+    let committed_positions = ops
+        .consumers
+        .fetch_consumer_offsets(&context, name, requested)
+        .await?;
+    let offsets = committed_positions
+        .into_iter()
+        .map(|position| ConsumerOffset {
+            topic: position.partition.topic,
+            partition: position.partition.partition,
+            offset: position.next_offset.unwrap_or(NOTHING_COMMITTED),
+            metadata: position.metadata,
+        });
+    Ok(json(&CommittedOffsets {
+        offsets: offsets.collect(),
+    })?)
+}
+
+/// Seeks to the offsets and timestamps in the body.
+pub(crate) async fn seek(
+    caller: Caller,
+    ConsumerPath(name): ConsumerPath,
+    OptionalBody(body): OptionalBody<SeekBody>,
+) -> HttpResult {
+    let mut targets = Vec::new();
+    for entry in body.offsets {
+        if entry.offset.0 < 0 {
+            let message = format!("invalid offset {}", entry.offset);
+            return Err(ApiError::new(40002, message).into());
+        }
+        let (topic, partition) = (entry.topic, entry.partition);
+        let target = SeekTarget::Offset(entry.offset);
+        targets.push((TopicPartition { topic, partition }, target));
+    }
+    for entry in body.timestamps {
+        let timestamp = time_text::parse(&entry.timestamp).map_err(|error| {
+            let truncated: String = entry.timestamp.chars().take(64).collect();
+            ApiError::new(40002, format!("invalid timestamp '{truncated}': {error}"))
+        })?;
+        let (topic, partition) = (entry.topic, entry.partition);
+        let target = SeekTarget::Timestamp(timestamp);
+        targets.push((TopicPartition { topic, partition }, target));
+    }
+    let Caller { ops, context, .. } = &caller;
+    ops.consumers.seek_consumer(context, name, targets).await?;
+    Ok(no_content())
+}
+
+/// Seeks to the log start offsets.
+pub(crate) async fn seek_to_beginning(
+    caller: Caller,
+    ConsumerPath(name): ConsumerPath,
+    OptionalBody(body): OptionalBody<ConsumerPartitions>,
+) -> HttpResult {
+    seek_all(&caller, name, body, SeekTarget::Beginning).await
+}
+
+/// Seeks to the end offsets.
+pub(crate) async fn seek_to_end(
+    caller: Caller,
+    ConsumerPath(name): ConsumerPath,
+    OptionalBody(body): OptionalBody<ConsumerPartitions>,
+) -> HttpResult {
+    seek_all(&caller, name, body, SeekTarget::End).await
+}
+
+async fn seek_all(
+    Caller { ops, context, .. }: &Caller,
+    name: ConsumerName,
+    body: ConsumerPartitions,
+    target: SeekTarget,
+) -> HttpResult {
+    let targets = listed_partitions(body).into_iter().map(|it| (it, target));
+    ops.consumers
+        .seek_consumer(context, name, targets.collect())
+        .await?;
+    Ok(no_content())
+}

@@ -1,0 +1,47 @@
+//! `GET /topics/{topic}/partitions/{partition}/messages?offset=&count=`: the v1 API for reading a
+//! partition. Later versions of the REST Proxy dropped it, but clients such as npm's `kafka-rest`
+//! still use it.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::HeaderMap;
+use trimaran_api::ApiError;
+use trimaran_broker_ops::App;
+use trimaran_broker_ops::records::json::JsonEncoder;
+
+use super::records::{budgeted_response, parse_read};
+use crate::params::{PathParams, QueryArgs, bad_request};
+use crate::{Caller, HttpResult};
+
+/// Returns up to `count` records (default 1) starting at `offset`, without waiting for more.
+pub(crate) async fn messages(
+    State(app): State<Arc<App>>,
+    caller: Caller,
+    path: PathParams,
+    query: QueryArgs,
+    headers: HeaderMap,
+) -> HttpResult {
+    let count = parse_count(&query)?;
+    let (position, format) = parse_read(&path, &query, &headers)?;
+    let encoder = JsonEncoder {
+        format: format.into(),
+        is_v1: true,
+    };
+    let Caller { ops, context, .. } = &caller;
+    let json = ops
+        .records
+        .read_available_records(context, position, count, encoder)
+        .await?;
+    Ok(budgeted_response(&app, json, format.content_type_v1())?)
+}
+
+fn parse_count(query: &QueryArgs) -> Result<usize, ApiError> {
+    let count = query.number("count")?.unwrap_or(1);
+    if count == 0 {
+        return Err(bad_request(
+            "invalid value '0' for 'count': expected a positive integer".to_owned(),
+        ));
+    }
+    Ok(usize::try_from(count).unwrap_or(usize::MAX))
+}
