@@ -39,6 +39,10 @@ impl Client {
         Self::with_broker(TestBroker::serving().await).await
     }
 
+    pub(super) async fn impatient() -> Self {
+        Self::with_broker(TestBroker::impatient().await).await
+    }
+
     pub(super) async fn with_broker(broker: TestBroker) -> Self {
         let listener = bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -25,7 +25,6 @@ use trimaran_transport::{
 };
 
 use super::test_client::TestResponse;
-use crate::consumers_test::ConsumerClient;
 use crate::test_client::HttpClient;
 
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -58,7 +58,7 @@ async fn produced_records_can_be_read_in_every_format() {
     assert_eq!(tail.text, "[]");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rejected_produce_reports_nothing_written() {
     let broker = TestBroker::serving().await;
     let body = r#"{"records":[{"value":1}]}"#;

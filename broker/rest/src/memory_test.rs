@@ -11,7 +11,7 @@ use crate::test_client::HttpClient;
 const JSON: &str = "application/vnd.kafka.json.v2+json";
 const RECORDS: &str = r#"{"records": [{"value": "a"}, {"value": "b"}]}"#;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn request_body_is_charged_until_its_records_are_acknowledged() {
     let broker = TestBroker::serving().await;
     let used = || broker.app.memory.bodies.used_bytes();

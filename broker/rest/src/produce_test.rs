@@ -21,7 +21,7 @@ async fn end_offsets(broker: &TestBroker) -> Vec<Value> {
     ends
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn equivalent_json_keys_map_to_the_same_partition() {
     let broker = TestBroker::serving().await;
     let mut successes = 0;
@@ -84,7 +84,7 @@ async fn body_with_an_unknown_field_writes_nothing() {
     assert_eq!(end_offsets(&broker).await, [json!(0), json!(0)]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn batch_response_reports_each_entry_by_id() {
     let broker = TestBroker::serving().await;
     let body = r#"{"entries":[
@@ -128,7 +128,6 @@ async fn batch_response_reports_each_entry_by_id() {
 
 #[tokio::test]
 async fn same_idempotency_key_is_stored_once() {
-    let broker = TestBroker::serving().await;
     let v3 = format!("/v3/clusters/{}/topics/t/records", cluster_id());
     let record = r#"{"partition_id":1,"value":{"type":"STRING","data":"x"}}"#;
     let entry = r#"{"entries":[{"id":"1","partition_id":1}]}"#;
@@ -142,6 +141,7 @@ async fn same_idempotency_key_is_stored_once() {
         (&v3, "application/json", record, 200),
         (&format!("{v3}:batch"), "application/json", entry, 207),
     ] {
+        let broker = TestBroker::serving().await;
         let send = |key: &'static str| {
             let request = Request::post(path)
                 .header("content-type", content_type)
@@ -150,12 +150,11 @@ async fn same_idempotency_key_is_stored_once() {
                 .unwrap();
             broker.request(request)
         };
-        let before = broker.partitions.stored(partition(1, 1)).len();
         for key in ["a", "\"a\"", "b"] {
             let response = send(key).await;
             assert_eq!(response.status, status, "{response:?}");
         }
-        let stored = &broker.partitions.stored(partition(1, 1))[before..];
+        let stored = broker.partitions.stored(partition(1, 1));
         let producers: Vec<_> = stored.iter().map(|it| it.header().producer).collect();
         assert!(
             matches!(producers[..], [Some(a), Some(b)] if a != b),

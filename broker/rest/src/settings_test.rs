@@ -23,7 +23,7 @@ async fn error_code_of(broker: &TestBroker, method: Method, subpath: &str, body:
 
 #[tokio::test]
 async fn create_topic_accepts_nulls_and_coerces_scalar_types() {
-    let broker = TestBroker::serving().await;
+    let broker = TestBroker::impatient().await;
     let name = r#""topic_name":"new""#;
     for (body, expected) in [
         (r#"{NAME,"configs":null,"validate_only":null}"#, PARSED_OK),
@@ -65,7 +65,7 @@ async fn create_topic_accepts_nulls_and_coerces_scalar_types() {
 
 #[tokio::test]
 async fn topic_broker_and_cluster_config_changes_are_parsed_alike() {
-    let broker = TestBroker::serving().await;
+    let broker = TestBroker::impatient().await;
     for resource in ["/topics/t/configs", "/brokers/2/configs", "/broker-configs"] {
         for (body, expected) in [
             (
@@ -105,7 +105,7 @@ async fn topic_broker_and_cluster_config_changes_are_parsed_alike() {
 
 #[tokio::test]
 async fn partitions_count_may_be_a_number_or_a_string() {
-    let broker = TestBroker::serving().await;
+    let broker = TestBroker::impatient().await;
     for (subpath, body, expected) in [
         ("/topics/t", r#"{"partitions_count":6}"#, PARSED_OK),
         ("/topics/t", r#"{"partitions_count":"6"}"#, PARSED_OK),
@@ -122,7 +122,7 @@ async fn partitions_count_may_be_a_number_or_a_string() {
 
 #[tokio::test]
 async fn multi_topic_alter_reports_failures_per_topic() {
-    let broker = TestBroker::serving().await;
+    let broker = TestBroker::impatient().await;
     let path = format!("/v3/clusters/{}/topics/-/configs:alter", cluster_id());
     let change = r#"[{"name":"retention.ms","value":1}]"#;
     let body = format!(

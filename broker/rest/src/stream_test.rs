@@ -15,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 use trimaran_test_broker::{TestBroker, cluster_id};
 use trimaran_transport::{Limits, bind, serve};
 
-use crate::consumers_test::ConsumerClient;
 use crate::test_client::HttpClient;
 
 const VALID_RECORD: &str = r#"{"partition_id":0,"value":{"type":"JSON","data":{"a":1}}}"#;

@@ -59,7 +59,11 @@ async fn describe_log_dirs_lists_replicas() {
             )
             .await;
         let dir = &response.results[0];
-        let replica = &dir.topics[0].partitions[0];
+        let replica = dir.topics[0]
+            .partitions
+            .iter()
+            .find(|it| it.partition_index == 0)
+            .unwrap();
         assert_eq!((&*dir.log_dir, replica.partition_size), ("/data", bytes));
         if version >= 4 {
             assert_eq!((dir.total_bytes, dir.usable_bytes), (100, 50));
@@ -129,7 +133,7 @@ async fn cordoned_log_dir_is_reported_and_rejected_as_a_target() {
 
 #[tokio::test]
 async fn reassignments_are_forwarded_and_listed_from_metadata() {
-    let mut client = Client::connected().await;
+    let mut client = Client::impatient().await;
     for version in versions::<AlterPartitionReassignmentsRequest>() {
         let reassignment = |index, replicas: Option<&[i32]>| {
             let replicas = replicas.map(|ids| ids.iter().map(|id| (*id).into()).collect());
@@ -196,7 +200,7 @@ async fn election_is_not_needed_when_the_preferred_replica_leads() {
 
 #[tokio::test]
 async fn features_are_advertised_and_updates_are_validated() {
-    let mut client = Client::connected().await;
+    let mut client = Client::impatient().await;
     let request = ApiVersionsRequest::default()
         .with_client_software_name(text("test"))
         .with_client_software_version(text("1"));
@@ -249,7 +253,7 @@ async fn features_are_advertised_and_updates_are_validated() {
 
 #[tokio::test]
 async fn unregister_broker_is_validated_and_forwarded() {
-    let mut client = Client::connected().await;
+    let mut client = Client::impatient().await;
     for (broker, expected) in [(-1, KafkaError::BrokerIdNotRegistered), (1, NO_CONTROLLER)] {
         let request = UnregisterBrokerRequest::default().with_broker_id(broker.into());
         let response = client.call(0, &request).await;
@@ -259,7 +263,7 @@ async fn unregister_broker_is_validated_and_forwarded() {
 
 #[tokio::test]
 async fn describe_quorum_fails_without_controllers() {
-    let mut client = Client::connected().await;
+    let mut client = Client::impatient().await;
     for version in versions::<DescribeQuorumRequest>() {
         let topic = TopicData::default()
             .with_topic_name(name("__cluster_metadata"))

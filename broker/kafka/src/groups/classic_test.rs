@@ -307,7 +307,7 @@ async fn describe_group(client: &mut Client, version: i16, name: &str) -> Descri
 #[tokio::test]
 async fn member_is_removed_after_session_timeout() {
     let mut client = Client::with_broker(TestBroker::coordinating().await).await;
-    let brief = join("g", &text("")).with_session_timeout_ms(50);
+    let brief = join("g", &text("")).with_session_timeout_ms(2_000);
     let member = Member::from_response("g", &client.call(3, &brief).await);
     let synced = client.call(3, &member.sync(&[(&member.id, b"all")])).await;
     assert_eq!(synced.error_code, 0);

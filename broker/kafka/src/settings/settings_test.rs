@@ -82,7 +82,7 @@ async fn describe_configs_returns_each_setting_with_its_source() {
 
 #[tokio::test]
 async fn config_changes_are_validated_and_forwarded() {
-    let mut client = Client::connected().await;
+    let mut client = Client::impatient().await;
     let change = |name: &str, operation, value: Option<&str>| {
         AlterableConfig::default()
             .with_name(text(name))

@@ -68,7 +68,7 @@ async fn recently_fenced_broker_is_listed_but_not_as_a_leader() {
 
 #[tokio::test]
 async fn topic_changes_fail_without_controllers() {
-    let mut client = Client::connected().await;
+    let mut client = Client::impatient().await;
     let unavailable = KafkaError::RequestTimedOut.code();
     for version in versions::<CreateTopicsRequest>() {
         let topic = CreatableTopic::default()
@@ -100,7 +100,7 @@ async fn topic_changes_fail_without_controllers() {
 
 #[tokio::test]
 async fn create_partitions_is_validated_and_forwarded() {
-    let mut client = Client::connected().await;
+    let mut client = Client::impatient().await;
     for version in versions::<CreatePartitionsRequest>() {
         let assignment = |id: i32| {
             let assignment = CreatePartitionsAssignment::default();

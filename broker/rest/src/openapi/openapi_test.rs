@@ -66,7 +66,7 @@ async fn allowed_methods(broker: &TestBroker, path: &str) -> BTreeSet<String> {
 
 #[tokio::test]
 async fn every_route_has_a_description_and_every_description_a_route() {
-    let broker = TestBroker::serving().await;
+    let broker = TestBroker::impatient().await;
     let mut described: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for Operation { route, method, .. } in operations() {
         let is_new = described
@@ -215,7 +215,7 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
 
 #[tokio::test]
 async fn invalid_path_parameters_are_rejected_as_described() {
-    let broker = TestBroker::serving().await;
+    let broker = TestBroker::impatient().await;
     for (part, wrong) in [
         ("{cluster}", "x"),
         ("{topic}", "a%20b"),

@@ -15,7 +15,6 @@ use trimaran_security::acl::{Operation, Resource};
 use trimaran_test_broker::{TestBroker, cluster_id};
 use trimaran_test_replicas::partition;
 
-use crate::consumers_test::ConsumerClient;
 use crate::test_client::HttpClient;
 
 const USER: &str = "ANONYMOUS";

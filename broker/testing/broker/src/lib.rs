@@ -43,6 +43,9 @@ use trimaran_test_replicas::{TestReplicas, image, uuid, with_topic};
 use trimaran_transport::Peer;
 use trimaran_types::{BrokerId, ClusterId};
 
+/// Nothing listens on port 1, so every connection fails immediately.
+const NO_CONTROLLER: &str = "127.0.0.1:1";
+
 const REQUESTS: RequestsConfig = RequestsConfig {
     timeout: Duration::from_secs(20),
     body_bytes_max: 64 * 1024 * 1024,
@@ -106,13 +109,28 @@ pub fn cluster_id() -> ClusterId {
 
 impl TestBroker {
     pub async fn serving() -> Self {
-        // Nothing listens on port 1, so every connection to the controllers fails immediately.
-        Self::serving_with_controller("127.0.0.1:1".to_owned()).await
+        Self::serving_with_controller(NO_CONTROLLER.to_owned()).await
+    }
+
+    /// Creates a serving broker that soon stops waiting for the controllers. Its appends may time out on a busy machine.
+    pub async fn impatient() -> Self {
+        let requests = RequestsConfig {
+            timeout: Duration::from_millis(200),
+            ..REQUESTS
+        };
+        Self::create(
+            NO_CONTROLLER.to_owned(),
+            Security::default(),
+            0..0,
+            requests,
+        )
+        .await
+        .into_serving()
     }
 
     /// Creates a serving broker that uses the controller at this address.
     pub async fn serving_with_controller(controller: String) -> Self {
-        Self::create(controller, Security::default(), 0..0)
+        Self::create(controller, Security::default(), 0..0, REQUESTS)
             .await
             .into_serving()
     }
@@ -228,7 +246,7 @@ impl TestBroker {
 
     /// Creates a coordinating broker with these authoriser settings.
     pub async fn with_security(security: Security) -> Self {
-        let broker = Self::create("127.0.0.1:1".to_owned(), security, 1..1_000)
+        let broker = Self::create(NO_CONTROLLER.to_owned(), security, 1..1_000, REQUESTS)
             .await
             .into_serving();
         let image = with_topic(&broker.images.borrow(), OFFSETS_TOPIC, 2, 3);
@@ -238,13 +256,24 @@ impl TestBroker {
     }
 
     pub async fn starting() -> Self {
-        Self::create("127.0.0.1:1".to_owned(), Security::default(), 0..0).await
+        Self::create(
+            NO_CONTROLLER.to_owned(),
+            Security::default(),
+            0..0,
+            REQUESTS,
+        )
+        .await
     }
 
-    async fn create(controller: String, security: Security, producer_ids: Range<u64>) -> Self {
+    async fn create(
+        controller: String,
+        security: Security,
+        producer_ids: Range<u64>,
+        requests: RequestsConfig,
+    ) -> Self {
         let readiness = Arc::new(Readiness::default());
 
-        let app = Arc::new(App::new(readiness, &REQUESTS, security));
+        let app = Arc::new(App::new(readiness, &requests, security));
         let (images, image_receiver) =
             watch::channel(Arc::new(image("t", &[Some(1), Some(1), None])));
         let partitions = Arc::new(TestReplicas::new().await);
@@ -285,7 +314,7 @@ impl TestBroker {
             router,
             peers,
             controllers,
-            requests: REQUESTS,
+            requests,
             topic_defaults: TOPIC_DEFAULTS,
             client_address: "127.0.0.1:8082".to_owned(),
             codecs: CodecWork::within(REQUESTS.codec_bytes_max),
