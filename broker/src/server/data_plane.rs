@@ -89,8 +89,7 @@ pub(super) async fn open(
     report_damage(&replicas, member.damage, tasks, &stop);
     tasks.run_forever("assignments", &stop, assignments.run(member.image.clone()));
     tasks.run_forever("replicas", &stop, Arc::clone(&replicas).watch_replicas());
-    let probes = Arc::clone(&fetchers).probe_peers(Arc::clone(&replicas));
-    tasks.run_forever("peer probes", &stop, probes);
+    watch_peers(&replicas, &fetchers, tasks, &stop);
     start_maintenance_tasks(config, &context, &replicas, tasks, &stop);
     let reporting = report_failed_directories(
         Arc::clone(&replicas),
@@ -109,6 +108,22 @@ pub(super) async fn open(
         peers: member.peers,
         stop,
     })
+}
+
+/// Starts the tasks that report unreachable, slow and silent brokers.
+fn watch_peers(
+    replicas: &Arc<Replicas>,
+    fetchers: &Arc<Fetchers>,
+    tasks: &Tasks,
+    stop: &CancellationToken,
+) {
+    let probes = Arc::clone(fetchers).probe_peers(Arc::clone(replicas));
+    tasks.run_forever("peer probes", stop, probes);
+    if replicas.context().replication.detects_stragglers {
+        let fetchers = Arc::clone(fetchers);
+        let watch = Arc::clone(replicas).watch_stragglers(move || fetchers.silent_leaders());
+        tasks.run_forever("stragglers", stop, watch);
+    }
 }
 
 /// Lets `readiness` report the state of the replicas and the log directories.

@@ -13,6 +13,7 @@ use trimaran_metadata::{
 };
 use trimaran_security::SecurityProtocol;
 use trimaran_types::heartbeat::PeerReachability;
+use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
     Timestamp, TopicId, TopicIdPartition, TopicName,
@@ -212,6 +213,7 @@ impl TestCluster {
             restored_replicas: Vec::new(),
             replicas_lacking_space: Vec::new(),
             peers: PeerReachability::default(),
+            stragglers: StragglingLeaders::default(),
             written_partitions: BTreeMap::new(),
             metadata_problem: None,
         }

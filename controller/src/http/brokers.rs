@@ -29,11 +29,14 @@ use crate::decide::brokers::{self, HeartbeatContext, HeartbeatOutcome, RegisterC
 use crate::decide::settings::alter_broker_configs;
 use crate::decide::{Decision, FollowUp, allocate_producer_ids};
 use crate::proposer::Confirm;
+use crate::sessions::SILENCE_MS_MIN;
 use crate::sessions::{DELAY_AFTER_URGENT, SessionGuard};
 
 /// The maximum lease duration (ADR 0015). It spans several heartbeats. Controllers of earlier
 /// builds also honour it, because their default session timeout is equally long.
 const LEASE_MAX: Duration = Duration::from_millis(1_500);
+const _: () = assert!(LEASE_MAX.as_millis() < SILENCE_MS_MIN as u128);
+
 /// Interval between keep-alive line feeds, which let both sides detect a dead peer.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -104,18 +107,7 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
             let (node, request) = (Arc::clone(&call.node), Arc::clone(&request));
             let (early_response_tx, early_response_rx) = oneshot::channel();
             let proposal = call.propose(Confirm::Nothing, move |view| {
-                let sessions = node.sessions.lock();
-                let context = HeartbeatContext {
-                    lowest_active_metadata_end: sessions.lowest_active_metadata_end(view),
-                    full_replicas: sessions.full_replicas(),
-                    connectivity: sessions.connectivity(),
-                    written_partitions: if request.want_shutdown {
-                        sessions.written_partitions()
-                    } else {
-                        Vec::new()
-                    },
-                };
-                drop(sessions);
+                let context = heartbeat_context(&node, &request, view);
                 let decision = brokers::heartbeat(view, &request, context)?;
                 // Do this before the commit, because a disconnect would cancel this handler.
                 if decision.response.follow_up == FollowUp::ElectLeaderless {
@@ -141,6 +133,7 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
             if outcome.follow_up == FollowUp::DecideAgain {
                 log_damaged_replicas(&logged_request);
                 log_full_replicas(&logged_request);
+                log_stragglers(&logged_request);
                 if !logged_request.want_shutdown {
                     continue;
                 }
@@ -153,6 +146,29 @@ pub(super) async fn heartbeat(State(app): State<Arc<App>>, request: Request) -> 
         }
     })
     .await
+}
+
+fn heartbeat_context(
+    node: &Node,
+    request: &HeartbeatRequest,
+    view: &MetadataImage,
+) -> HeartbeatContext {
+    let sessions = node.sessions.lock();
+    HeartbeatContext {
+        lowest_active_metadata_end: sessions.lowest_active_metadata_end(view),
+        full_replicas: sessions.full_replicas(),
+        connectivity: sessions.connectivity(),
+        silent_brokers: sessions.silent_brokers(
+            node.proposer.active_term(),
+            view,
+            node.raft.clock().now(),
+        ),
+        written_partitions: if request.want_shutdown {
+            sessions.written_partitions()
+        } else {
+            Vec::new()
+        },
+    }
 }
 
 /// Clamps the broker's reported metadata end to this controller's. This is harmless for a broker
@@ -181,6 +197,15 @@ fn log_full_replicas(request: &HeartbeatRequest) {
             "a broker has no free space for replicas; moving their leadership to other ISR \
              members"
         );
+    }
+}
+
+fn log_stragglers(request: &HeartbeatRequest) {
+    let stragglers = &request.stragglers;
+    if !stragglers.is_empty() {
+        let silent_leaders: Vec<u32> = stragglers.silent.iter().map(|(id, _)| id.0).collect();
+        tracing::warn!(reporter = %request.broker_id, slow_leaderships = stragglers.slow.len(), ?silent_leaders,
+            "replacing leaders that are slow or silent");
     }
 }
 
@@ -240,6 +265,7 @@ fn record_heartbeat(node: &Node, request: &HeartbeatRequest) {
         sessions.record_metadata_progress(request.broker_id, log_end, problem.as_deref(), now);
         sessions.record_full_replicas(request.broker_id, &request.replicas_lacking_space);
         sessions.record_peer_reachability(request.broker_id, &request.peers);
+        sessions.record_silent_leaders(request.broker_id, &request.stragglers, now);
         sessions.record_written_partitions(request.broker_id, &request.written_partitions);
     }
 }

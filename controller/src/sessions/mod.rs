@@ -16,3 +16,4 @@ mod table;
 pub(crate) use fencing::{DELAY_AFTER_URGENT, SessionGuard};
 pub(crate) use monitor::{restore_leaders, watch_sessions};
 pub(crate) use shared::BrokerSessions;
+pub(crate) use table::SILENCE_MS_MIN;

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use trimaran_api::controller::RegisterBrokerRequest;
 use trimaran_metadata::MetadataImage;
 use trimaran_types::heartbeat::PeerReachability;
+use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
     BrokerEpoch, BrokerId, MetadataOffset, MonotonicTime, PartitionIndex, TopicId, TopicIdPartition,
 };
 
+use crate::decide::partitions::SilentBrokers;
 use crate::decide::partitions::{Connectivity, FullReplicas};
 
 /// The time for which a broker without a heartbeat since the term began, or since it registered,
@@ -18,6 +20,18 @@ const INITIAL_HOLD_MS: u64 = 1_500;
 
 /// Interval between probes of a broker that has sent no heartbeat and has no session connection.
 const PROBE_AFTER_MS: u64 = 500;
+/// The least time without a heartbeat after which a broker counts as silent. It exceeds any lease (ADR 0015).
+pub(crate) const SILENCE_MS_MIN: u64 = 1_750;
+/// How long a follower must keep reporting a silent leader. After a pause of the whole machine, its first
+/// report can overtake the leader's heartbeat.
+const REPORT_MS_MIN: u64 = 200;
+
+/// The leaders that one broker hears nothing from, each with the time of its first report.
+#[derive(Debug, Clone, Default)]
+struct SilenceReport {
+    leaders: BTreeMap<(BrokerId, BrokerEpoch), MonotonicTime>,
+    heartbeat_interval_ms: u64,
+}
 
 #[derive(Debug, Clone)]
 struct Session {
@@ -56,6 +70,7 @@ pub(crate) struct Sessions {
     elections_due: bool,
     full_replicas: FullReplicas,
     connectivity: Connectivity,
+    silence_reports: BTreeMap<BrokerId, SilenceReport>,
 }
 
 impl Sessions {
@@ -69,6 +84,7 @@ impl Sessions {
             elections_due: false,
             full_replicas: FullReplicas::default(),
             connectivity: Connectivity::default(),
+            silence_reports: BTreeMap::new(),
         }
     }
 
@@ -82,6 +98,7 @@ impl Sessions {
         self.term = Some(term);
         self.elections_due = true;
         self.full_replicas.clear();
+        self.silence_reports.clear();
         self.connectivity = Connectivity::default();
         self.by_broker = image
             .brokers
@@ -94,6 +111,7 @@ impl Sessions {
     pub(crate) fn record_registration(&mut self, broker: BrokerId, now: MonotonicTime) {
         self.by_broker.insert(broker, Session::fresh(now));
         self.full_replicas.update(broker, &[]);
+        self.silence_reports.remove(&broker);
         self.record_peer_reachability(broker, &PeerReachability::default());
     }
 
@@ -150,6 +168,63 @@ impl Sessions {
     #[must_use]
     pub(crate) fn connectivity(&self) -> Connectivity {
         self.connectivity.clone()
+    }
+
+    /// Stores the leaders that the sender of a heartbeat hears nothing from.
+    pub(crate) fn record_silent_leaders(
+        &mut self,
+        broker: BrokerId,
+        reported: &StragglingLeaders,
+        now: MonotonicTime,
+    ) {
+        let earlier = self
+            .silence_reports
+            .remove(&broker)
+            .unwrap_or_default()
+            .leaders;
+        if !reported.silent.is_empty() {
+            let leaders = reported
+                .silent
+                .iter()
+                .map(|it| (*it, earlier.get(it).copied().unwrap_or(now)))
+                .collect();
+            self.silence_reports.insert(
+                broker,
+                SilenceReport {
+                    leaders,
+                    heartbeat_interval_ms: reported.heartbeat_interval_ms,
+                },
+            );
+        }
+    }
+
+    /// Returns the brokers that neither this controller, which is active in `term`, nor some followers hear from.
+    pub(crate) fn silent_brokers(
+        &self,
+        term: Option<u64>,
+        image: &MetadataImage,
+        now: MonotonicTime,
+    ) -> SilentBrokers {
+        let mut silent = SilentBrokers::new();
+        for (witness, report) in self.silence_reports.iter().filter(|_| self.term == term) {
+            let limit_ms = SILENCE_MS_MIN.max(report.heartbeat_interval_ms.saturating_mul(2));
+            let is_overdue = |session: &Session| now.ms_since(session.last_contact) >= limit_ms;
+            let Some(session) = self.by_broker.get(witness).filter(|it| !is_overdue(it)) else {
+                continue;
+            };
+            for (&(leader, epoch), since) in &report.leaders {
+                if session.last_contact.ms_since(*since) >= REPORT_MS_MIN
+                    && self.by_broker.get(&leader).is_some_and(is_overdue)
+                    && image
+                        .brokers
+                        .get(leader)
+                        .is_some_and(|it| it.broker_epoch == epoch)
+                {
+                    silent.entry(leader).or_default().insert(*witness);
+                }
+            }
+        }
+        silent
     }
 
     /// Stores the actively written partitions that the broker leads.

@@ -20,6 +20,8 @@ pub mod kinds {
     pub const REPLICATION: &str = "replication";
     /// A log directory is full or has failed.
     pub const LOG_DIRECTORY: &str = "log-directory";
+    /// A broker or a disk is silent, or far slower than its peers.
+    pub const STRAGGLER: &str = "straggler";
     /// The broker does not follow the metadata log.
     pub const METADATA_FEED: &str = "metadata-feed";
     /// A group or transaction coordinator does not finish loading.

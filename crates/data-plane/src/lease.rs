@@ -6,11 +6,12 @@
 //! - a newer leader exposes a record only when its whole ISR has it. While this broker is in the
 //!   ISR, it must have fetched from that leader and so knows of it;
 //! - the controllers remove an unresponsive broker from an ISR no earlier than one session timeout
-//!   after its last heartbeat, or after the election of a controller that has received none;
+//!   after its last heartbeat, or after the election of a controller that has received none. A
+//!   shorter wait, for a silent leader, still exceeds the longest lease;
 //! - the lease becomes valid only once this broker's image includes all changes made before the
 //!   heartbeat;
-//! - a leader removes a member that does not fetch no earlier than the lag time after its epoch
-//!   began;
+//! - a leader removes a member that does not fetch no earlier than the lag time, or the longest lease,
+//!   after its epoch began;
 //! - a reassignment removes a broker only once that broker knows the current leader, and a leader
 //!   that is being reassigned does not use the lease.
 //!

@@ -30,4 +30,5 @@ pub mod partition;
 mod rate_limit;
 pub mod replicas;
 mod scheduling;
+pub mod stragglers;
 pub mod transfer_progress;

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use trimaran_replication::leader::{IsrProposal, IsrResponse};
-use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
+use trimaran_types::replica::IncrementalFetchRequest;
+use trimaran_types::replica::StreamedResponse;
 use trimaran_types::{
     BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicId, TopicIdPartition, TopicPartition,
 };
@@ -73,20 +74,24 @@ pub struct PartitionLeadership {
     pub leader: Option<(BrokerId, LeaderEpoch)>,
 }
 
-/// A connection that carries sequential fetches to a leader, which keeps the fetch session state
-/// for it.
+/// A connection to a leader, which keeps a fetch session for it.
 pub trait FetchStream: Debug + Send {
     /// Makes the stream advance `progress` while a response is arriving, if it receives responses in parts.
     fn report_progress_to(&mut self, _progress: &TransferProgress) {}
 
-    /// Sends one fetch request. `interrupt` completes when another request is waiting, and makes
-    /// the leader respond immediately.
+    /// Whether both sides may send at any time. Otherwise the leader runs an earlier release, and
+    /// requests and responses must alternate.
+    fn is_pipelined(&self) -> bool;
+
+    /// Queues a request, which is transmitted during [`Self::receive`].
     ///
-    /// After an error or cancellation the caller must drop the stream, because the next response
-    /// could belong to the previous request.
-    fn fetch<'a>(
-        &'a mut self,
-        request: &'a IncrementalFetchRequest,
-        interrupt: BoxFuture<'a, ()>,
-    ) -> BoxFuture<'a, Result<ReplicaFetchResponse, RpcError>>;
+    /// # Errors
+    /// Fails if the request cannot be encoded.
+    fn send(&mut self, request: IncrementalFetchRequest) -> Result<(), RpcError>;
+
+    /// Makes the leader of an alternating stream respond now. Repeated calls have no effect.
+    fn interrupt(&mut self) {}
+
+    /// Waits for the next response. Cancel safe. After an error, the caller must drop the stream.
+    fn receive(&mut self) -> BoxFuture<'_, Result<StreamedResponse, RpcError>>;
 }

@@ -4,19 +4,25 @@
 //! slow link would request that batch repeatedly without ever receiving it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use tokio::time::Instant;
 use tokio::time::error::Elapsed;
 
 /// Shared by the code that receives a message and the code that waits for it. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub struct TransferProgress(Arc<AtomicBool>);
+pub struct TransferProgress(Arc<Mutex<Option<Instant>>>);
 
 impl TransferProgress {
     /// Records that another part of the message has arrived.
     pub fn advance(&self) {
-        self.0.store(true, Ordering::Relaxed);
+        *self.0.lock() = Some(Instant::now());
+    }
+
+    /// Returns when a part last arrived.
+    pub(crate) fn last_advance(&self) -> Option<Instant> {
+        *self.0.lock()
     }
 
     /// Runs `transfer` until it completes or a whole `interval` passes without progress.
@@ -29,9 +35,11 @@ impl TransferProgress {
         transfer: impl Future<Output = T>,
     ) -> Result<T, Elapsed> {
         let mut transfer = std::pin::pin!(transfer);
+        let mut deadline = Instant::now() + interval;
         loop {
-            let result = tokio::time::timeout(interval, &mut transfer).await;
-            if result.is_ok() || !self.0.swap(false, Ordering::Relaxed) {
+            let result = tokio::time::timeout_at(deadline, &mut transfer).await;
+            deadline = self.last_advance().map_or(deadline, |at| at + interval);
+            if result.is_ok() || deadline <= Instant::now() {
                 return result;
             }
         }

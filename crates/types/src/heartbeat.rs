@@ -59,6 +59,24 @@ impl PeerReachability {
     }
 }
 
+/// The leaders that should be replaced although their sessions are valid (ADR 0050).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StragglingLeaders {
+    /// The sender's own leaderships whose disk is slow or hung.
+    pub slow: Vec<(TopicIdPartition, LeaderEpoch)>,
+    /// The leaders whose responses to the sender are overdue, with their broker epochs.
+    pub silent: Vec<(BrokerId, BrokerEpoch)>,
+    /// The sender's heartbeat interval, from which the controller judges whether another's heartbeats are overdue.
+    pub heartbeat_interval_ms: u64,
+}
+
+impl StragglingLeaders {
+    /// Whether there is nothing to report.
+    pub const fn is_empty(&self) -> bool {
+        self.slow.is_empty() && self.silent.is_empty()
+    }
+}
+
 /// The guarantee in a heartbeat response. The controllers do not remove the broker from any ISR for
 /// missed heartbeats until `session_ms` minus `quorum_age_ms` have passed since the broker sent the
 /// heartbeat.

@@ -349,6 +349,15 @@ pub struct ReplicaFetchResponse {
     pub partitions: Vec<FetchPartitionResult>,
 }
 
+/// A response on a fetch stream, on which requests and responses need not alternate.
+#[derive(Debug, Clone, PartialEq)]
+pub struct StreamedResponse {
+    /// The number of the stream's requests that the leader had applied when it built the response.
+    pub requests_applied: u64,
+    /// The results.
+    pub response: ReplicaFetchResponse,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -64,6 +64,7 @@ mod security;
 mod slow_disk;
 mod stale_leader;
 mod stored_data;
+mod stragglers;
 mod summaries;
 mod topic_settings;
 mod transaction_coordinator;

@@ -6,6 +6,7 @@
 //! framing that they share.
 
 mod client;
+mod leader_stream;
 pub mod network;
 pub mod routing;
 pub mod server;

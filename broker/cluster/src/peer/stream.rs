@@ -112,6 +112,18 @@ pub(super) async fn write_message<T: Serialize>(
     output: &mut Vec<u8>,
     message: &T,
 ) -> Result<(), MessageError> {
+    encode_message(output, message)?;
+    stream.write_all(output).await?;
+    output.clear();
+    output.shrink_to(RETAINED_BYTES_MAX);
+    Ok(())
+}
+
+/// Replaces the contents of `output` with the frame of a message.
+pub(super) fn encode_message<T: Serialize>(
+    output: &mut Vec<u8>,
+    message: &T,
+) -> Result<(), MessageError> {
     output.clear();
     output.extend_from_slice(&[0; LENGTH_BYTES]);
     body::append_msgpack(message, output)?;
@@ -121,9 +133,7 @@ pub(super) async fn write_message<T: Serialize>(
         bytes_max: usize::try_from(u32::MAX).unwrap_or(usize::MAX),
     })?;
     output[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
-    stream.write_all(output).await?;
-    output.clear();
-    output.shrink_to(RETAINED_BYTES_MAX);
+
     Ok(())
 }
 
@@ -167,7 +177,7 @@ pub(super) async fn read_frame(
     read_frame_with_progress(stream, input, bytes_max, || {}).await
 }
 
-/// Like [`read_frame`], and calls `on_progress` whenever it has to wait for the rest of a frame that has begun.
+/// Like [`read_frame`], and calls `on_progress` whenever bytes arrive.
 pub(super) async fn read_frame_with_progress(
     stream: &mut (impl AsyncRead + Unpin),
     input: &mut BytesMut,
@@ -178,12 +188,10 @@ pub(super) async fn read_frame_with_progress(
         if let Some(frame) = split_frame(input, bytes_max)? {
             return Ok(frame);
         }
-        if input.len() >= LENGTH_BYTES {
-            on_progress();
-        }
         if stream.read_buf(input).await? == 0 {
             return Err(MessageError::Closed);
         }
+        on_progress();
     }
 }
 

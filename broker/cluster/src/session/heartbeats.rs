@@ -10,6 +10,7 @@ use trimaran_api::controller::{HeartbeatRequest, HeartbeatResponse, RegisterBrok
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{headers, paths};
 use trimaran_metadata::MetadataImage;
+use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::{Backoff, ClusterId, DirectoryId, KafkaError};
 
 use super::registration::register_once;
@@ -255,6 +256,13 @@ impl Session {
             restored_replicas: damage.restored.clone(),
             replicas_lacking_space: damage.lacking_space.clone(),
             peers: damage.peers.clone(),
+            stragglers: StragglingLeaders {
+                heartbeat_interval_ms: u64::try_from(
+                    self.start.config.heartbeat_interval.as_millis(),
+                )
+                .unwrap_or(u64::MAX),
+                ..damage.stragglers.clone()
+            },
             written_partitions: damage.written.clone(),
             metadata_problem: self
                 .start

@@ -293,6 +293,7 @@ fn replication_config(
     resources: Resources,
 ) -> Result<ReplicationConfig, ConfigError> {
     Ok(ReplicationConfig {
+        detects_stragglers: settings.or("replica.straggler.detection.enable", true)?,
         lag_time_max: duration_setting(settings, "replica.lag.time.max.ms", 20_000, 100, NEVER_MS)?,
         lag_bytes_max: settings.limit(
             "replica.lag.bytes.max",

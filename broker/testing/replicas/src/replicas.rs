@@ -73,6 +73,7 @@ impl TestReplicas {
             image: images.subscribe(),
             lease: watch::channel(None).1,
             replication: ReplicationConfig {
+                detects_stragglers: false,
                 lag_time_max: TIMEOUT,
                 lag_bytes_max: 16 << 20,
                 fetch_wait_max: Duration::from_millis(500),

@@ -19,6 +19,7 @@ use crate::decide::budget::RecordBudget;
 use crate::decide::partitions::{
     Connectivity, FullReplicas, changes_for_isolation, full_disk_changes, replica_report_changes,
 };
+use crate::decide::partitions::{SilentBrokers, straggler_changes};
 use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The session state that a heartbeat decision needs.
@@ -31,6 +32,8 @@ pub(crate) struct HeartbeatContext {
     pub full_replicas: FullReplicas,
     /// Which brokers cannot reach each other, by the last heartbeat of each broker.
     pub connectivity: Connectivity,
+    /// The brokers that neither this controller nor their followers hear from.
+    pub silent_brokers: SilentBrokers,
     /// The partitions that clients are writing to; set only when the broker requests shutdown.
     pub written_partitions: Vec<TopicIdPartition>,
 }
@@ -124,9 +127,8 @@ pub(super) fn heartbeat_with_budget(
     Ok(decision(reached, work))
 }
 
-/// Returns the changes for partitions that the broker cannot serve, because its disk is full or it
-/// is isolated. A decision handles only one of these two causes, so that it never changes a
-/// partition twice.
+/// Returns the changes for leaders that are full, isolated or straggling. A decision handles only one
+/// of these causes, so that it never changes a partition twice.
 fn handovers(
     view: &MetadataImage,
     request: &HeartbeatRequest,
@@ -134,12 +136,14 @@ fn handovers(
     budget: &mut RecordBudget,
 ) -> Vec<PartitionChange> {
     let (connectivity, lacking) = (&context.connectivity, &context.full_replicas);
-    let changes = full_disk_changes(view, request, lacking, budget);
+    let mut changes = full_disk_changes(view, request, lacking, budget);
     if changes.is_empty() {
-        changes_for_isolation(view, request, connectivity, lacking, budget)
-    } else {
-        changes
+        changes = changes_for_isolation(view, request, connectivity, lacking, budget);
     }
+    if changes.is_empty() {
+        changes = straggler_changes(view, request, &context.silent_brokers, lacking, budget);
+    }
+    changes
 }
 
 /// Moves the leaderships of actively written partitions, or else the next of the other leaderships,

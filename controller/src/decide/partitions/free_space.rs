@@ -91,7 +91,7 @@ pub(in crate::decide) fn full_disk_changes(
     collect_within_budget(changes, budget).0
 }
 
-fn move_leadership(
+pub(super) fn move_leadership(
     view: &MetadataImage,
     partition_ref: PartitionRef<'_>,
     broker: BrokerId,

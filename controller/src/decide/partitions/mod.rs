@@ -21,6 +21,7 @@ mod election;
 mod free_space;
 mod isolation;
 mod reassign;
+mod stragglers;
 
 pub(crate) use alter::alter_partitions;
 pub(super) use broker_changes::{
@@ -37,3 +38,5 @@ pub(super) use free_space::full_disk_changes;
 pub(crate) use isolation::Connectivity;
 pub(super) use isolation::changes_for_isolation;
 pub(crate) use reassign::reassign;
+pub(crate) use stragglers::SilentBrokers;
+pub(super) use stragglers::straggler_changes;

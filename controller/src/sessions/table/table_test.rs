@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use trimaran_api::controller::RegisterBrokerRequest;
 use trimaran_metadata::record::RegisterBroker;
 use trimaran_metadata::{FenceReason, MetadataImage, MetadataVersion};
+use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
     BrokerEpoch, BrokerId, DirectoryId, IncarnationId, MetadataOffset, MonotonicTime,
@@ -318,4 +319,32 @@ fn problem_is_truncated_and_cleared_by_the_next_heartbeat() {
     assert_eq!(progress.problem().map(str::len), Some(PROBLEM_BYTES_MAX));
     progress.update(end, end, None, now);
     assert_eq!(progress.problem(), None);
+}
+
+#[test]
+fn broker_is_silent_only_after_its_lease_and_a_repeated_report_in_the_same_term() {
+    let image = image(&[(1, false), (2, false)]);
+    let (leader, witness) = (BrokerId(1), BrokerId(2));
+    for (heartbeat_interval_ms, reports, term, is_silent) in [
+        (250, [1_250, 1_750], 1, true),
+        (250, [1_250, 1_500], 1, false),
+        (250, [5_000, 5_001], 1, false),
+        (2_000, [1_250, 3_000], 1, false),
+        (250, [1_250, 1_750], 2, false),
+    ] {
+        let mut sessions = Sessions::new(9_000);
+        sessions.begin_term(1, &image, MonotonicTime(0));
+        let silent = vec![(leader, image.brokers.get(leader).unwrap().broker_epoch)];
+        let report = StragglingLeaders {
+            slow: Vec::new(),
+            silent,
+            heartbeat_interval_ms,
+        };
+        for now in reports.map(MonotonicTime) {
+            sessions.record_heartbeat(witness, MetadataOffset::ZERO, now);
+            sessions.record_silent_leaders(witness, &report, now);
+        }
+        let silent = sessions.silent_brokers(Some(term), &image, MonotonicTime(reports[1]));
+        assert_eq!(silent.contains_key(&leader), is_silent, "{reports:?}");
+    }
 }

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::{ListenerEndpoint, MetadataVersion};
 use trimaran_types::heartbeat::PeerReachability;
+use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
     TopicId, TopicIdPartition,
@@ -98,6 +99,9 @@ pub struct HeartbeatRequest {
     /// unreachable.
     #[serde(default, skip_serializing_if = "PeerReachability::is_empty")]
     pub peers: PeerReachability,
+    /// The leaders that are slow or silent.
+    #[serde(default, skip_serializing_if = "StragglingLeaders::is_empty")]
+    pub stragglers: StragglingLeaders,
     /// The partitions that the broker leads and that clients are writing to, by topic. If the
     /// broker fails, these get new leaders first. The limit is [`WRITTEN_REPORTED_MAX`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

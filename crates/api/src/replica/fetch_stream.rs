@@ -1,11 +1,14 @@
-//! Wire format of a follower's fetch stream, on which requests and responses alternate.
+//! Wire format of a follower's fetch stream.
 //!
-//! While the follower waits for a response, it may send [`INTERRUPT`] once. The leader then
-//! responds immediately with the data it has, so that the next request can include newly added
-//! partitions.
+//! In [`PIPELINED_PROTOCOL`], both sides send at any time (ADR 0049). A request starts a partition by
+//! listing it both as a position and as removed. Any other position acknowledges progress. A response
+//! begins with the number of requests that the leader has applied, as a u64.
+//!
+//! In [`PROTOCOL`], which earlier releases speak, requests and responses alternate. While the follower
+//! waits for a response, it may send [`INTERRUPT`] once, and the leader then responds immediately.
 //!
 //! Like the [append stream](super::append_stream), it starts as a `GET` of
-//! [`REPLICA_FETCH`](crate::paths::REPLICA_FETCH) that requests an upgrade to [`PROTOCOL`]. Both
+//! [`REPLICA_FETCH`](crate::paths::REPLICA_FETCH) that requests an upgrade to either one. Both
 //! sides keep session state, so each message carries only the changes since the previous one and
 //! idle partitions cost nothing (KIP-227). Frames are big-endian, each prefixed with its length as
 //! a u32. A partition is encoded as a 16-byte topic id and a u32; an absent epoch is -1.
@@ -20,6 +23,7 @@
 //!   records u32; then the records of all results.
 
 use bytes::{Buf, BufMut as _, Bytes, BytesMut, TryGetError};
+use trimaran_types::replica::StreamedResponse;
 use trimaran_types::{
     BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, Offset, PartitionIndex, TopicId,
     TopicIdPartition,
@@ -32,6 +36,8 @@ use super::{
 };
 
 /// The protocol name in the `Upgrade` headers. A change to the frame format requires a new name.
+pub const PIPELINED_PROTOCOL: &str = "trimaran-fetch-3";
+/// The protocol in which requests and responses alternate.
 pub const PROTOCOL: &str = "trimaran-fetch-2";
 
 /// Maximum number of partitions per stream. It exceeds what any broker will host.
@@ -130,6 +136,18 @@ const NO_PARTITION: TopicIdPartition = TopicIdPartition {
 pub fn encode_response_header(response: &ReplicaFetchResponse, out: &mut BytesMut) {
     let frame_start = out.len();
     out.put_u32(0);
+    encode_results(response, out, frame_start);
+}
+
+/// Like [`encode_response_header`], for [`PIPELINED_PROTOCOL`].
+pub fn encode_streamed_header(streamed: &StreamedResponse, out: &mut BytesMut) {
+    let frame_start = out.len();
+    out.put_u32(0);
+    out.put_u64(streamed.requests_applied);
+    encode_results(&streamed.response, out, frame_start);
+}
+
+fn encode_results(response: &ReplicaFetchResponse, out: &mut BytesMut, frame_start: usize) {
     encode_count(out, response.partitions.len());
     let mut records = 0;
     for result in &response.partitions {
@@ -181,6 +199,17 @@ pub fn decode_response(mut frame: Bytes) -> Result<ReplicaFetchResponse, FetchFr
         result.records = frame.split_to(length);
     }
     Ok(ReplicaFetchResponse { partitions })
+}
+
+/// Like [`decode_response`], for [`PIPELINED_PROTOCOL`].
+///
+/// # Errors
+/// Fails if the frame is truncated.
+pub fn decode_streamed(mut frame: Bytes) -> Result<StreamedResponse, FetchFrameError> {
+    Ok(StreamedResponse {
+        requests_applied: frame.try_get_u64()?,
+        response: decode_response(frame)?,
+    })
 }
 
 fn error_from_code(code: i16) -> KafkaError {

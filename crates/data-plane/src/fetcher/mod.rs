@@ -1,35 +1,43 @@
-//! The follower side of replication: one fetch loop per leader broker.
+//! The follower side of replication: a few streams to each leader broker, each with a fetch loop.
 //!
-//! Each loop fetches all partitions that this broker follows on that leader in one long poll, and
-//! passes each result to the partition's owner. It fetches again once the records are written and
-//! synced, so that every request reports the replica's position. A partition whose sync is slow is
-//! left out until the sync finishes, which interrupts the long poll.
+//! A loop passes each result to the partition's owner as it arrives, and acknowledges the records once they
+//! are written and synced. No partition waits for the sync of another (ADR 0049).
 //!
 //! An unreachable leader is retried with exponential backoff, or immediately when its registration
 //! changes. Only replicas that a reassignment adds are throttled, and only until they reach the
 //! high watermark.
 
+mod backoff;
+mod lanes;
 mod leader_loop;
 mod positions;
 mod probes;
 mod throttle;
 
+use std::collections::BTreeMap;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
+use trimaran_types::BrokerEpoch;
 use trimaran_types::{BrokerId, LeaderEpoch, TopicIdPartition};
 
 use crate::context::BrokerContext;
 use crate::partition::PartitionHandle;
 
+use lanes::Lanes;
 use leader_loop::LeaderLoop;
-use positions::FollowedPartitions;
 use throttle::Throttle;
 
-/// This broker's fetch loops, one per leader.
+/// The most shards per leader. There is one for each network thread.
+const SHARDS_MAX: usize = 4;
+/// A leader counts as silent when the end of a long poll is overdue by this long.
+const SILENCE_MIN: Duration = Duration::from_millis(700);
+
+/// This broker's fetch loops.
 #[derive(Debug)]
 pub struct Fetchers {
     context: BrokerContext,
@@ -41,7 +49,7 @@ pub struct Fetchers {
 
 #[derive(Debug, Default)]
 struct State {
-    loops: HashMap<BrokerId, (Arc<FollowedPartitions>, JoinHandle<()>)>,
+    loops: BTreeMap<BrokerId, (Lanes, JoinSet<()>)>,
     /// The leader and leader epoch that each partition follows.
     leaders: HashMap<TopicIdPartition, (BrokerId, LeaderEpoch)>,
     stopped: bool,
@@ -68,20 +76,18 @@ impl Fetchers {
         }
         state.unfollow(id);
         state.leaders.insert(id, (leader, epoch));
-        let (followed, _) = state.loops.entry(leader).or_insert_with(|| {
-            let followed = Arc::new(FollowedPartitions::default());
-            let throttle = Arc::clone(&self.throttle);
-            let fetch_failed = Arc::clone(&self.fetch_failed);
-            let leader_loop = LeaderLoop::new(
-                self.context.clone(),
-                throttle,
-                leader,
-                Arc::clone(&followed),
-                fetch_failed,
-            );
-            (followed, tokio::spawn(leader_loop.run()))
+        let (lanes, _) = state.loops.entry(leader).or_insert_with(|| {
+            let threads = tokio::runtime::Handle::current().metrics().num_workers();
+            let lanes = Lanes::new(threads.min(SHARDS_MAX));
+            let loops = lanes.iter().map(|lane| {
+                let (throttle, fetch_failed) =
+                    (Arc::clone(&self.throttle), Arc::clone(&self.fetch_failed));
+                LeaderLoop::new(self.context.clone(), throttle, leader, lane, fetch_failed).run()
+            });
+            let tasks = loops.collect();
+            (lanes, tasks)
         });
-        followed.insert(handle, epoch);
+        lanes.insert(handle, epoch);
     }
 
     /// Stops fetching the partition.
@@ -89,23 +95,34 @@ impl Fetchers {
         self.state.lock().unfollow(partition);
     }
 
+    /// Returns the leaders whose responses are overdue on all streams.
+    pub fn silent_leaders(&self) -> Vec<(BrokerId, BrokerEpoch)> {
+        let limit = self.context.replication.fetch_wait_max + SILENCE_MIN;
+        let (image, state) = (self.context.current_image(), self.state.lock());
+        let silent = state
+            .loops
+            .iter()
+            .filter(|(_, (lanes, _))| lanes.silence() >= limit);
+        silent
+            .filter_map(|(id, _)| Some((*id, image.brokers.get(*id)?.broker_epoch)))
+            .collect()
+    }
+
     /// Aborts all fetch loops. Records that were already replicated are unaffected.
     pub fn stop(&self) {
         let mut state = self.state.lock();
         state.stopped = true;
         state.leaders.clear();
-        for (_, (_, task)) in state.loops.drain() {
-            task.abort();
-        }
+        state.loops.clear();
     }
 }
 
 impl State {
     fn unfollow(&mut self, partition: TopicIdPartition) {
         if let Some((leader, _)) = self.leaders.remove(&partition)
-            && let Some((followed, _)) = self.loops.get(&leader)
+            && let Some((lanes, _)) = self.loops.get(&leader)
         {
-            followed.remove(partition);
+            lanes.remove(partition);
         }
     }
 }

@@ -74,20 +74,23 @@ impl Fetchers {
     /// A broker that accepts no new connections but still serves this one's fetches counts as reachable.
     async fn probe(&self, peer: &BrokerRegistration, deadline: Instant) -> (Registration, bool) {
         let (id, network) = (peer.broker_id, &self.context.network);
-        let take_has_served = || {
+        let has_served = || {
             let state = self.state.lock();
             let fetch_loop = state.loops.get(&id);
-            fetch_loop.is_some_and(|(followed, _)| followed.take_has_responded())
+            fetch_loop.is_some_and(|(lanes, _)| {
+                lanes
+                    .last_response()
+                    .is_some_and(|at| at + ROUND > deadline)
+            })
         };
-        // Responses from before this round do not count.
-        take_has_served();
+
         let connecting = timeout_at(deadline, network.connect(id, &peer.inter_node_address));
         let is_connected = matches!(connecting.await, Ok(Ok(_)));
         if !is_connected {
             // A rejected connection fails at once, and a long poll needs time to return.
             sleep_until(deadline).await;
         }
-        ((id, peer.broker_epoch), is_connected || take_has_served())
+        ((id, peer.broker_epoch), is_connected || has_served())
     }
 }
 

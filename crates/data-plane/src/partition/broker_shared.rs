@@ -19,6 +19,7 @@ use crate::codec_work::CodecWork;
 use crate::config::ReplicationConfig;
 use crate::failures::Failures;
 use crate::isr_changes::IsrChanges;
+use crate::stragglers::Stragglers;
 
 /// The state shared by all replicas of a broker. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -45,6 +46,10 @@ pub struct BrokerShared {
     pub written: Arc<RecentWrites>,
     /// The registry in which replicas record persistent failures.
     pub failures: Arc<Failures>,
+    /// `replica.straggler.detection.enable`.
+    pub detects_stragglers: bool,
+    /// The slow and silent replicas that leaders have found.
+    pub stragglers: Arc<Stragglers>,
 }
 
 impl BrokerShared {
@@ -63,6 +68,8 @@ impl BrokerShared {
             alarms: Arc::default(),
             written: Arc::default(),
             failures: Arc::default(),
+            detects_stragglers: config.detects_stragglers,
+            stragglers: Arc::default(),
         }
     }
 }

@@ -128,6 +128,8 @@ pub(crate) struct DeleteRecordsRequest {
 pub(crate) struct FollowerRequest {
     pub(crate) fetch: FollowerFetch,
     pub(crate) waiter: Arc<FetchWaiter>,
+    /// Whether the stream may send an ISR member further records before it acknowledges these.
+    pub(crate) sends_ahead: bool,
     pub(crate) reply: oneshot::Sender<FetchReply>,
 }
 
@@ -135,6 +137,7 @@ pub(crate) struct FollowerRequest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FetchReply {
     pub(crate) decision: FetchDecision,
+    pub(crate) is_in_isr: bool,
     pub(crate) high_watermark: Offset,
     pub(crate) log_start: Offset,
     /// The log's purge count when the owner checked the follower's position.

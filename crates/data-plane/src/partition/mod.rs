@@ -6,7 +6,7 @@
 //! completion arrives as an event while further writes accumulate. Reads bypass the owner.
 //!
 //! Pending append bytes are limited per partition and per broker. At most one flush and one write
-//! of the log start offset are in flight, and each follower has at most one parked fetch.
+//! of the log start offset are in flight, and each stream has at most one parked fetch.
 //!
 //! `owner` has the event loop and the handlers. The state that they act on is in `role`, `status`,
 //! `pending`, `delayed_appends`, `flushes` and `following`.

@@ -5,7 +5,7 @@
 //! of a settled fetch is parked without the owner.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -19,26 +19,14 @@ pub(crate) const RESEND_BOUNDS_AFTER: Duration = Duration::from_secs(10);
 
 /// Collects updates from the partitions that a follower fetches, and wakes its long poll. Updates
 /// are retained until the poll takes them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct FetchWaiter {
-    /// Increases with each new stream. A follower has abandoned its streams with lower numbers.
-    sequence: u64,
+    /// Whether the stream has ended.
+    is_closed: AtomicBool,
     updates: Mutex<WaiterUpdates>,
     woken: Notify,
     /// Whether the follower serves consumers, so that a new high watermark ends its long poll.
     serves_consumers: AtomicBool,
-}
-
-impl Default for FetchWaiter {
-    fn default() -> Self {
-        static NEXT_SEQUENCE: AtomicU64 = AtomicU64::new(0);
-        Self {
-            sequence: NEXT_SEQUENCE.fetch_add(1, Ordering::Relaxed),
-            updates: Mutex::default(),
-            woken: Notify::default(),
-            serves_consumers: AtomicBool::new(false),
-        }
-    }
 }
 
 /// The updates since the long poll last checked.
@@ -54,7 +42,11 @@ pub(crate) struct WaiterUpdates {
 }
 
 impl FetchWaiter {
-    fn wake(&self, partition: TopicIdPartition) {
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn wake(&self, partition: TopicIdPartition) {
         self.updates.lock().needs_owner.push(partition);
         self.woken.notify_one();
     }
@@ -95,7 +87,24 @@ struct FollowerState {
     sent: Option<SentBounds>,
     /// The log start offset that this follower last reported.
     log_start: Option<Offset>,
-    parked: Option<ParkedFetch>,
+    /// One fetch for each stream. There are several after a partition has changed streams, because the
+    /// leader cannot tell which of them the follower still uses.
+    parked: Vec<ParkedFetch>,
+}
+
+impl FollowerState {
+    fn park(&mut self, fetch: FollowerFetch, settled: bool, waiter: Arc<FetchWaiter>) {
+        self.parked.retain(|it| {
+            !Arc::ptr_eq(&it.waiter, &waiter) && !it.waiter.is_closed.load(Ordering::Relaxed)
+        });
+        self.parked.reserve_exact(1);
+        self.parked.push(ParkedFetch {
+            fetch,
+            settled,
+            has_moved: false,
+            waiter,
+        });
+    }
 }
 
 /// A fetch that is waiting because the leader had no new records for it.
@@ -144,34 +153,23 @@ impl ParkedFetches {
         }
     }
 
-    /// Parks an empty fetch. Only the owner may call this, because only it knows that nothing was
-    /// appended in between.
-    ///
-    /// A late fetch from an old stream never replaces a newer one, which would then miss its
-    /// wake-up.
+    /// Parks a fetch until the next append. Only the owner may call this, because only it knows that
+    /// nothing was appended in between.
     pub(super) fn park(&self, fetch: FollowerFetch, settled: bool, waiter: Arc<FetchWaiter>) {
         if !settled {
             waiter.updates.lock().needs_owner.push(self.partition);
         }
-        let sequence = waiter.sequence;
-        let parked = Some(ParkedFetch {
-            fetch,
-            settled,
-            has_moved: false,
-            waiter,
-        });
         let mut followers = self.followers.lock();
-        match followers
-            .iter_mut()
-            .find(|follower| follower.replica == fetch.replica)
-        {
-            Some(follower) => match &mut follower.parked {
-                // The owner has just recorded the old position, so it must see the newer one again.
-                Some(newer) if newer.waiter.sequence > sequence => newer.unsettle(self.partition),
-                slot => *slot = parked,
-            },
-            None => add_follower(&mut followers, fetch.replica, None, parked),
-        }
+        let follower = state_of(&mut followers, fetch.replica);
+        follower.log_start = Some(fetch.log_start);
+        follower.park(fetch, settled, waiter);
+    }
+
+    /// Wakes the follower's fetches that are ahead of `recorded`, which the owner has just recorded. It
+    /// came late on an abandoned stream, so the owner must see the newer position again.
+    pub(super) fn wake_ahead_of(&self, recorded: &FollowerFetch) {
+        let progress = |it: &FollowerFetch| (it.fetch_offset, it.flushed_end, it.log_start);
+        self.wake_unless(|it| it.replica != recorded.replica || progress(it) <= progress(recorded));
     }
 
     /// Records the follower's log start offset, and parks its fetch without the owner if it repeats a
@@ -185,16 +183,14 @@ impl ParkedFetches {
             return false;
         };
         follower.log_start = Some(fetch.log_start);
-        match &mut follower.parked {
-            Some(parked) if parked.settled && parked.fetch == *fetch => {
-                if parked.waiter.sequence <= waiter.sequence {
-                    parked.waiter = Arc::clone(waiter);
-                    parked.has_moved = false;
-                }
-                true
-            }
-            _ => false,
+        let is_repeat = follower
+            .parked
+            .iter()
+            .any(|it| it.settled && it.fetch == *fetch);
+        if is_repeat {
+            follower.park(*fetch, true, Arc::clone(waiter));
         }
+        is_repeat
     }
 
     /// Wakes all parked fetches.
@@ -205,8 +201,10 @@ impl ParkedFetches {
     /// Wakes the parked fetches for which `is_settled` returns `false`.
     pub(super) fn wake_unless(&self, is_settled: impl Fn(&FollowerFetch) -> bool) {
         for follower in self.followers.lock().iter_mut() {
-            let parked = follower.parked.take_if(|parked| !is_settled(&parked.fetch));
-            if let Some(parked) = parked {
+            for parked in follower
+                .parked
+                .extract_if(.., |parked| !is_settled(&parked.fetch))
+            {
                 parked.waiter.wake(self.partition);
             }
         }
@@ -215,7 +213,7 @@ impl ParkedFetches {
     /// Marks all parked fetches as unsettled, so that each follower's next fetch goes to the owner.
     pub(super) fn unsettle(&self) {
         for follower in self.followers.lock().iter_mut() {
-            if let Some(parked) = &mut follower.parked {
+            for parked in &mut follower.parked {
                 parked.unsettle(self.partition);
             }
         }
@@ -225,7 +223,7 @@ impl ParkedFetches {
     /// the fetch of a follower that serves consumers is woken.
     pub(super) fn mark_bounds_changed(&self) {
         for follower in self.followers.lock().iter_mut() {
-            if let Some(parked) = &mut follower.parked {
+            for parked in &mut follower.parked {
                 parked.mark_moved(self.partition);
             }
         }
@@ -236,7 +234,7 @@ impl ParkedFetches {
         let mut followers = self.followers.lock();
         if let Some(follower) = followers.iter_mut().find(|it| it.replica == replica) {
             follower.sent = None;
-            if let Some(parked) = &mut follower.parked {
+            for parked in &mut follower.parked {
                 parked.mark_moved(self.partition);
             }
         }
@@ -261,11 +259,12 @@ impl ParkedFetches {
         let follower = followers
             .iter_mut()
             .find(|follower| follower.replica == replica);
-        let Some(parked) = follower.and_then(|follower| follower.parked.as_mut()) else {
-            return false;
-        };
-        parked.has_moved = false;
-        parked.fetch.fetch_offset == offset
+        let mut is_parked = false;
+        for parked in follower.into_iter().flat_map(|it| &mut it.parked) {
+            parked.has_moved = false;
+            is_parked |= parked.fetch.fetch_offset == offset;
+        }
+        is_parked
     }
 
     /// Returns whether `bounds` must be sent to the follower, and records them as sent. Unchanged
@@ -273,14 +272,7 @@ impl ParkedFetches {
     pub(crate) fn should_send(&self, replica: BrokerId, bounds: (Offset, Offset)) -> bool {
         let now = Instant::now();
         let mut followers = self.followers.lock();
-        let Some(follower) = followers
-            .iter_mut()
-            .find(|follower| follower.replica == replica)
-        else {
-            let last_sent = Some((bounds, now));
-            add_follower(&mut followers, replica, last_sent, None);
-            return true;
-        };
+        let follower = state_of(&mut followers, replica);
         let recently_sent = follower.sent.is_some_and(|(sent, sent_at)| {
             sent == bounds && now.duration_since(sent_at) < RESEND_BOUNDS_AFTER
         });
@@ -291,20 +283,22 @@ impl ParkedFetches {
     }
 }
 
-/// Adds a follower without spare capacity, because a broker has thousands of these lists.
-fn add_follower(
-    followers: &mut Vec<FollowerState>,
-    replica: BrokerId,
-    last_sent: Option<SentBounds>,
-    parked: Option<ParkedFetch>,
-) {
-    followers.reserve_exact(1);
-    followers.push(FollowerState {
-        replica,
-        sent: last_sent,
-        log_start: parked.as_ref().map(|parked| parked.fetch.log_start),
-        parked,
-    });
+/// Returns a follower's state. It is added without spare capacity, because a broker has thousands of these lists.
+fn state_of(followers: &mut Vec<FollowerState>, replica: BrokerId) -> &mut FollowerState {
+    let index = followers
+        .iter()
+        .position(|it| it.replica == replica)
+        .unwrap_or_else(|| {
+            followers.reserve_exact(1);
+            followers.push(FollowerState {
+                replica,
+                sent: None,
+                log_start: None,
+                parked: Vec::new(),
+            });
+            followers.len() - 1
+        });
+    &mut followers[index]
 }
 
 #[cfg(test)]
@@ -375,12 +369,16 @@ mod tests {
 
         followers.park(fetch(5, 5), true, Arc::clone(&new));
         followers.park(fetch(5, 4), true, Arc::clone(&old));
+        followers.wake_ahead_of(&fetch(5, 4));
         assert_eq!(
             new.take().needs_owner,
             [PARTITION],
             "the owner must see the newer position again"
         );
         assert!(!followers.park_again(&fetch(5, 5), &new));
+        old.take();
+        old.close();
+        followers.park(fetch(5, 5), true, Arc::clone(&new));
         followers.wake_all();
         assert_eq!(new.take().needs_owner, [PARTITION]);
         assert!(old.take().needs_owner.is_empty());

@@ -327,6 +327,7 @@ async fn divergence_is_detected_before_the_first_record_of_an_epoch() {
     };
     let (reply, receiver) = oneshot::channel();
     let request = FollowerRequest {
+        sends_ahead: false,
         fetch,
         waiter: Arc::default(),
         reply,

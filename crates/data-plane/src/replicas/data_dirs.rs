@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
 use tokio::sync::{Notify, watch};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use trimaran_commit_log::{FLUSH_THREADS_DEFAULT, Flusher, LogDir, LogDirError};
 use trimaran_types::{DirectoryId, Offset, TopicPartition};
 
@@ -22,6 +25,8 @@ pub struct DataDir {
     /// The high watermarks last written to the checkpoint.
     pub(super) checkpointed: Mutex<BTreeMap<TopicPartition, Offset>>,
     owner_threads: OwnerThreads,
+    /// The last empty task that was given to `owner_threads`, with its start.
+    thread_probe: Mutex<Option<(Instant, JoinHandle<()>)>>,
 }
 
 /// The threads on which the partition owners of one log directory run, if the broker has several directories.
@@ -64,6 +69,19 @@ impl DataDir {
     /// run on its threads.
     pub(super) fn enter_owner_threads(&self) -> Option<EnterGuard<'_>> {
         self.owner_threads.0.as_ref().map(Runtime::enter)
+    }
+
+    /// Returns for how long this directory's threads have been unable to run the task of an earlier call.
+    pub(super) fn probe_threads(&self) -> Duration {
+        let Some(runtime) = &self.owner_threads.0 else {
+            return Duration::ZERO;
+        };
+        let mut probe = self.thread_probe.lock();
+        probe.take_if(|(_, task)| task.is_finished());
+        probe
+            .get_or_insert_with(|| (Instant::now(), runtime.spawn(async {})))
+            .0
+            .elapsed()
     }
 
     /// Returns the underlying log directory.
@@ -140,6 +158,7 @@ impl DataDirs {
                 dir,
                 checkpointed: Mutex::new(BTreeMap::new()),
                 owner_threads: OwnerThreads::start(has_siblings)?,
+                thread_probe: Mutex::default(),
             })
         };
         let all = dirs

@@ -14,6 +14,7 @@ use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_replication::leader::FetchDecision;
+use trimaran_types::Offset;
 use trimaran_types::limits::LONG_POLL_MS_MAX;
 use trimaran_types::replica::{
     FetchPartition, FetchPartitionResult, IncrementalFetchRequest, ReplicaFetchRequest,
@@ -26,10 +27,16 @@ use super::fetch::{
     CheckedResult, PendingRead, ResponseBudget, checked_result, error_result, follower_fetch,
     rotate_from,
 };
+use super::send_window::SendWindow;
+use crate::partition::last_batch;
 use crate::partition::{
     Event, FetchReply, FetchWaiter, FollowerRequest, PartitionHandle, RESEND_BOUNDS_AFTER,
 };
 use crate::scheduling::run_queued_tasks;
+
+mod pipelined;
+
+pub use pipelined::PipelinedSession;
 
 /// How long a response waits for one partition's owner.
 const OWNER_REPLY_TIMEOUT: Duration = Duration::from_millis(5);
@@ -57,6 +64,14 @@ pub struct FollowerSession {
     resend_all_at: Option<Instant>,
     /// Whether the follower has another request waiting.
     is_interrupted: bool,
+    /// The unacknowledged records, or `None` if requests and responses alternate.
+    window: Option<SendWindow>,
+}
+
+impl Drop for FollowerSession {
+    fn drop(&mut self) {
+        self.waiter.close();
+    }
 }
 
 /// An outstanding query to a partition's owner.
@@ -67,6 +82,8 @@ struct OwnerQuery {
     reply: oneshot::Receiver<FetchReply>,
     /// The time at which the fetch response stops waiting for `reply`.
     deadline: Instant,
+    /// Whether the partition has changed since the query was sent.
+    is_superseded: bool,
 }
 
 /// Ends a follower's long poll early.
@@ -94,6 +111,7 @@ impl Default for FollowerSession {
             unsynced: BTreeSet::new(),
             resend_all_at: Some(Instant::now() + RESEND_BOUNDS_AFTER),
             is_interrupted: false,
+            window: None,
         }
     }
 }
@@ -145,22 +163,32 @@ impl FollowerSession {
             } else {
                 self.unsynced.remove(&id);
             }
+            if let Some(window) = &mut self.window {
+                window.acknowledge(id, position.fetch_offset);
+            }
             self.positions.insert(id, position);
             self.mark_due(id);
         }
         for id in request.removed {
-            self.positions.remove(&id);
-            self.overdue.remove(&id);
-            self.reads.remove(&id);
-            for ids in [&mut self.due, &mut self.moved, &mut self.unsynced] {
-                ids.remove(&id);
-            }
+            self.remove(id);
         }
         let follower = Some((request.replica_id, request.broker_epoch));
         if std::mem::replace(&mut self.follower, follower) != follower {
             self.due.extend(self.positions.keys());
             self.overdue.clear();
             self.reads.clear();
+        }
+    }
+
+    fn remove(&mut self, id: TopicIdPartition) {
+        self.positions.remove(&id);
+        self.overdue.remove(&id);
+        self.reads.remove(&id);
+        for ids in [&mut self.due, &mut self.moved, &mut self.unsynced] {
+            ids.remove(&id);
+        }
+        if let Some(window) = &mut self.window {
+            window.remove(id);
         }
     }
 
@@ -175,11 +203,51 @@ impl FollowerSession {
         updated.into_iter().for_each(|id| self.mark_due(id));
     }
 
-    /// Schedules a new query, and discards outstanding replies and reads, which may be stale.
+    /// Schedules a new query. In an alternating session, outstanding replies and reads may be for another
+    /// offset. In a pipelined one they stay valid, and discarding them would starve a busy partition.
     fn mark_due(&mut self, id: TopicIdPartition) {
         self.due.insert(id);
-        self.overdue.remove(&id);
-        self.reads.remove(&id);
+        if self.window.is_none() {
+            self.overdue.remove(&id);
+            self.reads.remove(&id);
+        } else if let Some(query) = self.overdue.get_mut(&id) {
+            query.is_superseded = true;
+        }
+    }
+
+    fn sent_end(&self, id: TopicIdPartition) -> Option<Offset> {
+        self.window.as_ref()?.sent_end(id)
+    }
+
+    fn may_send_ahead(&self, id: TopicIdPartition) -> bool {
+        self.window.as_ref().is_some_and(|it| it.is_open(id))
+    }
+
+    /// Returns the next offset to send, or `None` if the partition waits for an acknowledgement or a read.
+    ///
+    /// Only an ISR member gets records ahead. Any other replica may miss a purge, which the owner can
+    /// detect only from a position that the replica has reached (ADR 0030).
+    fn next_offset(&self, id: TopicIdPartition, is_in_isr: bool) -> Option<Offset> {
+        if self.reads.contains_key(&id) {
+            return None;
+        }
+        match self.sent_end(id) {
+            Some(end) => (is_in_isr && self.may_send_ahead(id)).then_some(end),
+            None => Some(self.positions.get(&id)?.fetch_offset),
+        }
+    }
+
+    /// Adds a result to the window. Its acknowledgement will make the partition due again, so it stays
+    /// due only if the result ends before `log_end`, or that is unknown.
+    fn record_sent(&mut self, result: &FetchPartitionResult, log_end: Option<Offset>) {
+        if let Some(window) = &mut self.window
+            && let Some(last) = last_batch(&result.records)
+        {
+            window.on_sent(result.partition, last.next_offset(), result.records.len());
+            if log_end.is_some_and(|before| last.next_offset() >= before) {
+                self.due.remove(&result.partition);
+            }
+        }
     }
 
     /// Records that the owner has no records and will wake the session when it has.
@@ -201,22 +269,16 @@ impl Replicas {
         let follower = (request.replica_id, request.broker_epoch);
         let (first, bytes_max) = (request.first_partition, request.bytes_max);
         let serves_consumers = request.serves_consumers;
-        // A stream's first request does not prove that responses reach the follower.
-        if session.follower.is_some() {
-            let reads = &self.context.follower_reads;
-            reads.record_follower(request.replica_id, wait);
-        }
+        self.record_request(session, request.replica_id, wait);
         session.apply_request(request);
         loop {
             session.apply_updates();
             let mut results = self.query_owners(session, follower, first, bytes_max).await;
             if serves_consumers && results.is_empty() {
-                let moved = std::mem::take(&mut session.moved);
-                let moved = moved.iter().filter_map(|id| session.positions.get(id));
-                results.extend(moved.filter_map(|it| self.new_bounds(follower.0, it)));
+                results = self.take_new_bounds(session, follower.0);
             }
             if !results.is_empty() || session.is_interrupted || Instant::now() >= deadline {
-                return self.build_response(session, follower.0, results);
+                return self.build_response(session, follower.0, results, true);
             }
             // An overdue reply does not wake the waiter, so poll for it.
             let until = match session.overdue.is_empty() {
@@ -225,10 +287,33 @@ impl Replicas {
             };
             let woken = tokio::time::timeout_at(until, session.waiter.woken()).await;
             if woken.is_err() && until == deadline {
-                return self.build_response(session, follower.0, Vec::new());
+                return self.build_response(session, follower.0, Vec::new(), true);
             }
             // Yield so that partitions that are about to append can join this response.
             tokio::task::yield_now().await;
+        }
+    }
+
+    fn take_new_bounds(
+        &self,
+        session: &mut FollowerSession,
+        replica: BrokerId,
+    ) -> Vec<FetchPartitionResult> {
+        let moved = std::mem::take(&mut session.moved);
+        let moved = moved.iter().filter_map(|id| session.positions.get(id));
+        moved
+            .filter_map(|it| self.new_bounds(replica, it, false))
+            .collect()
+    }
+
+    /// Records that a follower's request has arrived.
+    fn record_request(&self, session: &FollowerSession, replica: BrokerId, wait: Duration) {
+        // A stream's first request does not prove that responses reach the follower.
+        if session.follower.is_some() {
+            self.context.follower_reads.record_follower(replica, wait);
+            self.shared
+                .stragglers
+                .record_contact(replica, self.shared.clock.now());
         }
     }
 
@@ -263,13 +348,23 @@ impl Replicas {
                 session.overdue.insert(id, query);
                 continue;
             };
-            let Ok(reply) = received else {
+            let Ok(mut reply) = received else {
                 results.push(error_result(id, KafkaError::NotLeaderOrFollower, None));
                 continue;
             };
-            if matches!(reply.decision, FetchDecision::Read { from, before } if from == before) {
-                session.mark_parked(id);
-                continue;
+            if query.is_superseded {
+                session.waiter.wake(id);
+            }
+            let mut log_end = None;
+            if let FetchDecision::Read { from, before } = &mut reply.decision {
+                let Some(next) = session
+                    .next_offset(id, reply.is_in_isr)
+                    .filter(|next| *next < *before)
+                else {
+                    session.mark_parked(id);
+                    continue;
+                };
+                (*from, log_end) = (next, Some(*before));
             }
             let handle = query.handle;
             let log_dir = handle.directory_id();
@@ -281,7 +376,8 @@ impl Replicas {
             let mut checked =
                 checked_result(handle.clone(), epoch, reply, budget.next_limit(), may_wait).boxed();
             if let Some(checked) = checked.as_mut().now_or_never() {
-                results.extend(self.finish_result(&handle, checked, &mut budget));
+                let result = self.finish_result(&handle, checked, &mut budget);
+                results.extend(result.inspect(|it| session.record_sent(it, log_end)));
                 continue;
             }
             session.due.remove(&id);
@@ -307,6 +403,9 @@ impl Replicas {
             due.insert(*id);
             false
         });
+        for result in results {
+            session.record_sent(result, None);
+        }
     }
 
     /// Charges a result to the budget, and reports any corruption that it found.
@@ -342,7 +441,13 @@ impl Replicas {
         };
         let (replica, broker_epoch) = follower;
         let fetch = follower_fetch(replica, broker_epoch, requested);
-        if handle.parked_fetches().park_again(&fetch, &session.waiter) {
+        // The owner takes an empty log for the start of a copy, which a repeat would move past a purge.
+        let is_copy_under_way = fetch.last_fetched_epoch.is_none()
+            && (session.sent_end(id).is_some() || session.reads.contains_key(&id));
+        if is_copy_under_way
+            || (session.window.is_none()
+                && handle.parked_fetches().park_again(&fetch, &session.waiter))
+        {
             session.mark_parked(id);
             return None;
         }
@@ -350,6 +455,7 @@ impl Replicas {
         let event = Event::FollowerFetch(Box::new(FollowerRequest {
             fetch,
             waiter: Arc::clone(&session.waiter),
+            sends_ahead: session.may_send_ahead(id),
             reply: sender,
         }));
         if !handle.send(event).await {
@@ -360,6 +466,7 @@ impl Replicas {
             epoch: fetch.leader_epoch,
             reply,
             deadline: Instant::now() + OWNER_REPLY_TIMEOUT,
+            is_superseded: false,
         }))
     }
 
@@ -370,6 +477,7 @@ impl Replicas {
         session: &mut FollowerSession,
         replica: BrokerId,
         mut partitions: Vec<FetchPartitionResult>,
+        prompts_unsynced: bool,
     ) -> ReplicaFetchResponse {
         session.apply_updates();
         session.is_interrupted = false;
@@ -385,14 +493,18 @@ impl Replicas {
             }
         }
         let mut moved = std::mem::take(&mut session.moved);
-        moved.extend(&session.unsynced);
+        if prompts_unsynced {
+            moved.extend(&session.unsynced);
+        }
         if session.resend_all_at.is_some_and(|at| at <= Instant::now()) {
             session.resend_all_at = None;
             moved.extend(session.positions.keys());
         }
         let rest = moved.iter().filter(|id| !included.contains(id));
         let rest = rest.filter_map(|id| session.positions.get(id));
-        partitions.extend(rest.filter_map(|requested| self.new_bounds(replica, requested)));
+        partitions.extend(
+            rest.filter_map(|requested| self.new_bounds(replica, requested, prompts_unsynced)),
+        );
         ReplicaFetchResponse { partitions }
     }
 
@@ -402,6 +514,7 @@ impl Replicas {
         &self,
         replica: BrokerId,
         requested: &FetchPartition,
+        prompts_unsynced: bool,
     ) -> Option<FetchPartitionResult> {
         let handle = self.table.get(requested.partition)?;
         let parked = handle.parked_fetches();
@@ -414,8 +527,9 @@ impl Replicas {
         }
         // An empty result prompts a follower with unflushed records to report its new flushed end
         // offset.
-        let may_have_synced =
-            status.acks_require_sync && requested.flushed_end < requested.fetch_offset;
+        let may_have_synced = prompts_unsynced
+            && status.acks_require_sync
+            && requested.flushed_end < requested.fetch_offset;
         let bounds = (status.high_watermark, status.log_start);
         (parked.should_send(replica, bounds) || may_have_synced).then(|| FetchPartitionResult {
             partition: requested.partition,

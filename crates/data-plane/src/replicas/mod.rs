@@ -22,9 +22,11 @@ mod open_all;
 mod overview;
 mod read_delegation;
 mod report;
+mod send_window;
 mod shutdown;
 mod space_watch;
 mod startup_scan;
+mod straggler_watch;
 mod table;
 mod timestamp_search;
 
@@ -43,10 +45,11 @@ pub use client::{MarkerWriter, ReplicaState, marker_in};
 pub use create::CreateError;
 pub(crate) use damage::CorruptionOutcome;
 pub use data_dirs::{DataDir, DataDirs};
-pub use follower_session::{FetchInterrupt, FollowerSession};
+pub use follower_session::{FetchInterrupt, FollowerSession, PipelinedSession};
 pub use open_all::{OpenAllError, OpenProgress, OpenReport};
 pub use overview::{DataDirStatus, LogDirContent, ReplicaInDir};
 pub use report::DamageReport;
+pub use straggler_watch::SlowDir;
 pub use table::ReplicaTable;
 
 /// The replicas of this broker and their shared state.

@@ -17,6 +17,7 @@ mod quorum;
 mod read_delegation_test;
 mod scrub_test;
 mod startup_deletion_test;
+mod streams_test;
 
 use std::time::{Duration, Instant};
 

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use trimaran_metadata::MetadataImage;
+use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::heartbeat::{DamagedReplica, PeerReachability};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
 use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
@@ -33,6 +34,8 @@ pub struct DamageReport {
     pub written: BTreeMap<TopicId, Vec<PartitionIndex>>,
     /// The other brokers that this one can and cannot reach.
     pub peers: PeerReachability,
+    /// The leaders that are slow or silent.
+    pub stragglers: StragglingLeaders,
     /// Whether `damaged` or `restored` was truncated. If so, a fenced broker must not request
     /// unfencing.
     pub has_more: bool,
@@ -109,6 +112,7 @@ impl Replicas {
             lacking_space: self.reports.lacking_space.lock().clone(),
             written: previous.written.clone(),
             peers: previous.peers.clone(),
+            stragglers: previous.stragglers.clone(),
         }
     }
 
@@ -149,6 +153,16 @@ impl Replicas {
             }
             Arc::make_mut(report).peers = peers;
             true
+        });
+    }
+
+    pub(super) fn report_stragglers(&self, stragglers: StragglingLeaders) {
+        self.reports.current.send_if_modified(|report| {
+            let differs = report.stragglers != stragglers;
+            if differs {
+                Arc::make_mut(report).stragglers = stragglers;
+            }
+            differs
         });
     }
 

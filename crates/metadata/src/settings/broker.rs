@@ -135,6 +135,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "replica.lag.bytes.max",
     "replica.lag.time.max.ms",
     "replica.selector.class",
+    "replica.straggler.detection.enable",
     "request.timeout.ms",
     "rest.compat",
     "transaction.max.timeout.ms",

@@ -134,6 +134,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("replica.lag.bytes.max", "How many bytes an in-sync replica may lag before appends wait for it."),
     ("replica.lag.time.max.ms", "How long a replica may lag before it is removed from the ISR."),
     ("replica.selector.class", "With Kafka's RackAwareReplicaSelector, consumers read from a replica in their client.rack."),
+    ("replica.straggler.detection.enable", "Whether slow and silent replicas leave the ISR within seconds."),
     ("request.timeout.ms", "Maximum time that a produce or admin request waits."),
     ("rest.compat", "The REST proxy implementation that the v2 API is compatible with."),
     ("transaction.max.timeout.ms", "Maximum transaction.timeout.ms that a producer may request."),

@@ -26,7 +26,7 @@ pub enum ValueType {
 const READ_ONLY: &[(ValueType, &[&str])] = &[
     (ValueType::Boolean, &[
         "allow.everyone.if.no.acl.found", "allow_insecure", "auto.create.topics.enable", "delete.topic.enable",
-        "fetch.zero.copy.enable", "log.cleaner.enable", "ssl.allow.plaintext",
+        "fetch.zero.copy.enable", "log.cleaner.enable", "replica.straggler.detection.enable", "ssl.allow.plaintext",
     ]),
     (ValueType::Short, &["offsets.topic.replication.factor", "transaction.state.log.replication.factor"]),
     (ValueType::Int, &[

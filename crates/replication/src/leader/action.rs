@@ -44,4 +44,6 @@ pub enum Action {
     /// Propose a new ISR to the controllers, and pass the result to
     /// [`Leader::on_isr_response`](super::Leader::on_isr_response).
     ProposeIsr(IsrProposal),
+    /// Report a replica that delays the partition. If it is the leader, ask the controllers for a handover.
+    ReportStraggler(super::Straggler),
 }

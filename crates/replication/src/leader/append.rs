@@ -50,6 +50,7 @@ impl Leader {
         self.mark_caught_up_members(now);
         if on_append.end > self.positions.log_end {
             self.positions.log_end = on_append.end;
+            self.pace.on_append(now);
             let bytes_max = self.settings.lag_bytes_max;
             self.backlog
                 .record_append(on_append.end, on_append.bytes, bytes_max);

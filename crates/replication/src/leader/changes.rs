@@ -70,6 +70,9 @@ impl Leader {
         actions: &mut Vec<Action>,
     ) {
         for (id, follower) in self.followers.iter_mut() {
+            if peers.get(id) != self.peers.get(id) {
+                self.pace.forget(*id);
+            }
             let registered = peers.get(id).map(|peer| peer.broker_epoch);
             if follower.broker_epoch().is_some() && follower.broker_epoch() < registered {
                 *follower = FollowerProgress::unknown(follower.last_caught_up());

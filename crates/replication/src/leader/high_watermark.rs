@@ -15,6 +15,7 @@ impl Leader {
     /// Advances the high watermark as far as the replicas allow, and acknowledges the appends below
     /// it.
     pub(super) fn advance_high_watermark(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
+        self.observe_pace(now);
         // Strict minimum ISR: below the minimum, too few replicas hold a record for it to be
         // durable, so it must be neither acknowledged nor exposed to consumers.
         if self.is_under_min_isr() {
@@ -61,6 +62,7 @@ impl Leader {
         follower: &FollowerProgress,
     ) -> bool {
         !self.is_in_maximal_isr(id)
+            && !self.is_excluded(now, id)
             && self.is_isr_eligible(id, follower)
             && follower.is_caught_up(now, &self.settings, self.positions.log_end)
     }

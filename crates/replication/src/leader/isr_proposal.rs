@@ -69,7 +69,7 @@ impl Leader {
         let has_log_start = follower.log_start() >= Some(self.positions.log_start);
         let may_join =
             self.is_isr_eligible(replica, follower) && self.removing_replicas_have_fetched();
-        if reached && has_log_start && may_join {
+        if reached && has_log_start && may_join && !self.is_excluded(now, replica) {
             let mut members = self.committed.isr.clone();
             members.push(replica);
             self.propose(&members, IsrChange::Expand(replica), actions);
@@ -103,7 +103,7 @@ impl Leader {
         })
     }
 
-    /// Proposes to remove the followers that are not caught up.
+    /// Proposes to remove the followers that are not caught up, or else the stragglers.
     pub(super) fn propose_shrink(&mut self, now: MonotonicTime, actions: &mut Vec<Action>) {
         if !self.may_propose(now) {
             return;
@@ -113,8 +113,17 @@ impl Leader {
                 !follower.is_caught_up(now, &self.settings, self.positions.log_end)
             })
         };
+        // Stragglers leave separately, because they may be needed once the others have left.
+        let has_lagging = self.committed.isr.iter().any(lags);
+        let leaves = |id: &BrokerId| {
+            if has_lagging {
+                lags(id)
+            } else {
+                self.is_excluded(now, *id)
+            }
+        };
         let (leaving, staying): (Vec<_>, Vec<_>) =
-            self.committed.isr.iter().copied().partition(lags);
+            self.committed.isr.iter().copied().partition(leaves);
         if !leaving.is_empty() {
             self.propose(&staying, IsrChange::Shrink(leaving), actions);
         }

@@ -6,6 +6,7 @@ mod isr_test;
 mod log_start_test;
 mod purge_model_test;
 mod purge_test;
+mod stragglers_test;
 
 use trimaran_types::{
     BrokerEpoch, BrokerId, KafkaError, LeaderEpoch, MonotonicTime, Offset, PartitionEpoch,

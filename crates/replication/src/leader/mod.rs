@@ -37,6 +37,7 @@ mod log_start;
 mod progress;
 mod purges;
 mod settings;
+mod stragglers;
 mod suspended;
 mod tick;
 mod validate;
@@ -50,6 +51,7 @@ pub use fetch_messages::{FetchDecision, FollowerFetch};
 pub use isr_proposal::{IsrChange, IsrProposal, ProposedMember};
 pub use isr_response::IsrResponse;
 pub use settings::LeaderSettings;
+pub use stragglers::Straggler;
 pub use suspended::Suspended;
 
 use self::backlog::Backlog;
@@ -77,6 +79,7 @@ pub struct Leader {
     synced_above: Offset,
     followers: Followers,
     purges: Purges,
+    pace: stragglers::Pace,
     /// The bytes appended in this leader epoch.
     backlog: Backlog,
     waiters: Waiters,
@@ -149,6 +152,7 @@ impl Leader {
             synced_above: high_watermark,
             followers,
             purges: Purges::default(),
+            pace: stragglers::Pace::default(),
             backlog: Backlog::new(positions.log_end),
             waiters,
             proposals_resume_at: now,

@@ -15,6 +15,7 @@ impl Leader {
         } else {
             KafkaError::RequestTimedOut
         };
+        self.judge_pace(now, actions);
         self.waiters.reject_expired(now, error, actions);
         self.propose_shrink(now, actions);
         self.advance_high_watermark(now, actions);
@@ -28,11 +29,17 @@ impl Leader {
                 follower.effective_end(self.settings.durability) != Some(self.positions.log_end);
             let deadline = || self.lag_deadline(follower);
             let in_isr = self.committed.isr.contains(id);
+            if in_isr && self.isr_state == IsrState::Committed && self.is_excluded(now, *id) {
+                return Some(self.proposals_resume_at);
+            }
             if is_lagging && in_isr && self.isr_state == IsrState::Committed {
                 return Some(deadline().max(self.proposals_resume_at));
             }
             (is_lagging && !in_isr && self.is_joining_isr(now, *id, follower)).then(deadline)
         });
-        lag_deadlines.chain(self.waiters.earliest_deadline()).min()
+        lag_deadlines
+            .chain(self.waiters.earliest_deadline())
+            .chain(self.pace_deadline())
+            .min()
     }
 }

@@ -213,6 +213,7 @@ impl Cluster {
         };
         let mut actions = Vec::new();
         leader.on_append(now, appended, &mut actions);
+        leader.sample_pace(0);
         let epoch = leader.leader_epoch();
         node.write((epoch, value));
         self.waiting.insert(WaiterId(value), value);

@@ -5,10 +5,12 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 use trimaran_api::paths;
+use trimaran_types::{BrokerId, PartitionIndex};
 
 use super::wait_for;
 use crate::cluster::{Cluster, Node};
@@ -118,6 +120,59 @@ impl Probe {
             Ok(())
         })
         .await
+    }
+
+    /// Writes steadily until `straggler` has left the ISR of every partition that can do without it. The limit depends on its role.
+    pub(crate) async fn expect_bypass(
+        self: &Rc<Self>,
+        straggler: &Node,
+        follower_limit: Duration,
+        leader_limit: Duration,
+    ) -> Result<(), Violation> {
+        let id = BrokerId(straggler.id);
+        let state_of = |partition: usize| {
+            let image = self.cluster.metadata.image();
+            let topic = image
+                .topics
+                .iter()
+                .find(|it| it.name.as_str() == PROBE_TOPIC)?;
+            topic
+                .partition(PartitionIndex(partition as u32))
+                .filter(|it| it.isr.len() > 2 && it.isr.contains(&id))
+                .cloned()
+        };
+        let waits = (0..PARTITIONS).map(async |partition| {
+            let before = state_of(partition);
+            let leads = before.is_some_and(|it| it.leader == Some(id) || it.replicas[0] == id);
+            wait_for(
+                "straggler-leaves",
+                if leads {
+                    leader_limit.max(follower_limit)
+                } else {
+                    follower_limit
+                },
+                async || {
+                    let Some(state) = state_of(partition) else {
+                        return Ok(());
+                    };
+                    if let Some(leader) = self
+                        .cluster
+                        .brokers
+                        .iter()
+                        .find(|it| Some(BrokerId(it.id)) == state.leader)
+                    {
+                        let (probe, leader) = (Rc::clone(self), Rc::clone(leader));
+                        spawn_local(async move { probe.write(&leader, partition).await });
+                    }
+                    Err(format!(
+                        "{} is still in {PROBE_TOPIC}-{partition}: {state:?}",
+                        straggler.name()
+                    ))
+                },
+            )
+            .await
+        });
+        try_join_all(waits).await.map(drop)
     }
 
     /// Waits until `/v1/health` reports a problem. A node must be down meanwhile.

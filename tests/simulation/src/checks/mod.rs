@@ -11,6 +11,7 @@
 //! | `P-CORRUPT repair` | A corrupt segment is replaced. |
 //! | `cluster-starts`, `cluster-recovers` | Without faults, all replicas get in sync and writes succeed. |
 //! | `writes-during-fault` | A fault of a minority stops writes only for a bounded time. |
+//! | `straggler-leaves` | A silent or very slow broker loses its leaderships and leaves the ISRs within seconds. |
 //! | `health-agrees` | `/v1/health` agrees with what the clients experience. |
 //! | `shutdown-ends`, `quorum-changes` | These operations end in a bounded time. |
 //! | `no-busy-loop`, `no-log-flood`, `no-leak`, `no-growth` | The nodes' use of resources is bounded. |

@@ -146,6 +146,28 @@ impl Settings {
         2 * drawn("metadata.log.entries.between.snapshots") + drawn("metadata.log.entries.kept")
     }
 
+    /// Returns the times in which a silent follower and a silent leader must have left the ISR.
+    pub(crate) fn silence_limits(&self) -> (Duration, Duration) {
+        let drawn = |key: &str| {
+            let setting = self.broker.iter().find(|(name, _)| name == key);
+            Duration::from_millis(
+                setting
+                    .and_then(|(_, value)| value.parse().ok())
+                    .expect("every seed draws this setting"),
+            )
+        };
+        let (heartbeat, poll) = (
+            drawn("broker.heartbeat.interval.ms"),
+            drawn("replica.fetch.wait.max.ms"),
+        );
+        let (second, step) = (
+            Duration::from_secs(1),
+            self.tick + self.network_latency_max + self.disk_latency_max,
+        );
+        let noticed = (poll + second).max(2 * heartbeat).max(2 * second);
+        (second + 50 * step, noticed + heartbeat + 20 * step)
+    }
+
     /// Returns the configuration file of a controller.
     pub(super) fn controller_file(&self, id: u32) -> String {
         let voter = |id| format!("{id}@controller-{id}:{CONTROLLER_PORT}");

@@ -18,11 +18,22 @@ const EXIT_DELAY_MAX: Duration = Duration::from_secs(2);
 /// The position in a batch from which the checksum covers it.
 const CHECKSUMMED_FROM: u64 = 21;
 
+/// The latency of a sick disk is random up to this, so some of its syncs are quick.
+const SICK_LATENCY_MAX: Duration = Duration::from_secs(20);
+/// The time in which a follower with such a disk must leave the ISR. A leader hands over first.
+const BYPASS_LIMIT: Duration = Duration::from_secs(30);
+
 impl Injector {
     pub(super) async fn slow_down_disk(&self, role: Role, mode: Mode) -> Outcome {
         let Some(target) = self.choose(role) else {
             return Ok(());
         };
+        if Self::affects_one_broker(&target.node, role, mode) {
+            target.node.slow_down_disk(SICK_LATENCY_MAX);
+            self.probe
+                .expect_bypass(&target.node, BYPASS_LIMIT, 2 * BYPASS_LIMIT)
+                .await?;
+        }
         let latency = Duration::from_millis(match mode {
             Mode::Storm => random::pick(&[200, 2_000, 15_000]),
             Mode::Lasting => random::pick(&[50, 300]),

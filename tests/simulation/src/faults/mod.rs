@@ -225,6 +225,11 @@ impl Injector {
         Ok(())
     }
 
+    /// Returns whether a fault of `node` is the only fault, and affects a broker.
+    fn affects_one_broker(node: &Node, role: Role, mode: Mode) -> bool {
+        mode == Mode::Lasting && role == Role::Any && node.is_broker()
+    }
+
     /// Waits for successful writes of the probe, and of the producers of both front ends.
     async fn expect_writes(&self) -> Outcome {
         let (check, since) = ("writes-during-fault", elapsed());

@@ -63,6 +63,12 @@ impl Injector {
             return Ok(());
         };
         target.node.machine.set_paused(true);
+        if Self::affects_one_broker(&target.node, role, mode) {
+            let (follower_limit, leader_limit) = self.cluster.settings.silence_limits();
+            self.probe
+                .expect_bypass(&target.node, follower_limit, leader_limit)
+                .await?;
+        }
         self.hold(FaultKind::Pause, target.node.name(), mode)
             .await?;
         target.node.machine.set_paused(false);

@@ -13,7 +13,7 @@ mod controller_memory;
 mod failover;
 mod fan_out;
 mod file_load;
-mod fixed_rate;
+
 mod groups;
 mod idle;
 mod kafka;
@@ -77,9 +77,7 @@ async fn run(options: &Options) -> Result<()> {
     if options.is_selected(Part::Kafka) {
         kafka::measure(options, &mut report).await?;
     }
-    if options.is_selected(Part::FixedRate) {
-        fixed_rate::measure(options, &mut report).await?;
-    }
+
     if options.is_selected(Part::FanOut) {
         fan_out::measure(options, &mut report).await?;
     }

@@ -25,8 +25,6 @@ pub(crate) enum Part {
     Produce,
     /// Kafka protocol batch throughput, compared with plain writes and reads of the same bytes.
     Kafka,
-    /// End-to-end latency and CPU cost at fixed rates, with a plot next to the JSON file.
-    FixedRate,
     /// One, three and eight consumers of the same records, with and without zero-copy reads.
     FanOut,
     /// Loading a file of small JSON lines with `trimaran produce`, and with kcat in each codec.
@@ -78,7 +76,7 @@ pub(crate) struct Options {
     /// Connect the consumers of the fan-out part through a veth pair; needs an empty network namespace
     #[arg(long, requires = "only")]
     pub(crate) veth: bool,
-    /// Broker setting for the produce, fixed-rate and sustained parts; may be repeated
+    /// Broker setting for the produce and sustained parts; may be repeated
     #[arg(long = "broker", value_name = "KEY=VALUE", value_parser = parse_setting)]
     pub(crate) broker_settings: Vec<(String, String)>,
     /// Duration of each half of the sustained part, in seconds
@@ -136,15 +134,6 @@ impl Options {
             Some(only) => vec![only],
             None if self.quick => vec![10],
             None => vec![10, 1_000, 10_000],
-        }
-    }
-
-    /// Rates of the fixed-rate part, in records per second.
-    pub(crate) const fn fixed_rates(&self) -> &[u32] {
-        if self.quick {
-            &[200, 2_000]
-        } else {
-            &[200, 2_000, 10_000, 50_000]
         }
     }
 

@@ -1,6 +1,5 @@
-//! Serves a follower's fetch stream for the partitions that this broker leads. Requests and
-//! responses alternate. A fetch completes when there is something new to send or its wait time
-//! expires.
+//! Serves a follower's fetch stream for the partitions that this broker leads. It speaks the pipelined
+//! protocol, and the two alternating protocols of earlier releases.
 
 use std::convert::Infallible;
 use std::io;
@@ -13,7 +12,10 @@ use trimaran_api::paths;
 use trimaran_api::replica::fetch_stream::{
     INTERRUPT, PROTOCOL, decode_request, encode_response_header,
 };
+use trimaran_api::replica::fetch_stream::{PIPELINED_PROTOCOL, encode_streamed_header};
+use trimaran_api::replica::frame::split_frame;
 use trimaran_api::replica::{REPLICA_FETCH_PROTOCOL, ReplicaFetchResponse};
+use trimaran_data_plane::replicas::PipelinedSession;
 use trimaran_data_plane::replicas::{FetchInterrupt, FollowerSession, Replicas};
 
 use super::PeerServer;
@@ -38,7 +40,11 @@ pub(super) async fn open(
 ) -> PeerResult {
     let broker = server.broker()?;
     let (stream_permits, local) = (&server.streams, Arc::clone(&broker.partitions));
-    let accepted = if requests_upgrade(request.headers(), REPLICA_FETCH_PROTOCOL) {
+    let accepted = if requests_upgrade(request.headers(), PIPELINED_PROTOCOL) {
+        let serve =
+            |stream| async move { end_reason(serve_pipelined(stream, &local, &caller).await) };
+        accept(request, PIPELINED_PROTOCOL, stream_permits, serve)
+    } else if requests_upgrade(request.headers(), REPLICA_FETCH_PROTOCOL) {
         let serve = |stream| async move { end_reason(serve_legacy(stream, &local, &caller).await) };
         accept(request, REPLICA_FETCH_PROTOCOL, stream_permits, serve)
     } else {
@@ -54,7 +60,43 @@ fn end_reason(served: Result<Infallible, MessageError>) -> String {
     error.to_string()
 }
 
-/// Serves fetch requests until the stream ends.
+/// Sends records as they are appended, and applies the follower's requests, until the stream ends.
+async fn serve_pipelined(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    local: &Replicas,
+    caller: &CallingBroker,
+) -> Result<Infallible, MessageError> {
+    let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
+    let mut session = PipelinedSession::default();
+    loop {
+        reserve_input(&mut input, INPUT_BYTES);
+        let mut next = tokio::select! {
+            biased;
+            frame = read_frame(&mut stream, &mut input, REQUEST_BYTES_MAX) => Some(frame?),
+            () = session.changed() => None,
+        };
+        while let Some(frame) = next {
+            let request = decode_request(frame, session.partitions())?;
+            caller
+                .require(request.replica_id, paths::REPLICA_FETCH)
+                .map_err(MessageError::Denied)?;
+            session.apply(local, request);
+            next = split_frame(&mut input, REQUEST_BYTES_MAX)?;
+        }
+        if let Some(streamed) = session.next_response(local).await {
+            output.clear();
+            encode_streamed_header(&streamed, &mut output);
+            let records = streamed
+                .response
+                .partitions
+                .iter()
+                .map(|it| &it.records[..]);
+            write_buffers(&mut stream, std::iter::once(&output[..]).chain(records)).await?;
+        }
+    }
+}
+
+/// Serves one fetch request at a time until the stream ends.
 async fn serve(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     local: &Replicas,

@@ -35,7 +35,7 @@ use self::error::{PeerResult, nothing_written};
 
 /// Maximum number of concurrent streams from other brokers. Each broker opens one for appends and
 /// one for fetches.
-const STREAMS_MAX: usize = 1_024;
+const STREAMS_MAX: usize = 4_096;
 /// Upper limit on the timeout that a caller may request.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 

@@ -267,7 +267,11 @@ async fn tls_leader_and_follower() -> (Leader, PeerClient) {
 #[tokio::test]
 async fn fetch_in_another_brokers_name_ends_the_stream() {
     let (leader, peers) = tls_leader_and_follower().await;
-    for protocol in [fetch_stream::PROTOCOL, REPLICA_FETCH_PROTOCOL] {
+    for protocol in [
+        fetch_stream::PIPELINED_PROTOCOL,
+        fetch_stream::PROTOCOL,
+        REPLICA_FETCH_PROTOCOL,
+    ] {
         let path = paths::REPLICA_FETCH;
         let opening = peers.open_stream(BrokerId(1), &leader.address, path, protocol);
         let (mut stream, mut input) = (opening.await.unwrap(), BytesMut::new());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_data_plane::failures::{Failure, FailureKind, FailureSubject};
+use trimaran_data_plane::replicas::SlowDir;
 use trimaran_data_plane::replicas::{DataDirStatus, Replicas};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::TopicIdPartition;
@@ -15,6 +16,8 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     let context = replicas.context();
     let mut problems = of_failures(&context.current_image(), context.failures.current());
     problems.extend(replicas.dir_statuses().iter().filter_map(of_directory));
+    problems.extend(replicas.slow_dirs().iter().map(of_slow_directory));
+    problems.extend(of_stragglers(replicas));
     problems.extend(of_offline_replicas(replicas));
     problems.extend(of_set_aside_logs(replicas));
     problems
@@ -42,6 +45,56 @@ fn of_directory(dir: &DataDirStatus) -> Option<Problem> {
         remedy: remedy.to_owned(),
         partitions: dir.lacking_space + dir.unopened,
     })
+}
+
+fn of_slow_directory(dir: &SlowDir) -> Problem {
+    Problem {
+        kind: kinds::STRAGGLER.to_owned(),
+        severity: Severity::Degraded,
+        summary: format!("the log directory {} is slow", dir.path.display()),
+        cause: format!(
+            "its syncs or writes take {} ms, and {} of its replicas are out of sync",
+            dir.delay.as_millis(),
+            dir.out_of_sync
+        ),
+        remedy: "check the disk and its throughput limits; the replicas return by themselves"
+            .to_owned(),
+        partitions: dir.out_of_sync,
+    }
+}
+
+/// One problem for each broker that delays partitions which this broker leads.
+fn of_stragglers(replicas: &Replicas) -> impl Iterator<Item = Problem> {
+    let image = replicas.context().current_image();
+    let mut by_broker = BTreeMap::<_, Vec<String>>::new();
+    for report in replicas.stragglers() {
+        let (id, straggler) = (report.partition, report.straggler);
+        let name = image
+            .topics
+            .get(id.topic_id)
+            .map(|it| format!("{}-{}", it.name, id.partition));
+        by_broker
+            .entry((straggler.replica, straggler.is_silent))
+            .or_default()
+            .extend(name);
+    }
+    by_broker
+        .into_iter()
+        .map(|((broker, is_silent), names)| Problem {
+            kind: kinds::STRAGGLER.to_owned(),
+            severity: Severity::Degraded,
+            summary: format!("broker {broker} has delayed the writes to {}", list(&names)),
+            cause: if is_silent {
+                "it stopped responding"
+            } else {
+                "it is far slower than the other replicas"
+            }
+            .to_owned(),
+            remedy: format!(
+                "check the disks and the network of broker {broker}; it returns by itself"
+            ),
+            partitions: names.len(),
+        })
 }
 
 fn of_offline_replicas(replicas: &Replicas) -> Option<Problem> {

@@ -17,6 +17,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use trimaran_runtime::{Condvar, Thread, catch_panic, spawn_thread};
@@ -138,6 +139,11 @@ impl Flusher {
         self.inner.monitor.set(Box::new(observer));
     }
 
+    /// Returns the average duration of the last few syncs, or that of a running one if it is longer.
+    pub fn recent_sync_time(&self) -> Duration {
+        self.inner.monitor.recent_sync_time()
+    }
+
     /// Returns the number of queued and running requests.
     pub fn pending_requests(&self) -> usize {
         self.inner.queue.lock().pending_requests()
@@ -230,6 +236,7 @@ impl Inner {
         drop(queue);
         let (key, requests) = (job.key, job.requests);
         let timer = SyncTimer::start(&job.target, requests.len());
+        self.monitor.record_start(&timer);
         let result = self.sync(job.target);
         self.monitor.record(&timer);
         let mut queue = self.queue.lock();

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
 use super::SyncTarget;
 
 /// A sync that takes this long is logged, because producers or consumers will have noticed it.
@@ -29,7 +31,22 @@ type Observer = Box<dyn Fn(SyncEvent) + Send + Sync>;
 
 /// Reports finished syncs to an observer.
 #[derive(Default)]
-pub(super) struct SyncMonitor(OnceLock<Observer>);
+pub(super) struct SyncMonitor {
+    observer: OnceLock<Observer>,
+    recent: Mutex<RecentSyncs>,
+}
+
+/// Finished syncs say nothing about the disk after this long.
+const AVERAGE_LIFETIME: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+struct RecentSyncs {
+    /// The start of each running sync.
+    running: Vec<Instant>,
+    /// A moving average of the finished syncs.
+    average: Duration,
+    last_finished: Option<Instant>,
+}
 
 /// Times a running sync.
 pub(super) struct SyncTimer {
@@ -60,9 +77,27 @@ impl SyncTimer {
 impl SyncMonitor {
     /// Sets the observer. Only the first call takes effect.
     pub(super) fn set(&self, observer: Observer) {
-        if self.0.set(observer).is_err() {
+        if self.observer.set(observer).is_err() {
             tracing::error!("a sync observer is already set; ignoring the new one");
         }
+    }
+
+    pub(super) fn record_start(&self, timer: &SyncTimer) {
+        self.recent.lock().running.push(timer.started_at);
+    }
+
+    pub(super) fn recent_sync_time(&self) -> Duration {
+        let recent = self.recent.lock();
+        let is_fresh = recent
+            .last_finished
+            .is_some_and(|at| at.elapsed() < AVERAGE_LIFETIME);
+        recent
+            .running
+            .iter()
+            .map(Instant::elapsed)
+            .chain(is_fresh.then_some(recent.average))
+            .max()
+            .unwrap_or_default()
     }
 
     /// Reports a finished sync, and logs a warning if it was slow.
@@ -72,6 +107,13 @@ impl SyncMonitor {
             timer.waiting_requests,
             timer.started_at.elapsed(),
         );
+        let mut recent = self.recent.lock();
+        if let Some(index) = recent.running.iter().position(|at| *at == timer.started_at) {
+            recent.running.swap_remove(index);
+        }
+        recent.average = (recent.average * 7 + took) / 8;
+        recent.last_finished = Some(timer.started_at + took);
+        drop(recent);
         if took >= SLOW_SYNC_THRESHOLD {
             let log = timer.log_dir.as_deref().and_then(Path::file_name);
             tracing::warn!(
@@ -82,7 +124,7 @@ impl SyncMonitor {
                 "slow sync: the disk is slow or busy"
             );
         }
-        if let Some(observer) = self.0.get() {
+        if let Some(observer) = self.observer.get() {
             observer(SyncEvent {
                 kind: what,
                 duration: took,

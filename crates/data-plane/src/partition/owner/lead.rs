@@ -1,8 +1,11 @@
 //! The leader's side of replication: it serves the followers' fetches, changes the ISR and executes
 //! the actions of the leader state machine.
 
+use std::time::Duration;
+
 use tokio::sync::oneshot;
 use trimaran_commit_log::EpochCache;
+use trimaran_replication::leader::Straggler;
 use trimaran_replication::leader::{Action, FetchDecision};
 use trimaran_types::{BrokerId, KafkaError, LeaderEpoch, Offset};
 
@@ -10,6 +13,10 @@ use super::Owner;
 use crate::partition::error::{PartitionError, not_serving};
 use crate::partition::mailbox::{EpochEnd, FetchReply, FollowerRequest, IsrResponded};
 use crate::partition::role::Role;
+use crate::stragglers::StragglerReport;
+
+/// A timer that fires this late shows that the broker itself has stalled.
+const STALL_MIN: Duration = Duration::from_millis(150);
 
 impl Owner {
     /// Records the follower's position and replies with the range that it may read. An empty fetch
@@ -18,23 +25,27 @@ impl Owner {
         let FollowerRequest {
             fetch,
             waiter,
+            sends_ahead,
             reply,
         } = request;
         let now = self.context.now();
         let mut actions = Vec::new();
         let own_epoch = self.replication.role().leader_epoch();
+        let mut is_in_isr = false;
         let decision = match self.replication.role_mut() {
             Role::Leader(leader) => {
                 let (epochs, log_end) = (self.log.epochs(), self.log.log_end());
                 let epoch = leader.leader_epoch();
                 let lookup = |requested| end_offset_for_epoch(epochs, log_end, epoch, requested);
                 let decision = leader.on_fetch(now, &fetch, lookup, &mut actions);
-                if let FetchDecision::Read { from, before } = decision
-                    && from == before
-                {
-                    // A replica outside the ISR may become able to join merely because time passes.
-                    let settled = leader.isr().contains(&fetch.replica);
-                    self.status.parked_fetches().park(fetch, settled, waiter);
+                is_in_isr = leader.isr().contains(&fetch.replica);
+                if let FetchDecision::Read { from, before } = decision {
+                    let parked = self.status.parked_fetches();
+                    if from == before || (sends_ahead && is_in_isr) {
+                        // A replica outside the ISR may become able to join merely because time passes.
+                        parked.park(fetch, is_in_isr, waiter);
+                    }
+                    parked.wake_ahead_of(&fetch);
                 }
                 decision
             }
@@ -52,6 +63,7 @@ impl Owner {
         let (high_watermark, log_start) = (self.replication.high_watermark(), self.log.log_start());
         let _ = reply.send(FetchReply {
             decision,
+            is_in_isr,
             high_watermark,
             log_start,
             purge_count: self.log.purge_count(),
@@ -71,6 +83,7 @@ impl Owner {
                 } => self
                     .appends
                     .reject(waiter, &self.context.name, error, outcome),
+                Action::ReportStraggler(straggler) => self.report_straggler(straggler),
                 Action::ProposeIsr(proposal) => {
                     tracing::info!(
                         partition = %self.context.name,
@@ -84,6 +97,42 @@ impl Owner {
                         .propose(self.context.id, proposal);
                 }
             }
+        }
+    }
+
+    /// Has the leader time its replicas while appends are waiting.
+    pub(super) fn sample_pace(&mut self) {
+        let broker = &self.context.broker;
+        if broker.detects_stragglers
+            && let Role::Leader(leader) = self.replication.role_mut()
+            && leader.waiter_count() > 0
+        {
+            leader.sample_pace(broker.append_budget.used_bytes() as u64);
+        }
+    }
+
+    /// Gives the leader what it needs to judge its replicas in a tick that is `timer_delay` late.
+    pub(super) fn prepare_verdicts(&mut self, timer_delay: Duration) {
+        if let Role::Leader(leader) = self.replication.role_mut() {
+            if timer_delay >= STALL_MIN {
+                leader.discard_pace(self.context.now());
+            }
+            leader.update_contacts(|id| self.context.broker.stragglers.last_contact(id));
+        }
+    }
+
+    fn report_straggler(&self, straggler: Straggler) {
+        let Some(leader_epoch) = self.replication.role().leader_epoch() else {
+            return;
+        };
+        let report = StragglerReport {
+            partition: self.context.id,
+            leader_epoch,
+            straggler,
+        };
+        if self.context.broker.stragglers.record(report) {
+            tracing::info!(partition = %self.context.name, broker = %straggler.replica, straggler.is_silent,
+                "a replica is far slower than its peers");
         }
     }
 

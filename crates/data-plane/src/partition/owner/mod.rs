@@ -112,7 +112,11 @@ impl Owner {
             let clock = &self.context.broker.clock;
             let deadline = self.next_deadline().map(|at| clock.instant(at));
             let delayed = self.delayed.next_deadline(self.replication.role(), clock);
-            let deadline = deadline.into_iter().chain(delayed).min();
+            let deadline = deadline
+                .into_iter()
+                .chain(delayed)
+                .min()
+                .map(|at| at.max(Instant::now()));
             if deadline.is_none() && !self.waits_for_disk_work() {
                 let Some(owner) = Inbox::park(self) else {
                     return;
@@ -142,10 +146,12 @@ impl Owner {
                 break closing;
             }
             // Checked on every iteration, so that a busy mailbox cannot delay a deadline.
-            if deadline.is_some_and(|at| at <= Instant::now()) {
+            if let Some(delay) = deadline.and_then(|at| Instant::now().checked_duration_since(at)) {
+                self.prepare_verdicts(delay);
                 self.tick();
             }
             self.release_delayed();
+            self.sample_pace();
             self.flushes.dispatch(&self.context.dir.flusher).await;
         };
         self.flushes.dispatch(&self.context.dir.flusher).await;

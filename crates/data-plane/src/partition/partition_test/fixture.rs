@@ -93,6 +93,7 @@ fn fixture_with_limits(
     let (log, _) = Log::open(&context, &dir, LogConfig::default(), open_as).unwrap();
     let flusher = Arc::new(Flusher::start(Arc::clone(&context.health), 2).unwrap());
     let config = ReplicationConfig {
+        detects_stragglers: false,
         lag_time_max: Duration::from_secs(10),
         lag_bytes_max: LAG_BYTES_MAX,
         fetch_wait_max: LONG,
@@ -221,6 +222,7 @@ impl Fixture {
         let request = FollowerRequest {
             fetch,
             waiter: Arc::default(),
+            sends_ahead: false,
             reply,
         };
         assert!(

@@ -1,18 +1,23 @@
 //! [`Links`]: an in-process network between the test brokers and the controllers.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
+use futures_util::stream::{self, BoxStream, StreamExt as _};
 use parking_lot::Mutex;
+use tokio::sync::mpsc;
 use trimaran_replication::leader::{IsrProposal, IsrResponse};
-use trimaran_types::replica::{IncrementalFetchRequest, ReplicaFetchResponse};
+use trimaran_types::replica::IncrementalFetchRequest;
+use trimaran_types::replica::StreamedResponse;
 use trimaran_types::{BrokerEpoch, BrokerId, MetadataOffset, TopicIdPartition, TopicPartition};
 
 use super::quorum::Quorum;
 use crate::network::{FetchStream, FollowerView, Network, PartitionLeadership, RpcError};
+use crate::replicas::{FetchInterrupt, PipelinedSession};
 use crate::replicas::{FollowerSession, Replicas};
 
 /// Runs before each fetch is served.
@@ -25,6 +30,8 @@ pub(super) struct Fetches {
     pub(super) count: AtomicUsize,
     /// The number of fetch streams opened.
     pub(super) streams: AtomicUsize,
+    /// Whether new streams behave like those to an earlier release.
+    pub(super) are_alternating: AtomicBool,
     pub(super) before_response: OnceLock<Hook>,
 }
 
@@ -67,11 +74,7 @@ impl Network for Links {
         self.fetches.streams.fetch_add(1, Ordering::Relaxed);
         let brokers = self.brokers.lock();
         let stream = brokers.get(address).map(|leader| -> Box<dyn FetchStream> {
-            Box::new(Link {
-                leader: Weak::clone(leader),
-                session: FollowerSession::default(),
-                fetches: Arc::clone(&self.fetches),
-            })
+            Box::new(Link::open(Weak::clone(leader), Arc::clone(&self.fetches)))
         });
         let unreachable = || RpcError(format!("no broker is listening at {address}"));
         std::future::ready(stream.ok_or_else(unreachable)).boxed()
@@ -110,35 +113,122 @@ impl Network for Links {
 }
 
 /// A fetch stream that counts requests and fails once the leader's broker stops.
-#[derive(Debug)]
 struct Link {
+    requests: mpsc::UnboundedSender<IncrementalFetchRequest>,
+    responses: BoxStream<'static, StreamedResponse>,
+    /// Set if requests and responses alternate.
+    interrupt: Option<FetchInterrupt>,
+}
+
+impl std::fmt::Debug for Link {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Link")
+    }
+}
+
+struct LeaderEnd {
     leader: Weak<Replicas>,
-    session: FollowerSession,
+    requests: mpsc::UnboundedReceiver<IncrementalFetchRequest>,
     fetches: Arc<Fetches>,
+    requests_applied: u64,
+}
+
+impl LeaderEnd {
+    async fn on_request(&mut self) {
+        self.requests_applied += 1;
+        self.fetches.count.fetch_add(1, Ordering::Relaxed);
+        if let Some(before_response) = self.fetches.before_response.get() {
+            before_response().await;
+        }
+    }
+
+    async fn push(&mut self, session: &mut PipelinedSession) -> Option<StreamedResponse> {
+        loop {
+            let request = tokio::select! {
+                request = self.requests.recv() => Some(request?),
+                () = session.changed() => None,
+            };
+            let leader = self.leader.upgrade()?;
+            if let Some(request) = request {
+                self.on_request().await;
+                session.apply(&leader, request);
+            }
+            if let Some(streamed) = session.next_response(&leader).await {
+                return Some(streamed);
+            }
+        }
+    }
+
+    async fn respond(&mut self, session: &mut FollowerSession) -> Option<StreamedResponse> {
+        let request = self.requests.recv().await?;
+        self.on_request().await;
+        Some(StreamedResponse {
+            requests_applied: self.requests_applied,
+            response: self
+                .leader
+                .upgrade()?
+                .follower_fetch(session, request)
+                .await,
+        })
+    }
+}
+
+impl Link {
+    fn open(leader: Weak<Replicas>, fetches: Arc<Fetches>) -> Self {
+        let (requests, receiver) = mpsc::unbounded_channel();
+        let alternating = fetches
+            .are_alternating
+            .load(Ordering::Relaxed)
+            .then(FollowerSession::default);
+        let interrupt = alternating.as_ref().map(FollowerSession::interrupt_handle);
+        let end = LeaderEnd {
+            leader,
+            requests: receiver,
+            fetches,
+            requests_applied: 0,
+        };
+        let responses = match alternating {
+            Some(session) => stream::unfold((end, session), |(mut end, mut session)| async move {
+                Some((end.respond(&mut session).await?, (end, session)))
+            })
+            .boxed(),
+            None => stream::unfold(
+                (end, PipelinedSession::default()),
+                |(mut end, mut session)| async move {
+                    Some((end.push(&mut session).await?, (end, session)))
+                },
+            )
+            .boxed(),
+        };
+        Self {
+            requests,
+            responses,
+            interrupt,
+        }
+    }
+}
+
+fn stopped() -> RpcError {
+    RpcError("the broker has stopped".to_owned())
 }
 
 impl FetchStream for Link {
-    fn fetch<'a>(
-        &'a mut self,
-        request: &'a IncrementalFetchRequest,
-        interrupt: BoxFuture<'a, ()>,
-    ) -> BoxFuture<'a, Result<ReplicaFetchResponse, RpcError>> {
-        self.fetches.count.fetch_add(1, Ordering::Relaxed);
-        async move {
-            if let Some(before_response) = self.fetches.before_response.get() {
-                before_response().await;
-            }
-            let stopped = || RpcError("the broker has stopped".to_owned());
-            let leader = self.leader.upgrade().ok_or_else(stopped)?;
-            let interrupt_handle = self.session.interrupt_handle();
-            let fetching = leader.follower_fetch(&mut self.session, request.clone());
-            tokio::pin!(fetching);
-            tokio::select! {
-                response = &mut fetching => return Ok(response),
-                () = interrupt => interrupt_handle.trigger(),
-            }
-            Ok(fetching.await)
-        }
-        .boxed()
+    fn is_pipelined(&self) -> bool {
+        self.interrupt.is_none()
+    }
+
+    fn send(&mut self, request: IncrementalFetchRequest) -> Result<(), RpcError> {
+        self.requests.send(request).map_err(|_| stopped())
+    }
+
+    fn interrupt(&mut self) {
+        self.interrupt.as_ref().unwrap().trigger();
+    }
+
+    fn receive(&mut self) -> BoxFuture<'_, Result<StreamedResponse, RpcError>> {
+        self.responses
+            .next()
+            .map(|next| next.ok_or_else(stopped))
+            .boxed()
     }
 }

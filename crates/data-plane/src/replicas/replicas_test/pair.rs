@@ -211,6 +211,7 @@ impl Pair {
             image: self.quorum.image.subscribe(),
             lease: self.lease.subscribe(),
             replication: ReplicationConfig {
+                detects_stragglers: false,
                 lag_time_max: self.lag_time_max,
                 lag_bytes_max: LAG_BYTES_MAX,
                 fetch_wait_max: Duration::from_millis(500),

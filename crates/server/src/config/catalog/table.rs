@@ -44,7 +44,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         log.cleaner.threads log.initial.task.delay.ms log.journal.bytes
         log.retention.check.interval.ms log.scrub.interval.ms log.scrub.io.max.bytes.per.second
         num.partitions num.recovery.threads.per.data.dir producer.id.expiration.ms
-        replica.fetch.wait.max.ms replica.lag.bytes.max replica.lag.time.max.ms
+        replica.fetch.wait.max.ms replica.lag.bytes.max replica.lag.time.max.ms replica.straggler.detection.enable
         replica.selector.class"),
     // Defaults of topics.
     (Broker,
