@@ -12,6 +12,7 @@
 # sim-bugs       plant known bugs, and show that the simulator catches each within SEEDS=100; ARGS select bugs; PROFILE=dev builds sooner
 # chaos          inject faults into real processes in network namespaces, as root; ARGS go to tests/chaos/run
 # bench          run the benchmarks, with ratios to a baseline from the same run; ARGS=--quick shortens them
+# bench-peers    compare with Apache Kafka and NATS JetStream on this machine; ARGS=--help lists the options
 # package        build a release archive: binaries, units, sample configuration, completions, manual pages
 # image          build the container image with docker, podman or buildah; deploy/image/build lists its variables
 # fuzz           fuzz every decoder and recovery for SECONDS=60 each, and print executions per second
@@ -30,7 +31,7 @@ profile_dir = $(CARGO_TARGET_DIR)/$(patsubst dev,debug,$(1))
 # $(call cargo,COMMAND,PROFILE) compiles only the crates whose contents differ from those in the build directory.
 cargo = .ci/cached-build "$(call profile_dir,$(2))" cargo $(1) --locked --profile $(2)
 
-.PHONY: run test test-all test-clients test-console test-deploy conformance sim sim-bugs chaos verify fix bench package image fuzz \
+.PHONY: run test test-all test-clients test-console test-deploy conformance sim sim-bugs chaos verify fix bench bench-peers package image fuzz \
 	clean tools build build-programs build-tests
 
 tools:
@@ -97,6 +98,10 @@ bench: build
 	$(call cargo,bench,release) --package trimaran-commit-log --bench read --bench recovery --bench synced -- $(filter --quick,$(ARGS))
 	$(if $(filter --only,$(ARGS)),,tests/console/check --bench $(filter --quick,$(ARGS)))
 	$(call cargo,run,release) --package trimaran-tests --bin bench -- $(ARGS)
+
+bench-peers: TRIMARAN_BIN_DIR = $(RELEASE_DIR)
+bench-peers: build
+	tests/peers/run $(ARGS)
 
 package: build
 	@.ci/package "$(RELEASE_DIR)"

@@ -52,6 +52,12 @@ class Process:
         """Whether the process should exist. A paused process counts as started."""
         return self._child is not None
 
+    @property
+    def pid(self) -> int:
+        """The id of the started process."""
+        assert self._child, f"{self.name} is not started"
+        return self._child.pid
+
     def start(self) -> None:
         """Starts the process without waiting for it to become ready."""
         assert not self._child, f"{self.name} is already started"

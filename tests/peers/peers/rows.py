@@ -1,0 +1,203 @@
+"""The measurements. Each yields named rows of figures, or nothing for a system that lacks the feature."""
+
+import contextlib
+import itertools
+import multiprocessing
+import os
+import signal
+import struct
+import time
+from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from dataclasses import dataclass
+
+from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, Message, Producer, TopicPartition
+from launcher import ClusterError
+
+from . import timeline
+from .clients import PARTITIONS, KafkaWriter, Writer, producer_settings
+from .clusters import IDS, Cluster, KafkaProtocolCluster, Trimaran
+from .loads import VALUE, Load, percentiles
+
+Rows = Iterator[tuple[str, dict[str, float]]]
+TOPIC = "default"
+RATES = (50, 1000, 5000)
+LARGE_VALUE = os.urandom(100_000)
+DURABILITIES = {"synced": {"flush.messages": "1"}, "in-memory": {"flush.messages": str(2**63 - 1)}}
+
+
+@dataclass
+class Run:
+    cluster: Cluster
+    writer: Writer
+    seconds: float
+
+    def load(self, topic: str = TOPIC) -> Load:
+        return Load(self.writer, topic)
+
+    def create_topic(self, topic: str, settings: dict[str, str]) -> None:
+        """Also writes to each partition, so that no measurement includes the client's search for its leader."""
+        self.cluster.create_topic(topic, settings)
+        self.load(topic).at_rate(10 * PARTITIONS, 0.1)
+
+
+def latency(run: Run) -> Rows:
+    # The relay needs too much CPU time for the higher rates.
+    for rate in (200,) if run.cluster.conditions.round_trip_us else RATES:
+        before = run.cluster.cpu_seconds()
+        load = run.load().at_rate(rate, run.seconds)
+        yield f"{rate}/s", load.latencies() | {"CPU µs": (run.cluster.cpu_seconds() - before) / len(load.times) * 1e6}
+
+
+def steps(run: Run) -> Rows:
+    if isinstance(run.cluster, Trimaran):
+        for rate in RATES:
+            yield f"timeline at {rate}/s", timeline.measure(run.cluster, TOPIC, rate, run.seconds)
+
+
+def write_bulk(servers: list[str], seconds: float) -> None:
+    with contextlib.closing(KafkaWriter(producer_settings(servers))) as writer:
+        Load(writer, "bulk").at_rate(200, seconds, lambda _: LARGE_VALUE)
+
+
+def neighbour(run: Run) -> Rows:
+    run.create_topic("bulk", {})
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        bulk = pool.submit(write_bulk, run.cluster.servers, run.seconds + 3)
+        time.sleep(3)
+        yield "200/s beside 20 MB/s", run.load().at_rate(200, run.seconds).latencies()
+        bulk.result()
+
+
+def transactions(run: Run) -> Rows:
+    producer = Producer(producer_settings(run.cluster.servers) | {"transactional.id": "peers"})
+    producer.init_transactions(60)
+    durations, end = [], time.monotonic() + run.seconds
+    while (started := time.monotonic()) < end:
+        producer.begin_transaction()
+        for partition in range(3):
+            producer.produce(TOPIC, VALUE, partition=partition)
+        producer.commit_transaction(30)
+        durations.append(time.monotonic() - started)
+    yield "transaction on three partitions", percentiles(durations)
+
+
+@contextlib.contextmanager
+def read(cluster: Cluster, topic: str) -> Iterator[Iterator[Message]]:
+    """Yields the records of a topic from `Run.create_topic`, after as many as that has written."""
+    consumer = Consumer(
+        {
+            "bootstrap.servers": ",".join(cluster.servers),
+            "group.id": "unused",
+            "enable.auto.commit": False,
+            "fetch.queue.backoff.ms": 1,
+            "log_level": 0,
+        }
+    )
+
+    def poll() -> Message:
+        message = consumer.poll(60)
+        if message is None or message.error():
+            raise ClusterError(f"cannot read {topic}: {message.error() if message is not None else 'no record in a minute'}")
+        return message
+
+    with contextlib.closing(consumer):
+        consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
+        for _ in range(PARTITIONS):
+            poll()
+        yield iter(poll, None)
+
+
+def delivery(run: Run) -> Rows:
+    run.create_topic("delivery", {})
+    with read(run.cluster, "delivery") as messages, ThreadPoolExecutor() as pool:
+        writing = pool.submit(
+            run.load("delivery").at_rate, 200, run.seconds, lambda _: struct.pack("d", time.monotonic()) + VALUE[8:]
+        )
+        sent = (struct.unpack_from("d", it.value() or b"")[0] for it in itertools.islice(messages, int(200 * run.seconds)))
+        yield "200/s until a consumer has it", percentiles(time.monotonic() - it for it in sent)
+        writing.result()
+
+
+def silence(run: Run) -> Rows:
+    """Pauses a node that is not the active controller."""
+    cluster = run.cluster
+    assert isinstance(cluster, KafkaProtocolCluster)
+    active = cluster.active_controller()
+    victim = next(node for node in IDS if node != active)
+    load = run.load()
+    followed = next(it.id for it in cluster.partitions(TOPIC) if it.leader != victim)
+    cluster.nodes[victim].send_signal(signal.SIGSTOP)
+    started = time.monotonic()
+    load.send(VALUE, followed)
+    cluster.nodes[active].wait_until(
+        "aware of new leaders", lambda: all(it.leader != victim for it in cluster.partitions(TOPIC, active))
+    )
+    yield "silent leader", {"replaced after ms": 1000 * (time.monotonic() - started)}
+    yield "silent follower", {"a write waits ms": load.wait().latencies()["p50 ms"]}
+    cluster.nodes[victim].send_signal(signal.SIGCONT)
+    cluster.wait_until_in_sync(TOPIC)
+
+
+def sickness(run: Run) -> Rows:
+    run.create_topic("sick", {})
+    run.cluster.set_disk(3, 300_000)
+    run.load("sick").at_rate(200, 3 * run.seconds)
+    yield "200/s, one node's syncs take 300 ms", run.load("sick").at_rate(200, run.seconds).latencies()
+    run.cluster.set_disk(3, run.cluster.conditions.sync_us)
+
+
+def throughput(run: Run) -> Rows:
+    cluster = run.cluster
+    for topic, settings in DURABILITIES.items():
+        run.create_topic(topic, settings)
+        before = cluster.cpu_seconds()
+        load = run.load(topic).saturate(128, run.seconds, LARGE_VALUE)
+        gigabytes = len(load.times) * len(LARGE_VALUE) / 1e9
+        yield (
+            f"100 KB records, {topic}",
+            {"MB/s": load.rate() * len(LARGE_VALUE) / 1e6, "CPU s/GB": (cluster.cpu_seconds() - before) / gigabytes},
+        )
+        os.sync()
+        if topic == "in-memory":
+            before, started = cluster.cpu_seconds(), time.monotonic()
+            with read(cluster, topic) as messages:
+                megabytes = sum(map(len, itertools.islice(messages, len(load.times)))) / 1e6
+                yield (
+                    "reading them",
+                    {
+                        "MB/s": megabytes / (time.monotonic() - started),
+                        "CPU s/GB": (cluster.cpu_seconds() - before) / gigabytes,
+                    },
+                )
+        load = run.load(topic).saturate(63, run.seconds, VALUE)
+        yield f"63 callers, {topic}", {"records/s": load.rate()} | load.latencies()
+        if not isinstance(cluster, KafkaProtocolCluster):
+            break
+    yield "after these loads", {"resident MiB": cluster.resident_mib()}
+
+
+def crash(run: Run) -> Rows:
+    cluster = run.cluster
+    if isinstance(cluster, KafkaProtocolCluster):
+        active, load = cluster.active_controller(), run.load()
+        partition = next(it for it in cluster.partitions(TOPIC) if it.leader != active)
+        cluster.nodes[partition.leader].kill()
+        load.send(VALUE, partition.id)
+        yield "killed leader", {"a write waits ms": load.wait().latencies()["p50 ms"]}
+
+
+def saturation(run: Run) -> Rows:
+    """Counts the changes of leaders and ISRs during a long overload, which should cause none."""
+    cluster = run.cluster
+    if isinstance(cluster, Trimaran):
+        run.create_topic("flood", {"segment.bytes": str(64 << 20), "file.delete.delay.ms": "0"})
+        admin, end = cluster.admin(), time.monotonic() + 60 * run.seconds
+        with ThreadPoolExecutor() as pool:
+            while time.monotonic() < end:
+                small = pool.submit(run.load().saturate, 63, 5, VALUE)
+                run.load("flood").saturate(256, 5, LARGE_VALUE)
+                small.result()
+                admin.delete_records([TopicPartition("flood", partition, OFFSET_END) for partition in range(PARTITIONS)])
+        partitions = (it for topic in (TOPIC, "flood") for it in cluster.get(f"/v1/topics/{topic}")["partitions"])
+        yield "saturation", {"partition changes": sum(it["partition_epoch"] for it in partitions)}
