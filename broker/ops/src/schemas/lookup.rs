@@ -102,7 +102,7 @@ impl SchemaOps {
     /// Returns a schema by its id or GUID.
     ///
     /// # Errors
-    /// Fails without Read on one of its subjects, or as [`SchemaOps::resolve_schema`] does.
+    /// Fails without Read on one of its subjects, or as `SchemaOps::resolve_schema` does.
     pub async fn describe_schema(
         &self,
         context: &RequestContext,
@@ -155,7 +155,7 @@ impl SchemaOps {
     /// Returns a version of a subject.
     ///
     /// # Errors
-    /// Fails without Read on the subject, or as [`SchemaOps::resolve_subject_version`] does.
+    /// Fails without Read on the subject, or as `SchemaOps::resolve_subject_version` does.
     pub async fn describe_subject_version(
         &self,
         context: &RequestContext,

@@ -146,7 +146,7 @@ impl SchemaOps {
     /// Returns a Protobuf schema as a base64 `FileDescriptorProto`, and `None` for other formats.
     ///
     /// # Errors
-    /// Fails as [`SchemaOps::parsed_schema`] does.
+    /// Fails as `SchemaOps::parsed_schema` does.
     pub async fn serialized_schema(&self, stored: &Arc<StoredSchema>) -> OpResult<Option<String>> {
         if stored.definition.schema_type != SchemaType::Protobuf {
             return Ok(None);

@@ -102,7 +102,7 @@ impl Authorizer {
         }
     }
 
-    /// Fails like [`Access::require`], but writes nothing to the audit log unless it fails.
+    /// Fails like `Access::require`, but writes nothing to the audit log unless it fails.
     ///
     /// It is for the checks that accompany an operation's own, so that `authorizer.mode = report`
     /// logs each request once. A front end calls it where a denial takes precedence over the errors
@@ -174,7 +174,7 @@ impl Access<'_> {
     /// Checks that the caller may perform `operation` on at least one resource of this type.
     ///
     /// # Errors
-    /// Fails as [`Access::require`] does.
+    /// Fails as `Access::require` does.
     pub(crate) fn require_on_any(
         &self,
         operation: Operation,

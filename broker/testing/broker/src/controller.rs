@@ -22,8 +22,13 @@ impl SecurityController {
     }
 
     pub async fn committing_at(index: u64) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
+        let listener = TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a port is free");
+        let address = listener
+            .local_addr()
+            .expect("the listener is bound")
+            .to_string();
         let (received, changes) = watch::channel(SecurityChanges::default());
         let change = move |Json(body): Json<SecurityChanges>| {
             received.send_replace(body);

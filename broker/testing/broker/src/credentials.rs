@@ -30,9 +30,9 @@ pub struct LoginFixture {
 impl LoginFixture {
     /// Creates the fixture. The provider publishes key 1.
     pub fn new() -> Self {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let destination = AuditDestination::File(directory.path().join("audit.log"));
-        let audit = AuditLog::open(&destination, "broker-1").unwrap();
+        let audit = AuditLog::open(&destination, "broker-1").expect("the directory is writable");
         let fixture = Self { directory, audit };
         fixture.publish(&key_set(&[1]));
         fixture
@@ -41,8 +41,9 @@ impl LoginFixture {
     /// Replaces the provider's document.
     pub fn publish(&self, document: &str) {
         let staged = self.directory.path().join("staged.json");
-        std::fs::write(&staged, document).unwrap();
-        std::fs::rename(staged, self.directory.path().join("keys.json")).unwrap();
+        std::fs::write(&staged, document).expect("the directory is writable");
+        std::fs::rename(staged, self.directory.path().join("keys.json"))
+            .expect("the staged file exists");
     }
 
     /// Returns settings that enable every mechanism, without a delay after failures or a clock skew.
@@ -52,7 +53,7 @@ impl LoginFixture {
             sasl_mechanisms: SaslMechanism::ALL.to_vec(),
             http_schemes: vec![HttpScheme::Basic, HttpScheme::Bearer],
             tokens: Some(TokenConfig {
-                jwks_url: url.parse().unwrap(),
+                jwks_url: url.parse().expect("the URL is valid"),
                 refresh_interval: Duration::from_secs(3600),
                 rules: TokenRules {
                     issuer: "idp".to_owned(),
@@ -84,10 +85,11 @@ impl LoginFixture {
     /// Returns each login in the audit log as its mechanism, followed by its principal or its cause.
     pub fn audited_logins(&self) -> Vec<String> {
         self.audit.flush();
-        let log = std::fs::read_to_string(self.directory.path().join("audit.log")).unwrap();
+        let log = std::fs::read_to_string(self.directory.path().join("audit.log"))
+            .expect("the audit log exists");
         let events = log
             .lines()
-            .map(|line| serde_json::from_str::<Value>(line).unwrap());
+            .map(|line| serde_json::from_str::<Value>(line).expect("each line is JSON"));
         let logins = events.filter_map(|event| {
             let result = event.get("cause").or_else(|| event.get("principal"))?;
             let mechanism = event.get("mechanism")?.as_str()?;
@@ -109,7 +111,7 @@ pub fn start_listener(
 }
 
 fn key_pair(key_id: u8) -> Ed25519KeyPair {
-    Ed25519KeyPair::from_seed_unchecked(&[key_id; 32]).unwrap()
+    Ed25519KeyPair::from_seed_unchecked(&[key_id; 32]).expect("the seed has 32 bytes")
 }
 
 /// Returns a JWKS document with these keys.
@@ -144,11 +146,11 @@ pub fn scram_final(
     password: &str,
     challenge: &[u8],
 ) -> (String, String) {
-    let challenge = str::from_utf8(challenge).unwrap();
+    let challenge = str::from_utf8(challenge).expect("the challenge is text");
     let values: Vec<&str> = challenge.split(',').map(|field| &field[2..]).collect();
     let (salt, iterations) = (
-        STANDARD.decode(values[1]).unwrap(),
-        values[2].parse().unwrap(),
+        STANDARD.decode(values[1]).expect("the salt is Base64"),
+        values[2].parse().expect("the iteration count is a number"),
     );
     let salted = mechanism.salt_password(password.as_bytes(), &salt, iterations);
     let without_proof = format!("c=biws,r={}", values[0]);

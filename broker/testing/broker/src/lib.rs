@@ -3,7 +3,6 @@
 #![expect(
     missing_docs,
     clippy::new_without_default,
-    clippy::unwrap_used,
     reason = "this is test code"
 )]
 
@@ -158,7 +157,9 @@ impl TestBroker {
             level: MetadataVersion::V6.0,
         };
         let image = with_topic(&self.images.borrow(), topic, 9, 1);
-        let image = image.replay_pending(&[level.into()]).unwrap();
+        let image = image
+            .replay_pending(&[level.into()])
+            .expect("the feature level is valid");
         self.set_image(image).await;
         self
     }
@@ -169,7 +170,7 @@ impl TestBroker {
             .status
             .authorized_metrics_page(&context)
             .await
-            .unwrap()
+            .expect("the test's principal may read metrics")
     }
 
     /// Replaces the metadata, and opens the replicas of its new partitions.
