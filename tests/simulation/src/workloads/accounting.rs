@@ -20,6 +20,8 @@ use super::topics::{self, CREATION_LIMIT, PARTITIONS};
 const TOPIC: &str = "growing";
 const PARTITIONS_MAX: u32 = 6;
 const PAUSE_MS: u64 = 4_000;
+/// The slowest simulated network carries 20 KB/s, and a response must arrive within the client's timeout.
+const DRAIN_RECORDS_MAX: u32 = 100;
 /// How long a healthy cluster may take for one step of the final checks.
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -146,7 +148,7 @@ async fn check_lag(client: &mut Client, topic: &str) -> CallResult<()> {
 /// Works until the queue has no backlog in any partition of its topic.
 async fn drain(client: &mut Client, topic: &str) -> Result<QueueDescription> {
     let attempt = async |client: &mut Client| {
-        while work(client, topic, 500).await? > 0 {}
+        while work(client, topic, DRAIN_RECORDS_MAX).await? > 0 {}
         let partitions = client.describe_topic(topic).await?.partitions.len();
         let queue: QueueDescription =
             parse(client.get(&format!("/v1/queues/{topic}-jobs")).await?)?;
