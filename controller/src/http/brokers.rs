@@ -265,7 +265,7 @@ fn record_heartbeat(node: &Node, request: &HeartbeatRequest) {
         sessions.record_metadata_progress(request.broker_id, log_end, problem.as_deref(), now);
         sessions.record_full_replicas(request.broker_id, &request.replicas_lacking_space);
         sessions.record_peer_reachability(request.broker_id, &request.peers);
-        sessions.record_silent_leaders(request.broker_id, &request.stragglers, now);
+        sessions.record_stragglers(request.broker_id, &request.stragglers, now);
         sessions.record_written_partitions(request.broker_id, &request.written_partitions);
     }
 }

@@ -72,7 +72,11 @@ async fn elect_preferred(call: &LeaderCall, only: &PartitionFilter) -> Result<()
                 view,
                 &lacking,
                 &connectivity,
-                only.as_ref().as_ref(),
+                |it| {
+                    only.as_ref()
+                        .as_ref()
+                        .is_none_or(|only| only.contains(&it.id()))
+                },
             ))
         });
         // Repeat immediately if the changes did not fit into one decision.

@@ -121,12 +121,18 @@ pub(crate) async fn restore_leaders(sessions: Arc<BrokerSessions>, interval: Dur
         while sessions.proposer.active_term().is_some() {
             let full_replicas = sessions.lock().full_replicas();
             let connectivity = sessions.lock().connectivity();
+            let slow = sessions.lock().slow_brokers(sessions.clock.now());
             let proposal = sessions.proposer.propose(Confirm::Nothing, move |view| {
                 Ok(partitions::elect_preferred(
                     view,
                     &full_replicas,
                     &connectivity,
-                    None,
+                    |it| {
+                        it.state
+                            .replicas
+                            .first()
+                            .is_some_and(|preferred| !slow.contains(preferred))
+                    },
                 ))
             });
             match proposal.await {

@@ -4,15 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_api::controller::RegisterBrokerRequest;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::heartbeat::PeerReachability;
-use trimaran_types::heartbeat::StragglingLeaders;
+use trimaran_types::heartbeat::{PeerReachability, StragglingLeaders};
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
     BrokerEpoch, BrokerId, MetadataOffset, MonotonicTime, PartitionIndex, TopicId, TopicIdPartition,
 };
 
-use crate::decide::partitions::SilentBrokers;
-use crate::decide::partitions::{Connectivity, FullReplicas};
+use crate::decide::partitions::{Connectivity, FullReplicas, SilentBrokers};
 
 /// The time for which a broker without a heartbeat since the term began, or since it registered,
 /// blocks a new incarnation. A live broker sends several heartbeats in this time.
@@ -25,6 +23,9 @@ pub(crate) const SILENCE_MS_MIN: u64 = 1_750;
 /// How long a follower must keep reporting a silent leader. After a pause of the whole machine, its first
 /// report can overtake the leader's heartbeat.
 const REPORT_MS_MIN: u64 = 200;
+/// How long a broker counts as slow after it has given up a leadership. It is still in the ISR at first, so the
+/// periodic election of preferred leaders would undo the handover.
+const SLOW_MS: u64 = 60_000;
 
 /// The leaders that one broker hears nothing from, each with the time of its first report.
 #[derive(Debug, Clone, Default)]
@@ -71,6 +72,7 @@ pub(crate) struct Sessions {
     full_replicas: FullReplicas,
     connectivity: Connectivity,
     silence_reports: BTreeMap<BrokerId, SilenceReport>,
+    slow_until: BTreeMap<BrokerId, MonotonicTime>,
 }
 
 impl Sessions {
@@ -85,6 +87,7 @@ impl Sessions {
             full_replicas: FullReplicas::default(),
             connectivity: Connectivity::default(),
             silence_reports: BTreeMap::new(),
+            slow_until: BTreeMap::new(),
         }
     }
 
@@ -112,6 +115,7 @@ impl Sessions {
         self.by_broker.insert(broker, Session::fresh(now));
         self.full_replicas.update(broker, &[]);
         self.silence_reports.remove(&broker);
+        self.slow_until.remove(&broker);
         self.record_peer_reachability(broker, &PeerReachability::default());
     }
 
@@ -170,13 +174,16 @@ impl Sessions {
         self.connectivity.clone()
     }
 
-    /// Stores the leaders that the sender of a heartbeat hears nothing from.
-    pub(crate) fn record_silent_leaders(
+    /// Stores whether the sender of a heartbeat is slow, and the leaders that it hears nothing from.
+    pub(crate) fn record_stragglers(
         &mut self,
         broker: BrokerId,
         reported: &StragglingLeaders,
         now: MonotonicTime,
     ) {
+        if !reported.slow.is_empty() {
+            self.slow_until.insert(broker, now.plus_ms(SLOW_MS));
+        }
         let earlier = self
             .silence_reports
             .remove(&broker)
@@ -196,6 +203,15 @@ impl Sessions {
                 },
             );
         }
+    }
+
+    /// Returns the brokers that have recently given up a leadership because they were slow.
+    pub(crate) fn slow_brokers(&self, now: MonotonicTime) -> Vec<BrokerId> {
+        self.slow_until
+            .iter()
+            .filter(|(_, until)| now < **until)
+            .map(|(broker, _)| *broker)
+            .collect()
     }
 
     /// Returns the brokers that neither this controller, which is active in `term`, nor some followers hear from.

@@ -56,17 +56,17 @@ fn elect_leaderless_with_budget(
 const ELECTIONS_MAX: usize = 1_000;
 
 /// Returns each partition's leadership to its first replica, if that replica is in sync, has free
-/// space and is reachable from the other replicas. `only` restricts the election to the given
-/// partitions.
+/// space and is reachable from the other replicas. The election covers the partitions that
+/// `is_selected` accepts.
 pub(crate) fn elect_preferred(
     view: &MetadataImage,
     full_replicas: &FullReplicas,
     connectivity: &Connectivity,
-    only: Option<&BTreeSet<TopicIdPartition>>,
+    is_selected: impl Fn(&PartitionRef<'_>) -> bool,
 ) -> Decision<FollowUp> {
     let mut changes = view
         .partitions()
-        .filter(|partition| only.is_none_or(|only| only.contains(&partition.id())))
+        .filter(is_selected)
         .filter_map(|partition| {
             preferred_leader_change(view, partition, full_replicas, connectivity)
         });

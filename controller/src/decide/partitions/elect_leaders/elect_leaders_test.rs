@@ -49,7 +49,7 @@ fn preferred_replica_is_elected_when_in_sync_with_free_space() {
             &cluster.image,
             &cluster.full_replicas,
             &cluster.connectivity,
-            None,
+            |_| true,
         );
         let count = decision.records.len();
         assert_eq!(cluster.commit(decision), FollowUp::Nothing);
@@ -66,7 +66,7 @@ fn preferred_replica_is_elected_when_in_sync_with_free_space() {
         &cluster.image,
         &cluster.full_replicas,
         &cluster.connectivity,
-        Some(&other),
+        |it| other.contains(&it.id()),
     );
     assert_eq!(decision.records, [], "only another partition was requested");
     assert_eq!(balance(&mut cluster), 1);

@@ -136,7 +136,7 @@ fn a_broker_that_only_accepts_no_connections_follows_and_is_not_elected_as_prefe
     );
     let elections = |cluster: &TestCluster| {
         let (lacking, connectivity) = (&cluster.full_replicas, &cluster.connectivity);
-        elect_preferred(&cluster.image, lacking, connectivity, None)
+        elect_preferred(&cluster.image, lacking, connectivity, |_| true)
             .records
             .len()
     };
