@@ -48,7 +48,7 @@ impl Shard {
     /// Starts a poll or a stream, which supersedes the previous one.
     ///
     /// # Errors
-    /// The errors of [`Self::plan_read`], a verdict is pending, or the poll's number is outdated.
+    /// The errors of `Self::plan_read`, a verdict is pending, or the poll's number is outdated.
     pub fn start_read(
         &mut self,
         name: &ConsumerName,

@@ -64,29 +64,29 @@ impl<A: ConsumerAction> Request<Shard> for ConsumerRequest<A> {
 /// A change that has no result.
 #[derive(Debug)]
 pub enum Update {
-    /// [`Shard::create_consumer`].
+    /// `Shard::create_consumer`.
     Create(ConsumerSettings, ClientIdentity),
-    /// [`Shard::delete_consumer`].
+    /// `Shard::delete_consumer`.
     Delete,
-    /// [`Shard::evict_consumer`].
+    /// `Shard::evict_consumer`.
     Evict,
-    /// [`Shard::unsubscribe`].
+    /// `Shard::unsubscribe`.
     Unsubscribe,
-    /// [`Shard::assign`].
+    /// `Shard::assign`.
     Assign(BTreeSet<TopicIdPartition>),
-    /// [`Shard::seek`].
+    /// `Shard::seek`.
     Seek(Vec<(TopicPartition, Offset)>),
-    /// [`Shard::set_start_offsets`].
+    /// `Shard::set_start_offsets`.
     SetStartOffsets(Vec<(TopicIdPartition, Offset)>),
     /// [`trimaran_coordinator::ConsumerProgress::reset`].
     ResetPosition(TopicIdPartition, Offset),
-    /// [`Shard::commit_delivered`].
+    /// `Shard::commit_delivered`.
     CommitDelivered(Option<u64>, Option<DeliveryId>),
-    /// [`Shard::commit_positions`].
+    /// `Shard::commit_positions`.
     CommitPositions(Vec<PositionToCommit>),
     /// [`trimaran_coordinator::ConsumerProgress::skip`].
     Skip(DeliveryRanges),
-    /// [`Shard::judge_delivery`].
+    /// `Shard::judge_delivery`.
     Judge(DeliveryId, DeliveryVerdict),
 }
 
@@ -125,9 +125,9 @@ impl ConsumerAction for Update {
 /// Joins the group, or checks the progress of a join.
 #[derive(Debug)]
 pub enum JoinConsumer {
-    /// [`Shard::subscribe`].
+    /// `Shard::subscribe`.
     Subscribe(Subscription),
-    /// [`Shard::assignment_status`].
+    /// `Shard::assignment_status`.
     Status,
 }
 
@@ -145,9 +145,9 @@ impl ConsumerAction for JoinConsumer {
 /// Plans a read.
 #[derive(Debug)]
 pub enum PlanRead {
-    /// [`Shard::start_read`].
+    /// `Shard::start_read`.
     Start(ReadAttempt),
-    /// [`Shard::plan_read`].
+    /// `Shard::plan_read`.
     Continue(ReadAttempt),
 }
 
@@ -202,7 +202,7 @@ impl ConsumerAction for GetPendingVerdict {
     }
 }
 
-/// [`Shard::consumer_scope`].
+/// `Shard::consumer_scope`.
 #[derive(Debug)]
 pub struct GetScope;
 
@@ -218,7 +218,7 @@ impl ConsumerAction for GetScope {
     }
 }
 
-/// [`Shard::settings`].
+/// `Shard::settings`.
 #[derive(Debug)]
 pub struct GetSettings;
 
@@ -230,7 +230,7 @@ impl ConsumerAction for GetSettings {
     }
 }
 
-/// [`Shard::consumer_subscription`] and [`Shard::assignment`], from the same state.
+/// `Shard::consumer_subscription` and `Shard::assignment`, from the same state.
 #[derive(Debug)]
 pub struct GetSubscription;
 
@@ -242,7 +242,7 @@ impl ConsumerAction for GetSubscription {
     }
 }
 
-/// [`Shard::partitions_without_start`].
+/// `Shard::partitions_without_start`.
 #[derive(Debug)]
 pub struct GetPartitionsWithoutStart;
 
@@ -254,7 +254,7 @@ impl ConsumerAction for GetPartitionsWithoutStart {
     }
 }
 
-/// [`Shard::committed_positions`].
+/// `Shard::committed_positions`.
 #[derive(Debug)]
 pub struct GetCommitted(pub Option<Vec<TopicPartition>>);
 
