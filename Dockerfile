@@ -33,17 +33,19 @@ COPY programs /programs
 FROM ${PREBUILT:+prebuilt-}programs AS selected-programs
 
 # Adds root certificates, which verify an OAuth provider, and `nc`, which many Compose files use as a health check.
-# Removes OpenSSL, the character set converters and vector maths, which the programs do not use and which take 17 MB.
+# Removes what a container does not use: OpenSSL, the tools for file systems, character set converters, vector maths and caches.
 FROM ${BASE} AS system
 RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certificates.crt \
     && if ! command -v nc >/dev/null || [ ! -e "$certificates" ]; then \
         apt-get update && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd; \
     fi \
     && mv "$certificates" /tmp/certificates \
-    && apt-get purge -y --auto-remove ca-certificates openssl \
+    && apt-get purge -y --auto-remove --allow-remove-essential ca-certificates openssl \
+        '?installed ?name("^(e2fsprogs|libext2fs.*|libss2|logsave|mount)$")' \
     && install -D -m 644 /tmp/certificates "$certificates" \
-    && rm -rf /tmp/certificates /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/apt/* /var/cache/debconf/*-old /var/lib/apt/lists/* \
-        /var/lib/dpkg/*-old /var/log/*.log /var/log/apt/* /usr/share/bash-completion /usr/share/lintian /usr/share/zoneinfo/right
+    && rm -rf /tmp/certificates /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/apt/* /var/cache/debconf/* /var/lib/apt/lists/* \
+        /var/lib/dpkg/*-old /var/lib/dpkg/info/*.symbols /var/log/*.log /var/log/apt/* \
+        /usr/share/bash-completion /usr/share/lintian /usr/share/zoneinfo/right
 
 # Removed files would still take space in the base's layer, so the system is copied into a new one.
 FROM scratch
