@@ -2,6 +2,7 @@
 //
 // Each sync uses one of 3,000 operations a second, and then waits for the number of microseconds in the first eight
 // bytes of the file CLOUD_DISK. Unlike the tests' slow disk, it adds no system call but that wait.
+// If that number is zero, syncs are unchanged.
 // While the next eight bytes are not zero, syncs and the writes of marked records are traced to CLOUD_DISK_TRACE.
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -42,6 +43,7 @@ static long long now(void) {
 }
 
 static int slow_sync(int (*real)(int), int file) {
+    if (control->sync_us == 0) return real(file);
     long long called = now(), start, free_at = atomic_load(&device_free_at);
     do {
         start = free_at > called ? free_at : called;

@@ -2,26 +2,35 @@
 
 import argparse
 import contextlib
+import dataclasses
 import json
 import statistics
 import sys
 from collections import defaultdict
+from collections.abc import Callable
 
 from launcher import exit_on_sigterm, scratch_directory
 
 from . import rows
 from .clusters import Cluster, Conditions, Kafka, Nats, Trimaran
+from .loads import VALUE
 
 SYSTEMS: dict[str, type[Cluster]] = {"trimaran": Trimaran, "kafka": Kafka, "nats": Nats}
-SETUPS = {
+Measurement = Callable[[rows.Run], rows.Rows]
+FAULTS: list[Measurement] = [rows.silence, rows.sickness, rows.crash]
+SETUPS: dict[str, tuple[Conditions, list[Measurement]]] = {
     "cloud": (
         Conditions(sync_us=2000),
-        [rows.latency, rows.steps, rows.delivery, rows.neighbour, rows.transactions, rows.silence, rows.sickness],
+        [rows.latency, rows.steps, rows.delivery, rows.neighbour, rows.transactions, *FAULTS],
     ),
     "distant": (Conditions(sync_us=2000, round_trip_us=1000), [rows.latency]),
-    "local": (Conditions(), [rows.latency, rows.throughput, rows.crash]),
+    "local": (Conditions(), [rows.latency, rows.throughput]),
     "overload": (Conditions(), [rows.saturation]),
 }
+# The setups that share a cluster, and so its warm-up.
+CLUSTERS = [["local", "cloud"], ["distant"], ["overload"]]
+REHEARSALS = 2
+COMPILER_SHARE_MAX = 0.1
 
 
 def parse_options() -> argparse.Namespace:
@@ -38,19 +47,48 @@ def parse_options() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def measure(system: str, setup: str, options: argparse.Namespace) -> rows.Rows:
-    conditions, measurements = SETUPS[setup]
-    measurements = [it for it in measurements if it.__name__ in options.rows]
-    if not measurements or (system == "nats" and conditions.sync_us):
+def warm_up(run: rows.Run, measurements: list[Measurement]) -> None:
+    """Kafka first runs every load unmeasured. Saturation starves its compilers, so each time they then get to finish."""
+    cluster = run.cluster
+    run.load().at_rate(1000, 3)
+    if isinstance(cluster, Kafka):
+        for _ in range(REHEARSALS):
+            for measurement in measurements:
+                if measurement not in FAULTS:
+                    list(measurement(dataclasses.replace(run, seconds=run.seconds / 2)))
+            run.load().saturate(63, 3 * run.seconds, VALUE)
+            while compiler_share(run, cluster) > COMPILER_SHARE_MAX:
+                pass
+
+
+def compiler_share(run: rows.Run, cluster: Kafka) -> float:
+    """Returns the compilers' share of the CPU time under a light load."""
+    compilers, total = cluster.compiler_seconds(), cluster.cpu_seconds()
+    run.load().at_rate(100, 5)
+    share = (cluster.compiler_seconds() - compilers) / (cluster.cpu_seconds() - total)
+    print(f"  The compilers use {share:.0%} of Kafka's CPU time", file=sys.stderr)
+    return share
+
+
+def measure(system: str, setups: list[str], options: argparse.Namespace) -> rows.Rows:
+    plan = [
+        (setup, SETUPS[setup][0], measurement)
+        for setup in setups
+        for measurement in SETUPS[setup][1]
+        if setup in options.setups and measurement.__name__ in options.rows and (system != "nats" or setup == "local")
+    ]
+    if not plan:
         return
     with scratch_directory() as directory, contextlib.ExitStack() as stack:
-        print(f"Starting and warming up {system} for the {setup} setup", file=sys.stderr)
-        cluster = SYSTEMS[system](stack, directory, conditions)
+        print(f"Starting and warming up {system}", file=sys.stderr)
+        cluster = SYSTEMS[system](stack, directory, plan[0][1])
         cluster.create_topic(rows.TOPIC, {})
         run = rows.Run(cluster, stack.enter_context(contextlib.closing(cluster.writer({}))), options.seconds)
-        run.load().at_rate(1000, cluster.warm_up_seconds)
-        for measurement in measurements:
-            yield from measurement(run)
+        warm_up(run, [measurement for _, _, measurement in plan])
+        for setup, conditions, measurement in plan:
+            cluster.change_disks(conditions.sync_us)
+            for row, figures in measurement(run):
+                yield f"{setup}: {row}", figures
 
 
 def short(figure: float) -> str:
@@ -72,12 +110,12 @@ def main() -> None:
     exit_on_sigterm()
     options = parse_options()
     results: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
-    for setup in options.setups * options.rounds:
+    for setups in CLUSTERS * options.rounds:
         for system in options.systems:
-            for row, figures in measure(system, setup, options):
+            for row, figures in measure(system, setups, options):
                 print(f"  {row}:", "; ".join(f"{name} {short(it)}" for name, it in figures.items()), file=sys.stderr)
                 for name, figure in figures.items():
-                    results[f"{setup}: {row}: {name}"][system].append(figure)
+                    results[f"{row}: {name}"][system].append(figure)
     if options.json:
         print(json.dumps(results, indent=1))
     else:

@@ -25,6 +25,8 @@ TOOLS = Path(os.environ["PEER_TOOLS"])
 NATS_VERSION = "v2.15.3"
 # The collector settings of Kafka's start script.
 JVM_OPTIONS = "-Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35".split()
+# The warm-up reads the CPU time of the compiler threads, so they must not exit.
+JVM_OPTIONS += ["-XX:-UseDynamicNumberOfCompilerThreads"]
 
 
 @dataclass(frozen=True)
@@ -38,8 +40,6 @@ class Conditions:
 class Cluster(abc.ABC):
     """A running cluster, which stops when `stack` closes."""
 
-    warm_up_seconds = 3.0
-
     def __init__(self, stack: contextlib.ExitStack, directory: Path, conditions: Conditions) -> None:
         self.directory, self.conditions = directory, conditions
         ports = stack.enter_context(PortBlock())
@@ -49,10 +49,9 @@ class Cluster(abc.ABC):
             for addresses in zip(relayed, self.internal, strict=True):
                 command = [sys.executable, "-m", "peers.relay", str(conditions.round_trip_us / 2e6), *addresses]
                 stack.enter_context(Process(command, directory / "relay.log"))
-        if conditions.sync_us:
-            subprocess.run(
-                ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "disk.so", SOURCES / "cloud-disk.c", "-ldl"], check=True
-            )
+        subprocess.run(
+            ["cc", "-O2", "-shared", "-fPIC", "-o", directory / "disk.so", SOURCES / "cloud-disk.c", "-ldl"], check=True
+        )
         self.nodes = {node: self.create_node(node) for node in IDS}
         for process in self.nodes.values():
             stack.enter_context(process)
@@ -68,8 +67,6 @@ class Cluster(abc.ABC):
         """Returns a new producer. `settings` are librdkafka's."""
 
     def disk_prefix(self, node: int) -> list[str]:
-        if not self.conditions.sync_us:
-            return []
         self.set_disk(node, self.conditions.sync_us)
         return [
             "env",
@@ -77,6 +74,11 @@ class Cluster(abc.ABC):
             f"CLOUD_DISK={self.directory}/disk-{node}",
             f"CLOUD_DISK_TRACE={self.trace(node)}",
         ]
+
+    def change_disks(self, sync_us: int) -> None:
+        self.conditions = Conditions(sync_us, self.conditions.round_trip_us)
+        for node in IDS:
+            self.set_disk(node, sync_us)
 
     def trace(self, node: int) -> Path:
         return self.directory / f"trace-{node}"
@@ -160,7 +162,14 @@ class Trimaran(KafkaProtocolCluster):
 
 
 class Kafka(KafkaProtocolCluster):
-    warm_up_seconds = 90.0
+    def compiler_seconds(self) -> float:
+        """Returns the CPU time of the JVMs' compiler threads."""
+        nanoseconds = 0
+        for thread in (it for node in self.nodes.values() for it in Path(f"/proc/{node.pid}/task").iterdir()):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if "Compiler" in (thread / "comm").read_text():
+                    nanoseconds += int((thread / "schedstat").read_text().split()[0])
+        return nanoseconds / 1e9
 
     def create_node(self, node: int) -> Process:
         jars = TOOLS / "jars"

@@ -21,6 +21,7 @@ from .loads import VALUE, Load, percentiles
 
 Rows = Iterator[tuple[str, dict[str, float]]]
 TOPIC = "default"
+TOPIC_NUMBERS = itertools.count()
 RATES = (50, 1000, 5000)
 LARGE_VALUE = os.urandom(100_000)
 DURABILITIES = {"synced": {"flush.messages": "1"}, "in-memory": {"flush.messages": str(2**63 - 1)}}
@@ -35,10 +36,12 @@ class Run:
     def load(self, topic: str = TOPIC) -> Load:
         return Load(self.writer, topic)
 
-    def create_topic(self, topic: str, settings: dict[str, str]) -> None:
+    def create_topic(self, settings: dict[str, str]) -> str:
         """Also writes to each partition, so that no measurement includes the client's search for its leader."""
+        topic = f"topic-{next(TOPIC_NUMBERS)}"
         self.cluster.create_topic(topic, settings)
         self.load(topic).at_rate(10 * PARTITIONS, 0.1)
+        return topic
 
 
 def latency(run: Run) -> Rows:
@@ -55,15 +58,14 @@ def steps(run: Run) -> Rows:
             yield f"timeline at {rate}/s", timeline.measure(run.cluster, TOPIC, rate, run.seconds)
 
 
-def write_bulk(servers: list[str], seconds: float) -> None:
+def write_bulk(servers: list[str], topic: str, seconds: float) -> None:
     with contextlib.closing(KafkaWriter(producer_settings(servers))) as writer:
-        Load(writer, "bulk").at_rate(200, seconds, lambda _: LARGE_VALUE)
+        Load(writer, topic).at_rate(200, seconds, lambda _: LARGE_VALUE)
 
 
 def neighbour(run: Run) -> Rows:
-    run.create_topic("bulk", {})
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
-        bulk = pool.submit(write_bulk, run.cluster.servers, run.seconds + 3)
+        bulk = pool.submit(write_bulk, run.cluster.servers, run.create_topic({}), run.seconds + 3)
         time.sleep(3)
         yield "200/s beside 20 MB/s", run.load().at_rate(200, run.seconds).latencies()
         bulk.result()
@@ -109,10 +111,10 @@ def read(cluster: Cluster, topic: str) -> Iterator[Iterator[Message]]:
 
 
 def delivery(run: Run) -> Rows:
-    run.create_topic("delivery", {})
-    with read(run.cluster, "delivery") as messages, ThreadPoolExecutor() as pool:
+    topic = run.create_topic({})
+    with read(run.cluster, topic) as messages, ThreadPoolExecutor() as pool:
         writing = pool.submit(
-            run.load("delivery").at_rate, 200, run.seconds, lambda _: struct.pack("d", time.monotonic()) + VALUE[8:]
+            run.load(topic).at_rate, 200, run.seconds, lambda _: struct.pack("d", time.monotonic()) + VALUE[8:]
         )
         sent = (struct.unpack_from("d", it.value() or b"")[0] for it in itertools.islice(messages, int(200 * run.seconds)))
         yield "200/s until a consumer has it", percentiles(time.monotonic() - it for it in sent)
@@ -140,26 +142,26 @@ def silence(run: Run) -> Rows:
 
 
 def sickness(run: Run) -> Rows:
-    run.create_topic("sick", {})
+    topic = run.create_topic({})
     run.cluster.set_disk(3, 300_000)
-    run.load("sick").at_rate(200, 3 * run.seconds)
-    yield "200/s, one node's syncs take 300 ms", run.load("sick").at_rate(200, run.seconds).latencies()
+    run.load(topic).at_rate(200, 3 * run.seconds)
+    yield "200/s, one node's syncs take 300 ms", run.load(topic).at_rate(200, run.seconds).latencies()
     run.cluster.set_disk(3, run.cluster.conditions.sync_us)
 
 
 def throughput(run: Run) -> Rows:
     cluster = run.cluster
-    for topic, settings in DURABILITIES.items():
-        run.create_topic(topic, settings)
+    for durability, settings in DURABILITIES.items():
+        topic = run.create_topic(settings)
         before = cluster.cpu_seconds()
         load = run.load(topic).saturate(128, run.seconds, LARGE_VALUE)
         gigabytes = len(load.times) * len(LARGE_VALUE) / 1e9
         yield (
-            f"100 KB records, {topic}",
+            f"100 KB records, {durability}",
             {"MB/s": load.rate() * len(LARGE_VALUE) / 1e6, "CPU s/GB": (cluster.cpu_seconds() - before) / gigabytes},
         )
         os.sync()
-        if topic == "in-memory":
+        if durability == "in-memory":
             before, started = cluster.cpu_seconds(), time.monotonic()
             with read(cluster, topic) as messages:
                 megabytes = sum(map(len, itertools.islice(messages, len(load.times)))) / 1e6
@@ -171,7 +173,7 @@ def throughput(run: Run) -> Rows:
                     },
                 )
         load = run.load(topic).saturate(63, run.seconds, VALUE)
-        yield f"63 callers, {topic}", {"records/s": load.rate()} | load.latencies()
+        yield f"63 callers, {durability}", {"records/s": load.rate()} | load.latencies()
         if not isinstance(cluster, KafkaProtocolCluster):
             break
     yield "after these loads", {"resident MiB": cluster.resident_mib()}
@@ -191,13 +193,13 @@ def saturation(run: Run) -> Rows:
     """Counts the changes of leaders and ISRs during a long overload, which should cause none."""
     cluster = run.cluster
     if isinstance(cluster, Trimaran):
-        run.create_topic("flood", {"segment.bytes": str(64 << 20), "file.delete.delay.ms": "0"})
+        flood = run.create_topic({"segment.bytes": str(64 << 20), "file.delete.delay.ms": "0"})
         admin, end = cluster.admin(), time.monotonic() + 60 * run.seconds
         with ThreadPoolExecutor() as pool:
             while time.monotonic() < end:
                 small = pool.submit(run.load().saturate, 63, 5, VALUE)
-                run.load("flood").saturate(256, 5, LARGE_VALUE)
+                run.load(flood).saturate(256, 5, LARGE_VALUE)
                 small.result()
-                admin.delete_records([TopicPartition("flood", partition, OFFSET_END) for partition in range(PARTITIONS)])
-        partitions = (it for topic in (TOPIC, "flood") for it in cluster.get(f"/v1/topics/{topic}")["partitions"])
+                admin.delete_records([TopicPartition(flood, partition, OFFSET_END) for partition in range(PARTITIONS)])
+        partitions = (it for topic in (TOPIC, flood) for it in cluster.get(f"/v1/topics/{topic}")["partitions"])
         yield "saturation", {"partition changes": sum(it["partition_epoch"] for it in partitions)}
