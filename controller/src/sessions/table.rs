@@ -27,7 +27,7 @@ const REPORT_MS_MIN: u64 = 200;
 /// periodic election of preferred leaders would undo the handover.
 const SLOW_MS: u64 = 60_000;
 
-/// The leaders that one broker hears nothing from, each with the time of its first report.
+/// The leaders that one broker receives nothing from, each with the time of its first report.
 #[derive(Debug, Clone, Default)]
 struct SilenceReport {
     leaders: BTreeMap<(BrokerId, BrokerEpoch), MonotonicTime>,
@@ -174,7 +174,7 @@ impl Sessions {
         self.connectivity.clone()
     }
 
-    /// Stores whether the sender of a heartbeat is slow, and the leaders that it hears nothing from.
+    /// Stores whether the sender of a heartbeat is slow, and the leaders that it receives nothing from.
     pub(crate) fn record_stragglers(
         &mut self,
         broker: BrokerId,
