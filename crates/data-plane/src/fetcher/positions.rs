@@ -139,18 +139,22 @@ impl Positions {
 
     /// Adds and removes partitions, takes the replies that have arrived, and ends the pauses that have expired.
     pub(super) async fn update(&mut self) {
-        for (id, change) in self.lane.take_changes() {
-            self.remove(id);
-            if let Some(followed) = change {
-                self.add(id, followed).await;
-            }
-        }
+        self.apply_lane_changes().await;
         while self.next_reply().now_or_never().is_some() {}
         while self
             .next_resume_at()
             .is_some_and(|until| until <= Instant::now())
         {
             self.dirty.extend(self.pauses.pop_first().map(|(_, id)| id));
+        }
+    }
+
+    async fn apply_lane_changes(&mut self) {
+        for (id, change) in self.lane.take_changes() {
+            self.remove(id);
+            if let Some(followed) = change {
+                self.add(id, followed).await;
+            }
         }
     }
 
@@ -238,6 +242,8 @@ impl Positions {
 
     /// Passes each result to its partition's owner.
     pub(super) async fn deliver(&mut self, streamed: StreamedResponse) {
+        // A removal does not wake the loop, and no later result may reach the partition.
+        self.apply_lane_changes().await;
         for result in streamed.response.partitions {
             self.deliver_result(result, streamed.requests_applied).await;
         }
