@@ -3,6 +3,7 @@
 import { html } from "./core/html.js";
 import { pathSegments, ROOT } from "./core/router.js";
 import { AclsPage } from "./pages/acls.js";
+import { ActivityPage } from "./pages/activity.js";
 import { BrokerPage, BrokersPage } from "./pages/brokers.js";
 import { GroupPage } from "./pages/group.js";
 import { GroupsPage } from "./pages/groups.js";
@@ -27,10 +28,13 @@ import { Empty, Page } from "./ui/layout.js";
  */
 const ROUTES = [
   ["", OverviewPage],
+  ["activity", ActivityPage],
   ["topics", TopicsPage],
   ["topics/*", TopicPage, "partitions"],
   ["topics/*/records", TopicPage, "records"],
   ["topics/*/settings", TopicPage, "settings"],
+  ["topics/*/consumers", TopicPage, "consumers"],
+  ["topics/*/acls", TopicPage, "acls"],
   ["groups", GroupsPage],
   ["groups/*", GroupPage],
   ["queues", QueuesPage],

@@ -18,6 +18,7 @@ use crate::features::FeaturesCommand;
 use crate::group::GroupCommand;
 use crate::health::HealthArguments;
 use crate::log_files::LogCommand;
+use crate::log_level::LogLevelArguments;
 use crate::metadata::MetadataCommand;
 use crate::output::OutputFormat;
 use crate::produce::ProduceArguments;
@@ -28,6 +29,7 @@ use crate::quota::QuotaArguments;
 use crate::reassign::ReassignArguments;
 use crate::rebalance::RebalanceArguments;
 use crate::schema::SchemaCommand;
+use crate::top::TopArguments;
 use crate::topic::TopicCommand;
 use crate::user::UserArguments;
 
@@ -66,6 +68,8 @@ pub(crate) enum Command {
     Demo(DemoArguments),
     /// Check cluster health and suggest remedies for any problems.
     Health(HealthArguments),
+    /// Show the busiest topics, partitions and clients, and recent slow or rejected requests.
+    Top(TopArguments),
     /// Explain the state of a resource, its impact and possible remedies.
     #[command(subcommand)]
     Explain(ExplainCommand),
@@ -74,7 +78,7 @@ pub(crate) enum Command {
     /// Show the release of each node, and upgrade or downgrade metadata.version.
     #[command(subcommand)]
     Features(FeaturesCommand),
-    /// List, drain and unregister brokers.
+    /// List, drain and unregister brokers, and manage their log directories.
     #[command(subcommand)]
     Broker(BrokerCommand),
     /// Elect a preferred partition leader, or an unclean one, which may lose records.
@@ -86,7 +90,9 @@ pub(crate) enum Command {
     /// Read and change topic, broker and cluster settings at run time.
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Create, list, describe, change and delete topics.
+    /// Show or change the log levels of a node while it runs.
+    LogLevel(LogLevelArguments),
+    /// Create, list, describe, change, delete and restore topics.
     #[command(subcommand)]
     Topic(TopicCommand),
     /// Send JSON, text or tabular data from a file or standard input to a topic.

@@ -1,6 +1,7 @@
 //! `trimaran broker`: lists, drains and unregisters brokers.
 
 mod drain;
+mod log_dirs;
 
 use clap::Subcommand;
 use reqwest::Method;
@@ -31,6 +32,10 @@ pub(crate) enum BrokerCommand {
         #[arg(long)]
         cancel: bool,
     },
+    /// Show a broker's log directories.
+    Dirs(log_dirs::DirsArguments),
+    /// Move a replica to another log directory of its broker, while it stays online.
+    Move(log_dirs::MoveArguments),
     /// Unregister a broker that was drained and stopped.
     Remove {
         /// The broker's id.
@@ -71,6 +76,8 @@ impl BrokerCommand {
                     )
                 })
             }
+            Self::Dirs(dirs) => dirs.run(connection, printer).await,
+            Self::Move(arguments) => arguments.run(connection, printer).await,
             Self::Remove { broker } => {
                 let request = RemoveBrokerRequest {
                     broker_id: BrokerId(broker),

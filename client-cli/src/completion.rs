@@ -88,7 +88,7 @@ mod tests {
         let file = directory.path().join("trimaran.bash");
         std::fs::write(&file, script(Shell::Bash)).unwrap();
         for (line, expected) in [
-            (&["trimaran", "top"][..], "topic"),
+            (&["trimaran", "topi"][..], "topic"),
             (
                 &["trimaran", "topic", "create", "orders", "--part"],
                 "--partitions",

@@ -26,6 +26,7 @@ mod group;
 mod group_member;
 mod health;
 mod log_files;
+mod log_level;
 mod metadata;
 mod one_line;
 mod output;
@@ -40,6 +41,7 @@ mod reassign;
 mod rebalance;
 mod record_json;
 mod schema;
+mod top;
 mod topic;
 mod user;
 mod whoami;
@@ -89,6 +91,8 @@ fn run(command: Command, options: &ConnectionOptions, printer: Printer) -> Resul
             Command::User(user) => user.run(options, printer).await,
             Command::Acl(acl) => acl.run(options, printer).await,
             Command::Quota(quota) => quota.run(options, printer).await,
+            Command::Top(top) => top.run(&options.connect()?, printer).await,
+            Command::LogLevel(level) => level.run(&options.connect()?, printer).await,
             Command::Whoami => whoami::run(&options.connect()?, printer).await,
             Command::Clients(clients) => clients.run(&options.connect()?, printer).await,
             Command::Quorum(quorum) => quorum.run(&options.connect()?, printer).await,

@@ -10,6 +10,7 @@ use tokio::runtime::Runtime;
 use tracing_subscriber::EnvFilter;
 use trimaran_config::Settings;
 use trimaran_controller::{ControllerConfig, EXIT_NEEDS_OPERATOR, RecoverArguments, recover};
+use trimaran_logging::levels;
 
 /// The default log filter. openraft's `info` output is useful only to its developers.
 const LOG_DEFAULT: &str = "info,openraft=warn";
@@ -66,13 +67,18 @@ fn main() -> ExitCode {
     let is_recovery = arguments.command.is_some();
     let log_default = if is_recovery { "warn" } else { LOG_DEFAULT };
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(log_default));
+    let directives = filter.to_string();
     let log = tracing_subscriber::fmt()
         .with_env_filter(trimaran_logging::with_summaries(filter))
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(std::io::stderr);
     if arguments.log_json {
-        trimaran_logging::init(log.json().finish(), |_| {});
+        let log = log.json().with_filter_reloading();
+        levels::install(&directives, log.reload_handle());
+        trimaran_logging::init(log.finish(), |_| {});
     } else {
+        let log = log.with_filter_reloading();
+        levels::install(&directives, log.reload_handle());
         trimaran_logging::init(log.finish(), |_| {});
     }
     match (arguments.command, arguments.config) {

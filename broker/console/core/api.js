@@ -61,6 +61,14 @@ export function parseJson(text) {
   return JSON.parse(wrapped, (_name, value) => (value?.$bigint ? BigInt(value.$bigint) : value));
 }
 
+/** Valid JSON that {@link toJson} includes as it is written. */
+export class RawJson {
+  /** @param {string} text */
+  constructor(text) {
+    this.text = text;
+  }
+}
+
 /**
  * Serialises JSON, with bigints as exact numbers.
  * @param {unknown} value
@@ -68,6 +76,7 @@ export function parseJson(text) {
  */
 export function toJson(value) {
   if (typeof value === "bigint") return String(value);
+  if (value instanceof RawJson) return value.text;
   if (Array.isArray(value)) return `[${value.map(toJson)}]`;
   if (value === null || typeof value !== "object") return JSON.stringify(value);
   const fields = Object.entries(value).filter(([, field]) => field !== undefined);

@@ -124,3 +124,27 @@ export function indentJson(text) {
     return { kind: "literal", text: token };
   });
 }
+
+/**
+ * Returns the JSON text of the field at a dotted path, such as `items.0.id`, with its numbers as they are written.
+ * @param {string} text JSON, which may be truncated.
+ * @param {string} path
+ * @returns {string | null} Null unless the text has the whole field.
+ */
+export function jsonField(text, path) {
+  const tokens = text.match(JSON_TOKEN) ?? [];
+  /** @type {(string | number)[]} */
+  const position = [];
+  let [start, depth] = [-1, 0];
+  for (const [i, token] of tokens.entries()) {
+    const [last, isEnd] = [position.length - 1, /^[,}\]]$/.test(token)];
+    if (start >= 0 && isEnd && position.length === depth) return tokens.slice(start, i).join("");
+    if (tokens[i + 1] === ":" && isJson(token)) position[last] = String(JSON.parse(token));
+    else if (start < 0 && !isEnd && token !== ":" && position.join(".") === path) [start, depth] = [i, position.length];
+    const key = position[last];
+    if (token === "{" || token === "[") position.push(token === "[" ? 0 : "");
+    else if (token === "}" || token === "]") position.pop();
+    else if (token === "," && typeof key === "number") position[last] = key + 1;
+  }
+  return null;
+}

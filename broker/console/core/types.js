@@ -84,7 +84,8 @@
  * @typedef {{topic_name: string, partition_id: number, from?: number[], replicas: number[]}} PlannedMove
  * @typedef {{broker_id: number, replicas: number, replicas_after: number, preferred: number, preferred_after: number,
  *   bytes: Int, bytes_after: Int}} BrokerLoad
- * @typedef {{plan: {data: PlannedMove[]}, has_more: boolean, brokers: BrokerLoad[], stuck: string[]}} Rebalance
+ * @typedef {{plan: {data: PlannedMove[]}, has_more: boolean, brokers: BrokerLoad[], stuck: string[],
+ *   out_of_service: number[]}} Rebalance
  *
  * @typedef {{name: string, credentials: {mechanism: string, iterations: number}[]}} User
  * @typedef {{principal: string, permission: string, operation: string, resource_type: string, resource_name: string,

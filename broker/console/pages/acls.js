@@ -140,3 +140,17 @@ export function AclsPage() {
     <//>
   <//>`;
 }
+
+/**
+ * The ACLs that apply to a topic: by its name, by a prefix or by the wildcard.
+ * @param {{topic: string}} props
+ */
+export function TopicAcls({ topic }) {
+  const filter = new URLSearchParams({ resource_type: "TOPIC", resource_name: topic, pattern_type: "MATCH" });
+  /** @type {import("../core/types.js").Resource<{data: Acl[]}>} */
+  const acls = usePoll(`${v3`/acls`}?${filter}`, 10_000);
+  const warning = MODE_WARNINGS[session().identity.mode];
+  const empty = html`<${Empty} icon="shield" title="No ACL applies to this topic" />`;
+  return html`${warning && html`<${Notice} tone="warning">${warning}<//>`}
+    <${Card}>${loaded(acls, ({ data }) => table({ label: "ACLs", rows: data, columns: COLUMNS, rowKey: describe, empty }))}<//>`;
+}

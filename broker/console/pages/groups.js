@@ -105,3 +105,22 @@ export function GroupsPage() {
     <//>
   <//>`;
 }
+
+/**
+ * The groups that read a topic. Their lag covers all their topics.
+ * @param {{topic: string}} props
+ */
+export function TopicGroups({ topic }) {
+  /** @type {import("../core/types.js").Resource<import("../core/types.js").GroupsSummary>} */
+  const summary = usePoll("/v1/summary/groups");
+  const empty = html`<${Empty} icon="groups" title="No consumer group reads this topic" />`;
+  const content = loaded(summary, ({ groups, measured_at }) => {
+    const readers = groups.filter((group) => group.topics.includes(topic));
+    const rows = readers.map((group) => ({
+      ...group,
+      samples: history.record(group.id, measured_at, group.total_lag),
+    }));
+    return table({ label: "Consumer groups", rows, columns: COLUMNS, rowKey: (group) => group.id, empty });
+  });
+  return html`<${UnreachableBrokers} brokers=${summary.data?.unreachable_brokers ?? []} /><${Card} title="Consumer groups">${content}<//>`;
+}

@@ -80,3 +80,15 @@ export function QueuesPage() {
     <//>
   <//>`;
 }
+
+/**
+ * The queues that read a topic, if there are any.
+ * @param {{topic: string}} props
+ */
+export function TopicQueues({ topic }) {
+  /** @type {import("../core/types.js").Resource<{queues: import("../core/types.js").QueueSummary[]}>} */
+  const list = usePoll("/v1/queues");
+  const rows = (list.data?.queues ?? []).filter((queue) => queue.topics.includes(topic));
+  const content = table({ label: "Queues", prefix: "queue-", rows, columns: COLUMNS, rowKey: (queue) => queue.group });
+  return rows.length > 0 && html`<${Card} title="Queues">${content}<//>`;
+}

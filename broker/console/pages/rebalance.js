@@ -50,7 +50,7 @@ function ExecuteDialog({ plan }) {
 }
 
 /** @param {Rebalance} rebalance */
-function review({ plan, brokers, stuck, has_more }) {
+function review({ plan, brokers, stuck, has_more, out_of_service }) {
   const loads = table({
     label: "Load after the plan",
     prefix: "brokers-",
@@ -71,7 +71,7 @@ function review({ plan, brokers, stuck, has_more }) {
     label: "Moves",
     rows: plan.data,
     rowKey: (row) => `${row.topic_name}:${row.partition_id}`,
-    empty: html`<${Empty} icon="balance" title=${stuck.length > 0 ? "Nothing can be moved" : "The cluster is balanced"} />`,
+    empty: html`<${Empty} icon="balance" title=${stuck.length + out_of_service.length > 0 ? "Nothing can be moved" : "The cluster is balanced"} />`,
     columns: [
       {
         label: "Partition",
@@ -83,6 +83,7 @@ function review({ plan, brokers, stuck, has_more }) {
     ],
   });
   return html`${stuck.length > 0 && html`<${Notice} tone="warning">${counted(stuck.length, "partition")} cannot be moved, such as ${stuck[0]}.<//>`}
+    ${out_of_service.length > 0 && html`<${Notice} tone="warning">These brokers have replicas, but are out of service: ${out_of_service.join(", ")}.<//>`}
     ${has_more && html`<${Notice}>This is the first part of a larger plan. Plan again when it is complete.<//>`}
     <${Card} title="Load after the plan">${loads}<//>
     <${Card} title="Moves">${moves}<//>`;

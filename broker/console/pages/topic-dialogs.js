@@ -117,7 +117,7 @@ export function DeleteTopicDialog({ topic }) {
     return `Deleted ${topic.name}.`;
   };
   return html`<${FormDialog} title="Delete the topic" action="Delete topic" danger confirmName=${topic.name} onSubmit=${remove}>
-    <${Notice} tone="warning">This permanently deletes <strong>${topic.name}</strong> and all its records.<//>
+    <${Notice} tone="warning">This deletes <strong>${topic.name}</strong> and all its records. It can be restored only during the grace period, and only if the disks have space.<//>
   <//>`;
 }
 

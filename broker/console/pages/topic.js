@@ -14,6 +14,9 @@ import { DialogButton } from "../ui/dialog.js";
 import { Badge, Card, loaded, Page, Stats, Tabs } from "../ui/layout.js";
 import { Settings } from "../ui/settings.js";
 import { figures, table } from "../ui/table.js";
+import { TopicAcls } from "./acls.js";
+import { TopicGroups } from "./groups.js";
+import { TopicQueues } from "./queues.js";
 import {
   AddPartitionsDialog,
   DeleteRecordsDialog,
@@ -122,6 +125,8 @@ export function TopicPage({ name, tab }) {
   const tabs = [
     ["Records", href("topics", name, "records")],
     ["Partitions", href("topics", name)],
+    ["Consumers", href("topics", name, "consumers")],
+    ["ACLs", href("topics", name, "acls")],
     ["Settings", href("topics", name, "settings")],
   ];
   return html`<${Page} title=${name} parent=${["Topics", "topics"]} badge=${badge} actions=${actions}>
@@ -131,6 +136,8 @@ export function TopicPage({ name, tab }) {
         <${Tabs} label="Topic" current=${tab} tabs=${tabs} />
         ${tab === "records" && html`<${RecordBrowser} topic=${name} partitionCount=${topic.partitions.length} revision=${revision} onChange=${onChange} />`}
         ${tab === "partitions" && html`<${Card}>${partitionTable(topic)}<//>`}
+        ${tab === "consumers" && html`<${TopicGroups} topic=${name} /><${TopicQueues} topic=${name} />`}
+        ${tab === "acls" && html`<${TopicAcls} topic=${name} />`}
         ${tab === "settings" && html`<${Settings} url=${v3`/topics/${name}/configs`} owner=${name} ownSource="DYNAMIC_TOPIC_CONFIG" />`}`,
     )}
   <//>`;

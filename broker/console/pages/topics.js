@@ -9,6 +9,7 @@ import { QueryToggle, SearchBox, searched } from "../ui/controls.js";
 import { DialogButton } from "../ui/dialog.js";
 import { Badge, Card, Empty, loaded, Page, Stats, UnreachableBrokers } from "../ui/layout.js";
 import { figures, table } from "../ui/table.js";
+import { DeletedTopics } from "./deleted-topics.js";
 import { CreateTopicDialog } from "./topic-dialogs.js";
 
 /** @typedef {import("../core/types.js").TopicSummary & {rate: number | null}} Row */
@@ -90,5 +91,6 @@ export function TopicsPage() {
         }),
       )}
     <//>
+    <${DeletedTopics} existing=${topics} />
   <//>`;
 }

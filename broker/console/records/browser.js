@@ -7,9 +7,11 @@ import { html } from "../core/html.js";
 import { navigate, query, withQuery } from "../core/router.js";
 import { useStore } from "../core/store.js";
 import { IconButton } from "../ui/controls.js";
+import { DialogButton } from "../ui/dialog.js";
 import { Icon } from "../ui/icons.js";
 import { Badge, Card, Empty, ErrorState, isReportedByShell, Meter, Notice, Skeleton } from "../ui/layout.js";
 import { toast } from "../ui/toasts.js";
+import { ColumnsDialog, chosenColumns, fieldCells } from "./columns.js";
 import { RecordDrawer } from "./detail.js";
 import { downloadRecords } from "./export.js";
 import { preview } from "./fields.js";
@@ -30,14 +32,14 @@ const STATUS_TEXTS = {
   failed: "Incomplete.",
 };
 
-/** @param {{record: TopicRecord}} props */
-function RecordRow({ record }) {
+/** @param {{record: TopicRecord, columns: string[]}} props */
+function RecordRow({ record, columns }) {
   const cells = useMemo(
     () => html`<td>${timestamp(record.timestamp)}</td>
       <td>${preview(record.key)}</td>
-      <td>${preview(record.value)}</td>
+      ${columns.length > 0 ? fieldCells(record.value, columns) : html`<td>${preview(record.value)}</td>`}
       <td class="number muted">${bytes((record.key?.size ?? 0) + (record.value?.size ?? 0))}</td>`,
-    [record],
+    [record, columns.join()],
   );
   const url = withQuery({ record: `${record.partition}:${record.offset}` });
   const onClick = (/** @type {{target: Element}} */ { target }) => {
@@ -53,13 +55,15 @@ function RecordRow({ record }) {
 
 /** @param {{records: TopicRecord[]}} props */
 function RecordTable({ records }) {
+  const columns = chosenColumns();
+  const headings = (columns.length > 0 ? columns : ["Value"]).map((name) => html`<th scope="col">${name}</th>`);
   return html`<div class="table-scroll">
     <table class="records" aria-label="Records">
       <thead><tr>
         <th scope="col" class="number">Partition</th><th scope="col" class="number">Offset</th><th scope="col">Timestamp</th>
-        <th scope="col">Key</th><th scope="col">Value</th><th scope="col" class="number">Size</th>
+        <th scope="col">Key</th>${headings}<th scope="col" class="number">Size</th>
       </tr></thead>
-      <tbody>${records.map((record) => html`<${RecordRow} key="${record.partition}:${record.offset}" record=${record} />`)}</tbody>
+      <tbody>${records.map((record) => html`<${RecordRow} key="${record.partition}:${record.offset}" record=${record} columns=${columns} />`)}</tbody>
     </table>
   </div>`;
 }
@@ -170,7 +174,8 @@ function Downloads({ topic, reader }) {
 /** @param {{topic: string, partitionCount: number, revision: number, onChange: () => void}} props A new `revision` reloads the list. */
 export function RecordBrowser({ topic, partitionCount, revision, onChange }) {
   const isLive = query().get("start") === "live";
-  const definition = JSON.stringify(SEARCH_PARAMETERS.map((name) => query().getAll(name)));
+  const definition =
+    JSON.stringify(SEARCH_PARAMETERS.map((name) => query().getAll(name))) + (chosenColumns().length > 0);
   const reader = useMemo(() => {
     try {
       return new (isLive ? LiveTail : PagedSearch)(topic, searchOptions(partitionCount));
@@ -186,7 +191,8 @@ export function RecordBrowser({ topic, partitionCount, revision, onChange }) {
   const selected = /^(\d{1,9}):(\d{1,19})$/.exec(query().get("record") ?? "");
   const actions =
     !(reader instanceof Error) &&
-    html`${!isLive && html`<${IconButton} label="Reload" icon="refresh" onClick=${onChange} />`}<${Downloads} topic=${topic} reader=${reader} />`;
+    html`${!isLive && html`<${IconButton} label="Reload" icon="refresh" onClick=${onChange} />`}
+      <${DialogButton} label="Columns" dialog=${html`<${ColumnsDialog} />`} /><${Downloads} topic=${topic} reader=${reader} />`;
   return html`<${Card}>
       <${RecordsToolbar} partitionCount=${partitionCount} actions=${actions} />
       ${reader instanceof Error ? html`<${Empty} icon="warning" title="This search is invalid" text=${reader.message} />` : html`<${Results} reader=${reader} />`}

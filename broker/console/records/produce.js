@@ -1,7 +1,7 @@
 /** The dialog that produces a record, either new or as an edited copy. */
 
 import { useState } from "preact/hooks";
-import { ApiError, request } from "../core/api.js";
+import { ApiError, RawJson, request } from "../core/api.js";
 import { detectFormat, fromBase64, fromHex, isJson, toBase64, toHex, toText, toVisibleText } from "../core/bytes.js";
 import { bytes } from "../core/format.js";
 import { html } from "../core/html.js";
@@ -15,7 +15,7 @@ import { Icon } from "../ui/icons.js";
 /**
  * The input for a key, a value or a header's value. `original` is sent until the user edits it, because a text area
  * does not preserve line ends.
- * @typedef {{format: string, text: string, original?: StoredField}} Draft
+ * @typedef {{format: string, text: string, original?: StoredField, subject?: string}} Draft
  */
 
 const EDITABLE_BYTES_MAX = 256 * 1024;
@@ -56,12 +56,26 @@ function encode({ format, text, original }, subject) {
 }
 
 /**
+ * Returns the key or the value of a produce request. With a schema, the broker encodes the JSON.
+ * @param {Draft} draft
+ * @param {string} noun
+ */
+function payload(draft, noun) {
+  if (draft.format !== "schema") {
+    const data = encode(draft, noun);
+    return data === null ? undefined : { type: "BINARY", data };
+  }
+  if (!isJson(draft.text)) throw new Error(`The ${noun} is not valid JSON.`);
+  return { subject: draft.subject?.trim() || undefined, data: new RawJson(draft.text) };
+}
+
+/**
  * Returns a draft with new text. Typing into a null field makes it text.
  * @param {Draft} draft
  * @param {string} text
  */
-function edited({ format }, text) {
-  return { format: format === "null" ? "text" : format, text };
+function edited({ format, subject }, text) {
+  return { subject, format: format === "null" ? "text" : format, text };
 }
 
 /**
@@ -73,7 +87,7 @@ function edited({ format }, text) {
 function reformatted(draft, format) {
   const { original } = draft;
   if (!original || original.size > EDITABLE_BYTES_MAX) return { ...draft, format };
-  const data = fromBase64(original.base64);
+  const data = fromBase64(((format === "schema" && original.decoded) || original).base64);
   return { original, format, text: format === "hex" ? toHex(data) : toVisibleText(data) };
 }
 
@@ -96,10 +110,15 @@ function DraftEditor({ label, rows, draft, onDraft }) {
   return html`<div class="stack">
     <div class="row spread">
       <h3>${label}</h3>
-      <${Segmented} label="${label} format" options=${FORMATS} value=${draft.format} onValue=${onFormat} />
+      <${Segmented} label="${label} format" options=${[...FORMATS, ["schema", "Schema"]]} value=${draft.format} onValue=${onFormat} />
     </div>
     <${Field} label=${label} hideLabel multiline rows=${rows} class="mono" ...${shown(draft)}
       onValue=${(/** @type {string} */ text) => onDraft(edited(draft, text))} />
+    ${
+      draft.format === "schema" &&
+      html`<${Field} label="${label} subject" placeholder="The topic's subject" value=${draft.subject ?? ""}
+      hint="The JSON is encoded with the subject's latest schema." onValue=${(/** @type {string} */ subject) => onDraft({ ...draft, subject })} />`
+    }
   </div>`;
 }
 
@@ -141,11 +160,10 @@ export function ProduceDialog({ topic, record, onProduced }) {
     (record?.headers ?? []).map(({ name, value }) => ({ name, draft: draftOf(value) })),
   );
   const produce = async () => {
-    const binary = (/** @type {string | null} */ data) => (data === null ? undefined : { type: "BINARY", data });
     const result = await request("POST", v3`/topics/${values.topic}/records`, {
       partition_id: values.partition === "" ? undefined : BigInt(values.partition),
-      key: binary(encode(key, "key")),
-      value: binary(encode(value, "value")),
+      key: payload(key, "key"),
+      value: payload(value, "value"),
       headers: headers.map(({ name, draft }) => ({ name, value: encode(draft, `value of the header “${name}”`) })),
     });
     // This route reports a rejected record in a successful response.

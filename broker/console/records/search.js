@@ -3,6 +3,7 @@
 import { ApiError, asError, path, request } from "../core/api.js";
 import { pause } from "../core/poll.js";
 import { Store } from "../core/store.js";
+import { chosenColumns } from "./columns.js";
 
 /** @typedef {import("../core/types.js").TopicRecord} TopicRecord */
 /** @typedef {import("../core/types.js").OffsetRange} OffsetRange */
@@ -34,6 +35,8 @@ const LISTED_RECORDS_MAX = 1000;
 const TAIL_RECORDS_MAX = 200;
 const TAIL_INTERVAL_MS = 500;
 const PREVIEW_BYTES = 1024;
+/** A chosen column may lie anywhere in the value. */
+const COLUMNS_PREVIEW_BYTES = 16 * 1024;
 const THROTTLED_RETRY_MS = 1000;
 const STEP_MS = 250;
 const STEP_BYTES_MAX = 1024 ** 3;
@@ -126,7 +129,8 @@ class Reader {
    * @param {object} [changes] Overrides options for this request.
    */
   async step(limit, signal, changes = {}) {
-    const limits = { limit, max_scan_ms: STEP_MS, max_field_bytes: PREVIEW_BYTES };
+    const max_field_bytes = chosenColumns().length > 0 ? COLUMNS_PREVIEW_BYTES : PREVIEW_BYTES;
+    const limits = { limit, max_scan_ms: STEP_MS, max_field_bytes };
     for (;;) {
       try {
         return await search(this.topic, { ...this.options, ...limits, ...changes, decode: true }, signal);

@@ -23,6 +23,7 @@ const NAVIGATION = [
     "",
     [
       ["Overview", "", "overview"],
+      ["Activity", "activity", "gauge"],
       ["Topics", "topics", "topics"],
       ["Consumer groups", "groups", "groups"],
       ["Queues", "queues", "queue"],

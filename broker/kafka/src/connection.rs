@@ -28,6 +28,7 @@ use super::request::{ParsedRequest, parse};
 use super::response::Response;
 use super::usage::Usage;
 use super::{Context, NoResponse, api_versions};
+use crate::metrics::serve_and_record;
 
 /// Serves Kafka clients on `listener` until `stop` is cancelled.
 pub async fn serve(
@@ -139,7 +140,7 @@ async fn handle_requests(
                     if let Some(previous_produce) = previous_produce {
                         previous_produce.wait().await;
                     }
-                    let result = (api.handler)(context, request).await;
+                    let result = serve_and_record(api, context, request).await;
                     drop(share);
                     result
                 });
@@ -189,7 +190,7 @@ async fn dispatch_unpipelined(
     incoming: Result<ParsedRequest, DecodeError>,
 ) -> Result<Response, NoResponse> {
     match incoming? {
-        ParsedRequest::Supported(api, request) => (api.handler)(context, request).await,
+        ParsedRequest::Supported(api, request) => serve_and_record(api, context, request).await,
         ParsedRequest::Unsupported {
             key,
             correlation_id,

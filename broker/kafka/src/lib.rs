@@ -18,6 +18,7 @@ mod connection;
 mod frame_reader;
 mod login;
 mod memory;
+mod metrics;
 mod request;
 mod response;
 mod usage;

@@ -8,7 +8,9 @@ use bytes::Buf as _;
 use tokio::io::AsyncWriteExt as _;
 use trimaran_broker_ops::ByteShare;
 use trimaran_broker_ops::records::FileRange;
-use trimaran_kafka_wire::{ApiRequest, DecodeError, Frame, ResponseHeader, encode_response};
+use trimaran_kafka_wire::{
+    ApiRequest, DecodeError, ErrorCode, Frame, ResponseHeader, encode_response,
+};
 use trimaran_transport::ClientStream;
 use trimaran_types::KafkaError;
 
@@ -35,6 +37,11 @@ impl Response {
             share,
             work_share: None,
         }
+    }
+
+    /// Returns the distinct error codes in the response.
+    pub(super) fn errors(&self) -> &[ErrorCode] {
+        self.frame.errors()
     }
 
     /// Charges the response to its principal until the client has read it, in place of the request.

@@ -80,6 +80,7 @@ impl App {
                 groups: Arc::clone(&ops.groups),
                 queues: Arc::clone(&ops.queues),
                 transactions: Arc::clone(&ops.transactions),
+                memory: Arc::clone(&self.memory),
                 replicas,
             });
             Arc::new(ops)

@@ -53,6 +53,7 @@ pub use context::{ClientListener, ForwardedContext, RequestContext};
 pub use error::{OpError, OpResult, Reason};
 pub use memory::MemoryBudgets;
 pub use subjects::{Ops, OpsParts};
+pub use traffic::notable;
 // These types are part of the operations' signatures.
 pub use trimaran_data_plane::byte_budget::{ByteBudget, ByteShare};
 pub use trimaran_data_plane::partition::{AppendOrder, AppendsQueued};

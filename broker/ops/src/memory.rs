@@ -37,6 +37,16 @@ impl MemoryBudgets {
         }
     }
 
+    /// Returns each budget with its name in the metrics.
+    pub(crate) fn named(&self) -> [(&'static str, &ByteBudget); 4] {
+        [
+            ("requests", &self.bodies),
+            ("responses", &self.responses),
+            ("work", &self.work),
+            ("fetch_sessions", &self.fetch_sessions),
+        ]
+    }
+
     /// Returns a principal's part of the memory for request bodies.
     pub fn for_bodies(&self, principal: &Principal) -> Arc<ByteBudget> {
         self.account(&self.bodies, principal)

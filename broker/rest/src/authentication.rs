@@ -70,6 +70,10 @@ impl Identity {
         Ok((identity.principal.clone(), identity.listener_name.clone()))
     }
 
+    pub(super) const fn is_on_client_listener(&self) -> bool {
+        self.listener_name.is_some()
+    }
+
     pub(super) const fn principal(&self) -> &Principal {
         &self.principal
     }

@@ -72,6 +72,7 @@ fn routes(
         .merge(view_routes())
         .merge(diagnosis::routes())
         .merge(summary::routes())
+        .merge(crate::maintenance::routes())
         .merge(search::routes())
         .merge(queues::routes())
         .merge(security::routes())

@@ -24,6 +24,7 @@ use super::authentication::Identity;
 use super::caller::ClientContext;
 use super::openapi::DocumentedRoutes;
 use super::{HttpError, HttpResult};
+use crate::metrics::RequestTimer;
 
 /// Extracts the context of a request on the inter-node listener. That listener authorises its
 /// callers itself, so no ACL applies.
@@ -206,13 +207,22 @@ fn with_response_metrics<S: Clone + Send + Sync + 'static>(
         let app = Arc::clone(&app);
         service_fn(move |request: Request| {
             let path = request.extensions().get::<MatchedPath>().cloned();
-            let (pending, app) = (route.call(request), Arc::clone(&app));
+            let (head, body) = request.into_parts();
+            let is_from_client = head
+                .extensions
+                .get()
+                .is_some_and(Identity::is_on_client_listener);
+            let timer = RequestTimer::start(&head).sent_by_node(!is_from_client);
+            let (pending, app) = (
+                route.call(Request::from_parts(head, body)),
+                Arc::clone(&app),
+            );
             async move {
                 let response = pending.await?;
                 // Unmatched paths share one label, so that clients cannot increase the metric's
                 // cardinality.
                 let path = path.as_ref().map_or("unknown", MatchedPath::as_str);
-                app.status.metrics.count_request(path, response.status());
+                timer.finish(&app, path, &response);
                 Ok::<_, Infallible>(response)
             }
         })

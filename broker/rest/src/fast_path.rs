@@ -31,6 +31,7 @@ use super::content_type::set_v2_error_content_type;
 use super::memory::{self, ResponseKind};
 use super::{RestCompat, console, request_body, usage, v2};
 use crate::content_type::accepted_format;
+use crate::metrics::RequestTimer;
 
 /// The route pattern of a topic, as it appears in metric labels.
 pub(super) const TOPIC: &str = "/topics/{topic}";
@@ -83,12 +84,12 @@ impl ClientRoutes {
     /// Verifies the request's credentials, and serves it if they are valid.
     async fn log_in_and_serve(mut self, request: Request<Body>) -> Result<Response, Infallible> {
         let (head, body) = request.into_parts();
+        let timer = RequestTimer::start(&head);
         match self.admit_and_log_in(&head).await {
             Ok(identity) => self.serve(Request::from_parts(head, body), identity).await,
             Err((route, response)) => {
                 request_body::discard(body);
-                let metrics = &self.listener.app.status.metrics;
-                metrics.count_request(route, response.status());
+                timer.finish(&self.listener.app, route, &response);
                 Ok(*response)
             }
         }
@@ -123,8 +124,9 @@ impl ClientRoutes {
         let ops = ops.inspect(|ops| usage::list_client(ops, &head));
         // A quota that is set later must slow down the streams that are already open.
         let ops = ops.filter(|ops| ops.security.has_quotas() || usage::is_unbounded_stream(&head));
+        let metered = ops.map(|ops| (Arc::clone(ops), RequestTimer::start(&head)));
         let request = Request::from_parts(head, body);
-        let Some(ops) = ops.cloned() else {
+        let Some((ops, timer)) = metered else {
             return self.route(request, expires_at);
         };
         let mut routes = self.clone();
@@ -136,12 +138,7 @@ impl ClientRoutes {
             };
             let served = usage::serve_within_quotas(&ops, request, serve).await;
             Ok(served.unwrap_or_else(|rejection| {
-                routes
-                    .listener
-                    .app
-                    .status
-                    .metrics
-                    .count_request(THROTTLED, rejection.status());
+                timer.finish(&routes.listener.app, THROTTLED, &rejection);
                 *rejection
             }))
         })
@@ -192,14 +189,11 @@ impl ClientRoutes {
 /// Serves a request on the fast path.
 async fn produce(listener: &ListenerState, request: Request<Body>) -> Response {
     let (head, body) = request.into_parts();
+    let timer = RequestTimer::start(&head);
     let topic = plain_topic(head.uri.path()).unwrap_or_default();
     let result = v2::produce(&listener.app, topic, None, &head, body).await;
     let response = set_v2_error_content_type(result.into_response());
-    listener
-        .app
-        .status
-        .metrics
-        .count_request(TOPIC, response.status());
+    timer.finish(&listener.app, TOPIC, &response);
     response
 }
 

@@ -6,10 +6,12 @@ use trimaran_api::paths;
 use trimaran_api::rest::summary::{
     BrokerSummaryList, GroupSummaryList, PartitionSummaryList, TopicSummaryList,
 };
+use trimaran_api::rest::top::Top;
 
 use super::openapi::DocumentedRoutes;
 use super::params::{PathParams, topic_name};
 use super::{Caller, HttpError};
+use crate::params::QueryArgs;
 
 type JsonResult<T> = Result<Json<T>, HttpError>;
 
@@ -20,6 +22,7 @@ pub(super) fn routes() -> DocumentedRoutes {
         .route(paths::SUMMARY_TOPIC, get(partitions))
         .route(paths::SUMMARY_GROUPS, get(groups))
         .route(paths::SUMMARY_BROKERS, get(brokers))
+        .route(paths::TOP, get(top))
 }
 
 async fn topics(caller: Caller) -> JsonResult<TopicSummaryList> {
@@ -46,4 +49,9 @@ async fn groups(caller: Caller) -> JsonResult<GroupSummaryList> {
 async fn brokers(caller: Caller) -> JsonResult<BrokerSummaryList> {
     let summary = caller.ops.summary.summarize_brokers(&caller.context);
     Ok(Json(summary.await?))
+}
+
+async fn top(caller: Caller, query: QueryArgs) -> JsonResult<Top> {
+    let limit = usize::try_from(query.number("limit")?.unwrap_or(10)).unwrap_or(usize::MAX);
+    Ok(Json(caller.ops.summary.top(&caller.context, limit).await?))
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -96,7 +97,10 @@ pub(super) async fn open(
         member.offline_directories,
         Arc::clone(readiness),
     );
-    tasks.run_forever("failed directories", &stop, reporting);
+    let reporting = stop.clone().run_until_cancelled_owned(reporting);
+    tasks.run("failed directories", &stop, async {
+        reporting.await.map_or(Ok(()), Err)
+    });
     watch_catch_up(&context, member.state, readiness, tasks, &stop);
     let (log_cleaner, log_scrub) = start_threads(config, &replicas)?;
     Ok(DataPlane {
@@ -219,19 +223,29 @@ fn start_maintenance_tasks(
     tasks.run_forever("log directories", stop, directories);
     let watch = Arc::clone(replicas).watch_free_space();
     tasks.run_forever("free space", stop, watch);
+    tasks.run_forever(
+        "disk space",
+        stop,
+        Arc::clone(replicas).measure_space(logs.min_free_percent),
+    );
+    tasks.run_forever(
+        "directory moves",
+        stop,
+        Arc::clone(replicas).run_dir_moves(),
+    );
     let writes = Arc::clone(replicas).watch_writes();
     tasks.run_forever("written partitions", stop, writes);
     let failures = Arc::clone(replicas).watch_failures();
     tasks.run_forever("failures", stop, failures);
 }
 
-/// Reports failed log directories to the controllers through the heartbeats, and marks the broker
-/// as failed once all have failed.
+/// Reports failed log directories to the controllers through the heartbeats, and stops the broker
+/// once all have failed.
 async fn report_failed_directories(
     replicas: Arc<Replicas>,
     offline: watch::Sender<Vec<DirectoryId>>,
     readiness: Arc<Readiness>,
-) {
+) -> Fatal {
     let mut failed = replicas.failed_dirs();
     while failed.changed().await.is_ok() {
         let failed_ids = failed.borrow_and_update().clone();
@@ -241,14 +255,15 @@ async fn report_failed_directories(
              are being rebuilt elsewhere. Check the disks, then restart this broker, removing \
              any unusable directory from log.dirs"
         );
-        if replicas.dirs().have_all_failed() {
-            let cause = "every log directory is offline: check the disks, then restart this broker";
-            readiness.set_failure(cause.to_owned());
-        }
         offline.send_replace(failed_ids);
+        if replicas.dirs().have_all_failed() {
+            readiness.set_failure(Fatal::DirectoriesFailed.to_string());
+            // Let a heartbeat report the failure, and pending requests receive their errors.
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            return Fatal::DirectoriesFailed;
+        }
     }
-    // The replicas own the sender, so this is only reached at shutdown.
-    std::future::pending::<()>().await;
+    std::future::pending().await
 }
 
 /// Forwards the replicas' corruption reports to the heartbeats. Corruption found during start-up is

@@ -113,6 +113,10 @@ pub enum Fatal {
         /// The task's name.
         task: &'static str,
     },
+    /// No log directory works any more. Only the recovery at the next start can make one usable
+    /// again.
+    #[error("every log directory is offline: check the disks, then restart this broker")]
+    DirectoriesFailed,
 }
 
 impl From<LogDirError> for Fatal {
@@ -147,6 +151,7 @@ impl Fatal {
             Self::Logs(OpenAllError::Dir(error)) => is_foreign(error),
             Self::Logs(OpenAllError::Log(_))
             | Self::NoAddress { .. }
+            | Self::DirectoriesFailed
             | Self::UnknownHost { .. }
             | Self::System { .. }
             | Self::TaskEnded { .. } => false,

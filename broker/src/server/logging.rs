@@ -6,6 +6,7 @@ use tracing::Event;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{LevelFilter, ParseError};
 use trimaran_broker_ops::status::problems::RecurringLogs;
+use trimaran_logging::levels;
 
 use crate::server::config::{LogFormat, LoggingConfig};
 
@@ -70,15 +71,22 @@ fn with_broker_crates(level: &str) -> String {
 /// # Errors
 /// Fails if the level is not a valid filter.
 pub fn start(config: &LoggingConfig) -> Result<(), ParseError> {
-    let filter = EnvFilter::try_new(with_broker_crates(&config.level))?;
+    let directives = with_broker_crates(&config.level);
+    let filter = EnvFilter::try_new(&directives)?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(trimaran_logging::with_summaries(filter))
         .with_writer(std::io::stderr);
     let observer = |event: &Event<'_>| RECURRING_LOGS.observe(event);
     match config.format {
-        LogFormat::Text => trimaran_logging::init(lines.with_ansi(false).finish(), observer),
+        LogFormat::Text => {
+            let lines = lines.with_ansi(false).with_filter_reloading();
+            levels::install(&directives, lines.reload_handle());
+            trimaran_logging::init(lines.finish(), observer);
+        }
         LogFormat::Json => {
-            trimaran_logging::init(lines.json().flatten_event(true).finish(), observer)
+            let lines = lines.json().flatten_event(true).with_filter_reloading();
+            levels::install(&directives, lines.reload_handle());
+            trimaran_logging::init(lines.finish(), observer);
         }
     }
     Ok(())

@@ -304,7 +304,11 @@ fn start_coordinators(
         Arc::clone(&data_plane.controllers),
         TransactionsContext::new(
             config.transactions.clone(),
-            MarkerSender::new(images.clone(), router.clone()),
+            MarkerSender::new(
+                images.clone(),
+                router.clone(),
+                Arc::clone(&data_plane.controllers),
+            ),
         ),
     ));
     let running = Arc::clone(&transactions).run();

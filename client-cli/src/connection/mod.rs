@@ -316,8 +316,23 @@ impl Connection {
         B: Serialize + Sync + ?Sized,
         T: DeserializeOwned,
     {
+        self.send_mutation_with_query(method, path, &[], body).await
+    }
+
+    /// Like [`Self::send_mutation`], with query parameters.
+    pub(crate) async fn send_mutation_with_query<B, T>(
+        &self,
+        method: reqwest::Method,
+        path: &str,
+        query: &[(&str, String)],
+        body: Option<&B>,
+    ) -> Result<T>
+    where
+        B: Serialize + Sync + ?Sized,
+        T: DeserializeOwned,
+    {
         let request = |http: &Client, base: &str| {
-            let request = http.request(method.clone(), url(base, path));
+            let request = http.request(method.clone(), url(base, path)).query(query);
             match body {
                 Some(body) => request.json(body),
                 None => request,

@@ -30,7 +30,7 @@ pub(super) async fn create(
     };
     match arguments.create(connection).await {
         Err(failure) if failure.has_kafka_error(KafkaError::TopicAlreadyExists) => {
-            topic::delete(connection, topic).await?;
+            topic::delete(connection, topic, true).await?;
             wait_for_deletion(connection, topic).await?;
             arguments.create(connection).await?;
         }

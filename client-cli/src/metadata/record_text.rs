@@ -2,10 +2,12 @@
 
 use trimaran_metadata::MetadataRecord;
 use trimaran_metadata::record::{
-    BrokerRegistrationChange, Config, ConfigResourceType, DeleteSubjectVersions, Partition,
-    PartitionChange, RegisterBroker, Schema, SubjectVersion,
+    BrokerRegistrationChange, Config, ConfigResourceType, DeferredMarker, DeleteSubjectVersions,
+    LogDirectories, Partition, PartitionChange, RegisterBroker, Schema, SoftDeleteTopic,
+    SubjectVersion,
 };
 use trimaran_types::BrokerId;
+use trimaran_types::heartbeat::SpaceLevel;
 use trimaran_types::schemas::SubjectName;
 
 use super::replay_state::ReplayState;
@@ -39,6 +41,11 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
         MetadataRecord::FeatureLevel(feature) => {
             format!("feature {} at level {}", feature.name, feature.level)
         }
+        MetadataRecord::SoftDeleteTopic(deleted) => soft_deletion(deleted, state),
+        MetadataRecord::RestoreTopic(it) => format!("{} restored", state.topic_name(it.topic_id)),
+        MetadataRecord::DeferredMarker(marker) => deferred_marker(marker, state),
+        MetadataRecord::LogDirectories(described) => log_directories(described),
+        MetadataRecord::Annotation(annotation) => annotation.text.clone(),
         MetadataRecord::NoOp(_) => "no change".to_owned(),
         MetadataRecord::AccessControlEntry(created) => format!("ACL created: {}", created.acl),
         MetadataRecord::RemoveAccessControlEntry(removed) => {
@@ -70,6 +77,41 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
         .collect()
+}
+
+fn soft_deletion(deleted: &SoftDeleteTopic, state: &ReplayState) -> String {
+    format!(
+        "{} deleted, kept until {}",
+        state.topic_name(deleted.topic_id),
+        crate::output::timestamp(Some(deleted.expires_at))
+    )
+}
+
+fn deferred_marker(marker: &DeferredMarker, state: &ReplayState) -> String {
+    let end = if marker.is_commit {
+        "committed"
+    } else {
+        "aborted"
+    };
+    format!(
+        "{}-{}: producer {} {end} while the topic was deleted",
+        state.topic_name(marker.partition.topic_id),
+        marker.partition.partition,
+        marker.producer_id
+    )
+}
+
+fn log_directories(described: &LogDirectories) -> String {
+    let directories = described.log_dirs.iter().map(|it| match it.space {
+        SpaceLevel::Sufficient => it.path.clone(),
+        SpaceLevel::Low => format!("{} (short of space)", it.path),
+        SpaceLevel::Critical => format!("{} (nearly full)", it.path),
+    });
+    format!(
+        "broker-{} has {}",
+        described.broker_id,
+        directories.collect::<Vec<_>>().join(", ")
+    )
 }
 
 fn schema(created: &Schema) -> String {

@@ -42,8 +42,14 @@ impl RebalanceArguments {
             }
             Some(None) => rebalance_until_balanced(connection).await?,
         };
-        printer.result(&json!({ "moved": moved }), |_| match moved {
-            0 => "the cluster is balanced; nothing had to move".to_owned(),
+        let warning = fetch_plan(connection, None)
+            .await
+            .ok()
+            .as_ref()
+            .and_then(plan_text::out_of_service);
+        printer.result(&json!({ "moved": moved }), |_| match (moved, warning) {
+            (_, Some(warning)) => format!("{moved} partitions have moved. {warning}"),
+            (0, _) => "the cluster is balanced; nothing had to move".to_owned(),
             _ => format!("{moved} partitions have moved"),
         })
     }

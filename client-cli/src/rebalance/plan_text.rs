@@ -24,8 +24,12 @@ pub(super) fn format_plan(plan: &RebalancePlan) -> String {
     let header = ["NODE", "RACK", "REPLICAS", "LEADS", "DATA"];
     let mut text = table(&header, plan.brokers.iter().map(row).collect());
     let moves = &plan.plan.data;
-    if moves.is_empty() {
+    if let Some(warning) = out_of_service(plan) {
+        text.push_str(&format!("\n\n{warning}"));
+    } else if moves.is_empty() {
         text.push_str("\n\nThe cluster is balanced; nothing has to move.");
+    }
+    if moves.is_empty() {
         return text;
     }
     let row = |reassignment: &PlannedReassignment| {
@@ -51,6 +55,16 @@ pub(super) fn format_plan(plan: &RebalancePlan) -> String {
     }
     text.push_str("\n\nNothing has been moved. To apply the plan: trimaran rebalance --execute");
     text
+}
+
+/// Says which brokers keep replicas although they are out of service.
+pub(super) fn out_of_service(plan: &RebalancePlan) -> Option<String> {
+    let first = plan.out_of_service.first()?;
+    Some(format!(
+        "Replicas stay on brokers that are out of service: {}. Start them, or if one is lost: \
+         trimaran broker drain {first}",
+        list(&plan.out_of_service)
+    ))
 }
 
 fn format_count_change(before: usize, after: usize) -> String {

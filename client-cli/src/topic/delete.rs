@@ -2,10 +2,14 @@
 //! deletion.
 
 use reqwest::Method;
+use serde::de::IgnoredAny;
+use trimaran_api::paths;
 use trimaran_types::TopicName;
 
+use super::undelete::fetch_deleted;
 use crate::connection::Connection;
 use crate::failure::{Failure, Result};
+use crate::output::{OutputFormat, Printer, notice, timestamp};
 
 /// Rejects the deletion of an internal topic. The caller skips this check if `--yes` is set.
 ///
@@ -21,13 +25,66 @@ pub(super) fn check_not_internal(topic: &TopicName) -> Result {
     Err(error.try_next(format!("trimaran topic delete {topic} --yes")))
 }
 
-/// Deletes a topic and its records.
-pub(crate) async fn delete(connection: &Connection, topic: &TopicName) -> Result {
+/// Deletes a topic. With `purge`, it cannot be restored.
+pub(crate) async fn delete(connection: &Connection, topic: &TopicName, purge: bool) -> Result {
     let cluster_id = connection.cluster_id().await?;
+    let query = purge.then(|| ("purge", true.to_string()));
     let path = format!("v3/clusters/{cluster_id}/topics/{topic}");
     connection
-        .send_mutation::<(), ()>(Method::DELETE, &path, None)
+        .send_mutation_with_query::<(), ()>(Method::DELETE, &path, query.as_slice(), None)
         .await
+}
+
+/// Deletes a topic, and says until when it can be restored.
+pub(super) async fn run(
+    connection: &Connection,
+    topic: &TopicName,
+    purge: bool,
+    mut printer: Printer,
+) -> Result {
+    // A broker of an earlier release has no list of deleted topics.
+    let deleted = async || {
+        fetch_deleted(connection)
+            .await
+            .unwrap_or_default()
+            .topics
+            .into_iter()
+            .find(|it| it.name == *topic)
+    };
+    let earlier = deleted().await;
+    let is_already_deleted = purge
+        && earlier.is_some()
+        && connection
+            .get_optional::<IgnoredAny>(&paths::fill(paths::TOPIC, &[topic]), &[])
+            .await?
+            .is_none();
+    if is_already_deleted {
+        connection
+            .send_mutation::<(), IgnoredAny>(
+                Method::DELETE,
+                &paths::fill(paths::DELETED_TOPIC, &[topic]),
+                None,
+            )
+            .await?;
+    } else {
+        delete(connection, topic, purge).await?;
+    }
+    printer.result(&serde_json::json!({ "deleted": topic }), |_| {
+        format!("topic '{topic}' was deleted")
+    })?;
+    match deleted().await {
+        _ if printer.format() == OutputFormat::Json => {}
+        Some(kept) if earlier.as_ref() != Some(&kept) => notice(&format!(
+            "it can be restored until {}: trimaran topic undelete {topic}",
+            timestamp(Some(kept.expires_at))
+        )),
+        Some(_) => notice(
+            "it cannot be restored, but an earlier topic of this name is still kept: trimaran \
+             topic list --deleted",
+        ),
+        None => notice("it cannot be restored"),
+    }
+    Ok(())
 }
 
 #[cfg(test)]

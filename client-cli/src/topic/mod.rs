@@ -6,6 +6,7 @@ mod delete;
 mod delete_records;
 mod describe;
 mod list;
+mod undelete;
 
 use clap::Subcommand;
 use trimaran_types::TopicName;
@@ -29,12 +30,16 @@ pub(crate) enum TopicCommand {
     Create(CreateArguments),
     /// List all topics.
     #[command(visible_alias = "ls")]
-    List,
+    List {
+        /// List the deleted topics that can be restored.
+        #[arg(long)]
+        deleted: bool,
+    },
     /// Show a topic's partitions: leaders, in-sync replicas, epochs, and the last change.
     Describe(DescribeArguments),
     /// Change a topic's settings, or add partitions.
     Alter(AlterArguments),
-    /// Permanently delete a topic and its records.
+    /// Delete a topic. It can be restored during a grace period, by default 15 minutes.
     #[command(visible_alias = "rm")]
     Delete {
         /// The topic.
@@ -42,7 +47,12 @@ pub(crate) enum TopicCommand {
         /// Confirm deletion of an internal topic that stores consumer group or transaction state.
         #[arg(long)]
         yes: bool,
+        /// Delete permanently and release the space at once, also of a topic that is already deleted.
+        #[arg(long)]
+        purge: bool,
     },
+    /// Restore a deleted topic with its records, settings and committed offsets.
+    Undelete(undelete::UndeleteArguments),
     /// Permanently delete the oldest records of a partition on every replica.
     // The alias keeps the command name from the first release working.
     #[command(alias = "trim")]
@@ -55,20 +65,24 @@ impl TopicCommand {
             Self::Create(arguments) => {
                 create_and_describe(&arguments, connection, &mut printer).await
             }
-            Self::List => printer.result(&list::fetch_all(connection).await?, list::format_topics),
+            Self::List { deleted: true } => printer.result(
+                &undelete::fetch_deleted(connection).await?,
+                undelete::format_deleted,
+            ),
+            Self::Undelete(arguments) => arguments.run(connection, printer).await,
+            Self::List { .. } => {
+                printer.result(&list::fetch_all(connection).await?, list::format_topics)
+            }
             Self::Describe(arguments) => arguments.run(connection, &mut printer).await,
             Self::Alter(arguments) => {
                 let altered = Box::pin(arguments.alter(connection)).await?;
                 printer.result(&altered, alter::format_result)
             }
-            Self::Delete { topic, yes } => {
+            Self::Delete { topic, yes, purge } => {
                 if !yes {
                     check_not_internal(&topic)?;
                 }
-                delete(connection, &topic).await?;
-                printer.result(&serde_json::json!({ "deleted": topic }), |_| {
-                    format!("topic '{topic}' was deleted")
-                })
+                delete::run(connection, &topic, purge, printer).await
             }
             Self::DeleteRecords(arguments) => printer.result(
                 &arguments.delete(connection).await?,

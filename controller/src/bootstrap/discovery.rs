@@ -1,6 +1,7 @@
 //! [`bootstrap_cluster`]: discovers the cluster, or creates it, for an empty directory.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -70,9 +71,9 @@ pub(crate) async fn bootstrap_cluster(
                     "this controller is not a voter yet; to add it, run: trimaran quorum add {id}@{}", config.own_address()
                 );
                 bootstrap.join(record).await?;
+                bootstrap.awaits_replacement.store(false, Ordering::Relaxed);
             } else {
-                tracing::info!(cluster_id = %record.cluster_id, "joining the existing cluster");
-                bootstrap.adopt(record).await?;
+                adopt_existing(config, bootstrap, record).await?;
             }
             continue;
         }
@@ -94,6 +95,36 @@ pub(crate) async fn bootstrap_cluster(
         }
         // Wait for the lowest voter's bootstrap request, or for the next round.
         drop(tokio::time::timeout(POLL_INTERVAL, status_changes.changed()).await);
+    }
+}
+
+/// Adopts the record of an existing cluster. If this voter's disk was replaced and the process has
+/// a broker, it only pauses, so that the caller tries again until the operator has removed the old
+/// voter.
+async fn adopt_existing(
+    config: &ControllerConfig,
+    bootstrap: &BootstrapState,
+    record: BootstrapRequest,
+) -> Result<(), AdoptError> {
+    let (cluster_id, id) = (record.cluster_id, config.node_id);
+    match bootstrap.adopt(record).await {
+        Err(AdoptError::ReplacedDisk { .. }) if config.shares_process => {
+            bootstrap.awaits_replacement.store(true, Ordering::Relaxed);
+            let remedy = format!(
+                "trimaran quorum remove {id} && trimaran quorum add {id}@{}",
+                config.own_address()
+            );
+            if bootstrap.set_waiting_for(format!("its disk was replaced: {remedy}")) {
+                tracing::error!(
+                    remedy,
+                    "the disk of this controller was replaced, so it stays out of the quorum; the \
+                     broker starts anyway"
+                );
+            }
+            tokio::time::sleep(5 * POLL_INTERVAL).await;
+            Ok(())
+        }
+        result => result.inspect(|()| tracing::info!(%cluster_id, "joining the existing cluster")),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -91,6 +92,8 @@ pub(crate) struct BootstrapState {
     directory: Arc<Mutex<MetadataDirectory>>,
     status: watch::Sender<BootstrapStatus>,
     waiting_for: Mutex<String>,
+    /// Whether the quorum has this voter with another directory, so that an operator must replace it.
+    pub(crate) awaits_replacement: AtomicBool,
 }
 
 impl BootstrapState {
@@ -110,6 +113,7 @@ impl BootstrapState {
             directory: Arc::new(Mutex::new(directory)),
             status,
             waiting_for: Mutex::new("it is opening its directory".to_owned()),
+            awaits_replacement: AtomicBool::new(false),
         }
     }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use trimaran_config::{Address, ConfigError, Resources, Settings, split_scheme};
+use trimaran_metadata::settings::HEALING_MODE;
 use trimaran_transport::AllowedHost;
 use trimaran_types::{ClusterId, ControllerId};
 
@@ -55,6 +56,12 @@ pub struct ControllerConfig {
     /// `metadata.feed.cache.bytes`: recent entries kept in memory for the feed. Default 32 MiB, or less
     /// on a small machine.
     pub feed_cache_bytes_max: usize,
+    /// `initial.self.healing.mode`: the `self.healing.mode` of a cluster that this controller
+    /// forms. It has no effect on an existing cluster.
+    pub initial_healing_mode: Option<String>,
+    /// Whether the process also runs a broker. The controller then waits instead of exiting if its
+    /// disk was replaced.
+    pub shares_process: bool,
 }
 
 impl ControllerConfig {
@@ -105,6 +112,8 @@ impl ControllerConfig {
             election_timeout,
             broker_session_timeout: milliseconds("broker.session.timeout.ms", 9_000, 100, 600_000)?,
             leader_check_interval: leader_check_interval(&settings)?,
+            initial_healing_mode: initial_healing_mode(&settings)?,
+            shares_process: false,
             delete_topic_enabled: settings.or("delete.topic.enable", true)?,
             request_timeout: milliseconds("controller.request.timeout.ms", 30_000, 100, 600_000)?,
             snapshot_every_entries: settings.bounded(
@@ -150,6 +159,16 @@ impl ControllerConfig {
     pub fn own_address(&self) -> &str {
         own_address(self.node_id, &self.voters).unwrap_or_default()
     }
+}
+
+fn initial_healing_mode(settings: &Settings) -> Result<Option<String>, ConfigError> {
+    let key = "initial.self.healing.mode";
+    let parse = |text: String| {
+        HEALING_MODE.values.normalise(&text).map_err(|error| {
+            ConfigError::invalid(key, &text, format!("expected {}", error.expected))
+        })
+    };
+    settings.optional(key)?.map(parse).transpose()
 }
 
 fn leader_check_interval(settings: &Settings) -> Result<Option<Duration>, ConfigError> {

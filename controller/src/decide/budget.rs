@@ -4,11 +4,12 @@
 //! can be split uses at most half of each limit; an atomic decision may fill an entry.
 
 use trimaran_metadata::record::{
-    AccessControlEntry, DeleteSubjectVersions, PartitionChange, RemoveAccessControlEntry,
-    SchemaCompatibility, SchemaMode, SubjectVersion,
+    AccessControlEntry, DeleteSubjectVersions, PartitionChange, RegisterBroker,
+    RemoveAccessControlEntry, SchemaCompatibility, SchemaMode, SubjectVersion,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataRecord};
 use trimaran_security::quota::{EntityName, QuotaEntity};
+use trimaran_types::heartbeat::LogDirectory;
 use trimaran_types::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_ENTRY_RECORDS_MAX};
 use trimaran_types::schemas::SchemaDefinition;
 
@@ -89,15 +90,7 @@ impl RecordBudget {
 pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
     let (brokers, ids, texts) = match record {
         MetadataRecord::RegisterBroker(record) => {
-            let texts = record.client_address.len() + record.inter_node_address.len();
-            let rack = record.rack.as_ref().map_or(0, String::len);
-            let kafka = record.kafka_address.as_ref().map_or(0, String::len);
-            let listeners: usize = record.listeners.iter().map(listener_bytes_max).sum();
-            (
-                0,
-                record.directories.len(),
-                texts + rack + kafka + listeners,
-            )
+            (0, record.directories.len(), registration_text_bytes(record))
         }
         MetadataRecord::BrokerRegistrationChange(record) => {
             (0, record.directories.as_ref().map_or(0, Vec::len), 0)
@@ -141,7 +134,14 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         | MetadataRecord::SchemaMode(SchemaMode { subject, .. }) => {
             (0, 0, subject.as_ref().map_or(0, |name| name.as_str().len()))
         }
+        MetadataRecord::Annotation(record) => (0, 0, record.text.len()),
+        MetadataRecord::LogDirectories(record) => {
+            (0, 0, record.log_dirs.iter().map(directory_bytes_max).sum())
+        }
         MetadataRecord::UnregisterBroker(_)
+        | MetadataRecord::SoftDeleteTopic(_)
+        | MetadataRecord::RestoreTopic(_)
+        | MetadataRecord::DeferredMarker(_)
         | MetadataRecord::RetiredSchemaId(_)
         | MetadataRecord::RemoveTopic(_)
         | MetadataRecord::ProducerIds(_)
@@ -150,12 +150,27 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
     FIXED_BYTES_MAX + brokers * BROKER_BYTES_MAX + ids * ID_BYTES_MAX + texts
 }
 
+const fn directory_bytes_max(directory: &LogDirectory) -> usize {
+    FIXED_BYTES_MAX + directory.path.len()
+}
+
 fn definition_bytes_max(definition: &SchemaDefinition) -> usize {
     definition.text_bytes() + definition.references.len() * REFERENCE_FIXED_BYTES_MAX
 }
 
 const fn listener_bytes_max(listener: &ListenerEndpoint) -> usize {
     LISTENER_FIXED_BYTES_MAX + listener.name.len() + listener.address.len()
+}
+
+fn registration_text_bytes(record: &RegisterBroker) -> usize {
+    let optional: usize = record
+        .rack
+        .iter()
+        .chain(&record.kafka_address)
+        .map(String::len)
+        .sum();
+    let listeners: usize = record.listeners.iter().map(listener_bytes_max).sum();
+    record.client_address.len() + record.inter_node_address.len() + optional + listeners
 }
 
 fn entity_name_bytes(entity: &QuotaEntity) -> usize {

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
-use trimaran_metadata::record::RegisterBroker;
-use trimaran_metadata::settings::SchemaValidation;
+use trimaran_metadata::record::{RegisterBroker, RemoveTopic};
+use trimaran_metadata::settings::{CORDONED, DELETION_PROTECTION, SchemaValidation};
 use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_security::acl::ResourceType;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId, KafkaError};
@@ -156,6 +156,9 @@ fn downgrade_records(
     if to < MetadataVersion::V1 {
         return Err(update_failed(format!("there is no metadata.version {to}")));
     }
+    if to < MetadataVersion::V8 {
+        check_no_protection(view, to)?;
+    }
     if to < MetadataVersion::V6 {
         check_no_group_settings(view, to)?;
     }
@@ -172,11 +175,44 @@ fn downgrade_records(
     if to < MetadataVersion::V2 {
         check_no_reassignment(view, to)?;
     }
-    let brokers = view.brokers.iter();
-    Ok(brokers
-        .filter_map(|broker| downgraded_registration(broker, to))
-        .map(MetadataRecord::from)
-        .collect())
+    // Below `metadata.version` 8, every deletion is permanent.
+    let deleted = view
+        .deleted_topics
+        .iter()
+        .filter(|_| to < MetadataVersion::V8);
+    let purges = deleted.map(|it| {
+        RemoveTopic {
+            topic_id: it.topic.topic_id,
+        }
+        .into()
+    });
+    let brokers = view
+        .brokers
+        .iter()
+        .filter_map(|broker| downgraded_registration(broker, to));
+    Ok(brokers.map(MetadataRecord::from).chain(purges).collect())
+}
+
+/// Rejects the downgrade while a setting exists whose protection an earlier release would ignore.
+fn check_no_protection(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    let topics = view.topics.iter().filter(|it| {
+        view.effective_config(&it.name, DELETION_PROTECTION)
+            .is_some()
+    });
+    let brokers = view.brokers.iter().filter(|it| {
+        view.broker_config(it.broker_id, CORDONED.name)
+            .is_some_and(|paths| paths.contains('/'))
+    });
+    let mut settings = topics
+        .map(|it| format!("{DELETION_PROTECTION} of topic {}", it.name))
+        .chain(
+            brokers.map(|it| format!("the paths in {} of broker {}", CORDONED.name, it.broker_id)),
+        );
+    settings.next().map_or(Ok(()), |setting| {
+        Err(update_failed(format!(
+            "metadata.version {to} does not support {setting}; unset it before the downgrade"
+        )))
+    })
 }
 
 /// Rejects the downgrade while a group has settings.

@@ -27,7 +27,7 @@ pub(crate) use recovery_snapshot::build_recovery_snapshot;
 pub(crate) use schemas::change_schemas;
 pub(crate) use security::change_security;
 
-use trimaran_metadata::MetadataRecord;
+use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::KafkaError;
 
 /// The records to commit atomically, and the response to send after the commit.
@@ -58,6 +58,15 @@ pub(crate) enum FollowUp {
     DecideAgain,
     /// Call [`partitions::elect_leaderless`] immediately, because some elections did not fit.
     ElectLeaderless,
+}
+
+/// Returns the image with `records` applied.
+fn view_with(
+    view: &MetadataImage,
+    records: &[MetadataRecord],
+) -> Result<MetadataImage, DecisionError> {
+    view.replay_pending(records)
+        .map_err(|cause| DecisionError::new(KafkaError::UnknownServerError, cause.to_string()))
 }
 
 impl DecisionError {

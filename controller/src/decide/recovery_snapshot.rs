@@ -3,11 +3,14 @@
 use trimaran_metadata::record::{ProducerIds, RetiredSchemaId};
 use trimaran_metadata::{ImagePosition, MetadataImage, MetadataRecord, MetadataVersion, Snapshot};
 use trimaran_types::schemas::{SchemaGuid, SchemaId};
-use trimaran_types::{BrokerEpoch, BrokerId};
+use trimaran_types::{BrokerEpoch, BrokerId, Timestamp};
 
 /// The amount added to offsets, epochs and ids: more than the lost part of the log can
 /// have used, but small compared with the range of an epoch.
 const RECOVERY_GAP: u32 = 1_000_000;
+
+/// The time added to the grace period of deleted topics: ten years.
+const EXTENDED_GRACE_MS: i64 = 3_650 * 24 * 3_600_000;
 
 /// Returns a snapshot of `image` at `index` and `term`, with the metadata offset, partition epochs,
 /// producer ids and schema ids advanced past any that the lost log may have used.
@@ -20,6 +23,11 @@ pub(crate) fn build_recovery_snapshot(image: &MetadataImage, index: u64, term: u
     };
     let gap = RECOVERY_GAP.cast_signed();
     for record in &mut snapshot.records {
+        // The lost log may have restored the topic, so the operator gets time to do that again.
+        if let MetadataRecord::SoftDeleteTopic(deletion) = record {
+            deletion.expires_at =
+                Timestamp(deletion.expires_at.0.saturating_add(EXTENDED_GRACE_MS));
+        }
         if let MetadataRecord::Partition(partition) = record {
             let (leader_epoch, partition_epoch) = (
                 &mut partition.leader_epoch.0,

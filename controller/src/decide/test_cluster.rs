@@ -12,8 +12,7 @@ use trimaran_metadata::{
     PartitionState, Snapshot,
 };
 use trimaran_security::SecurityProtocol;
-use trimaran_types::heartbeat::PeerReachability;
-use trimaran_types::heartbeat::StragglingLeaders;
+use trimaran_types::heartbeat::{LogDirectory, PeerReachability, SpaceLevel, StragglingLeaders};
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
     Timestamp, TopicId, TopicIdPartition, TopicName,
@@ -206,6 +205,7 @@ impl TestCluster {
             broker_id: BrokerId(broker),
             broker_epoch: self.epoch(broker),
             metadata_end: self.image.position.next_offset,
+            log_dirs: Default::default(),
             want_fence: false,
             want_shutdown: false,
             offline_directories: Vec::new(),
@@ -271,18 +271,34 @@ impl TestCluster {
         }
     }
 
-    /// Cordons a broker, so that it gets no new replicas.
+    /// Cordons all log directories of a broker.
     pub(super) fn cordon(&mut self, broker: u32) {
+        self.configure(&broker.to_string(), "cordoned.log.dirs", "*");
+    }
+
+    /// Changes a setting of a broker, or of the cluster if `broker` is empty.
+    pub(super) fn configure(&mut self, broker: &str, name: &str, value: &str) {
         let setting = Config {
             resource_type: ConfigResourceType::Broker,
-            resource_name: broker.to_string(),
-            name: "cordoned.log.dirs".to_owned(),
-            value: Some("*".to_owned()),
+            resource_name: broker.to_owned(),
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
         };
         self.commit(Decision {
             records: vec![setting.into()],
             response: (),
         });
+    }
+
+    /// Sends a heartbeat that reports the space in the broker's only directory.
+    pub(super) fn report_space(&mut self, broker: u32, space: SpaceLevel) {
+        let mut request = self.heartbeat_request(broker);
+        request.log_dirs.directories = vec![LogDirectory {
+            id: id(broker),
+            path: "/data".to_owned(),
+            space,
+        }];
+        self.heartbeat(&request);
     }
 
     /// Creates a topic with the given replica assignment and settings.

@@ -4,8 +4,10 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use trimaran_api::ApiError;
+use trimaran_api::problems::Problem;
 use trimaran_api::rpc::Connector;
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::MetadataOffset;
@@ -55,7 +57,7 @@ impl App {
         &self.name
     }
 
-    pub(super) fn bootstrap(&self) -> &BootstrapState {
+    pub(crate) fn bootstrap(&self) -> &BootstrapState {
         &self.bootstrap
     }
 
@@ -120,6 +122,8 @@ pub(crate) struct Node {
     pub(crate) unclean_elections: UncleanElections,
     /// The metadata version with which the cluster was formed.
     pub(crate) initial_version: MetadataVersion,
+    /// What this controller has found while it is active, for `trimaran health`.
+    pub(crate) problems: Mutex<Vec<Problem>>,
 }
 
 impl Node {

@@ -165,8 +165,13 @@ pub(super) async fn plan(State(app): State<Arc<App>>, request: Request) -> Handl
         // Planning iterates over all partitions many times, which takes seconds for 100,000
         // partitions, so it runs on a blocking thread.
         let full_replicas = call.node.sessions.lock().full_replicas();
+        let lost = call.node.sessions.lock().lost(
+            call.node.proposer.active_term(),
+            &image,
+            call.node.raft.clock().now(),
+        );
         let planned = trimaran_runtime::spawn_blocking(move || {
-            rebalance::plan(&image, &full_replicas, &request)
+            rebalance::plan(&image, &full_replicas, &lost, &request)
         });
         let planned = planned
             .await

@@ -8,7 +8,8 @@ use axum::extract::{Request, State};
 use axum::http::HeaderMap;
 use trimaran_api::ApiError;
 use trimaran_api::controller::{
-    AddControllerRequest, BootstrapRequest, RemoveControllerRequest, TransferLeadershipRequest,
+    AddControllerRequest, BootstrapRequest, QuorumStatus, RemoveControllerRequest,
+    TransferLeadershipRequest,
 };
 use trimaran_types::KafkaError;
 
@@ -43,7 +44,15 @@ pub(super) async fn adopt_bootstrap_record(
 /// Returns this controller's view of the quorum. Only the leader knows the log positions of the
 /// other controllers.
 pub(super) async fn status(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
-    encode_response(&headers, &quorum_status(&app.node()?.raft))
+    let node = app.node()?;
+    let problems = node.problems.lock().clone();
+    encode_response(
+        &headers,
+        &QuorumStatus {
+            problems,
+            ..quorum_status(&node.raft)
+        },
+    )
 }
 
 /// Transfers leadership to another controller.

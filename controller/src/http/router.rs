@@ -23,6 +23,7 @@ use super::{
     status, topics,
 };
 use crate::config::{broker_name, controller_name};
+
 use crate::raft::{
     APPEND_PATH, PRE_VOTE_PATH, PRESENCE_PATH, SNAPSHOT_PATH, TRANSFER_LEADER_PATH, VOTE_PATH,
 };
@@ -47,6 +48,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::TOPIC, get(topics::describe), View),
         (paths::REBALANCE, post(partitions::plan), View),
         (paths::FEATURES, get(features::status), View),
+        (paths::LOG_LEVELS, get(status::log_levels), View),
         (paths::METADATA_LOG, get(metadata::log), View),
         (paths::METADATA_SNAPSHOT, get(metadata::snapshot), View),
         (paths::METADATA_TREE, get(metadata::tree), View),
@@ -60,6 +62,9 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::GROUP_CONFIGS, post(groups::alter_configs), Change),
         (paths::TOPICS, post(topics::create), Change),
         (paths::TOPIC, delete(topics::delete), Change),
+        (paths::UNDELETE_TOPIC, post(topics::undelete), Change),
+        (paths::DELETED_TOPIC, delete(topics::purge), Change),
+        (paths::LOG_LEVELS, post(status::change_log_levels), Change),
         (paths::TOPIC_CONFIGS, post(topics::alter_configs), Change),
         (paths::TOPIC_PARTITIONS, post(topics::add_partitions), Change),
         (paths::REASSIGNMENTS, post(partitions::reassign), Change),
@@ -73,6 +78,7 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<App>>, Rule)> {
         (paths::PRODUCER_IDS, post(brokers::producer_ids), BrokerInBody(producer_ids_sender)),
         (paths::BROKER_SESSION, get(brokers::open_session), BrokerInPath),
         (paths::SCHEMAS, post(schemas::change), AnyBroker),
+        (paths::DEFERRED_MARKERS, post(topics::store_marker), AnyBroker),
 
         (paths::BOOTSTRAP, post(quorum::adopt_bootstrap_record), ControllerInBody(bootstrap_sender)),
         (APPEND_PATH, post(raft::append), RaftPeer),

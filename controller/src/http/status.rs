@@ -9,6 +9,7 @@ use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::family::Family;
@@ -16,14 +17,17 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use serde_json::json;
 use trimaran_api::controller::{CertificateStatus, ClusterStatus};
-use trimaran_api::{Probe, exposition};
+use trimaran_api::rest::nodes::{LogLevelChanges, LogLevels};
+use trimaran_api::{ApiError, Probe, exposition};
+use trimaran_logging::levels;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
 use trimaran_transport::{CertificateInfo, Peer, TlsStatus};
-use trimaran_types::Timestamp;
+use trimaran_types::{KafkaError, Timestamp};
 
 use super::access::LISTENER_NAME;
 use super::app::{App, Node};
 use super::codec::{HandlerResult, encode_response};
+use crate::http::codec::decode_body;
 
 /// Returns the node's status, even before bootstrap completes.
 pub(super) async fn cluster(State(app): State<Arc<App>>, headers: HeaderMap) -> HandlerResult {
@@ -201,8 +205,8 @@ fn register_controller_metrics(registry: &mut Registry, node: &Node) {
     let image = node.raft.published().image();
     gauge(
         "active",
-        "1 on the active controller",
-        node.proposer.active_term().is_some().into(),
+        "1 on the active controller, while it reaches a majority",
+        (node.proposer.active_term().is_some() && !node.raft.has_lost_quorum()).into(),
     );
     gauge("raft_term", "The raft term", raft.current_term);
     gauge(
@@ -269,7 +273,7 @@ fn register_availability_metrics(registry: &mut Registry, node: &Node, image: &M
     });
     for (name, help, value) in [
         ("voters", "Controllers that may vote in the quorum", voters),
-        // `active` and `raft_has_leader` stay at 1 on a leader that has lost its majority.
+        // `raft_has_leader` stays at 1 on a leader that has lost its majority.
         (
             "quorum_available",
             "1 while this controller leads a reachable majority, or is in contact with a leader",
@@ -311,4 +315,22 @@ fn register_health_metrics(registry: &mut Registry, node: &Node, image: &Metadat
         "Longest time since the last heartbeat of any unfenced broker",
         heartbeat_age,
     );
+}
+
+/// Returns the log levels of this process.
+pub(super) async fn log_levels(headers: HeaderMap) -> HandlerResult {
+    encode_response(
+        &headers,
+        &LogLevels {
+            levels: levels::current(),
+        },
+    )
+}
+
+/// Changes the log levels of this process.
+pub(super) async fn change_log_levels(headers: HeaderMap, body: Bytes) -> HandlerResult {
+    let changes: LogLevelChanges = decode_body(&headers, &body)?;
+    levels::change(&changes.levels, false)
+        .map_err(|message| ApiError::kafka(KafkaError::InvalidConfig, message))?;
+    log_levels(headers).await
 }

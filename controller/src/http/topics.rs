@@ -6,7 +6,8 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, Request, State};
 use serde::Deserialize;
 use trimaran_api::controller::{
-    AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest, TopicStatus, TopicsResponse,
+    AddPartitionsRequest, AlterTopicConfigsRequest, CreateTopicRequest, TopicStatus,
+    TopicsResponse, UndeleteTopicRequest,
 };
 use trimaran_api::{ApiError, describe_query_error, headers};
 use trimaran_metadata::MetadataImage;
@@ -19,8 +20,8 @@ use super::forward::{
     ADMIN_WAIT, LeaderCall, ensure_active, on_leader, on_leader_or, on_leader_or_locally,
 };
 use crate::decide::topics::{
-    add_partitions as decide_partitions, alter_topic_configs, create_topic, delete_topic,
-    single_partition_topic_status, topic_status,
+    Deletion, add_partitions as decide_partitions, alter_topic_configs, create_topic, defer_marker,
+    delete_topic, purge_deleted, single_partition_topic_status, topic_status, undelete_topic,
 };
 use crate::decide::{self, Decision};
 use crate::proposer::Confirm;
@@ -55,6 +56,9 @@ async fn on_leader_for_topic<F: Future<Output = HandlerResult> + Send>(
 pub(super) struct DeleteQuery {
     /// The topic is deleted only if it has this id.
     topic_id: Option<TopicId>,
+    /// Whether to skip the grace period.
+    #[serde(default)]
+    purge: bool,
 }
 
 /// Deletes a topic, and responds when the deletion is committed.
@@ -64,7 +68,7 @@ pub(super) async fn delete(
     query: Result<Query<DeleteQuery>, QueryRejection>,
     request: Request,
 ) -> HandlerResult {
-    let Query(DeleteQuery { topic_id }) = query.map_err(|error| {
+    let Query(DeleteQuery { topic_id, purge }) = query.map_err(|error| {
         ApiError::kafka(
             KafkaError::InvalidRequest,
             describe_query_error(&error.body_text()),
@@ -72,16 +76,71 @@ pub(super) async fn delete(
         .with_code(400)
     })?;
     on_leader_for_topic(&app, &topic, request, |call, name| async move {
-        if !call.node.config.delete_topic_enabled {
-            let message = "topic deletion is disabled: delete.topic.enable is false in the \
-                           configuration file of the active controller";
-            return Err(ApiError::kafka(KafkaError::TopicDeletionDisabled, message).into());
-        }
+        check_deletion_enabled(&call)?;
+        let deletion = if purge {
+            Deletion::Permanent
+        } else {
+            Deletion::Restorable(call.node.raft.clock().wall())
+        };
         let proposal = call.propose(Confirm::Quorum, move |view| {
-            delete_topic(view, &name, topic_id)
+            delete_topic(view, &name, topic_id, deletion)
         });
         let topic_id = proposal.await?;
         call.respond(&serde_json::json!({"topic_id": topic_id}))
+    })
+    .await
+}
+
+fn check_deletion_enabled(call: &LeaderCall) -> Result<(), ApiError> {
+    if call.node.config.delete_topic_enabled {
+        return Ok(());
+    }
+    let message = "topic deletion is disabled: delete.topic.enable is false in the \
+                   configuration file of the active controller";
+    Err(ApiError::kafka(KafkaError::TopicDeletionDisabled, message))
+}
+
+/// Restores a deleted topic.
+pub(super) async fn undelete(
+    State(app): State<Arc<App>>,
+    Path(topic): Path<String>,
+    request: Request,
+) -> HandlerResult {
+    on_leader_for_topic(&app, &topic, request, |call, name| async move {
+        let (request, now): (UndeleteTopicRequest, _) =
+            (call.message()?, call.node.raft.clock().wall());
+        if request.replace {
+            check_deletion_enabled(&call)?;
+        }
+        let proposal = call.propose(Confirm::Quorum, move |view| {
+            undelete_topic(view, &name, &request, now)
+        });
+        call.respond(&proposal.await?)
+    })
+    .await
+}
+
+/// Ends the grace period of the deleted topics of one name.
+pub(super) async fn purge(
+    State(app): State<Arc<App>>,
+    Path(topic): Path<String>,
+    request: Request,
+) -> HandlerResult {
+    on_leader_for_topic(&app, &topic, request, |call, name| async move {
+        check_deletion_enabled(&call)?;
+        let proposal = call.propose(Confirm::Quorum, move |view| purge_deleted(view, &name));
+        call.respond(&proposal.await?)
+    })
+    .await
+}
+
+/// Stores a transaction marker for a deleted topic.
+pub(super) async fn store_marker(State(app): State<Arc<App>>, request: Request) -> HandlerResult {
+    on_leader(&app, request, ADMIN_WAIT, |call| async move {
+        let marker = call.message()?;
+        call.propose(Confirm::Quorum, move |view| defer_marker(view, marker))
+            .await?;
+        call.respond(&())
     })
     .await
 }

@@ -12,6 +12,8 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+use trimaran_metadata::record::{Config, ConfigResourceType};
+use trimaran_metadata::settings::HEALING_MODE;
 use trimaran_metadata::{
     ChangeReason, MetadataEntry, MetadataImage, MetadataRecord, MetadataVersion,
 };
@@ -55,6 +57,7 @@ pub(crate) struct ProposerTask {
     activations: u64,
     /// The metadata version to write if the log is still empty.
     initial_version: MetadataVersion,
+    initial_healing_mode: Option<String>,
     unclean_elections: UncleanElections,
     /// The receipts of in-flight entries, in log order. Waiters of the current phase are stored in
     /// `Pending`, and waiters of an abandoned phase are stored here.
@@ -85,6 +88,7 @@ impl ProposerTask {
             phase: Phase::NotLeader,
             activations: 0,
             initial_version: MetadataVersion::V1,
+            initial_healing_mode: None,
             unclean_elections: UncleanElections::default(),
             in_flight: VecDeque::new(),
         };
@@ -95,6 +99,13 @@ impl ProposerTask {
     #[must_use]
     pub(crate) fn with_initial_version(mut self, level: MetadataVersion) -> Self {
         self.initial_version = level.min(MetadataVersion::LATEST);
+        self
+    }
+
+    /// Sets the `self.healing.mode` that is written to an empty log.
+    #[must_use]
+    pub(crate) fn with_initial_healing_mode(mut self, mode: Option<String>) -> Self {
+        self.initial_healing_mode = mode;
         self
     }
 
@@ -193,7 +204,19 @@ impl ProposerTask {
                 && self.initial_version > MetadataVersion::V1
             {
                 let no_op: Waiter = Box::new(|_| {});
-                pending.enqueue(vec![self.initial_version.record().into()], no_op);
+                let mut records = vec![self.initial_version.record().into()];
+                if let value @ Some(_) = self.initial_healing_mode.clone() {
+                    records.push(
+                        Config {
+                            resource_type: ConfigResourceType::Broker,
+                            resource_name: String::new(),
+                            name: HEALING_MODE.name.to_owned(),
+                            value,
+                        }
+                        .into(),
+                    );
+                }
+                pending.enqueue(records, no_op);
             }
             self.phase = Phase::Active(Box::new(pending));
             self.active_term.send_replace(Some(term));

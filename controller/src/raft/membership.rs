@@ -22,7 +22,7 @@ use trimaran_api::controller::{
     AddControllerRequest, BootstrapStatus, BootstrapVoter, ClusterStatus, QuorumChange,
     QuorumStatus, RemoveControllerRequest, VoterRole, VoterStatus,
 };
-use trimaran_api::rpc::Request;
+use trimaran_api::rpc::{CallError, Request};
 use trimaran_api::{ApiError, paths};
 use trimaran_metadata::MetadataVersion;
 use trimaran_types::{ControllerId, KafkaError};
@@ -223,8 +223,7 @@ async fn validate_new_controller(
             "no controller responds at {address}; start controller {id} first, and check its log"
         ))
     };
-    let status: BootstrapStatus = get(paths::BOOTSTRAP)
-        .call(node.connector(), address)
+    let status = joined_status(node, address, get(paths::BOOTSTRAP))
         .await
         .map_err(unreachable_error)?;
     if status.controller_id != id {
@@ -266,6 +265,23 @@ async fn validate_new_controller(
         address: address.clone(),
         directory_id: status.directory_id,
     })
+}
+
+/// Returns a controller's status, after a short wait if it has no cluster yet: one with a replaced
+/// disk joins just after its old identity is removed.
+async fn joined_status(
+    node: &RaftNode,
+    address: &str,
+    request: Request,
+) -> Result<BootstrapStatus, CallError> {
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(3);
+    loop {
+        let status: BootstrapStatus = request.clone().call(node.connector(), address).await?;
+        if status.cluster_id.is_some() || tokio::time::Instant::now() >= deadline {
+            return Ok(status);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 /// Counts the voters other than `leaving`, including this leader, that responded recently and do
@@ -372,6 +388,7 @@ pub(crate) fn quorum_status(node: &RaftNode) -> QuorumStatus {
     QuorumStatus {
         cluster_id: node.identity().cluster_id,
         observed_by: node.identity().controller_id,
+        problems: Vec::new(),
         leader_id: leader.map(ControllerId),
         leader_epoch: metrics.current_term,
         high_watermark: committed.map_or(0, |log_id| log_id.index.saturating_add(1)),

@@ -5,6 +5,7 @@
 //! disk or a stopped Raft core.
 
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use futures_util::future::BoxFuture;
@@ -53,6 +54,13 @@ impl ReadinessProbe {
             || vec!["it has stopped".to_owned()],
             |app| readiness_reasons(&app),
         )
+    }
+
+    /// Returns whether the controller stays out of the quorum because its disk was replaced.
+    pub fn awaits_replacement(&self) -> bool {
+        self.0
+            .upgrade()
+            .is_some_and(|app| app.bootstrap().awaits_replacement.load(Ordering::Relaxed))
     }
 }
 

@@ -7,6 +7,7 @@
 mod embedded;
 mod error;
 mod lifecycle;
+mod maintenance;
 mod process;
 mod running;
 

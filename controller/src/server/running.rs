@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures_util::future::select_all;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::storage::RaftLogReader as _;
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -72,6 +73,7 @@ impl RunningNode {
         let unclean_elections = UncleanElections::default();
         let proposer_task = proposer_task
             .with_initial_version(bootstrap_status.metadata_version)
+            .with_initial_healing_mode(config.initial_healing_mode.clone())
             .with_unclean_elections(unclean_elections.clone());
         let sessions = BrokerSessions::new(&raft, proposer.clone(), config.broker_session_timeout);
         let node = Arc::new(Node {
@@ -83,6 +85,7 @@ impl RunningNode {
             sync_times,
             unclean_elections,
             initial_version: bootstrap_status.metadata_version,
+            problems: Mutex::default(),
         });
         let tasks = TaskTracker::new();
         let critical_tasks = vec![
@@ -119,6 +122,7 @@ impl RunningNode {
             Arc::clone(raft),
             self.stop.clone(),
         ));
+        tasks.spawn(super::maintenance::maintain(Arc::clone(&self.node)));
         tasks.spawn(watch_leader(Arc::clone(raft), self.stop.clone()));
         let (raft, stop) = (Arc::clone(raft), self.stop.clone());
         tasks.spawn(async move {

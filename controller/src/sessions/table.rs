@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use trimaran_api::controller::RegisterBrokerRequest;
 use trimaran_metadata::MetadataImage;
+use trimaran_metadata::settings::MaintenanceSettings;
 use trimaran_types::heartbeat::{PeerReachability, StragglingLeaders};
 use trimaran_types::limits::WRITTEN_REPORTED_MAX;
 use trimaran_types::{
@@ -381,6 +382,29 @@ impl Sessions {
         self.by_broker
             .get(&broker)
             .is_some_and(|session| now.ms_since(session.last_contact) < self.timeout_ms)
+    }
+
+    /// Returns the fenced brokers that have sent no heartbeat for `self.healing.broker.timeout.ms`
+    /// of `term`.
+    pub(crate) fn lost(
+        &self,
+        term: Option<u64>,
+        image: &MetadataImage,
+        now: MonotonicTime,
+    ) -> BTreeSet<BrokerId> {
+        let timeout_ms = MaintenanceSettings::from_image(image).broker_timeout_ms;
+        let fenced = image
+            .brokers
+            .iter()
+            .filter(|it| it.fenced && self.term == term)
+            .map(|it| it.broker_id);
+        fenced
+            .filter(|id| {
+                self.by_broker
+                    .get(id)
+                    .is_some_and(|it| now.ms_since(it.last_contact) >= timeout_ms)
+            })
+            .collect()
     }
 
     /// Returns the brokers whose session has expired.

@@ -12,6 +12,8 @@ impl ApiError {
         let bytes = serde_json::to_vec(&self.body).expect("an error body has only string keys");
         let mut response = Response::new(B::from(bytes));
         *response.status_mut() = self.status;
+        // The broker reads the extension to record the request.
+        response.extensions_mut().insert(self.body.clone());
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         if let StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS = self.status {

@@ -99,6 +99,12 @@ pub const TOPIC_LEADER_LOGS: &str = "/v1/reports/leader-logs/{topic_id}";
 pub const GROUP_REPORT: &str = "/v1/reports/groups";
 /// `GET` returns a broker's log directories and its recent throughput.
 pub const USAGE_REPORT: &str = "/v1/reports/usage";
+/// One broker's part of [`TOP`].
+pub const TOP_REPORT: &str = "/v1/reports/top";
+/// A broker's disk space, replica sizes and traffic, for self-healing.
+pub const LOAD_REPORT: &str = "/v1/reports/load";
+/// Stores a transaction marker for a deleted topic, on a controller.
+pub const DEFERRED_MARKERS: &str = "/v1/deferred-markers";
 /// `GET` returns the settings in a broker's configuration file to another broker.
 pub const FILE_SETTINGS: &str = "/v1/file-settings";
 /// `POST` returns whether a broker can reach an active controller.
@@ -128,6 +134,18 @@ pub const SUMMARY_TOPIC: &str = "/v1/summary/topics/{topic}";
 pub const SUMMARY_GROUPS: &str = "/v1/summary/groups";
 /// `GET` returns the log directories of all brokers and the cluster's recent throughput.
 pub const SUMMARY_BROKERS: &str = "/v1/summary/brokers";
+/// The busiest topics, partitions and clients, and the recent slow or rejected requests.
+pub const TOP: &str = "/v1/top";
+/// The deleted topics that can be restored.
+pub const DELETED_TOPICS: &str = "/v1/deleted-topics";
+/// The deleted topics of one name. `DELETE` purges them.
+pub const DELETED_TOPIC: &str = "/v1/deleted-topics/{topic}";
+/// Restores a deleted topic.
+pub const UNDELETE_TOPIC: &str = "/v1/deleted-topics/{topic}/undelete";
+/// The log levels of a node.
+pub const LOG_LEVELS: &str = "/v1/log-levels";
+/// A broker's log directories. `POST` moves a replica between them.
+pub const LOG_DIRS: &str = "/v1/brokers/{broker}/log-dirs";
 /// `POST` scans a topic for the records that match filters.
 pub const SEARCH: &str = "/v1/topics/{topic}/search";
 

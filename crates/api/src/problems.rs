@@ -22,6 +22,12 @@ pub mod kinds {
     pub const LOG_DIRECTORY: &str = "log-directory";
     /// A broker or a disk is silent, or far slower than its peers.
     pub const STRAGGLER: &str = "straggler";
+    /// A log directory is short of space, or will be soon.
+    pub const DISK_SPACE: &str = "disk-space";
+    /// Self-healing has work, or cannot do it.
+    pub const SELF_HEALING: &str = "self-healing";
+    /// A configured controller does not take part in the quorum.
+    pub const MISSING_VOTER: &str = "missing-voter";
     /// The broker does not follow the metadata log.
     pub const METADATA_FEED: &str = "metadata-feed";
     /// A group or transaction coordinator does not finish loading.

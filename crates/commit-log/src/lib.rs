@@ -34,7 +34,8 @@ pub use dir::tail_budget::TailBudget;
 pub use dir::unsynced_budget::{UnsyncedBudget, UnsyncedLimits};
 pub use dir::{
     CleanShutdown, DiscoveredLog, InvalidMetaProperties, LogDir, LogDirError, LogOpenParams,
-    MetaProperties, RecoveryPoints, RetireReason, StoredFlushedEnds, parse_partition_dir,
+    MetaProperties, RecoveryPoints, RetireReason, StoredFlushedEnds, parked_name,
+    parse_partition_dir,
 };
 pub use disk::{
     DirFailed, DirHealth, Disk, DiskDir, DiskEntry, DiskFile, OpenMode, RESERVE_BYTES_DEFAULT,
@@ -46,6 +47,7 @@ pub use log::cleaner::{
     CleanerSettings, CompactionSettings, RecordsError, filthiest,
 };
 pub use log::config::{InvalidLogConfig, LogConfig};
+pub use log::copy::LogCopy;
 pub use log::inspect::{
     CheckpointFile, Checkpointed, CleanShutdownFile, DirState, Finding, InspectEvent,
     InspectTargets, OnInspectEvent, PartitionSummary, Problem, Severity, find_inspect_targets,

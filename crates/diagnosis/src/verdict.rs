@@ -100,6 +100,14 @@ impl Verdict {
         notes.extend(informational.iter().map(explain_reported));
 
         // If no broker follows the controllers, no metadata change takes effect.
+        for problem in facts.active_quorum().iter().flat_map(|it| &it.problems) {
+            let list = if problem.severity == Severity::Note {
+                &mut notes
+            } else {
+                &mut problems
+            };
+            list.push(explain_node_problem("cluster", problem));
+        }
         let is_frozen = quorum.is_none() || brokers.in_service == brokers.stale_metadata.len();
         let state = if is_frozen || is_critical || partitions.unusable() > 0 {
             HealthState::Critical

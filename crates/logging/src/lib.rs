@@ -5,6 +5,7 @@
 //! limited, because an operator enables them to see every event.
 
 mod audit;
+pub mod levels;
 mod quota;
 
 use std::fmt::{Debug, Write as _};

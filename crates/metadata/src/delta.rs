@@ -46,6 +46,10 @@ pub struct ImageDelta {
     pub quotas: bool,
     /// Whether the schema registry differs.
     pub schemas: bool,
+    /// Whether the deleted topics that can be restored differ.
+    pub deleted_topics: bool,
+    /// Whether the descriptions of log directories differ.
+    pub log_directories: bool,
 }
 
 /// A change to a broker's registration.
@@ -83,6 +87,8 @@ impl ImageDelta {
             users: !old.users.is_same(&new.users) && old.users != new.users,
             quotas: !old.quotas.is_same(&new.quotas) && old.quotas != new.quotas,
             schemas: old.schemas != new.schemas,
+            deleted_topics: old.deleted_topics != new.deleted_topics,
+            log_directories: old.log_directories != new.log_directories,
             ..Self::default()
         };
         for item in old.brokers.map().diff(new.brokers.map()) {

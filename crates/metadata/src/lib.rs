@@ -33,11 +33,11 @@ pub use directory_choice::directory_for;
 pub use entry::{EntryError, MetadataEntry};
 pub use history::History;
 pub use image::{
-    BrokerRegistration, BrokersImage, ConfigsImage, FeaturesImage, ImagePosition, InvalidImage,
-    InvalidPartition, MIN_INSYNC_REPLICAS_DEFAULT, MetadataImage, PartitionLastChange,
-    PartitionRef, PartitionState, ProducerIdBlockOwner, ProducerIdsImage, RegistrationBasis,
-    RegistrationLastChange, SchemasImage, StoredSchema, SubjectImage, TopicImage, TopicsImage,
-    VersionEntry, schema_fingerprint,
+    BrokerRegistration, BrokersImage, ConfigsImage, DeletedTopic, DeletedTopicsImage,
+    FeaturesImage, ImagePosition, InvalidImage, InvalidPartition, MIN_INSYNC_REPLICAS_DEFAULT,
+    MetadataImage, PartitionLastChange, PartitionRef, PartitionState, ProducerIdBlockOwner,
+    ProducerIdsImage, RegistrationBasis, RegistrationLastChange, SchemasImage, StoredSchema,
+    SubjectImage, TopicImage, TopicsImage, VersionEntry, schema_fingerprint,
 };
 pub use image_file::ImageFile;
 pub use metadata_version::MetadataVersion;

@@ -33,8 +33,10 @@ impl MetadataVersion {
 
     /// Identifies the history of the metadata log, and scopes idempotency keys by principal.
     pub const V7: Self = Self(7);
+    /// Adds the restoring of deleted topics, self-healing, and moves between log directories.
+    pub const V8: Self = Self(8);
     /// The newest level that this release supports.
-    pub const LATEST: Self = Self::V7;
+    pub const LATEST: Self = Self::V8;
 
     /// Returns the record that sets the cluster to this level.
     pub fn record(self) -> FeatureLevel {

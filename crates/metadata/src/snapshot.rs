@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::MetadataVersion;
 use crate::entry::{EntryError, decode_formatted, require_supported_records};
-use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef};
+use crate::image::{BrokerRegistration, ImagePosition, MetadataImage, PartitionRef, TopicImage};
 use crate::record::{
     AccessControlEntry, ClientQuota, Config, ConfigResourceType, DecodedRecord, FeatureLevel,
-    MetadataRecord, Partition, ProducerIds, RegisterBroker, Topic, UserScramCredential,
+    LogDirectories, MetadataRecord, Partition, ProducerIds, RegisterBroker, Topic,
+    UserScramCredential,
 };
 use crate::replay::InvalidRecord;
 use crate::snapshot_replay::SnapshotReplay;
@@ -122,23 +123,30 @@ pub fn image_to_records(image: &MetadataImage) -> Vec<MetadataRecord> {
             .iter()
             .map(|broker| RegisterBroker::from(broker).into()),
     );
-    for topic in image.topics.iter() {
-        let topic_id = topic.topic_id;
+    for (broker_id, directories) in image.log_directories.clone() {
         records.push(
-            Topic {
-                name: topic.name.clone(),
-                topic_id,
+            LogDirectories {
+                broker_id,
+                log_dirs: directories,
             }
             .into(),
         );
-        records.extend(topic.partitions().map(|(partition, state)| {
-            partition_record(PartitionRef {
-                topic,
-                partition,
-                state,
+    }
+    // Each deleted topic releases its name before another topic can need it.
+    for deleted in image.deleted_topics.iter() {
+        append_topic_records(&deleted.topic, &mut records);
+        records.extend(deleted.configs.iter().map(|(name, value)| {
+            MetadataRecord::from(Config {
+                resource_type: ConfigResourceType::Topic,
+                resource_name: deleted.topic.name.to_string(),
+                name: name.clone(),
+                value: Some(value.clone()),
             })
-            .into()
         }));
+        records.push(deleted.deletion.clone().into());
+    }
+    for topic in image.topics.iter() {
+        append_topic_records(topic, &mut records);
     }
     append_config_records(image, &mut records);
     let producer_ids = &image.producer_ids;
@@ -176,6 +184,32 @@ impl From<&BrokerRegistration> for RegisterBroker {
             reason: broker.last_change.reason,
             origin: Some(broker.last_change.origin),
         }
+    }
+}
+
+fn append_topic_records(topic: &TopicImage, records: &mut Vec<MetadataRecord>) {
+    records.push(
+        Topic {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+        }
+        .into(),
+    );
+    for (partition, state) in topic.partitions() {
+        records.push(
+            partition_record(PartitionRef {
+                topic,
+                partition,
+                state,
+            })
+            .into(),
+        );
+        records.extend(
+            topic
+                .deferred_markers(partition)
+                .copied()
+                .map(MetadataRecord::from),
+        );
     }
 }
 

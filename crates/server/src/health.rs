@@ -30,7 +30,12 @@ pub(crate) struct Probes {
 impl Probes {
     /// Returns the reasons why the node is not ready. The list is empty if it is ready.
     pub(crate) fn reasons(&self) -> Vec<String> {
-        let controller = self.controller.iter().flat_map(|it| it.reasons());
+        // The broker serves while its controller waits for an operator.
+        let controller = self
+            .controller
+            .iter()
+            .filter(|it| !it.awaits_replacement())
+            .flat_map(|it| it.reasons());
         let broker = self.broker.iter().flat_map(|it| it.reasons());
         let controller = controller.map(|reason| format!("controller: {reason}"));
         let broker = broker.map(|reason| format!("broker: {reason}"));

@@ -105,7 +105,10 @@ async fn serve(config: NodeConfig, health_socket: Option<&Path>) -> anyhow::Resu
     // A broker handles the signals itself, because it must stop before the controller does.
     let signals = config.broker.is_none().then(stop_signal).transpose()?;
     let mut controller = match config.controller {
-        Some(config) => Some(Controller::start(config).await?),
+        Some(mut controller) => {
+            controller.shares_process = config.broker.is_some();
+            Some(Controller::start(controller).await?)
+        }
         None => None,
     };
     let broker = config.broker.map(|it| (it, ReadinessProbe::default()));

@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BrokerEpoch, BrokerId, LeaderEpoch, MetadataOffset, TopicIdPartition};
+use crate::{
+    BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, MetadataOffset, PartitionEpoch,
+    TopicIdPartition,
+};
 
 /// A replica that its broker cannot serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,4 +94,49 @@ pub struct SessionLease {
     /// The offset of the first metadata record that was not yet decided. A broker that has applied
     /// all earlier records knows every change made before the heartbeat.
     pub metadata_end: MetadataOffset,
+}
+
+/// How short of space a log directory is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SpaceLevel {
+    /// The directory has enough free space.
+    #[default]
+    Sufficient,
+    /// Less than `log.dir.min.free.percent` is free. New replicas go elsewhere if they can.
+    Low,
+    /// Less than half of that is free, or writes have failed. Deleted topics are purged early.
+    Critical,
+}
+
+/// What the controllers know about a log directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogDirectory {
+    /// The directory's id.
+    pub id: DirectoryId,
+    /// The absolute path, by which `cordoned.log.dirs` names it.
+    pub path: String,
+    /// How short of space it is.
+    pub space: SpaceLevel,
+}
+
+/// A broker's request to record another log directory for its replica, and to start a new leader
+/// epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirectoryAssignment {
+    /// The partition.
+    pub partition: TopicIdPartition,
+    /// The request applies only in this epoch, so a repeated or delayed one has no effect.
+    pub partition_epoch: PartitionEpoch,
+    /// The directory to record.
+    pub directory: DirectoryId,
+}
+
+/// The part of a heartbeat that concerns log directories. It is ignored below `metadata.version` 8.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirectoryReport {
+    /// The broker's directories, or none if it has not measured them yet.
+    pub directories: Vec<LogDirectory>,
+    /// The replicas whose recorded directory must change.
+    pub assignments: Vec<DirectoryAssignment>,
 }

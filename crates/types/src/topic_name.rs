@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::TopicId;
 use crate::limits::TOPIC_NAME_LENGTH_MAX;
 
 /// A legal topic name: 1 to 249 of `[a-zA-Z0-9._-]`, and neither `.` nor `..`.
@@ -42,7 +43,21 @@ pub enum InvalidTopicName {
     },
 }
 
+const PARKED_SUFFIX: &str = ".parked";
+
 impl TopicName {
+    /// Returns the reserved name under which a topic's logs and offsets are kept while its own name
+    /// may belong to another topic.
+    pub fn parked(topic_id: TopicId) -> Self {
+        Self(format!("{}{PARKED_SUFFIX}", topic_id.as_uuid().simple()).into())
+    }
+
+    /// Returns the topic id if this is a [parked](Self::parked) name.
+    pub fn parked_id(&self) -> Option<TopicId> {
+        let topic_id = TopicId::from_uuid(self.0.strip_suffix(PARKED_SUFFIX)?.parse().ok()?);
+        (Self::parked(topic_id) == *self).then_some(topic_id)
+    }
+
     /// Validates `name`.
     ///
     /// # Errors

@@ -155,3 +155,22 @@ test("quotas are set, changed and deleted", async ({ page }) => {
     { entity: [{ entity_type: "user", entity_name: "loader" }], values: { consumer_byte_rate: 2048 } },
   ]);
 });
+
+test("a topic lists the ACLs that apply to it", async ({ page }) => {
+  await cluster.createTopic("shop.carts");
+  const [{ cluster_id }] = (await cluster.call("GET", "/v3/clusters")).data;
+  for (const resource_name of ["shop.", "hr."]) {
+    await cluster.call("POST", `/v3/clusters/${cluster_id}/acls`, {
+      resource_type: "TOPIC",
+      resource_name,
+      pattern_type: "PREFIXED",
+      principal: "User:ann",
+      host: "*",
+      operation: "READ",
+      permission: "ALLOW",
+    });
+  }
+  await openAsAdmin(page, "topics/shop.carts/acls");
+  await expect(column(page, "ACLs", 5)).toHaveText(["shop. Prefix"]);
+  await review(page, "topic-acls");
+});

@@ -105,6 +105,9 @@ impl Scenario {
             Some(_) => Settings::defaults(),
             None => Settings::draw(),
         };
+        let is_requested = |kind| self.faults.as_ref().is_some_and(|it| it.contains(&kind));
+        settings.has_two_dirs |= is_requested(FaultKind::DirectoryMove);
+        settings.heals |= is_requested(FaultKind::DestroyedBroker);
         settings.brokers = self.brokers.unwrap_or(settings.brokers);
         settings.tick = self.tick_ms.map_or(settings.tick, Duration::from_millis);
         settings

@@ -84,6 +84,7 @@ fn draw_workloads(seed: u64) -> Vec<Workload> {
     let mut workloads = draw_subset(&Workload::DRAWN);
     workloads.extend(seed.is_multiple_of(2).then_some(Workload::Queues));
     workloads.extend((seed % 3 == 1).then_some(Workload::Accounting));
+    workloads.extend((seed % 3 == 2).then_some(Workload::Undelete));
     workloads
 }
 

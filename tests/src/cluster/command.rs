@@ -31,6 +31,27 @@ impl Cluster {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
+    /// Repeats a `trimaran` command line until it prints all of `parts`, as its output or as its
+    /// error.
+    pub async fn wait_for_output(&self, line: &str, parts: &[&str]) -> Result<String> {
+        let arguments: Vec<&str> = line.split(' ').collect();
+        crate::until(
+            &format!("`trimaran {line}` to print {parts:?}"),
+            TIMEOUT,
+            async || {
+                let output = self.run(&self.broker_addresses(), &arguments).await?;
+                let text =
+                    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+                if parts.iter().all(|part| text.contains(part)) {
+                    return Ok(Some(text));
+                }
+                tokio::time::sleep(HEALTH_INTERVAL).await;
+                anyhow::bail!("{text}")
+            },
+        )
+        .await
+    }
+
     /// Runs `trimaran health` through one broker until its output begins with `state` and contains all of
     /// `parts`, and returns that output.
     pub async fn wait_for_health(

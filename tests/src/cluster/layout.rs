@@ -132,6 +132,8 @@ fn broker_settings(
     let mut settings = vec![
         ("node.id".to_owned(), name.id().to_string()),
         ("log.dirs".to_owned(), layout.data.display().to_string()),
+        // The result of a test must not depend on how full the machine's disk is.
+        ("log.dir.min.free.percent".to_owned(), "0".to_owned()),
         ("listeners.client".to_owned(), layout.address.clone()),
         (
             "listeners.inter_node".to_owned(),

@@ -14,6 +14,8 @@ use trimaran_tests::cluster::{Cluster, ClusterSpec, NodeName, scenario};
 use trimaran_tests::until;
 use trimaran_tests::workload::{Workload, WorkloadPlan};
 
+use super::log_dir_moves::logs_in;
+
 const TIMEOUT: Duration = Duration::from_secs(60);
 const BROKER: u32 = 1;
 const PARTITIONS: u32 = 4;
@@ -26,12 +28,12 @@ const OLD_RECORDS: usize = 100;
 struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// Mounts a 24 MiB tmpfs. If mounting is not possible, prints the reason and returns `None`.
-    fn mount(at: &Path) -> Result<Option<Self>> {
+    /// Mounts a tmpfs. If mounting is not possible, prints the reason and returns `None`.
+    fn mount(at: &Path, mebibytes: u32) -> Result<Option<Self>> {
         std::fs::create_dir_all(at)?;
         let mut mount = Command::new("mount");
         let mounted = mount
-            .args(["-t", "tmpfs", "-o", "size=24m", "none"])
+            .args(["-t", "tmpfs", "-o", &format!("size={mebibytes}m"), "none"])
             .arg(at)
             .output();
         match mounted {
@@ -48,9 +50,17 @@ impl SmallDisk {
         }
     }
 
-    /// Fills all remaining space.
-    fn fill(&self) -> Result<()> {
-        let mut filler = File::create(self.0.join("filler"))?;
+    /// Fills all but `free_bytes` of the space.
+    fn fill(&self, free_bytes: u64) -> Result<()> {
+        let mut filler = File::options()
+            .create(true)
+            .append(true)
+            .open(self.0.join("filler"))?;
+        let space = rustix::fs::statvfs(&self.0)?;
+        if free_bytes > 0 {
+            let excess = (space.f_bavail * space.f_frsize).saturating_sub(free_bytes);
+            return Ok(filler.write_all(&vec![1; usize::try_from(excess)?])?);
+        }
         for piece in [64 * 1024, 512, 1] {
             while filler.write_all(&vec![1; piece]).is_ok() {}
         }
@@ -76,10 +86,67 @@ fn full_disk_moves_leadership_until_retention_frees_space() {
     scenario(&spec, run);
 }
 
+#[test]
+fn filling_disk_is_reported_and_avoided_and_relieved() {
+    scenario(&ClusterSpec::new(1, 3), async |cluster| {
+        let name = NodeName::Broker(BROKER);
+        let large = cluster.node(name)?.data_path().to_owned();
+        let Some(disk) = SmallDisk::mount(&large.with_extension("small"), 24)? else {
+            return Ok(());
+        };
+        let Some(spare) = SmallDisk::mount(&large.with_extension("spare"), 64)? else {
+            return Ok(());
+        };
+        let path = disk.0.display().to_string();
+        cluster.kill(name)?;
+        cluster
+            .node(name)?
+            .set("log.dirs", format!("{path},{}", spare.0.display()))?;
+        cluster.node(name)?.set("log.dir.min.free.percent", 16)?;
+        cluster.restart(name).await?;
+        let (rest, admin) = cluster.clients()?;
+        write_old_records(&rest, &admin).await?;
+        admin.create_topic("deleted", 1, 3, &[]).await?;
+        for partition in ["old-0", "deleted-0"] {
+            cluster
+                .trimaran(&["broker", "move", "1", partition, &path])
+                .await?;
+        }
+        cluster.trimaran(&["topic", "delete", "deleted"]).await?;
+
+        disk.fill(3 << 20)?;
+        cluster
+            .wait_for_health(2, "DEGRADED", &[&path, "% free", "it is full in"])
+            .await?;
+        cluster
+            .wait_for_output("metadata log --json", &[r#""space":"low""#])
+            .await?;
+        admin.create_topic("later", 6, 3, &[]).await?;
+        ensure!(logs_in(&disk.0)?.iter().all(|it| !it.starts_with("later")));
+        ensure!(
+            cluster
+                .trimaran(&["topic", "list", "--deleted"])
+                .await?
+                .contains("KEPT-UNTIL")
+        );
+
+        disk.fill(1_800_000)?;
+        cluster
+            .wait_for_output("metadata log", &["purging topic deleted", "is nearly full"])
+            .await?;
+        cluster
+            .trimaran(&["config", "set", "self.healing.mode=auto"])
+            .await?;
+        cluster.wait_for_health(2, "HEALTHY", &[]).await?;
+        ensure!(logs_in(&spare.0)?.contains(&"old-0".to_owned()));
+        Ok(())
+    });
+}
+
 async fn run(cluster: &mut Cluster) -> Result<()> {
     let name = NodeName::Broker(BROKER);
     let mount_point = cluster.node(name)?.data_path().with_extension("small");
-    let Some(disk) = SmallDisk::mount(&mount_point)? else {
+    let Some(disk) = SmallDisk::mount(&mount_point, 24)? else {
         return Ok(());
     };
     cluster.kill(name)?;
@@ -99,7 +166,7 @@ async fn run(cluster: &mut Cluster) -> Result<()> {
         "the broker leads no partition: {leader_ids:?}"
     );
 
-    disk.fill()?;
+    disk.fill(0)?;
     until("leadership to move to other brokers", TIMEOUT, async || {
         let leader_ids = leaders(&admin).await?;
         ensure!(!leader_ids.contains(&Some(BROKER)), "{leader_ids:?}");

@@ -1,10 +1,12 @@
 //! Tests clusters of several processes.
 
 use std::cell::Cell;
+use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use rustix::process::Signal;
-use trimaran_tests::cluster::{Server, block_on, in_namespace, local_address};
+use trimaran_tests::cluster::{Server, block_on, in_namespace, local_address, shell_in};
+use trimaran_tests::until;
 
 use crate::server::support::client::{
     create_topic, expect_records, metadata, produce, wait_until_in_sync,
@@ -95,6 +97,62 @@ fn combined_nodes_that_stop_at_once_exit_with_status_0_and_keep_their_records() 
         start_all(&mut servers).await?;
         produce(SERVERS, "orders", "second").await?;
         expect_records(SERVERS, "orders", &["first", "second"]).await
+    })
+}
+
+#[test]
+fn combined_node_with_an_emptied_volume_starts_its_broker_and_rejoins_the_quorum() -> Result<()> {
+    in_namespace(1, async || {
+        let mut servers = start_three_combined_nodes().await?;
+        produce(SERVERS, "orders", "first").await?;
+        wait_until_in_sync(SERVERS, "orders").await?;
+        let emptied = &mut servers[2];
+        emptied.stop().await?;
+        std::fs::remove_dir_all(emptied.path("data"))?;
+        emptied.start().await?;
+        wait_until_in_sync(&emptied.address, "orders").await?;
+
+        let remedy = "trimaran quorum remove 3 && trimaran quorum add 3@localhost:13093";
+        emptied.wait_for_log(remedy).await?;
+        let directory = emptied.path("");
+        let shell = |line: &str| {
+            shell_in(
+                &directory,
+                &format!("export TRIMARAN_SERVER=localhost:8082; {line}"),
+            )
+        };
+        until(
+            "health to name the remedy",
+            Duration::from_secs(60),
+            async || {
+                let health = String::from_utf8(shell("trimaran health 2>&1")?.stdout)?;
+                ensure!(health.contains(remedy), "{health}");
+                Ok(Some(()))
+            },
+        )
+        .await?;
+        let output = shell(remedy)?;
+        ensure!(output.status.success(), "{output:?}");
+
+        servers[0].stop().await?;
+        create_topic(SERVERS, "later", 2).await?;
+        expect_records(SERVERS, "orders", &["first"]).await
+    })
+}
+
+#[test]
+fn node_exits_when_its_only_log_directory_fails_and_starts_once_it_is_back() -> Result<()> {
+    block_on(async {
+        let mut server = Server::combined()?;
+        server.start().await?;
+        create_topic(&server.address, "orders", 1).await?;
+        produce(&server.address, "orders", "first").await?;
+        let (logs, moved) = (server.path("data/logs"), server.path("moved"));
+        std::fs::rename(&logs, &moved)?;
+        assert_eq!(server.wait_for_exit().await?, Some(1));
+        std::fs::rename(&moved, &logs)?;
+        server.start().await?;
+        expect_records(&server.address, "orders", &["first"]).await
     })
 }
 

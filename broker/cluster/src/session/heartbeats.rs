@@ -256,6 +256,7 @@ impl Session {
             restored_replicas: damage.restored.clone(),
             replicas_lacking_space: damage.lacking_space.clone(),
             peers: damage.peers.clone(),
+            log_dirs: damage.log_dirs.clone(),
             stragglers: StragglingLeaders {
                 heartbeat_interval_ms: u64::try_from(
                     self.start.config.heartbeat_interval.as_millis(),

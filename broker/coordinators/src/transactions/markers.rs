@@ -6,12 +6,16 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use trimaran_api::paths;
 use trimaran_api::replica::RequiredAcks;
+use trimaran_api::rpc::Request;
 use trimaran_broker_cluster::peer::routing::PartitionRouter;
-use trimaran_broker_cluster::wall_clock;
+use trimaran_broker_cluster::{ControllerClient, wall_clock};
 use trimaran_coordinator::{PendingMarkers, ProducerIdentity};
-use trimaran_metadata::MetadataImage;
-use trimaran_records::{EndMarker, RecordBatch};
+use trimaran_data_plane::replicas::marker_in;
+use trimaran_metadata::record::DeferredMarker;
+use trimaran_metadata::{MetadataImage, TopicImage};
+use trimaran_records::{EndMarker, RecordBatch, TransactionEnd};
 use trimaran_types::{Backoff, KafkaError, LeaderEpoch, TopicIdPartition, TopicPartition};
 
 use super::connection_order::ConnectionId;
@@ -28,12 +32,21 @@ const RETRY_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 pub struct MarkerSender {
     images: watch::Receiver<Arc<MetadataImage>>,
     router: PartitionRouter,
+    controllers: Arc<ControllerClient>,
 }
 
 impl MarkerSender {
     /// Creates a writer that reaches all partitions of the cluster through `router`.
-    pub const fn new(images: watch::Receiver<Arc<MetadataImage>>, router: PartitionRouter) -> Self {
-        Self { images, router }
+    pub const fn new(
+        images: watch::Receiver<Arc<MetadataImage>>,
+        router: PartitionRouter,
+        controllers: Arc<ControllerClient>,
+    ) -> Self {
+        Self {
+            images,
+            router,
+            controllers,
+        }
     }
 
     /// Writes all markers of a transaction, retrying indefinitely, and then reports completion to
@@ -81,40 +94,97 @@ impl MarkerSender {
         }
     }
 
+    /// Delivers the marker to each partition of that name: the one that exists, and those of
+    /// deleted topics that may be restored. This broker knew the partition when it was added to the
+    /// transaction, so there is no other.
     async fn write(&self, partition: &TopicPartition, marker: &RecordBatch) {
-        let mut backoff = RETRY_BACKOFF;
-        // This broker knew each partition when it was added to the transaction, so an unknown
-        // partition has been deleted.
-        while let Some(id) = self.resolve_partition_id(partition) {
-            let deadline = Instant::now() + TIMEOUT;
-            let appended =
-                self.router
-                    .append(id, vec![marker.clone()], RequiredAcks::All, deadline);
-            let Err(error) = appended.await else { return };
-            match error.kafka_error() {
-                KafkaError::InvalidProducerEpoch => {
-                    tracing::warn!(
-                        %partition, %error,
-                        "skipped a transaction marker: the partition already has a later \
-                         transaction of this producer"
-                    );
-                    return;
-                }
-                KafkaError::TransactionCoordinatorFenced => {
-                    // A newer coordinator is writing the markers, and this task is about to be
-                    // aborted.
-                    std::future::pending::<()>().await;
-                }
-                _ => tracing::debug!(
-                    %partition, %error,
-                    "cannot write a transaction marker yet; trying again"
-                ),
+        let (mut backoff, mut delivered) = (RETRY_BACKOFF, Vec::new());
+        loop {
+            let image = Arc::clone(&self.images.borrow());
+            let deleted = image
+                .deleted_topics
+                .named(&partition.topic)
+                .map(|it| &it.topic);
+            let next = image
+                .topics
+                .by_name(&partition.topic)
+                .into_iter()
+                .chain(deleted)
+                .find(|it| {
+                    it.partition(partition.partition).is_some() && !delivered.contains(&it.topic_id)
+                });
+            let Some(topic) = next else { return };
+            let id = TopicIdPartition {
+                topic_id: topic.topic_id,
+                partition: partition.partition,
+            };
+            let is_delivered = match image.partition(id) {
+                Some(_) => self.append(partition, id, marker).await,
+                None => Box::pin(self.defer(topic, id, marker)).await,
+            };
+            if is_delivered {
+                delivered.push(id.topic_id);
+            } else {
+                tokio::time::sleep(backoff.next_delay()).await;
             }
-            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 
-    fn resolve_partition_id(&self, partition: &TopicPartition) -> Option<TopicIdPartition> {
-        self.images.borrow().resolve_partition_id(partition)
+    /// Returns whether the partition needs no further attempt.
+    async fn append(
+        &self,
+        partition: &TopicPartition,
+        id: TopicIdPartition,
+        marker: &RecordBatch,
+    ) -> bool {
+        let deadline = Instant::now() + TIMEOUT;
+        let appended = self
+            .router
+            .append(id, vec![marker.clone()], RequiredAcks::All, deadline);
+        let Err(error) = appended.await else {
+            return true;
+        };
+        match error.kafka_error() {
+            KafkaError::InvalidProducerEpoch => {
+                tracing::warn!(
+                    %partition, %error,
+                    "skipped a transaction marker: the partition already has a later transaction \
+                     of this producer"
+                );
+                true
+            }
+            // A newer coordinator is writing the markers, and this task is about to be aborted.
+            KafkaError::TransactionCoordinatorFenced => std::future::pending().await,
+            _ => {
+                tracing::debug!(%partition, %error, "cannot write a transaction marker yet; trying again");
+                false
+            }
+        }
+    }
+
+    /// Stores the marker of a deleted partition in the metadata log. Returns whether it is there.
+    async fn defer(&self, topic: &TopicImage, id: TopicIdPartition, marker: &RecordBatch) -> bool {
+        let (producer, marker) =
+            marker_in(std::slice::from_ref(marker)).expect("the batch was built from a marker");
+        let state = topic
+            .partition(id.partition)
+            .expect("the caller has found the partition");
+        let deferred = DeferredMarker {
+            partition: id,
+            leader_epoch: state.leader_epoch,
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            coordinator_epoch: marker.coordinator_epoch,
+            is_commit: marker.end == TransactionEnd::Commit,
+        };
+        if topic.has_deferred_marker(&deferred) {
+            return true;
+        }
+        let request = Request::post(paths::DEFERRED_MARKERS).json(&deferred);
+        let stored = self.controllers.change::<()>(request, TIMEOUT).await;
+        if let Err(error) = &stored {
+            tracing::debug!(partition = %id, %error, "cannot defer a transaction marker yet");
+        }
+        stored.is_ok()
     }
 }

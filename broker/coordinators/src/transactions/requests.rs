@@ -324,7 +324,7 @@ mod tests {
         let router = PartitionRouter::new(BrokerId(1), images.clone(), local.replicas(), peers);
         let context = TransactionsContext::new(
             TransactionsConfig::default(),
-            MarkerSender::new(images.clone(), router),
+            MarkerSender::new(images.clone(), router, Arc::clone(&controllers)),
         );
         TransactionCoordinators::new(BrokerId(1), images, local.replicas(), controllers, context)
     }

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use trimaran_broker_ops::cluster::{LogDirStatus, ReplicaUsage};
+use trimaran_api::rest::nodes::{LogDirStatus, ReplicaUsage};
+
 use trimaran_kafka_wire::cluster::alter_replica_log_dirs::{
     self, AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
 };
@@ -43,11 +44,11 @@ fn to_log_dir(dir: &LogDirStatus) -> LogDir {
         partition_index: wire_partition_index(replica.partition),
         partition_size: saturating_i64(replica.bytes),
         offset_lag: saturating_i64(replica.lag),
-        is_future_key: false,
+        is_future_key: replica.is_future,
     };
     let topics = dir.topics.iter();
     let topics = topics.map(|(name, replicas)| describe_log_dirs::ResponseTopic {
-        name: name.to_string(),
+        name: name.clone(),
         partitions: replicas.iter().map(to_partition).collect(),
     });
     let error = dir.is_offline.then_some(KafkaError::KafkaStorageError);
@@ -76,7 +77,8 @@ pub(super) async fn alter(
     let results = context
         .ops
         .cluster
-        .alter_replica_log_dirs(&request.context, &targets);
+        .alter_replica_log_dirs(&request.context, &targets)
+        .await;
     let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for (partition, result) in targets.keys().zip(results) {
         let result = alter_replica_log_dirs::ResponsePartition {

@@ -16,7 +16,8 @@ use trimaran_kafka_wire::settings::incremental_alter_configs::{
 use trimaran_security::acl::Operation;
 use trimaran_types::KafkaError;
 
-use super::config_resource::{ConfigResource, TOPIC};
+use super::config_resource::{BROKER_LOGGER, ConfigResource, TOPIC};
+use super::loggers;
 use crate::error::error_fields;
 use crate::{Context, Request, ResponseError};
 
@@ -76,8 +77,7 @@ pub(super) async fn incremental(
         let configs = requested.configs.iter();
         let lacks_value = |it: &RequestConfig| it.config_operation != DELETE && it.value.is_none();
         let names = configs.clone().map(|it| (&*it.name, lacks_value(it)));
-        let target = validate(resource, duplicates, names)
-            .and_then(|()| authorize_target(ops, caller, resource));
+        let validated = validate(resource, duplicates, names);
         // An unknown resource takes precedence over an unknown operation. Without edits, the
         // operation only checks that the resource exists.
         let (edits, parsed) = match configs.map(to_edit).collect::<Result<Vec<_>, _>>() {
@@ -85,7 +85,18 @@ pub(super) async fn incremental(
             Err(error) => (Vec::new(), Err(error)),
         };
         async move {
-            let target = target?;
+            validated?;
+            if resource.kind == BROKER_LOGGER {
+                return loggers::alter(
+                    ops,
+                    caller,
+                    resource,
+                    parsed.map(|()| edits),
+                    body.validate_only,
+                )
+                .await;
+            }
+            let target = authorize_target(ops, caller, resource)?;
             let edited = ops
                 .settings
                 .edit_settings(caller, &target, edits, body.validate_only);

@@ -1,5 +1,5 @@
 //! How requests identify the resources that have settings, and `ListConfigResources` (74), which
-//! lists them. A group is listed if it has settings. Loggers and client metrics have none.
+//! lists them. A group is listed if it has settings. Client metrics have none.
 
 use trimaran_broker_ops::settings::SettingsResource;
 use trimaran_broker_ops::{OpError, Ops, Reason, RequestContext};
@@ -14,7 +14,7 @@ use crate::{Context, Request, ResponseError};
 /// Kafka's resource type ids (`ConfigResource.Type`).
 pub(super) const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-const BROKER_LOGGER: i8 = 8;
+pub(super) const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 const KNOWN_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
@@ -107,7 +107,16 @@ pub(super) async fn list(
     if !types.iter().all(|kind| KNOWN_TYPES.contains(kind)) {
         response.error_code = KafkaError::UnsupportedVersion.into();
     } else if request.version >= ALL_TYPES_FROM {
-        let resources = resources.into_iter().map(to_listed_resource);
+        let resources = resources
+            .into_iter()
+            .map(to_listed_resource)
+            .flat_map(|it| {
+                let logger = (it.resource_type == BROKER).then(|| ListedResource {
+                    resource_type: BROKER_LOGGER,
+                    ..it.clone()
+                });
+                std::iter::once(it).chain(logger)
+            });
         // An empty list selects every type.
         let selected = resources.filter(|it| types.is_empty() || types.contains(&it.resource_type));
         response.config_resources = selected.collect();

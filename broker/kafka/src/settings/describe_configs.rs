@@ -12,7 +12,8 @@ use trimaran_kafka_wire::settings::describe_configs::{
 use trimaran_metadata::settings::{ValueType, broker_setting, descriptions, value_type};
 use trimaran_security::acl::Operation;
 
-use super::config_resource::ConfigResource;
+use super::config_resource::{BROKER_LOGGER, ConfigResource};
+use super::loggers;
 use crate::error::error_fields;
 use crate::fields::{source_id, topic_value};
 use crate::{Context, Request, ResponseError};
@@ -26,7 +27,22 @@ pub(super) async fn handle(
 ) -> DescribeConfigsResponse {
     let (body, caller) = (&request.body, &request.context);
     let results = body.resources.iter().map(|resource| async move {
-        let result = describe(&context.ops, caller, resource).await;
+        let result = match resource.resource_type {
+            kind @ BROKER_LOGGER => {
+                loggers::describe(
+                    &context.ops,
+                    caller,
+                    ConfigResource {
+                        kind,
+                        name: &resource.resource_name,
+                    },
+                )
+                .await
+            }
+            _ => describe(&context.ops, caller, resource)
+                .await
+                .map(|settings| settings.into_iter().map(|it| to_config(it, body)).collect()),
+        };
         let (error_code, error_message) = error_fields(&result);
         // As in Kafka, an empty list selects all settings.
         let names = resource.configuration_keys.as_deref().unwrap_or_default();
@@ -37,7 +53,7 @@ pub(super) async fn handle(
             error_message,
             resource_type: resource.resource_type,
             resource_name: resource.resource_name.clone(),
-            configs: settings.into_iter().map(|it| to_config(it, body)).collect(),
+            configs: settings,
         }
     });
     DescribeConfigsResponse {

@@ -3,6 +3,7 @@
 mod alter_configs;
 mod config_resource;
 mod describe_configs;
+mod loggers;
 
 #[cfg(test)]
 mod access_test;

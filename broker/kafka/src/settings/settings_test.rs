@@ -131,10 +131,7 @@ async fn config_changes_are_validated_and_forwarded() {
         let resource = resource.with_configs(vec![change(disk_throttle, 1, None)]);
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
         let response = client.call(version, &request).await;
-        assert_eq!(
-            response.responses[0].error_code, 0,
-            "there is nothing to unset"
-        );
+        assert_eq!(response.responses[0].error_code, NO_CONTROLLER.code());
     }
     for version in versions::<AlterConfigsRequest>() {
         let config = OldConfig::default().with_name(text("retention.ms"));
@@ -158,7 +155,7 @@ async fn config_resources_include_topics_and_brokers_but_no_groups_without_setti
     let mut client = Client::connected().await;
     for (version, types, count) in [
         (0, vec![], 0),
-        (1, vec![], 4),
+        (1, vec![], 7),
         (1, vec![4], 3),
         (1, vec![GROUP], 0),
     ] {

@@ -4,38 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use serde_json::json;
+use trimaran_api::rest::nodes::{LogDirStatus, MoveReplicaRequest, ReplicaUsage};
 use trimaran_data_plane::replicas::LogDirContent;
-use trimaran_metadata::MetadataImage;
-use trimaran_security::acl::Operation;
-use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicIdPartition, TopicName};
+use trimaran_metadata::{MetadataImage, MetadataVersion};
+use trimaran_security::acl::{Operation, Resource};
+use trimaran_types::{BrokerId, DirectoryId, KafkaError, TopicIdPartition};
 
 use super::{ClusterOps, RequestedPartition};
 use crate::{OpError, OpResult, RequestContext};
-
-/// A log directory and its replicas. Only the path of an offline directory is known.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LogDirStatus {
-    /// The absolute path.
-    pub path: PathBuf,
-    pub is_offline: bool,
-    /// Whether the directory is closed to new replicas.
-    pub is_cordoned: bool,
-    /// The size of the directory's file system.
-    pub total_bytes: Option<u64>,
-    /// The free space of that file system.
-    pub free_bytes: Option<u64>,
-    pub topics: BTreeMap<TopicName, Vec<ReplicaUsage>>,
-}
-
-/// A replica in a log directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplicaUsage {
-    pub partition: PartitionIndex,
-    /// The size of the replica's log.
-    pub bytes: u64,
-    /// The number of offsets by which the replica is behind the leader's high watermark.
-    pub lag: u64,
-}
 
 impl ClusterOps {
     /// Describes all log directories. If `partitions` is set, they list only those replicas.
@@ -49,8 +26,15 @@ impl ClusterOps {
     ) -> OpResult<Vec<LogDirStatus>> {
         self.authorizer
             .require_on_cluster(context, Operation::Describe)?;
+        Ok(self.local_log_dir_statuses(partitions))
+    }
+
+    /// Describes this broker's log directories to a caller that has the permission.
+    pub fn local_log_dir_statuses(
+        &self,
+        partitions: Option<&BTreeSet<RequestedPartition<'_>>>,
+    ) -> Vec<LogDirStatus> {
         let image = self.metadata.image();
-        let is_cordoned = image.is_cordoned(self.metadata.broker_id());
         let describe = |dir: LogDirContent| match dir.has_failed {
             true => LogDirStatus {
                 path: dir.path,
@@ -59,25 +43,23 @@ impl ClusterOps {
             },
             false => LogDirStatus {
                 is_offline: false,
-                is_cordoned,
+                is_cordoned: image
+                    .is_path_cordoned(self.metadata.broker_id(), &dir.path.to_string_lossy()),
                 total_bytes: dir.space.map(|(total, _)| total),
                 free_bytes: dir.space.map(|(_, free)| free),
                 topics: replicas_by_topic(&image, &dir, partitions),
                 path: dir.path,
             },
         };
-        Ok(self.local_log_dirs().into_iter().map(describe).collect())
+        self.local_log_dirs().into_iter().map(describe).collect()
     }
 
-    /// Confirms for each partition that the local replica is in the given directory. The results
-    /// have the order of `targets`.
+    /// Starts to move each local replica to the given directory. The results have the order of
+    /// `targets`. Until a replica exists, its result is `REPLICA_NOT_AVAILABLE`, which clients
+    /// retry.
     ///
-    /// Replicas cannot move between directories. A partition that returns to a broker with unchanged
-    /// directories is placed in its former directory, so the rollback of a reassignment needs no move.
-    /// Until the returning replica exists, the result is `REPLICA_NOT_AVAILABLE`, which clients retry.
-    ///
-    /// Every partition fails without Alter on the cluster. Nothing changes, so nothing is audited.
-    pub fn alter_replica_log_dirs(
+    /// Every partition fails without Alter on the cluster.
+    pub async fn alter_replica_log_dirs(
         &self,
         context: &RequestContext,
         targets: &BTreeMap<RequestedPartition<'_>, &Path>,
@@ -88,14 +70,82 @@ impl ClusterOps {
         {
             return vec![Err(denial); targets.len()];
         }
-        let (image, dirs) = (self.metadata.image(), self.local_log_dirs());
-        let results = check_placements(&image, self.metadata.broker_id(), &dirs, targets);
+        let results = self.move_local_replicas(targets).await;
+        for ((partition, path), result) in targets.iter().zip(&results) {
+            let details = json!({
+                "broker_id": self.metadata.broker_id(),
+                "topic": partition.topic,
+                "partition": partition.index,
+                "path": path,
+            });
+            self.authorizer.audit_change(
+                context,
+                "move_replica",
+                Resource::CLUSTER,
+                details,
+                result,
+            );
+        }
         // Kafka's response has no field for a message, so the log must explain the rejection.
-        let errors = results.iter().filter_map(|result| result.as_ref().err());
-        let mut rejected = errors.filter(|it| it.code == KafkaError::InvalidReplicaAssignment);
-        if let Some(error) = rejected.next() {
-            let replicas = 1 + rejected.count();
-            tracing::warn!(replicas, %error, "rejected a request to alter log directories");
+        if let Some(error) = results
+            .iter()
+            .filter_map(|it| it.as_ref().err())
+            .find(|it| it.code == KafkaError::InvalidReplicaAssignment)
+        {
+            tracing::warn!(%error, "rejected a request to alter log directories");
+        }
+        results
+    }
+
+    /// Starts one move for a caller that has the permission.
+    pub async fn move_local_replica(&self, request: &MoveReplicaRequest) -> OpResult<()> {
+        let partition = RequestedPartition {
+            topic: &request.topic,
+            index: request.partition,
+        };
+        let path: PathBuf = request.path.components().collect();
+        self.move_local_replicas(&[(partition, path.as_path())].into())
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    async fn move_local_replicas(
+        &self,
+        targets: &BTreeMap<RequestedPartition<'_>, &Path>,
+    ) -> Vec<OpResult<()>> {
+        let (image, mut results) = (self.metadata.image(), Vec::new());
+        let changes_directory = |id, target| {
+            self.replicas
+                .get(id)
+                .is_some_and(|it| it.directory_id() != target)
+        };
+        for placement in check_placements(
+            &image,
+            self.metadata.broker_id(),
+            &self.local_log_dirs(),
+            targets,
+        ) {
+            results.push(match placement {
+                Ok((id, target))
+                    if image.metadata_version() < MetadataVersion::V8
+                        && changes_directory(id, target) =>
+                {
+                    Err(OpError::new(
+                        KafkaError::InvalidReplicaAssignment,
+                        "moves between log directories need metadata.version 8: trimaran features \
+                         upgrade",
+                    ))
+                }
+                Ok((id, target)) => self
+                    .replicas
+                    .move_replica(id, target)
+                    .await
+                    .map_err(|error| {
+                        OpError::new(KafkaError::KafkaStorageError, error.to_string())
+                    }),
+                Err(error) => Err(error),
+            });
         }
         results
     }
@@ -116,9 +166,13 @@ fn replicas_by_topic(
     image: &MetadataImage,
     dir: &LogDirContent,
     requested: Option<&BTreeSet<RequestedPartition<'_>>>,
-) -> BTreeMap<TopicName, Vec<ReplicaUsage>> {
-    let mut topics: BTreeMap<TopicName, Vec<ReplicaUsage>> = BTreeMap::new();
-    for replica in &dir.replicas {
+) -> BTreeMap<String, Vec<ReplicaUsage>> {
+    let mut topics: BTreeMap<String, Vec<ReplicaUsage>> = BTreeMap::new();
+    let (current, future) = (
+        dir.replicas.iter().map(|it| (it, false)),
+        dir.future_replicas.iter().map(|it| (it, true)),
+    );
+    for (replica, is_future) in current.chain(future) {
         let Some(topic) = image.topics.get(replica.partition.topic_id) else {
             continue;
         };
@@ -129,8 +183,12 @@ fn replicas_by_topic(
                 partition,
                 bytes: replica.bytes,
                 lag: replica.lag,
+                is_future,
             };
-            topics.entry(topic.name.clone()).or_default().push(usage);
+            topics
+                .entry(topic.name.to_string())
+                .or_default()
+                .push(usage);
         }
     }
     topics
@@ -142,39 +200,31 @@ fn check_placements(
     broker: BrokerId,
     dirs: &[LogDirContent],
     targets: &BTreeMap<RequestedPartition<'_>, &Path>,
-) -> Vec<OpResult<()>> {
+) -> Vec<OpResult<(TopicIdPartition, DirectoryId)>> {
     let current_dirs: BTreeMap<TopicIdPartition, &LogDirContent> = dirs
         .iter()
         .flat_map(|dir| dir.replicas.iter().map(move |it| (it.partition, dir)))
         .collect();
-    let is_cordoned = image.is_cordoned(broker);
+
     let check = |partition: RequestedPartition<'_>, path: &Path| {
         // Kafka compares the paths as text, so a trailing slash names another directory.
         let text = path.as_os_str();
         let Some(target) = dirs.iter().find(|dir| dir.path.as_os_str() == text) else {
-            let message = format!("broker {broker} has no such log directory");
+            let message = format!("broker {broker} has no log directory {}", path.display());
             return Err(OpError::new(KafkaError::LogDirNotFound, message));
         };
         check_online(target)?;
-        if is_cordoned {
+        if image.is_path_cordoned(broker, &path.to_string_lossy()) {
             let message = format!("log directory {} is cordoned", path.display());
             return Err(OpError::new(KafkaError::InvalidReplicaAssignment, message));
         }
-        let Some(current) = current_dirs.get(&partition.resolve(image)?.id()) else {
+        let id = partition.resolve(image)?.id();
+        let Some(current) = current_dirs.get(&id) else {
             let message = format!("broker {broker} has no replica of {partition}");
             return Err(OpError::new(KafkaError::ReplicaNotAvailable, message));
         };
         check_online(current)?;
-        if current.path == target.path {
-            return Ok(());
-        }
-        let message = format!(
-            "cannot move {partition} from {} to {}: moving replicas between log directories is \
-             not supported",
-            current.path.display(),
-            path.display()
-        );
-        Err(OpError::new(KafkaError::InvalidReplicaAssignment, message))
+        Ok((id, target.id.expect("a directory that is online has an id")))
     };
     let targets = targets.iter();
     targets.map(|(it, path)| check(*it, path)).collect()
@@ -204,13 +254,15 @@ mod tests {
         LogDirContent {
             path: path.into(),
             has_failed,
+            id: Some(DirectoryId::LOST),
+            future_replicas: Vec::new(),
             space: None,
             replicas: replicas.collect(),
         }
     }
 
     #[test]
-    fn only_the_current_directory_of_a_replica_is_accepted() {
+    fn move_needs_a_local_replica_and_two_online_directories() {
         let image = image("t", &[Some(1); 3]);
         let dirs = [
             log_dir("/a", false, &[0]),
@@ -219,7 +271,7 @@ mod tests {
         ];
         for (index, path, expected) in [
             (0, "/a", None),
-            (0, "/b", Some(KafkaError::InvalidReplicaAssignment)),
+            (0, "/b", None),
             (0, "/a/", Some(KafkaError::LogDirNotFound)),
             (0, "/c", Some(KafkaError::LogDirNotFound)),
             (0, "/failed", Some(KafkaError::KafkaStorageError)),

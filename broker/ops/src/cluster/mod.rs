@@ -5,6 +5,7 @@ mod elections;
 mod features;
 mod log_dirs;
 mod membership;
+mod nodes;
 mod permissions;
 mod reassignments;
 mod replica_sizes;
@@ -25,8 +26,8 @@ use crate::topics::TopicOps;
 
 pub use elections::ElectionRequest;
 pub use features::FeatureUpdate;
-pub use log_dirs::{LogDirStatus, ReplicaUsage};
 pub use membership::{ObserverStatus, QuorumDescription};
+pub use nodes::{NodeId, change_local_log_levels};
 pub use reassignments::{ReassignmentStatus, RequestedReassignment, parse_broker_ids};
 pub use requested_partition::RequestedPartition;
 pub use views::{ControllerView, ViewBody, ViewEncoding, ViewRequest};

@@ -88,8 +88,7 @@ impl ClusterOps {
     /// Returns this broker's largest replicas. It takes no context, because only other nodes
     /// request it.
     pub fn largest_local_replicas(&self) -> Vec<PartitionSize> {
-        let dirs = self.replicas.log_dirs();
-        let replicas = dirs.iter().flat_map(|dir| &dir.replicas);
+        let replicas = self.replicas.table().all().into_iter().map(|it| it.size());
         let mut sizes: Vec<PartitionSize> = replicas
             .map(|replica| PartitionSize {
                 partition: replica.partition,

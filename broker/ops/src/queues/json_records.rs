@@ -125,6 +125,11 @@ impl QueueOps {
             let more = decompression_effort(batch.header(), batch.bytes());
             (bytes + batch.bytes().len(), effort.saturating_add(more))
         });
+        let sizes: Vec<_> = encoder
+            .partitions
+            .iter()
+            .map(|it| (it.partition, it.leased_count(), it.bytes()))
+            .collect();
         let encoded = if encoder.request.format == QueueFormat::Schema {
             let scope = SchemaScope::new(&self.schemas, context);
             let encode = move |schemas: &mut RecordSchemas| encoder.encode(Some(schemas));
@@ -143,7 +148,13 @@ impl QueueOps {
         });
         let corrections = match &mut result {
             Ok((response, _)) => {
-                self.traffic.fetched(response.count, bytes);
+                // A response that is full leaves out the last leases.
+                let mut uncounted = response.count;
+                for (partition, leased, bytes) in sizes {
+                    self.traffic
+                        .fetched(context, partition, leased.min(uncounted), bytes);
+                    uncounted = uncounted.saturating_sub(leased);
+                }
                 &mut response.corrections
             }
             Err(_) => &mut unsent,

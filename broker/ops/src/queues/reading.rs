@@ -49,6 +49,12 @@ pub(super) struct LeasedBatches {
 }
 
 impl LeasedBatches {
+    /// Returns the number of leased offsets.
+    pub(super) fn leased_count(&self) -> usize {
+        usize::try_from(self.leases.iter().map(|it| it.range.count()).sum::<u64>())
+            .unwrap_or(usize::MAX)
+    }
+
     /// Returns the stored size of the batches, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.batches.iter().map(|it| it.bytes().len()).sum()

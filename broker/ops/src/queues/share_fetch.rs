@@ -429,12 +429,11 @@ impl QueueOps {
         }
         for read in &mut received.partitions {
             self.trim_batches(read).await;
+            self.traffic
+                .fetched(context, read.partition, read.leased_count(), read.bytes());
         }
         let bytes = received.partitions.iter().map(LeasedBatches::bytes).sum();
-        let leases = received.partitions.iter().flat_map(|it| &it.leases);
-        let records: u64 = leases.map(|it| it.range.count()).sum();
-        self.traffic
-            .fetched(usize::try_from(records).unwrap_or(usize::MAX), bytes);
+
         if let Some(allowance) = allowance {
             allowance.spend_bytes(bytes);
         }

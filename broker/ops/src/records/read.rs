@@ -209,6 +209,7 @@ impl RecordOps {
             records.high_watermark = high_watermark.min(limit);
             end = end.map(|end| end.min(limit));
         }
+        let id = read.id;
         let encode = move |schemas: Option<&mut RecordSchemas>| {
             let mut encoded = Vec::with_capacity(capacity);
             let written = encoder.encode(&mut encoded, &read, &records, schemas);
@@ -222,7 +223,8 @@ impl RecordOps {
         } else {
             self.codecs.run(effort, move || encode(None)).await??
         };
-        self.traffic.fetched(written.count, fetched_bytes);
+        self.traffic
+            .fetched(context, id, written.count, fetched_bytes);
         Ok(RecordPage {
             encoded,
             count: written.count,

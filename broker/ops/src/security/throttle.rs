@@ -8,6 +8,7 @@ use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -37,6 +38,7 @@ pub struct Throttles {
     hasher: RandomState,
     budgets: Mutex<Budgets>,
     exceeded: Family<[(&'static str, &'static str); 1], Counter>,
+    waits: Family<[(&'static str, &'static str); 1], Counter<f64, AtomicU64>>,
 }
 
 #[derive(Debug, Default)]
@@ -59,6 +61,7 @@ impl Default for Throttles {
             hasher: RandomState::new(),
             budgets: Mutex::default(),
             exceeded: Family::default(),
+            waits: Family::default(),
         }
     }
 }
@@ -88,10 +91,16 @@ impl Throttles {
     /// Adds the counters to a metrics page.
     pub(crate) fn register_metrics(&self, registry: &mut Registry) {
         for kind in QuotaKind::ALL {
+            drop(self.waits.get_or_create(&[("quota", kind.name())]));
             drop(self.exceeded.get_or_create(&[("quota", kind.name())]));
         }
         let help = "Requests and connections after which a client was over its quota";
         registry.register("quota_exceeded", help, self.exceeded.clone());
+        registry.register(
+            "throttle_seconds",
+            "Time that clients were told to wait because of a quota",
+            self.waits.clone(),
+        );
     }
 }
 
@@ -166,6 +175,10 @@ impl Allowance {
         if amount > 0.0 && !wait.is_zero() {
             let labels = [("quota", self.kind.name())];
             self.throttles.exceeded.get_or_create(&labels).inc();
+            self.throttles
+                .waits
+                .get_or_create(&labels)
+                .inc_by(wait.as_secs_f64());
         }
         wait
     }

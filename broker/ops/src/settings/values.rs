@@ -7,8 +7,8 @@ use trimaran_api::rest::{ConfigSource, ConfigSynonym, SettingData};
 use trimaran_config::is_sensitive;
 use trimaran_data_plane::partition::honoured_value;
 use trimaran_metadata::settings::{
-    GROUP_SETTINGS, TOPIC_SETTINGS, TopicSetting, broker_setting, broker_settings,
-    default_replication_factor, limited_replication_factor,
+    DIRECTORY_MOVE_RATE, GROUP_SETTINGS, MAINTENANCE_SETTINGS, TOPIC_SETTINGS, TopicSetting,
+    broker_setting, broker_settings, default_replication_factor, limited_replication_factor,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataImage};
 use trimaran_types::BrokerId;
@@ -111,6 +111,9 @@ pub(super) fn describe_broker(
     for (name, value) in FIXED_DEFAULTS {
         values.add(name, *value, ConfigSource::DefaultConfig);
     }
+    for (setting, default) in MAINTENANCE_SETTINGS {
+        values.add(setting.name, Some(default), ConfigSource::DefaultConfig);
+    }
     values.add_computed_defaults(image, broker);
     values.add_kafka_names();
     values.into_setting_data()
@@ -127,6 +130,7 @@ const FIXED_DEFAULTS: &[(&str, Option<&str>)] = &[
     ("log.retention.minutes", None),
     ("log.roll.hours", Some("168")),
     ("log.roll.jitter.hours", Some("0")),
+    (DIRECTORY_MOVE_RATE.name, Some(UNLIMITED)),
     ("replica.selector.class", None),
 ];
 

@@ -18,6 +18,7 @@ use self::metrics::Metrics;
 use self::problems::Problems;
 use self::security::SecurityStatus;
 use crate::groups::GroupOps;
+use crate::memory::MemoryBudgets;
 use crate::queues::QueueOps;
 use crate::readiness::{OutOfService, Readiness, ReadinessReport};
 use crate::security::{Authorizer, AuthorizerMode, Security, SecurityOps};
@@ -45,6 +46,7 @@ pub(crate) struct StatusSources {
     pub queues: Arc<QueueOps>,
     pub transactions: Arc<TransactionOps>,
     pub replicas: Arc<Replicas>,
+    pub memory: Arc<MemoryBudgets>,
 }
 
 impl StatusOps {
@@ -60,6 +62,11 @@ impl StatusOps {
 
     /// Includes `sources` in all later reports.
     pub(crate) fn start(&self, sources: StatusSources) {
+        sources.replicas.observe_append_times(
+            self.metrics
+                .requests
+                .append_observer(Arc::clone(&self.metrics.traffic)),
+        );
         self.sources.get_or_init(|| sources);
     }
 
@@ -174,6 +181,10 @@ impl StatusOps {
                 ops.security.clients.register_metrics(registry);
                 ops.security.throttles.register_metrics(registry);
                 metrics::register_space(registry, &ops.replicas.log_dirs());
+                metrics::register_load(registry, &ops.replicas, &ops.memory);
+                self.metrics
+                    .traffic
+                    .register_breakdown(registry, &ops.replicas.context().current_image());
             }
             if let Some((groups, queues, transactions)) = collected {
                 groups.register(registry);

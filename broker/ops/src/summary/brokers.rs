@@ -104,6 +104,8 @@ mod tests {
         });
         let figures = |has_failed| {
             let dir = log_dir_summary(&LogDirContent {
+                id: None,
+                future_replicas: Vec::new(),
                 path: "/data".into(),
                 has_failed,
                 space: Some((100, 60)),

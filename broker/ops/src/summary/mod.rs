@@ -8,6 +8,7 @@ mod brokers;
 mod groups;
 mod leader_logs;
 mod reports;
+mod top;
 mod topics;
 
 use std::sync::Arc;

@@ -39,7 +39,7 @@ struct DeleteTopicResponse {
 }
 
 impl TopicOps {
-    /// Deletes a topic and returns its id.
+    /// Deletes a topic and returns its id. With `purge`, it cannot be restored.
     ///
     /// # Errors
     /// Fails if deletion is disabled, without Delete on the cluster or both Describe and Delete on
@@ -48,6 +48,7 @@ impl TopicOps {
         &self,
         context: &RequestContext,
         name: &TopicName,
+        purge: bool,
     ) -> OpResult<TopicId> {
         self.check_deletion_enabled()?;
         authorize_name(
@@ -55,7 +56,7 @@ impl TopicOps {
             &self.metadata.image(),
             name.as_str(),
         )?;
-        self.commit_deletion(context, name, None).await
+        self.commit_deletion(context, name, None, purge).await
     }
 
     /// Deletes a topic for a caller that has the permission. With `expected_id`, a newer topic of
@@ -65,17 +66,24 @@ impl TopicOps {
         context: &RequestContext,
         name: &TopicName,
         expected_id: Option<TopicId>,
+        purge: bool,
     ) -> OpResult<TopicId> {
-        let query = expected_id.map(|id| format!("?topic_id={id}"));
-        let path = paths::fill(paths::TOPIC, &[name]) + &query.unwrap_or_default();
+        let query = expected_id.map(|id| format!("&topic_id={id}"));
+        let path = paths::fill(paths::TOPIC, &[name])
+            + &format!("?purge={purge}{}", query.unwrap_or_default());
         let deleted = self
             .controllers
             .send_change::<DeleteTopicResponse>(context, Request::delete(path));
         let result = deleted.await.map(|deleted| deleted.topic_id);
         let details = json!({ "topic_id": result.as_ref().ok().copied().or(expected_id) });
         let resource = Resource::topic(name.as_str());
-        self.authorizer
-            .audit_change(context, "delete_topic", resource, details, &result);
+        self.authorizer.audit_change(
+            context,
+            if purge { "purge_topic" } else { "delete_topic" },
+            resource,
+            details,
+            &result,
+        );
         let topic_id = result?;
         let is_deleted = |image: &MetadataImage| image.topics.get(topic_id).is_none();
         self.metadata.wait_until(is_deleted).await;
@@ -113,7 +121,7 @@ impl TopicOps {
     }
 
     /// Rejects the deletion of topics if this broker has `delete.topic.enable=false`.
-    fn check_deletion_enabled(&self) -> OpResult<()> {
+    pub(super) fn check_deletion_enabled(&self) -> OpResult<()> {
         if self.topic_defaults.delete_enabled {
             return Ok(());
         }
@@ -154,7 +162,9 @@ impl TopicOps {
                 OpError::new(KafkaError::UnknownTopicOrPartition, cause.to_string())
             })?,
         };
-        let id = self.commit_deletion(context, &name, topic.id).await?;
+        let id = self
+            .commit_deletion(context, &name, topic.id, false)
+            .await?;
         Ok(TopicIdentifier {
             name: Some(name.to_string()),
             id: Some(id),

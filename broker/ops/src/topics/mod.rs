@@ -6,6 +6,7 @@ mod describe;
 mod lookup;
 mod permissions;
 mod topic_ref;
+mod undelete;
 
 use std::sync::Arc;
 

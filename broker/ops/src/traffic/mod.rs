@@ -1,5 +1,7 @@
 //! [`Traffic`]: counts the records that clients produce and fetch.
 
+mod breakdown;
+pub mod notable;
 mod throughput;
 
 use std::sync::Arc;
@@ -7,11 +9,16 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
+use tokio::time::Instant;
 use trimaran_api::rest::summary::ThroughputSample;
 use trimaran_broker_cluster::wall_clock;
+use trimaran_metadata::MetadataImage;
+use trimaran_types::TopicIdPartition;
 
 use self::throughput::{ThroughputHistory, TrafficTotals, until_next_sample};
+use crate::RequestContext;
 
+pub(crate) use breakdown::Rates;
 pub(crate) use throughput::merge_throughput;
 
 /// The totals of this broker's client traffic, and their recent rates.
@@ -23,19 +30,55 @@ pub struct Traffic {
     fetched_bytes: Counter,
     fetched_zero_copy_bytes: Counter,
     throughput: Mutex<ThroughputHistory>,
+    breakdown: Mutex<breakdown::Breakdown>,
+    /// The recent slow and rejected requests.
+    pub notable: notable::NotableRequests,
 }
 
 impl Traffic {
-    /// Counts records that were sent to their leaders, and the `bytes` of their batches.
-    pub fn produced(&self, records: usize, bytes: usize) {
+    /// Counts records that their leader has accepted, and the `bytes` of their batches.
+    pub fn produced(
+        &self,
+        context: &RequestContext,
+        partition: TopicIdPartition,
+        records: usize,
+        bytes: usize,
+    ) {
         self.produced_records.inc_by(records as u64);
         self.produced_bytes.inc_by(bytes as u64);
+        self.breakdown.lock().add(
+            context,
+            partition,
+            TrafficTotals {
+                produced_records: records as u64,
+                produced_bytes: bytes as u64,
+                ..TrafficTotals::default()
+            },
+        );
     }
 
     /// Counts records that were read for clients, and the `bytes` of their batches.
-    pub fn fetched(&self, records: usize, bytes: usize) {
+    pub fn fetched(
+        &self,
+        context: &RequestContext,
+        partition: TopicIdPartition,
+        records: usize,
+        bytes: usize,
+    ) {
+        if records == 0 && bytes == 0 {
+            return;
+        }
         self.fetched_records.inc_by(records as u64);
         self.fetched_bytes.inc_by(bytes as u64);
+        self.breakdown.lock().add(
+            context,
+            partition,
+            TrafficTotals {
+                fetched_records: records as u64,
+                fetched_bytes: bytes as u64,
+                ..TrafficTotals::default()
+            },
+        );
     }
 
     /// Counts fetched `bytes` that are sent from their file without being copied.
@@ -54,6 +97,7 @@ impl Traffic {
             };
             let now = wall_clock::now();
             self.throughput.lock().record(now, totals);
+            self.breakdown.lock().advance(Instant::now());
             tokio::time::sleep(until_next_sample(now)).await;
         }
     }
@@ -61,6 +105,18 @@ impl Traffic {
     /// Returns the recent throughput, oldest first.
     pub(crate) fn throughput(&self) -> Vec<ThroughputSample> {
         self.throughput.lock().samples()
+    }
+
+    /// Returns the recent traffic by partition and by client.
+    pub(crate) fn rates(&self) -> Rates {
+        self.breakdown.lock().rates(Instant::now())
+    }
+
+    /// Adds the totals of the busiest topics and principals to the metrics page.
+    pub(crate) fn register_breakdown(&self, registry: &mut Registry, image: &MetadataImage) {
+        // Requests must not wait while the series are built.
+        let copy = self.breakdown.lock().clone();
+        copy.register(registry, image);
     }
 
     /// Adds the totals to the metrics page.

@@ -16,13 +16,28 @@ const MERGED_SAMPLES: i64 = 300;
 /// while one broker is ahead of the others.
 const RETAINED_SAMPLES: i64 = MERGED_SAMPLES + 5;
 
-/// The values of the traffic counters.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct TrafficTotals {
-    pub(super) produced_records: u64,
-    pub(super) produced_bytes: u64,
-    pub(super) fetched_records: u64,
-    pub(super) fetched_bytes: u64,
+/// Counts of the records and bytes that clients have produced and fetched.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct TrafficTotals {
+    pub(crate) produced_records: u64,
+    pub(crate) produced_bytes: u64,
+    pub(crate) fetched_records: u64,
+    pub(crate) fetched_bytes: u64,
+}
+
+impl TrafficTotals {
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.produced_bytes + self.fetched_bytes
+    }
+}
+
+impl std::ops::AddAssign for TrafficTotals {
+    fn add_assign(&mut self, other: Self) {
+        self.produced_records += other.produced_records;
+        self.produced_bytes += other.produced_bytes;
+        self.fetched_records += other.fetched_records;
+        self.fetched_bytes += other.fetched_bytes;
+    }
 }
 
 /// The samples of consecutive intervals, oldest first.

@@ -36,7 +36,7 @@ impl Audience {
             paths::HEALTHZ => Self::Anyone,
             paths::READYZ | paths::METRICS | paths::PROBLEMS => Self::NodesAndSuperUsers,
             // Controllers query a broker's features, and its log ends for an unclean election.
-            paths::CLUSTER | paths::REPLICA_ENDS => Self::Nodes,
+            paths::CLUSTER | paths::REPLICA_ENDS | paths::LOAD_REPORT => Self::Nodes,
             _ => Self::Brokers,
         }
     }

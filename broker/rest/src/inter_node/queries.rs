@@ -7,11 +7,14 @@ use axum::extract::rejection::JsonRejection;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use trimaran_api::controller::{ClusterStatus, PartitionSize};
+use trimaran_api::controller::{ClusterStatus, LoadReport, PartitionSize};
 use trimaran_api::replica::{ReplicaSize, TransactionPartition};
 use trimaran_api::rest::clients::ClientList;
+use trimaran_api::rest::nodes::{LogDirList, LogLevelChanges, LogLevels, MoveReplicaRequest};
 use trimaran_api::{ApiError, paths};
+use trimaran_broker_ops::cluster::change_local_log_levels;
 use trimaran_broker_ops::{App, ForwardedContext};
+use trimaran_logging::levels;
 use trimaran_transport::Peer;
 use trimaran_types::{KafkaError, TopicId};
 
@@ -29,6 +32,10 @@ pub(super) fn routes() -> Router<Arc<App>> {
         .route(paths::TOPIC_LEADER_LOGS, get(topic_leader_logs))
         .route(paths::GROUP_REPORT, get(group_report))
         .route(paths::USAGE_REPORT, get(usage_report))
+        .route(paths::TOP_REPORT, get(top_report))
+        .route(paths::LOAD_REPORT, get(load_report))
+        .route(paths::LOG_LEVELS, get(log_levels).post(change_log_levels))
+        .route(paths::LOG_DIRS, get(log_dirs).post(move_replica))
         .route(paths::TRANSACTION_PARTITION, post(verify_partition))
         .route(paths::DIAGNOSIS_QUORUM, post(reaches_quorum))
         .route(paths::DIAGNOSIS_VIEWS, post(controller_views))
@@ -95,6 +102,41 @@ async fn group_report(StartedOps(ops): StartedOps) -> NodeResult {
 /// Reports this broker's log directories and throughput.
 async fn usage_report(StartedOps(ops): StartedOps) -> NodeResult {
     msgpack_response(&ops.summary.report_usage().await?)
+}
+
+async fn top_report(StartedOps(ops): StartedOps) -> NodeResult {
+    msgpack_response(&ops.summary.report_top())
+}
+
+async fn load_report(StartedOps(ops): StartedOps) -> Json<LoadReport> {
+    Json(ops.summary.report_load())
+}
+
+async fn log_levels(_: StartedOps) -> Json<LogLevels> {
+    Json(LogLevels {
+        levels: levels::current(),
+    })
+}
+
+async fn change_log_levels(
+    _: StartedOps,
+    body: JsonBody<LogLevelChanges>,
+) -> NodeResult<Json<LogLevels>> {
+    Ok(Json(change_local_log_levels(&parse_body(body)?, false)?))
+}
+
+async fn log_dirs(StartedOps(ops): StartedOps) -> Json<LogDirList> {
+    Json(LogDirList {
+        log_dirs: ops.cluster.local_log_dir_statuses(None),
+    })
+}
+
+async fn move_replica(
+    StartedOps(ops): StartedOps,
+    body: JsonBody<MoveReplicaRequest>,
+) -> NodeResult<Json<()>> {
+    ops.cluster.move_local_replica(&parse_body(body)?).await?;
+    Ok(Json(()))
 }
 
 /// Returns whether this broker reaches a quorum of the controllers.

@@ -200,7 +200,21 @@ async fn every_operation_accepts_its_examples_and_responds_as_described() {
     })
     .await;
     let with_queues = &TestBroker::serving().await.with_queue_topic("jobs").await;
-    let operations = operations();
+    let mut operations = operations();
+    // The example of a move must name a replica and a directory of this broker.
+    let dirs = broker
+        .app
+        .ops()
+        .unwrap()
+        .cluster
+        .local_log_dir_statuses(None);
+    let moves = operations
+        .iter_mut()
+        .filter(|it| it.route.ends_with("/log-dirs"));
+    for body in moves.flat_map(|it| &mut it.bodies) {
+        body.example["topic"] = "t".into();
+        body.example["path"] = dirs[0].path.to_str().into();
+    }
     let checks = operations.iter().flat_map(|operation| {
         let broker = match &operation.route {
             route if route.contains("/acls") => reporting,

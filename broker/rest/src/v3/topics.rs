@@ -16,7 +16,7 @@ use trimaran_types::{BrokerId, KafkaError, PartitionIndex, TopicName};
 use super::cluster_request::{ClusterPath, ClusterRequest};
 use super::links::Links;
 use super::response::{json, list};
-use crate::params::{QueryArgs, topic_name};
+use crate::params::{QueryArgs, bad_request, topic_name};
 use crate::{Caller, HttpResult};
 
 /// The spellings of the parameter that requests `authorized_operations`. Confluent's API uses the
@@ -105,10 +105,15 @@ pub(crate) async fn add_partitions(mut request: ClusterRequest) -> HttpResult {
 }
 
 /// Deletes a topic.
-pub(crate) async fn delete(request: ClusterPath) -> HttpResult {
+pub(crate) async fn delete(request: ClusterPath, query: QueryArgs) -> HttpResult {
     let (ops, context) = (&request.caller.ops, &request.caller.context);
     let name = topic_name(&request.path.topic)?;
-    ops.topics.delete_topic(context, &name).await?;
+    let purge = query.text("purge").unwrap_or("false");
+    let purge = purge
+        .to_ascii_lowercase()
+        .parse()
+        .map_err(|_| bad_request(format!("'purge' is '{purge:.64}', expected true or false")))?;
+    ops.topics.delete_topic(context, &name, purge).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -39,6 +39,9 @@ pub struct LogsConfig {
     /// The configured defaults of topics, such as `log.retention.ms`, with the names and values that they
     /// have in the cluster metadata.
     pub topic_defaults: BTreeMap<String, String>,
+    /// `log.dir.min.free.percent`: a directory with less free space is reported and avoided;
+    /// default 10.
+    pub min_free_percent: u8,
 }
 
 impl LogsConfig {
@@ -60,6 +63,7 @@ impl LogsConfig {
             dirs: dirs(settings)?,
             recovery_threads: settings.bounded("num.recovery.threads.per.data.dir", 8, 1, 256)?,
             journal: journal(settings)?,
+            min_free_percent: settings.bounded("log.dir.min.free.percent", 10, 0, 50)?,
             retention_check_interval: duration_setting(
                 settings,
                 "log.retention.check.interval.ms",

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use trimaran_config::{ConfigError, Settings, without_unit};
-use trimaran_metadata::settings::{AllowedValues, TOPIC_SETTINGS};
+use trimaran_metadata::settings::{AllowedValues, MAINTENANCE_SETTINGS, TOPIC_SETTINGS};
 
 /// The name of the default retention time in the cluster metadata.
 pub(in crate::server) const RETENTION_MS: &str = "log.retention.ms";
@@ -43,6 +43,10 @@ pub(super) fn read(settings: &Settings) -> Result<BTreeMap<String, String>, Conf
             _ => None,
         };
         defaults.extend(setting.cluster_name.map(str::to_owned).zip(value));
+    }
+    for (setting, _) in MAINTENANCE_SETTINGS {
+        let value = value(settings, setting.name, setting.values)?;
+        defaults.extend(value.map(|value| (setting.name.to_owned(), value)));
     }
     check_compaction_lags(&defaults)?;
     Ok(defaults)

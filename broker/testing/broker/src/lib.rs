@@ -301,7 +301,11 @@ impl TestBroker {
             Arc::clone(&controllers),
             TransactionsContext::new(
                 transactions_config(),
-                MarkerSender::new(image_receiver.clone(), router.clone()),
+                MarkerSender::new(
+                    image_receiver.clone(),
+                    router.clone(),
+                    Arc::clone(&controllers),
+                ),
             ),
         );
         let (groups, transactions) = (Arc::new(groups), Arc::new(transactions));

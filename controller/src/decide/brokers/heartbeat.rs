@@ -11,6 +11,7 @@ use trimaran_metadata::{
 use trimaran_types::{DirectoryId, MetadataOffset, TopicIdPartition};
 
 use super::control_state::{ControlState, TransitionInputs};
+use super::directories::directory_records;
 use super::registration_with_epoch;
 use super::transition::{
     empty_registration_change, enter_service, leave_service, leave_urgent_partitions,
@@ -94,22 +95,11 @@ pub(super) fn heartbeat_with_budget(
         let (records, _) = leave_service(view, change, ChangeReason::DirectoryFailed, budget)?;
         return Ok(decision(current, (records, FollowUp::DecideAgain)));
     }
-    let mut remaining_budget = budget.clone();
-    let reported = replica_report_changes(view, request, &mut remaining_budget);
-    if !reported.is_empty() {
-        // Apply damage reports before unfencing, so that the broker is not elected for a replica
-        // that it cannot serve.
-        let records = reported.into_iter().map(MetadataRecord::from).collect();
+    let records = report_records(view, registration, request, &context, budget.clone());
+    if !records.is_empty() {
         return Ok(decision(current, (records, FollowUp::DecideAgain)));
     }
-    let space_changes = handovers(view, request, &context, &mut remaining_budget);
-    if !space_changes.is_empty() {
-        let records = space_changes
-            .into_iter()
-            .map(MetadataRecord::from)
-            .collect();
-        return Ok(decision(current, (records, FollowUp::DecideAgain)));
-    }
+
     let next = current.next_state(transition_inputs(view, registration, request, &context));
     if (current, next) == (ControlState::Unfenced, ControlState::ControlledShutdown) {
         let records = transfer_leaderships(view, registration, context.written_partitions)?;
@@ -125,6 +115,25 @@ pub(super) fn heartbeat_with_budget(
         next
     };
     Ok(decision(reached, work))
+}
+
+/// Returns the records for the first of the heartbeat's reports that needs any. They precede a
+/// change of the broker's state, so that a damaged replica is never elected.
+fn report_records(
+    view: &MetadataImage,
+    registration: &BrokerRegistration,
+    request: &HeartbeatRequest,
+    context: &HeartbeatContext,
+    mut budget: RecordBudget,
+) -> Vec<MetadataRecord> {
+    let mut changes = replica_report_changes(view, request, &mut budget);
+    if changes.is_empty() {
+        changes = handovers(view, request, context, &mut budget);
+    }
+    if changes.is_empty() {
+        return directory_records(view, registration, &request.log_dirs);
+    }
+    changes.into_iter().map(MetadataRecord::from).collect()
 }
 
 /// Returns the changes for leaders that are full, isolated or straggling. A decision handles only one

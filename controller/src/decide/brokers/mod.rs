@@ -3,6 +3,7 @@
 //! Sessions and heartbeat times are soft state that the caller owns and passes in as arguments.
 
 mod control_state;
+mod directories;
 mod heartbeat;
 mod register;
 mod transition;

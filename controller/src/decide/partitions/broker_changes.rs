@@ -4,9 +4,9 @@
 
 use trimaran_metadata::record::PartitionChange;
 use trimaran_metadata::{ChangeReason, MetadataImage, PartitionRef};
-use trimaran_types::{BrokerId, TopicIdPartition, TopicName};
+use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition, TopicName};
 
-use super::change_builder::ChangeBuilder;
+use super::change_builder::{ChangeBuilder, rebase_change};
 use super::election::has_assigned_directory;
 use crate::decide::budget::RecordBudget;
 
@@ -86,7 +86,10 @@ fn departure_change(
         other => other,
     };
     let builder = ChangeBuilder::new(view, partition, reason, Some(broker));
-    if is_lost {
+    if directory_is_missing && reason == ChangeReason::DirectoryFailed {
+        // The broker keeps its epoch, so the leader would readmit it with the lost log's position.
+        builder.with_lost(broker).with_new_epoch().build()
+    } else if is_lost {
         builder.with_lost(broker).build()
     } else {
         builder.build()
@@ -112,6 +115,46 @@ pub(in crate::decide) fn unfence_changes(
             ChangeBuilder::new(view, partition, ChangeReason::BrokerUnfenced, Some(broker)).build()
         });
     collect_within_budget(changes, budget)
+}
+
+/// Returns the change that applies to a restored partition what happened to its brokers since the
+/// metadata offset of its deletion, and elects its leader.
+pub(in crate::decide) fn restoration_change(
+    view: &MetadataImage,
+    partition: PartitionRef<'_>,
+    deleted_at: MetadataOffset,
+) -> PartitionChange {
+    let (old, id) = (partition.state, partition.id());
+    // A broker that has restarted may have crashed before it synced the log.
+    let has_restarted = |broker: BrokerId| {
+        view.brokers
+            .get(broker)
+            .is_none_or(|it| it.broker_epoch.0 >= deleted_at.0)
+    };
+    let is_complete = |broker: &BrokerId| {
+        has_assigned_directory(&view.brokers, old, *broker)
+            && (acks_survive_crash(view, &partition.topic.name) || !has_restarted(*broker))
+    };
+    let mut state = old.clone();
+    state.isr.retain(is_complete);
+    state.eligible_leader_replicas.retain(is_complete);
+    let change = ChangeBuilder::new(
+        view,
+        PartitionRef {
+            state: &state,
+            ..partition
+        },
+        ChangeReason::Elected,
+        None,
+    )
+    .build();
+    rebase_change(
+        old,
+        state,
+        change.unwrap_or_else(|| {
+            PartitionChange::new(id.topic_id, id.partition, ChangeReason::Elected)
+        }),
+    )
 }
 
 /// Returns whether acknowledged records of this topic survive a process or machine crash. They do

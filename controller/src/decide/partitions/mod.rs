@@ -25,7 +25,7 @@ mod stragglers;
 
 pub(crate) use alter::alter_partitions;
 pub(super) use broker_changes::{
-    RestartLoss, departure_changes, unfence_changes, urgent_departure_changes,
+    RestartLoss, departure_changes, restoration_change, unfence_changes, urgent_departure_changes,
 };
 pub(super) use change_builder::min_isr_changes;
 pub(super) use damage::replica_report_changes;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trimaran_api::controller::RebalanceRequest;
-use trimaran_metadata::{MetadataImage, PartitionState};
+use trimaran_api::controller::PartitionSize;
+use trimaran_metadata::{MetadataImage, PartitionRef, PartitionState};
 use trimaran_types::{BrokerId, PartitionIndex, TopicId, TopicIdPartition, TopicName};
 
 /// The current and planned replicas of one partition.
@@ -19,6 +19,15 @@ pub(super) struct PlannedPartition {
     pub(super) bytes: u64,
     /// The partition is already being reassigned, or a reassignment could not complete.
     is_pinned: bool,
+}
+
+impl PlannedPartition {
+    pub(super) const fn id(&self) -> TopicIdPartition {
+        TopicIdPartition {
+            topic_id: self.topic_id,
+            partition: self.partition,
+        }
+    }
 }
 
 /// A broker's replicas, as indexes into the partition list.
@@ -38,19 +47,19 @@ pub(super) struct ReplicaLayout {
     racks: BTreeMap<BrokerId, Option<String>>,
     moved: BTreeSet<usize>,
     moves_max: usize,
+    /// The bytes that a broker may still receive. A broker without an entry has no limit.
+    spare_bytes: BTreeMap<BrokerId, u64>,
 }
 
 impl ReplicaLayout {
     pub(super) fn new(
         view: &MetadataImage,
-        request: &RebalanceRequest,
+        sizes: &[PartitionSize],
         is_excluded: impl Fn(BrokerId) -> bool,
+        is_pinned: impl Fn(PartitionRef<'_>) -> bool,
         moves_max: usize,
     ) -> Self {
-        let sizes = request
-            .sizes
-            .iter()
-            .map(|size| (size.partition, size.bytes));
+        let sizes = sizes.iter().map(|size| (size.partition, size.bytes));
         let sizes: BTreeMap<TopicIdPartition, u64> = sizes.collect();
         let usable = view.brokers.iter().filter(|broker| {
             broker.is_active() && !broker.directories.is_empty() && !is_excluded(broker.broker_id)
@@ -65,6 +74,7 @@ impl ReplicaLayout {
                 .map(|broker| (broker.broker_id, broker.rack.clone()))
                 .collect(),
             moved: BTreeSet::new(),
+            spare_bytes: BTreeMap::new(),
             moves_max,
         };
         for partition_ref in view.partitions() {
@@ -83,10 +93,28 @@ impl ReplicaLayout {
                 original_replicas: partition_ref.state.replicas.clone(),
                 replicas,
                 bytes: sizes.get(&partition_ref.id()).copied().unwrap_or(0),
-                is_pinned: cannot_move(view, partition_ref.state, request.without),
+                is_pinned: is_pinned(partition_ref),
             });
         }
         layout
+    }
+
+    /// Removes from the plan the partitions that still have a replica on one of `brokers`, which
+    /// are out of service.
+    pub(super) fn pin_replicas_of(&mut self, brokers: &BTreeSet<BrokerId>) {
+        for partition in &mut self.partitions {
+            partition.is_pinned |= partition.replicas.iter().any(|it| brokers.contains(it));
+        }
+    }
+
+    pub(super) fn limit_bytes(&mut self, broker: BrokerId, spare_bytes: u64) {
+        self.spare_bytes.insert(broker, spare_bytes);
+    }
+
+    pub(super) fn has_space_for(&self, index: usize, broker: BrokerId) -> bool {
+        self.spare_bytes
+            .get(&broker)
+            .is_none_or(|spare| *spare >= self.partitions[index].bytes)
     }
 
     fn broker_replicas_mut(&mut self, broker: BrokerId) -> &mut BrokerReplicas {
@@ -148,7 +176,10 @@ impl ReplicaLayout {
         let changed = |partition: &&PlannedPartition| {
             partition.replicas != partition.original_replicas && !partition.is_pinned
         };
-        self.partitions.iter().filter(changed)
+        self.moved
+            .iter()
+            .map(|index| &self.partitions[*index])
+            .filter(changed)
     }
 
     /// Returns whether the plan has reached its move limit.
@@ -167,6 +198,7 @@ impl ReplicaLayout {
     /// must not decrease.
     pub(super) fn can_move_replica(&self, index: usize, from: BrokerId, to: BrokerId) -> bool {
         self.may_change(index)
+            && self.has_space_for(index, to)
             && !self.partitions[index].replicas.contains(&to)
             && (self.has_other_replica_in_rack(index, from, from)
                 || !self.has_other_replica_in_rack(index, from, to))
@@ -192,6 +224,9 @@ impl ReplicaLayout {
             return;
         };
         replicas[position] = to;
+        if let Some(spare) = self.spare_bytes.get_mut(&to) {
+            *spare = spare.saturating_sub(self.partitions[index].bytes);
+        }
         self.moved.insert(index);
         self.broker_replicas_mut(from).replicas.remove(&index);
         self.broker_replicas_mut(to).replicas.insert(index);
@@ -217,12 +252,15 @@ impl ReplicaLayout {
     }
 }
 
-/// Returns whether the partition must not move. A reassignment completes only if all remaining
-/// replicas are on active brokers.
-fn cannot_move(view: &MetadataImage, state: &PartitionState, without: Option<BrokerId>) -> bool {
-    let is_remaining = |broker: &&BrokerId| Some(**broker) != without;
-    let mut remaining = state.replicas.iter().filter(is_remaining);
-    state.is_reassigning()
-        || state.leader.is_none()
-        || remaining.any(|broker| !view.brokers.is_active(*broker))
+/// Returns whether a reassignment that removes the `leaving` brokers could complete, which requires
+/// a leader, and that all other replicas are on active brokers.
+pub(super) fn can_complete(
+    view: &MetadataImage,
+    state: &PartitionState,
+    leaving: &BTreeSet<BrokerId>,
+) -> bool {
+    state.leader.is_some()
+        && state
+            .target_replicas()
+            .all(|broker| leaving.contains(&broker) || view.brokers.is_active(broker))
 }

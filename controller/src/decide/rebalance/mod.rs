@@ -8,15 +8,20 @@
 //! A plan has no effect by itself. It records the brokers and replicas that it was made for, and
 //! `reassign` rejects it if they have changed.
 
+mod healing;
 mod layout;
 mod steps;
 
+pub(crate) use healing::{Healer, HealingMove, Observations, start_moves};
+
+use std::collections::BTreeSet;
+
 use trimaran_api::controller::{BrokerLoad, RebalancePlan, RebalanceRequest};
 use trimaran_api::rest::{PlannedReassignment, ReassignmentPlan};
-use trimaran_metadata::MetadataImage;
+use trimaran_metadata::{MetadataImage, PartitionRef};
 use trimaran_types::{BrokerId, KafkaError};
 
-use self::layout::ReplicaLayout;
+use self::layout::{ReplicaLayout, can_complete};
 use super::DecisionError;
 use super::partitions::FullReplicas;
 
@@ -24,22 +29,24 @@ use super::partitions::FullReplicas;
 /// planning time.
 const MOVES_MAX: usize = 500;
 
-/// Plans the next moves towards a balanced cluster, draining the broker `request.without` if it is
-/// set. Cordoned brokers and brokers with full disks get no new replicas.
+/// Plans the next moves towards a balanced cluster, draining `request.without` and the `lost`
+/// brokers. Cordoned brokers and brokers with full disks get no new replicas.
 ///
 /// # Errors
 /// Fails if the broker to drain does not exist, or if no other active broker accepts replicas.
 pub(crate) fn plan(
     view: &MetadataImage,
     full_replicas: &FullReplicas,
+    lost: &BTreeSet<BrokerId>,
     request: &RebalanceRequest,
 ) -> Result<RebalancePlan, DecisionError> {
-    plan_with_limit(view, full_replicas, request, MOVES_MAX)
+    plan_with_limit(view, full_replicas, lost, request, MOVES_MAX)
 }
 
 fn plan_with_limit(
     view: &MetadataImage,
     full_replicas: &FullReplicas,
+    lost: &BTreeSet<BrokerId>,
     request: &RebalanceRequest,
     moves_max: usize,
 ) -> Result<RebalancePlan, DecisionError> {
@@ -53,10 +60,19 @@ fn plan_with_limit(
             message,
         ));
     }
-    let is_excluded = |broker: BrokerId| {
-        Some(broker) == drained || view.is_cordoned(broker) || full_replicas.is_full(view, broker)
+    let leaving: BTreeSet<BrokerId> = lost.iter().copied().chain(drained).collect();
+    let accepts = |broker: BrokerId| {
+        Some(broker) != drained && !view.is_cordoned(broker) && !full_replicas.is_full(view, broker)
     };
-    let mut layout = ReplicaLayout::new(view, request, is_excluded, moves_max);
+    let is_pinned =
+        |it: PartitionRef<'_>| it.state.is_reassigning() || !can_complete(view, it.state, &leaving);
+    let mut layout = ReplicaLayout::new(
+        view,
+        &request.sizes,
+        |it| !accepts(it),
+        is_pinned,
+        moves_max,
+    );
     if layout.brokers().next().is_none() {
         let message = "no other broker is in service and accepts replicas";
         return Err(DecisionError::new(
@@ -65,11 +81,36 @@ fn plan_with_limit(
         ));
     }
     let before = layout.clone();
-    let stuck = layout.drain(drained);
+    let stuck = drained.map(|it| layout.drain(it)).unwrap_or_default();
+    for broker in lost {
+        layout.drain(*broker);
+    }
+    layout.pin_replicas_of(lost);
+    // Brokers that are short of space take part in a drain, but receive no data for the sake of
+    // balance.
+    for broker in before
+        .brokers()
+        .filter(|it| !view.has_sufficient_space(*it))
+    {
+        layout.limit_bytes(broker, 0);
+    }
     layout.use_all_racks();
     layout.balance_replicas();
     layout.balance_bytes();
     layout.balance_leaders();
+    Ok(describe_plan(view, &before, &layout, stuck))
+}
+
+fn describe_plan(
+    view: &MetadataImage,
+    before: &ReplicaLayout,
+    layout: &ReplicaLayout,
+    stuck: Vec<String>,
+) -> RebalancePlan {
+    let out_of_service = view
+        .brokers
+        .iter()
+        .filter(|it| !it.is_active() && layout.replicas_on(it.broker_id) > 0);
     let active = view.brokers.iter().filter(|broker| broker.is_active());
     let moves = layout.moves().map(|placed| PlannedReassignment {
         topic_name: placed.topic.clone(),
@@ -90,7 +131,8 @@ fn plan_with_limit(
             bytes_after: layout.bytes_on(id),
         }
     });
-    Ok(RebalancePlan {
+    RebalancePlan {
+        out_of_service: out_of_service.map(|it| it.broker_id).collect(),
         plan: ReassignmentPlan {
             planned_for: Some(active.map(|broker| broker.broker_id).collect()),
             data: moves.collect(),
@@ -99,8 +141,10 @@ fn plan_with_limit(
         has_more: layout.is_at_move_limit(),
         brokers: registered.collect(),
         stuck,
-    })
+    }
 }
 
+#[cfg(test)]
+mod healing_test;
 #[cfg(test)]
 mod rebalance_test;

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use trimaran_types::{BrokerId, TopicId};
+use trimaran_types::{BrokerId, TopicId, TopicIdPartition};
 
 use super::layout::ReplicaLayout;
 
@@ -13,10 +13,7 @@ const STUCK_MAX: usize = 10;
 
 impl ReplicaLayout {
     /// Moves all replicas off `broker`, and returns descriptions of those that cannot move.
-    pub(super) fn drain(&mut self, broker: Option<BrokerId>) -> Vec<String> {
-        let Some(broker) = broker else {
-            return Vec::new();
-        };
+    pub(super) fn drain(&mut self, broker: BrokerId) -> Vec<String> {
         let mut stuck = Vec::new();
         let hosted: Vec<usize> = self.hosted_by(broker).collect();
         for index in hosted {
@@ -32,7 +29,7 @@ impl ReplicaLayout {
                 self.move_replica(index, broker, to);
                 continue;
             } else {
-                "every other broker in service already has a replica"
+                "every other broker in service already has a replica, or cannot take one"
             };
             if stuck.len() < STUCK_MAX {
                 stuck.push(format!("{name}: {reason}"));
@@ -45,7 +42,9 @@ impl ReplicaLayout {
     /// fewest replicas.
     fn best_destination(&self, index: usize, from: BrokerId) -> Option<BrokerId> {
         let replicas = &self.partition(index).replicas;
-        let candidates = self.brokers().filter(|broker| !replicas.contains(broker));
+        let candidates = self
+            .brokers()
+            .filter(|broker| !replicas.contains(broker) && self.has_space_for(index, *broker));
         candidates.min_by_key(|to| {
             let shares_rack = self.has_other_replica_in_rack(index, from, *to);
             (shares_rack, self.replicas_on(*to), *to)
@@ -278,4 +277,81 @@ fn trace_chain(
         leader = *previous;
     }
     chain
+}
+
+/// The smallest difference in bytes per second that is worth a change of leaders.
+const TRAFFIC_GAP_MIN: u64 = 256 << 10;
+
+impl ReplicaLayout {
+    /// Moves the largest of the broker's selected replicas to other brokers, until `bytes` have
+    /// left it.
+    pub(super) fn free_space(
+        &mut self,
+        broker: BrokerId,
+        mut bytes: u64,
+        is_selected: impl Fn(TopicIdPartition) -> bool,
+    ) {
+        let mut hosted: Vec<usize> = self
+            .hosted_by(broker)
+            .filter(|it| self.partition(*it).bytes > 0 && is_selected(self.partition(*it).id()))
+            .collect();
+        hosted.sort_by_key(|index| Reverse(self.partition(*index).bytes));
+        for index in hosted {
+            if bytes > 0
+                && let Some(to) = self.best_destination(index, broker)
+                && self.can_move_replica(index, broker, to)
+            {
+                bytes = bytes.saturating_sub(self.partition(index).bytes);
+                self.move_replica(index, broker, to);
+            }
+        }
+    }
+
+    /// Returns the traffic of the partitions whose preferred leader is `broker`.
+    pub(super) fn traffic_on(
+        &self,
+        broker: BrokerId,
+        traffic: &BTreeMap<TopicIdPartition, u64>,
+    ) -> u64 {
+        self.led_by(broker)
+            .filter_map(|index| traffic.get(&self.partition(index).id()))
+            .sum()
+    }
+
+    /// Takes leaderships from the brokers that have a quarter more traffic than the average. A
+    /// partition moves only if its traffic is clearly below the gap between the two brokers, so one
+    /// hot partition is never passed around.
+    pub(super) fn balance_traffic(&mut self, traffic: &BTreeMap<TopicIdPartition, u64>) {
+        let mut loads: BTreeMap<BrokerId, u64> = self
+            .brokers()
+            .map(|it| (it, self.traffic_on(it, traffic)))
+            .collect();
+        let average = loads.values().sum::<u64>() / loads.len().max(1) as u64;
+        for from in self.brokers().collect::<Vec<_>>() {
+            while loads[&from] > average + average / 4 {
+                let mut candidates = Vec::new();
+                for index in self.led_by(from).filter(|it| self.may_change(*it)) {
+                    let Some(&rate) = traffic.get(&self.partition(index).id()) else {
+                        continue;
+                    };
+                    for to in self
+                        .partition(index)
+                        .replicas
+                        .iter()
+                        .filter(|it| self.is_usable(**it))
+                    {
+                        let gap = loads[&from].saturating_sub(loads[to]);
+                        if gap >= TRAFFIC_GAP_MIN && (1..=gap / 4 * 3).contains(&rate) {
+                            candidates.push((rate.min(gap - rate), gap, index, *to, rate));
+                        }
+                    }
+                }
+                let Some((_, _, index, to, rate)) = candidates.into_iter().max() else {
+                    break;
+                };
+                self.set_preferred_leader(index, to);
+                loads.extend([(from, loads[&from] - rate), (to, loads[&to] + rate)]);
+            }
+        }
+    }
 }

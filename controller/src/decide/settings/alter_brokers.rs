@@ -1,13 +1,18 @@
 //! [`alter_broker_configs`]: changes dynamic settings of one broker or of all brokers.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use trimaran_api::controller::{AlterBrokerConfigsRequest, BrokerConfigs};
 use trimaran_metadata::record::{Config, ConfigResourceType};
-use trimaran_metadata::{MetadataImage, MetadataRecord};
+use trimaran_metadata::settings::CORDONED;
+use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::{BrokerId, KafkaError};
 
-use super::check::validate_broker_configs;
+use super::check::{invalid, validate_broker_configs};
 use super::{Consequences, check_lags, consequences, touches_lags};
 use crate::decide::budget::RecordBudget;
+use crate::decide::features::require_level;
 use crate::decide::{Decision, DecisionError, FollowUp};
 
 /// The result of changing broker settings.
@@ -38,6 +43,9 @@ pub(crate) fn alter_broker_configs(
         ));
     }
     let changes = validate_broker_configs(&request.configs, broker)?;
+    for change in changes.iter().filter(|it| it.name == CORDONED.name) {
+        check_cordoned_paths(view, broker, change.value.as_deref().unwrap_or_default())?;
+    }
     let changes_lag_settings = touches_lags(&changes);
     let current = broker_configs(view, broker).configs;
     let changed = changes
@@ -73,6 +81,34 @@ pub(crate) fn alter_broker_configs(
         follow_up,
     };
     Ok(Decision { records, response })
+}
+
+/// Checks that each path is a log directory of the broker, or of any broker for a cluster-wide value.
+fn check_cordoned_paths(
+    view: &MetadataImage,
+    broker: Option<BrokerId>,
+    paths: &str,
+) -> Result<(), DecisionError> {
+    let of_brokers = view
+        .log_directories
+        .iter()
+        .filter(|(id, _)| broker.is_none_or(|it| it == **id));
+    let known: BTreeSet<&str> = of_brokers
+        .flat_map(|(_, directories)| directories)
+        .map(|it| it.path.as_str())
+        .collect();
+    for path in paths.split(',').filter(|it| it.starts_with('/')) {
+        require_level(view, MetadataVersion::V8, "cordoned directories")
+            .map_err(|error| invalid(error.message))?;
+        if !known.iter().any(|it| Path::new(it) == Path::new(path)) {
+            let known = Vec::from_iter(known).join(", ");
+            return Err(invalid(format!(
+                "{} lists {path:.200}, but the log directories are: {known}",
+                CORDONED.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn broker_configs(view: &MetadataImage, broker: Option<BrokerId>) -> BrokerConfigs {

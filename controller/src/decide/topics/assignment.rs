@@ -84,7 +84,17 @@ pub(super) fn place_replicas(
     replicas: usize,
     seed: u64,
 ) -> Result<Vec<Vec<BrokerId>>, DecisionError> {
-    let mut placer = Placer::new(&usable_brokers(view), seed);
+    let mut brokers = usable_brokers(view);
+    // A broker that is short of space is used only if too few others are in service.
+    if brokers
+        .iter()
+        .filter(|it| !it.fenced && view.has_sufficient_space(it.id))
+        .count()
+        >= replicas
+    {
+        brokers.retain(|it| view.has_sufficient_space(it.id));
+    }
+    let mut placer = Placer::new(&brokers, seed);
     (0..partitions)
         .map(|_| placer.next(replicas))
         .collect::<Result<_, _>>()
@@ -242,7 +252,8 @@ fn invalid_assignment(message: String) -> DecisionError {
 
 /// The number of replicas in each directory, including those assigned by the current decision.
 ///
-/// Like a Kafka broker, it chooses the directory with the fewest replicas. Ties go to the directory
+/// Like a Kafka broker, it chooses the open directory with the fewest replicas, but it prefers one
+/// with sufficient space. Ties go to the directory
 /// that the broker registered first. Nothing is counted for a broker with a single directory.
 pub(in crate::decide) struct DirectoryLoad<'a> {
     view: &'a MetadataImage,
@@ -273,11 +284,16 @@ impl<'a> DirectoryLoad<'a> {
             return directories.first().copied();
         }
         let view = self.view;
-        let counts = self
-            .counts
-            .entry(broker)
-            .or_insert_with(|| count_replicas(view, broker, directories));
-        let least_loaded = counts.iter_mut().min_by_key(|(_, replicas)| *replicas)?;
+        let counts = self.counts.entry(broker).or_insert_with(|| {
+            count_replicas(
+                view,
+                broker,
+                &view.open_directories(broker).collect::<Vec<_>>(),
+            )
+        });
+        let least_loaded = counts
+            .iter_mut()
+            .min_by_key(|(id, replicas)| (view.space_level(broker, *id), *replicas))?;
         least_loaded.1 += 1;
         Some(least_loaded.0)
     }

@@ -1,7 +1,7 @@
-//! Creates and deletes a topic, with its partitions and settings, in a single metadata log entry.
+//! Creates a topic, with its partitions and settings, in a single metadata log entry.
 
 use trimaran_api::controller::{CreateTopicRequest, CreateTopicResponse};
-use trimaran_metadata::record::{Config, ConfigResourceType, Partition, RemoveTopic, Topic};
+use trimaran_metadata::record::{Config, ConfigResourceType, Partition, Topic};
 use trimaran_metadata::{MetadataImage, MetadataRecord};
 use trimaran_types::{BrokerId, DirectoryId, KafkaError, PartitionIndex, TopicId, TopicName};
 
@@ -73,6 +73,13 @@ fn check_name(view: &MetadataImage, name: &str) -> Result<TopicName, DecisionErr
     let name = TopicName::new(name).map_err(|invalid| {
         DecisionError::new(KafkaError::InvalidTopicException, invalid.to_string())
     })?;
+    if name.parked_id().is_some() {
+        let message = format!("topic name '{name}' is reserved for the logs of a deleted topic");
+        return Err(DecisionError::new(
+            KafkaError::InvalidTopicException,
+            message,
+        ));
+    }
     match view.topics.colliding_name(&name) {
         None => Ok(name),
         Some(existing) if *existing == name => Err(DecisionError::new(
@@ -132,31 +139,6 @@ pub(super) fn check_size(
         KafkaError::PolicyViolation,
         format!("topic '{name}' has too many replicas to fit into one metadata log entry"),
     ))
-}
-
-/// Deletes the named topic and returns its id. `expected_id` prevents the deletion of a newer topic
-/// with the same name.
-///
-/// # Errors
-/// Fails if the topic does not exist, or its id is not `expected_id`.
-pub(crate) fn delete_topic(
-    view: &MetadataImage,
-    name: &TopicName,
-    expected_id: Option<TopicId>,
-) -> Result<Decision<TopicId>, DecisionError> {
-    let topic_id = view.topics.by_name(name).map(|topic| topic.topic_id);
-    if let Some(expected) = expected_id.filter(|expected| topic_id != Some(*expected)) {
-        let message = format!("no topic has the id {expected}");
-        return Err(DecisionError::new(KafkaError::UnknownTopicId, message));
-    }
-    let topic_id = topic_id.ok_or_else(|| {
-        let message = format!("topic '{name}' does not exist");
-        DecisionError::new(KafkaError::UnknownTopicOrPartition, message)
-    })?;
-    Ok(Decision {
-        records: vec![RemoveTopic { topic_id }.into()],
-        response: topic_id,
-    })
 }
 
 #[cfg(test)]

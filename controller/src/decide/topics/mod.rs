@@ -3,6 +3,7 @@
 mod add_partitions;
 mod alter_configs;
 mod assignment;
+mod deletion;
 mod lifecycle;
 mod placement;
 mod status;
@@ -10,5 +11,11 @@ mod status;
 pub(crate) use add_partitions::add_partitions;
 pub(crate) use alter_configs::alter_topic_configs;
 pub(super) use assignment::DirectoryLoad;
-pub(crate) use lifecycle::{create_topic, delete_topic};
+pub(crate) use deletion::{
+    Deletion, defer_marker, delete_topic, purge_deleted, purge_due, undelete_topic,
+};
+pub(crate) use lifecycle::create_topic;
 pub(crate) use status::{single_partition_topic_status, topic_status};
+
+#[cfg(test)]
+mod deletion_test;

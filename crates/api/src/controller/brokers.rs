@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_metadata::{ListenerEndpoint, MetadataVersion};
-use trimaran_types::heartbeat::PeerReachability;
 use trimaran_types::heartbeat::StragglingLeaders;
+use trimaran_types::heartbeat::{DirectoryReport, PeerReachability};
 use trimaran_types::{
     BrokerEpoch, BrokerId, ClusterId, DirectoryId, IncarnationId, MetadataOffset, PartitionIndex,
     TopicId, TopicIdPartition,
@@ -109,6 +109,9 @@ pub struct HeartbeatRequest {
     /// A human-readable reason why the broker does not follow the metadata log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_problem: Option<String>,
+    /// The log directories, and the replicas that move between them.
+    #[serde(default)]
+    pub log_dirs: DirectoryReport,
 }
 
 /// The response to a heartbeat.

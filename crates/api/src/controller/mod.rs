@@ -45,7 +45,7 @@ pub use quorum::{
     TransferLeadershipRequest, VoterRole, VoterStatus,
 };
 pub use reassignments::{ReassignRequest, ReassignResponse, ReassignedPartition, Reassignment};
-pub use rebalance::{BrokerLoad, PartitionSize, RebalancePlan, RebalanceRequest};
+pub use rebalance::{BrokerLoad, LoadReport, PartitionSize, RebalancePlan, RebalanceRequest};
 pub use schemas::{
     RegisterSchema, SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection,
     SchemaRejectionKind,
@@ -57,5 +57,6 @@ pub use snapshot_stream::{
 };
 pub use topics::{
     AddPartitionsRequest, AlterTopicConfigsRequest, ConfigEntry, CreateTopicRequest,
-    CreateTopicResponse, PartitionStatus, TopicStatus, TopicsResponse,
+    CreateTopicResponse, DeletedTopicStatus, DeletedTopics, PartitionStatus, TopicStatus,
+    TopicsResponse, UndeleteTopicRequest,
 };

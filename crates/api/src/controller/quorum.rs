@@ -4,6 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trimaran_types::{ClusterId, ControllerId, DirectoryId};
 
+use crate::problems::Problem;
+
 /// The response to `GET /v1/quorum`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct QuorumStatus {
@@ -25,6 +27,9 @@ pub struct QuorumStatus {
     pub log_start: u64,
     /// All voters, ordered by id.
     pub voters: Vec<VoterStatus>,
+    /// What the active controller has found: missing voters, and the work of self-healing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<Problem>,
 }
 
 /// The Raft role of a voter.

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use trimaran_types::{BrokerId, TopicIdPartition};
+use trimaran_types::{BrokerId, DirectoryId, TopicIdPartition};
 
 use crate::rest::ReassignmentPlan;
 
@@ -35,6 +35,9 @@ pub struct RebalancePlan {
     pub brokers: Vec<BrokerLoad>,
     /// The partitions that cannot leave the broker that is being drained, each with the reason.
     pub stuck: Vec<String>,
+    /// The brokers that are out of service and keep replicas. The plan leaves their partitions alone.
+    #[serde(default)]
+    pub out_of_service: Vec<BrokerId>,
 }
 
 /// A broker's load before and after the plan.
@@ -58,4 +61,17 @@ pub struct BrokerLoad {
     /// The bytes of the large partitions on the broker after the plan.
     #[serde(default)]
     pub bytes_after: u64,
+}
+
+/// What self-healing needs to know about a broker.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoadReport {
+    /// For each log directory, the bytes that it can take, or if negative, the bytes that it should
+    /// lose.
+    pub spare_bytes: Vec<(DirectoryId, i64)>,
+    /// The sizes of the largest replicas.
+    pub sizes: Vec<PartitionSize>,
+    /// The bytes per second that the broker's clients produce to and fetch from the busiest
+    /// partitions.
+    pub traffic: Vec<(TopicIdPartition, u64)>,
 }

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use trimaran_types::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId, TopicName};
+use trimaran_metadata::DeletedTopic;
+use trimaran_types::{
+    BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, Timestamp, TopicId, TopicName,
+};
 
 use crate::rest::lenient;
 
@@ -121,4 +124,48 @@ pub struct AddPartitionsRequest {
     /// Whether to validate the request without applying it.
     #[serde(default)]
     pub validate_only: bool,
+}
+
+/// A request to restore a deleted topic.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct UndeleteTopicRequest {
+    /// Selects one of several deleted topics with the same name. It is required if there are several.
+    pub topic_id: Option<TopicId>,
+    /// Whether to delete a topic that has taken the name. That topic can then be restored in turn.
+    pub replace: bool,
+}
+
+/// A deleted topic that can be restored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeletedTopicStatus {
+    /// The topic's name.
+    pub name: TopicName,
+    /// The topic's id, which it keeps when it is restored.
+    pub topic_id: TopicId,
+    /// The number of partitions.
+    pub partitions: usize,
+    /// When it was deleted.
+    pub deleted_at: Timestamp,
+    /// When it is purged, unless a disk runs short earlier.
+    pub expires_at: Timestamp,
+}
+
+impl From<&DeletedTopic> for DeletedTopicStatus {
+    fn from(deleted: &DeletedTopic) -> Self {
+        Self {
+            name: deleted.topic.name.clone(),
+            topic_id: deleted.topic.topic_id,
+            partitions: deleted.topic.partition_count(),
+            deleted_at: deleted.deletion.deleted_at,
+            expires_at: deleted.deletion.expires_at,
+        }
+    }
+}
+
+/// A list of deleted topics.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeletedTopics {
+    /// The topics.
+    pub topics: Vec<DeletedTopicStatus>,
 }

@@ -4,6 +4,8 @@
 //! data_dir/meta.properties          cluster, node and directory id
 //! data_dir/LOCK                     held while the process runs
 //! data_dir/logs/<topic>-<n>/        one log each
+//! data_dir/logs/<id>.parked-<n>/    a closed log that may be opened again
+//! data_dir/logs/<id>-<n>.future/    an incomplete copy of a log in another directory
 //! data_dir/logs/<topic>-<n>.<id>-delete, -stray, -damaged, -distrusted
 //!                                   retired logs; only -delete may be removed
 //! data_dir/logs/*-offset-checkpoint, flushed-ends, reserved-space, flush-journal.*, .kafka_cleanshutdown
@@ -24,6 +26,7 @@ pub(crate) mod flusher;
 pub(crate) mod journal;
 mod meta_properties;
 mod ownership;
+mod parking;
 mod partitions;
 pub(crate) mod preallocation_budget;
 pub(crate) mod read_buffers;
@@ -47,6 +50,7 @@ use error::io_error_at;
 pub(crate) use flushed_ends::FlushedEndSlot;
 pub use flushed_ends::StoredFlushedEnds;
 pub use meta_properties::{InvalidMetaProperties, MetaProperties};
+pub use parking::parked_name;
 pub use partitions::{DiscoveredLog, RetireReason, parse_partition_dir};
 pub(crate) use recovery_points::RECOVERY_POINTS;
 pub use recovery_points::RecoveryPoints;

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use trimaran_types::limits::TOPIC_PARTITIONS_MAX;
 use trimaran_types::{PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -155,28 +154,9 @@ impl LogDir {
         // Open the directory before any rename, so that afterwards only the sync itself can fail.
         let dir_handle = self.context.open_dir(&self.logs_dir);
         let dir_handle = dir_handle.map_err(io_error_at(&self.logs_dir))?;
-        // Purge the journal, so that replay cannot write the old log's data into a new log of the same
-        // name.
-        if let Some(journal) = &self.context.journal {
-            let names: Vec<_> = partitions
-                .iter()
-                .map(|partition| Arc::from(partition.to_string()))
-                .collect();
-            journal.purge(&names)?;
-        }
+        self.purge_from_journal(partitions)?;
         // Remove the checkpoints first, so that they never apply to a new log of the same name.
-        self.context
-            .recovery_points
-            .remove(partitions)
-            .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
-        self.context
-            .cleaner_offsets
-            .remove(partitions)
-            .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
-        self.context
-            .log_starts
-            .remove(partitions)
-            .map_err(|error| self.handle_write_error(&self.logs_dir, error))?;
+        self.remove_checkpoints(partitions)?;
         let mut moved = Vec::new();
         for partition in partitions {
             let dir = self.partition_dir(partition);

@@ -111,6 +111,11 @@ pub trait Disk: Debug + Send + Sync {
     fn space(&self, _path: &Path) -> Option<(u64, u64)> {
         None
     }
+
+    /// Like [`Self::space`], but the total omits reserved blocks, as the percentage of `df` does.
+    fn usable_space(&self, path: &Path) -> Option<(u64, u64)> {
+        self.space(path)
+    }
 }
 
 /// An open directory.

@@ -118,6 +118,16 @@ impl Disk for RealDisk {
         let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
         Some((bytes(stats.f_blocks), bytes(stats.f_bavail)))
     }
+
+    fn usable_space(&self, path: &Path) -> Option<(u64, u64)> {
+        let stats = rustix::fs::statvfs(path).ok()?;
+        let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
+        let reserved = stats.f_bfree.saturating_sub(stats.f_bavail);
+        Some((
+            bytes(stats.f_blocks.saturating_sub(reserved)),
+            bytes(stats.f_bavail),
+        ))
+    }
 }
 
 impl DiskDir for RealDir {

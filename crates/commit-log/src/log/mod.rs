@@ -6,6 +6,7 @@
 
 pub(crate) mod cleaner;
 pub(crate) mod config;
+pub(crate) mod copy;
 mod files;
 pub(crate) mod inspect;
 mod open;

@@ -36,7 +36,8 @@ pub(crate) struct SegmentView {
 pub(crate) struct ReadState {
     /// Incremented by every segment swap, and by every truncation before it modifies a file.
     pub generation: u64,
-    /// Incremented only by truncations, before they lower any checkpoint.
+    /// Incremented only by truncations: before they lower any checkpoint, and again when a segment
+    /// shrinks.
     pub truncations: u64,
     pub log_start: Offset,
     pub log_end: Offset,

@@ -6,6 +6,8 @@
 //! The expected contents are not a fixed list. A record may be absent only if it is below the log
 //! start offset or has been superseded.
 
+mod moves;
+
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;

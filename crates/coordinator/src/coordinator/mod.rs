@@ -84,6 +84,7 @@ impl Coordinator {
         self.timers.set(Timer::OffsetExpiry, check);
         let group_ids: Vec<GroupId> = self.groups.iter().map(|(id, _)| id.clone()).collect();
         let mut changes = Changes::new(&mut self.groups);
+        crate::offsets::park_or_restore_offsets(&mut changes, context.image, &[]);
         for group in group_ids {
             consumer::refresh_target(&mut changes, context, &group);
         }
@@ -114,6 +115,13 @@ impl Coordinator {
             .cloned()
             .collect();
         let mut changes = Changes::new(&mut self.groups);
+        if delta.deleted_topics {
+            crate::offsets::park_or_restore_offsets(
+                &mut changes,
+                context.image,
+                &delta.topics_removed,
+            );
+        }
         for (topic_id, topic) in &delta.topics_removed {
             crate::offsets::delete_topic_offsets(&mut changes, *topic_id, topic);
         }

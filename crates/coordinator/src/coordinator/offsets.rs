@@ -110,6 +110,9 @@ impl Coordinator {
     ) -> impl Iterator<Item = (&'a TopicPartition, &'a CommittedOffset)> {
         let is_for_old_topic = |partition: &TopicPartition, offset: &CommittedOffset| {
             let topic = image.topics.by_name(&partition.topic);
+            if topic.is_none() {
+                return partition.topic.parked_id().is_some();
+            }
             topic
                 .zip(offset.topic_id)
                 .is_some_and(|(topic, committed)| topic.topic_id != committed)

@@ -1,7 +1,8 @@
 //! Deletion of offsets and groups, on request or when a topic is deleted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use trimaran_metadata::MetadataImage;
 use trimaran_types::{KafkaError, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use crate::groups::Changes;
@@ -108,6 +109,61 @@ pub(crate) fn delete_topic_offsets(
     });
     to_delete.extend(pending_offsets.map(|(key, _)| key.clone()));
     for (id, partition) in to_delete {
+        changes.write(&id, Payload::Offset(partition, None));
+    }
+}
+
+/// Keeps the offsets of a deleted topic under its parked name, where a new topic's commits cannot
+/// overwrite them. Returns them when the topic is restored, and deletes them when it is purged.
+/// `removed` identifies the offsets without a topic id.
+pub(crate) fn park_or_restore_offsets(
+    changes: &mut Changes<'_>,
+    image: &MetadataImage,
+    removed: &[(TopicId, TopicName)],
+) {
+    let (mut old_keys, mut moved) = (Vec::new(), BTreeMap::new());
+    for (id, group) in changes.groups() {
+        for (partition, offset) in &group.offsets {
+            let by_name = || Some(removed.iter().find(|(_, name)| *name == partition.topic)?.0);
+            let parked = partition
+                .topic
+                .parked_id()
+                .filter(|_| image.topics.by_name(&partition.topic).is_none());
+            let Some(topic_id) = offset.topic_id.or(parked).or_else(by_name) else {
+                continue;
+            };
+            let name = match (
+                parked.is_some(),
+                image.deleted_topics.get(topic_id).is_some(),
+            ) {
+                (false, true) => Some(TopicName::parked(topic_id)),
+                (true, false) => image.topics.get(topic_id).map(|it| it.name.clone()),
+                _ => continue,
+            };
+            old_keys.push((id.clone(), partition.clone()));
+            moved.extend(name.map(|topic| {
+                (
+                    (
+                        id.clone(),
+                        TopicPartition {
+                            topic,
+                            partition: partition.partition,
+                        },
+                    ),
+                    offset.clone(),
+                )
+            }));
+        }
+    }
+    // The copies precede the tombstones, so that a crash in between loses nothing.
+    old_keys.retain(|key| !moved.contains_key(key));
+    let (parked, restored): (Vec<_>, Vec<_>) = moved
+        .into_iter()
+        .partition(|((_, it), _)| it.topic.parked_id().is_some());
+    for ((id, partition), offset) in parked.into_iter().chain(restored) {
+        changes.write(&id, Payload::Offset(partition, Some(offset)));
+    }
+    for (id, partition) in old_keys {
         changes.write(&id, Payload::Offset(partition, None));
     }
 }

@@ -56,7 +56,7 @@ fn has_expired(
     offset: &CommittedOffset,
     wall_time: Timestamp,
 ) -> bool {
-    if group.is_subscribed_to(&partition.topic) {
+    if group.is_subscribed_to(&partition.topic) || partition.topic.parked_id().is_some() {
         return false;
     }
     if let Some(expires_at) = offset.expires_at {

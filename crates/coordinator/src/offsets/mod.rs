@@ -15,6 +15,7 @@ mod validation_test;
 pub(crate) use commit::commit;
 pub(crate) use delete::{
     delete_group, delete_group_metadata, delete_offsets, delete_topic_offsets,
+    park_or_restore_offsets,
 };
 pub(crate) use expiry::expire;
 pub(crate) use validate::{CommitKind, check_consumer_commit, check_epoch};

@@ -396,10 +396,12 @@ impl ShareGroups {
         Ok(())
     }
 
-    /// Forgets the progress in topics that no longer exist.
+    /// Forgets the progress in topics that can no longer be restored.
     pub fn remove_deleted_topics(&mut self, context: Context<'_>) {
         for id in self.by_id.keys().cloned().collect::<Vec<_>>() {
-            self.remove_partitions(&id, |it| context.image.topics.get(it.topic_id).is_none());
+            self.remove_partitions(&id, |it| {
+                context.image.live_or_deleted_topic(it.topic_id).is_none()
+            });
         }
     }
 
@@ -504,6 +506,8 @@ fn has_leader(context: Context<'_>, partition: TopicIdPartition) -> bool {
 }
 
 fn partition_count(image: &MetadataImage, topic: TopicId) -> u32 {
-    let count = image.topics.get(topic).map_or(0, |it| it.partition_count());
+    let count = image
+        .live_or_deleted_topic(topic)
+        .map_or(0, |it| it.partition_count());
     u32::try_from(count).unwrap_or(u32::MAX)
 }

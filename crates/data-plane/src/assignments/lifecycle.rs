@@ -12,7 +12,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use trimaran_metadata::MetadataImage;
 use trimaran_types::{DirectoryId, PartitionIndex, TopicId, TopicIdPartition, TopicPartition};
 
-use crate::replicas::Replicas;
+use crate::replicas::{ReadyCopy, Replicas};
 
 /// The maximum number of concurrent opens across all directories. Creating a log takes several
 /// syncs, which concurrent opens share.
@@ -37,6 +37,8 @@ pub(super) struct ReplicaLifecycle {
     topic_ids: BTreeMap<TopicPartition, BTreeSet<TopicId>>,
     /// Removed replicas whose deletion has not started.
     to_delete: BTreeSet<(TopicPartition, TopicId)>,
+    /// Those of `to_delete` whose logs are parked instead, because their topic can be restored.
+    to_park: BTreeSet<TopicIdPartition>,
     /// The log directories with a deletion in progress.
     deleting: BTreeSet<LogDirId>,
     /// The replicas to open, sorted by partition index first, so that a small topic does not wait for all
@@ -52,6 +54,7 @@ impl ReplicaLifecycle {
             replicas,
             topic_ids: BTreeMap::new(),
             to_delete: BTreeSet::new(),
+            to_park: BTreeSet::new(),
             deleting: BTreeSet::new(),
             to_open: BTreeSet::new(),
             opening: BTreeMap::new(),
@@ -65,7 +68,7 @@ impl ReplicaLifecycle {
     }
 
     /// Queues the replica for deletion. Call this only if a committed metadata record removed it.
-    pub(super) fn delete(&mut self, name: TopicPartition, topic_id: TopicId) {
+    pub(super) fn delete(&mut self, name: TopicPartition, topic_id: TopicId, is_restorable: bool) {
         self.to_open.remove(&(name.partition, topic_id));
         // The replica may be added and removed again during its deletion, without being opened. A
         // second deletion would finish early and let a successor use the directory that the first
@@ -76,8 +79,26 @@ impl ReplicaLifecycle {
             .or_default()
             .insert(topic_id)
         {
+            self.to_park
+                .extend(is_restorable.then(|| id_of(&name, topic_id)));
             self.to_delete.insert((name, topic_id));
         }
+    }
+
+    /// Reopens a replica from its copy in another log directory.
+    pub(super) fn switch_directory(
+        &mut self,
+        image: &Arc<MetadataImage>,
+        id: TopicIdPartition,
+        copy: ReadyCopy,
+    ) {
+        self.opening
+            .insert(id, self.replicas.table().directory_of(id));
+        let replicas = Arc::clone(&self.replicas);
+        let reopen = open(Arc::clone(&replicas), Arc::clone(image), id);
+        self.running.push(Box::pin(async move {
+            replicas.switch_directory(copy, reopen).await
+        }));
     }
 
     /// Returns whether the replica awaits deletion, even if it is still open.
@@ -149,8 +170,16 @@ impl ReplicaLifecycle {
                 self.to_delete.remove(replica);
             }
             self.deleting.insert(log_dir);
-            self.running
-                .push(delete(Arc::clone(&self.replicas), log_dir, replica));
+            let (parked, deleted): (Vec<_>, Vec<_>) = replica
+                .iter()
+                .map(|(name, id)| id_of(name, *id))
+                .partition(|id| self.to_park.remove(id));
+            let replicas = Arc::clone(&self.replicas);
+            self.running.push(Box::pin(async move {
+                replicas.delete(&deleted).await;
+                replicas.park(&parked).await;
+                Completion::Deleted(log_dir, replica)
+            }));
         }
     }
 
@@ -214,20 +243,6 @@ const fn id_of(name: &TopicPartition, topic_id: TopicId) -> TopicIdPartition {
         topic_id,
         partition: name.partition,
     }
-}
-
-fn delete(
-    replicas: Arc<Replicas>,
-    log_dir: LogDirId,
-    removed: Vec<(TopicPartition, TopicId)>,
-) -> BoxFuture<'static, Completion> {
-    async move {
-        let ids: Vec<TopicIdPartition> =
-            removed.iter().map(|(name, id)| id_of(name, *id)).collect();
-        replicas.delete(&ids).await;
-        Completion::Deleted(log_dir, removed)
-    }
-    .boxed()
 }
 
 fn open(

@@ -130,9 +130,17 @@ impl Assignments {
                     topic: topic.name.clone(),
                     partition: id.partition,
                 };
-                self.lifecycle.delete(name, id.topic_id);
+                let deleted = self.applied.deleted_topics.get(id.topic_id);
+                let state = deleted.and_then(|it| it.topic.partition(id.partition));
+                let is_restorable = state.is_some_and(|it| it.replicas.contains(&local_id));
+                self.lifecycle.delete(name, id.topic_id, is_restorable);
             }
         }
+        if delta.deleted_topics || !delta.topics_removed.is_empty() {
+            self.replicas.purge_parked();
+        }
+        self.replicas.count_isr_changes(&delta);
+        self.switch_directory(&previous);
         let mut open = Vec::new();
         self.deferred.extend(replica_changes.peers_changed);
         for id in replica_changes.updated {
@@ -165,6 +173,25 @@ impl Assignments {
         } else {
             let due = Instant::now() + REPORT_DELAY;
             self.report_at.get_or_insert(due);
+        }
+    }
+
+    /// Switches a replica to its copy in another log directory, if the new image has recorded that
+    /// directory.
+    fn switch_directory(&mut self, previous: &MetadataImage) {
+        let is_busy = |id| {
+            self.lifecycle.is_opening(id)
+                || self.replicas.table().get(id).is_none_or(|it| {
+                    self.lifecycle
+                        .is_pending_deletion(it.topic(), it.id().topic_id)
+                })
+        };
+        if let Some((id, copy)) = self
+            .replicas
+            .take_ready_copy(previous, &self.applied, is_busy)
+        {
+            self.fetchers.unfollow(id);
+            self.lifecycle.switch_directory(&self.applied, id, copy);
         }
     }
 
@@ -238,6 +265,8 @@ impl Assignments {
                 .lifecycle
                 .is_pending_deletion(replica.topic(), replica.id().topic_id)
         });
+        // A replica that is switching directories gets its assignment once it has reopened.
+        let retained = retained.filter(|replica| !self.lifecycle.is_opening(replica.id()));
         let (leaders, others): (Vec<_>, Vec<_>) = retained.partition(leads);
         // Share the settings between a topic's partitions, of which there may be thousands.
         let mut settings = HashMap::new();
@@ -276,12 +305,15 @@ fn assignment_for(
                 &context.log_defaults,
             ))
         });
-    Some(Assignment::from_image(
-        image,
-        state,
-        local_id,
-        Arc::clone(settings),
-    ))
+    Some(Assignment {
+        deferred_markers: image
+            .topics
+            .get(id.topic_id)?
+            .deferred_markers(id.partition)
+            .copied()
+            .collect(),
+        ..Assignment::from_image(image, state, local_id, Arc::clone(settings))
+    })
 }
 
 /// Sends the assignment to the replica's owner and updates the fetchers. If `has_handed_over` is true, the

@@ -2,8 +2,8 @@
 //! and its record of recent writes.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
 
 use parking_lot::Mutex;
@@ -50,6 +50,8 @@ pub struct BrokerShared {
     pub detects_stragglers: bool,
     /// The slow and silent replicas that leaders have found.
     pub stragglers: Arc<Stragglers>,
+    /// Receives the times of acknowledged appends.
+    pub append_observer: OnceLock<Arc<dyn AppendObserver>>,
 }
 
 impl BrokerShared {
@@ -69,6 +71,7 @@ impl BrokerShared {
             written: Arc::default(),
             failures: Arc::default(),
             detects_stragglers: config.detects_stragglers,
+            append_observer: OnceLock::new(),
             stragglers: Arc::default(),
         }
     }
@@ -192,6 +195,23 @@ impl RecentWrites {
             .for_each(|partitions| partitions.sort_unstable());
         by_topic
     }
+}
+
+/// The consecutive stages of an acknowledged append on its leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AppendTimes {
+    /// The wait for memory, for the partition's task and for back-pressure, and the write itself.
+    pub queueing: Duration,
+    /// The wait for the leader's disk. Followers replicate meanwhile.
+    pub local_sync: Duration,
+    /// The remaining wait for the in-sync followers.
+    pub replication: Duration,
+}
+
+/// Receives the times of acknowledged appends, on the partition's task.
+pub trait AppendObserver: std::fmt::Debug + Send + Sync {
+    /// Records an append to the named partition.
+    fn observe(&self, partition: &str, times: AppendTimes);
 }
 
 #[cfg(test)]

@@ -229,12 +229,14 @@ impl PartitionHandle {
             check_keys(&self.0.codecs, &self.0.name, &batches).await?;
         }
         let bytes: usize = batches.iter().map(|batch| batch.bytes().len()).sum();
-        let deadline = Instant::now() + timeout;
+        let queued_at = Instant::now();
+        let deadline = queued_at + timeout;
         let permits = self.reserve_queue_space(bytes, deadline).await?;
         let (reply, receiver) = oneshot::channel();
         let request = Box::new(AppendRequest {
             origin,
             batches,
+            queued_at,
             acks,
             deadline,
             reply,

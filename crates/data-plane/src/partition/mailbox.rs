@@ -100,6 +100,7 @@ pub(crate) struct AppendRequest {
     pub(super) origin: AppendOrigin,
     pub(super) batches: Vec<RecordBatch>,
     pub(super) acks: trimaran_types::replica::RequiredAcks,
+    pub(super) queued_at: Instant,
     pub(super) deadline: Instant,
     pub(super) reply: oneshot::Sender<Result<AppendResponse, PartitionError>>,
     /// The memory reservations, held until the append completes.

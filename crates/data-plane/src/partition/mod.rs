@@ -29,7 +29,7 @@ mod status;
 mod topic_settings;
 
 pub use append_request::{AppendOrder, AppendOrigin, AppendsQueued, VerificationGuard};
-pub use broker_shared::{Alarms, BrokerShared, Clock, RecentWrites};
+pub use broker_shared::{Alarms, AppendObserver, AppendTimes, BrokerShared, Clock, RecentWrites};
 pub use dir_shared::{DirShared, FullDiskGate, LogStartWriter, RetentionTrigger};
 pub use error::{PartitionError, not_serving};
 pub use handle::{PartitionHandle, PartitionStart};

@@ -18,6 +18,7 @@ use super::broker_shared::{Clock, RecentWrites};
 use super::error::{PartitionError, append_rejected};
 use super::mailbox::{AppendRequest, DeleteRecordsRequest};
 use crate::byte_budget::ByteShare;
+use crate::partition::AppendTimes;
 
 /// The minimum interval between recorded writes of one partition.
 const RECORD_INTERVAL_MS: u64 = 1_000;
@@ -31,6 +32,10 @@ struct PendingAck {
     reply: oneshot::Sender<Result<AppendResponse, PartitionError>>,
     response: AppendResponse,
     permits: [ByteShare; 2],
+    end: Offset,
+    queued_at: Instant,
+    written_at: Instant,
+    synced_at: Option<Instant>,
 }
 
 /// The appends that wait for their acknowledgement, and what the leader remembers of earlier ones.
@@ -50,30 +55,54 @@ impl PendingAppends {
         &mut self,
         request: AppendRequest,
         response: AppendResponse,
+        end: Offset,
         now: MonotonicTime,
     ) -> (WaiterId, Option<MonotonicTime>) {
         let waiter = WaiterId(self.next_waiter);
         self.next_waiter += 1;
-        let remaining = request.deadline.saturating_duration_since(Instant::now());
+        let written_at = Instant::now();
+        let remaining = request.deadline.saturating_duration_since(written_at);
         let remaining_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX);
         let deadline = (request.acks == RequiredAcks::All).then(|| now.plus_ms(remaining_ms));
-        let AppendRequest { reply, permits, .. } = request;
+        let AppendRequest {
+            reply,
+            permits,
+            queued_at,
+            ..
+        } = request;
         let pending = PendingAck {
             reply,
             response,
             permits,
+            end,
+            queued_at,
+            written_at,
+            synced_at: None,
         };
         self.waiting.insert(waiter, pending);
         (waiter, deadline)
     }
 
-    /// Sends the append's response, and then releases its memory reservations.
-    pub(super) fn acknowledge(&mut self, waiter: WaiterId) {
-        if let Some(pending) = self.waiting.remove(&waiter) {
-            // The send fails only if the caller has stopped waiting.
-            let _ = pending.reply.send(Ok(pending.response));
-            drop(pending.permits);
+    /// Notes the time for the appends that the local sync up to `flushed_end` covers.
+    pub(super) fn on_synced(&mut self, flushed_end: Offset) {
+        let now = Instant::now();
+        for pending in self.waiting.values_mut().filter(|it| it.end <= flushed_end) {
+            pending.synced_at.get_or_insert(now);
         }
+    }
+
+    /// Acknowledges an append, and returns how long its stages took.
+    pub(super) fn acknowledge(&mut self, waiter: WaiterId) -> Option<AppendTimes> {
+        let pending = self.waiting.remove(&waiter)?;
+        // The send fails only if the caller has stopped waiting.
+        let _ = pending.reply.send(Ok(pending.response));
+        drop(pending.permits);
+        let synced_at = pending.synced_at.unwrap_or(pending.written_at);
+        Some(AppendTimes {
+            queueing: pending.written_at - pending.queued_at,
+            local_sync: synced_at - pending.written_at,
+            replication: synced_at.elapsed(),
+        })
     }
 
     pub(super) fn reject(

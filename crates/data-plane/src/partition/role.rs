@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use trimaran_metadata::record::DeferredMarker;
 use trimaran_metadata::{ChangeReason, LeaderRecovery, MetadataImage, PartitionState};
 use trimaran_replication::follower::Follower;
 use trimaran_replication::leader::{Action, Leader, Suspended};
@@ -42,6 +43,8 @@ pub struct Assignment {
     pub is_new: bool,
     /// Whether the leader was elected uncleanly and may be missing acknowledged records.
     pub may_lack_records: bool,
+    /// The transaction markers that the partition missed while its topic was deleted.
+    pub deferred_markers: Vec<DeferredMarker>,
 }
 
 impl Assignment {
@@ -80,6 +83,7 @@ impl Assignment {
             },
             peers: state.replicas.iter().filter_map(peer).collect(),
             settings,
+            deferred_markers: Vec::new(),
             is_new: state.last_change.reason == ChangeReason::Created,
             may_lack_records: state.leader_recovery == LeaderRecovery::Recovering,
         }

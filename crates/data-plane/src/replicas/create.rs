@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use trimaran_commit_log::{
-    Log, LogDir, LogDirError, OpenError, RecoveryReport, RetireReason, is_exhausted,
+    Log, LogDir, LogDirError, OpenError, RecoveryReport, RetireReason, is_exhausted, parked_name,
 };
 use trimaran_metadata::{MetadataImage, PartitionState, directory_for};
 use trimaran_types::heartbeat::DamageCause;
@@ -81,6 +81,15 @@ pub enum CreateError {
         /// The partition.
         partition: TopicPartition,
     },
+    /// The parked log cannot be returned to its name.
+    #[error("cannot rename the parked log of {partition}")]
+    Unpark {
+        /// The partition.
+        partition: TopicPartition,
+        /// The underlying error.
+        #[source]
+        cause: LogDirError,
+    },
 }
 
 /// The history of a log, which determines how it is recovered.
@@ -88,7 +97,8 @@ pub enum CreateError {
 pub(super) enum LogOrigin {
     /// The log existed when this process started.
     FromLastRun,
-    /// The log is being created, so the last shutdown is irrelevant. If this log was synced earlier
+    /// The log is being created or was parked, so the last shutdown is irrelevant. If this log was
+    /// synced earlier
     /// and is now missing, that counts as corruption.
     New,
     /// The log existed at start-up but the metadata marks it as lost, so it is verified in full.
@@ -184,11 +194,9 @@ impl Replicas {
                 // attempt.
                 replicas.table.remove(id);
             }
-            if set_aside_stale_log(&log_dir.dir, &name, id)? {
-                replicas.dirs.count_strays();
-            }
+            let log_dir = replicas.prepare_log(log_dir, &name, id)?;
             let log = replicas.open_and_record(log_dir, &name, id, &settings, origin, is_spare)?;
-            Ok((log, settings))
+            Ok((log, settings, log_dir.id()))
         });
         let opened = opened.await.map_err(|_| CreateError::Panicked {
             partition: topic.clone(),
@@ -204,12 +212,34 @@ impl Replicas {
             let failure = None;
             self.table.set(id, Replica::Damaged { damage, failure });
         }
-        let (log, settings) = opened?;
-        let log_dir = directory_id.and_then(|log_dir| self.dirs.get(log_dir));
+        let (log, settings, directory_id) = opened?;
+        let log_dir = self.dirs.get(directory_id);
         let dir = log_dir.ok_or_else(|| CreateError::DirectoryOffline {
             partition: topic.clone(),
         })?;
         Ok(self.start_replica(dir, topic, id, log, settings, false))
+    }
+
+    /// Frees the replica's name, returns its log to that name if it is parked, and returns the
+    /// directory. Blocks.
+    fn prepare_log<'a>(
+        self: &'a Arc<Self>,
+        assigned: &'a DataDir,
+        name: &TopicPartition,
+        id: TopicIdPartition,
+    ) -> Result<&'a DataDir, CreateError> {
+        let failed = |cause| CreateError::Unpark {
+            partition: name.clone(),
+            cause,
+        };
+        let dir = self.locate(id, name, assigned).map_err(failed)?;
+        if set_aside_stale_log(&dir.dir, name, id)? {
+            self.dirs.count_strays();
+        }
+        if dir.dir.is_registered(&parked_name(id)) {
+            dir.dir.unpark_log(id, name).map_err(failed)?;
+        }
+        Ok(dir)
     }
 
     /// Returns the replica's log directory, computed as the controllers do.
@@ -268,10 +298,15 @@ impl Replicas {
         settings: TopicSettings,
         existed_at_startup: bool,
     ) -> PartitionHandle {
+        // The checkpoint goes by name, so its entry for a parked log may belong to another topic.
+        let high_watermark = match existed_at_startup {
+            true => dir.dir.high_watermark(&topic),
+            false => self.parked_high_watermarks.lock().remove(&id),
+        };
         let owner_threads = dir.enter_owner_threads();
         let handle = PartitionHandle::start(PartitionStart {
             id,
-            high_watermark: dir.dir.high_watermark(&topic).unwrap_or(Offset::ZERO),
+            high_watermark: high_watermark.unwrap_or(Offset::ZERO),
             topic,
             log,
             settings,
@@ -348,7 +383,7 @@ pub(super) fn open_log(
     match origin {
         LogOrigin::FromLastRun => {}
         LogOrigin::New => {
-            params.log_start = None;
+            params.log_start = params.log_start.filter(|_| dir.is_registered(topic));
             params.clean_shutdown = false;
         }
         LogOrigin::MarkedLost => {

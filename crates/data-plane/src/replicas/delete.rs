@@ -142,7 +142,7 @@ impl Replicas {
 
     /// Removes one directory's deleted logs on a separate thread, so that a hung disk does not
     /// delay the others.
-    fn remove_deleted_in(self: &Arc<Self>, log_dir: DirectoryId) {
+    pub(super) fn remove_deleted_in(self: &Arc<Self>, log_dir: DirectoryId) {
         let replicas = Arc::clone(self);
         trimaran_runtime::spawn_blocking(move || {
             let Some(dir) = replicas.dirs.get(log_dir).filter(|dir| !dir.has_failed()) else {

@@ -14,12 +14,15 @@ mod create;
 mod damage;
 mod data_dirs;
 mod delete;
+mod dir_moves;
+mod dir_space;
 mod failure_watch;
 mod fetch;
 mod follower_session;
 mod leader_proof;
 mod open_all;
 mod overview;
+mod parking;
 mod read_delegation;
 mod report;
 mod send_window;
@@ -30,21 +33,28 @@ mod straggler_watch;
 mod table;
 mod timestamp_search;
 
-use std::sync::atomic::AtomicU64;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
-use trimaran_types::DirectoryId;
+use trimaran_metadata::ImageDelta;
+use trimaran_types::{DirectoryId, Offset, TopicIdPartition};
 
+use crate::byte_budget::ByteBudget;
 use crate::context::BrokerContext;
 use crate::isr_changes::IsrChanges;
-use crate::partition::BrokerShared;
+use crate::partition::{AppendObserver, BrokerShared};
 
 pub use client::{MarkerWriter, ReplicaState, marker_in};
 pub use create::CreateError;
 pub(crate) use damage::CorruptionOutcome;
 pub use data_dirs::{DataDir, DataDirs};
+pub use dir_moves::DirMove;
+pub(crate) use dir_moves::ReadyCopy;
+pub use dir_space::DirSpace;
 pub use follower_session::{FetchInterrupt, FollowerSession, PipelinedSession};
 pub use open_all::{OpenAllError, OpenProgress, OpenReport};
 pub use overview::{DataDirStatus, LogDirContent, ReplicaInDir};
@@ -69,6 +79,13 @@ pub struct Replicas {
     recreated_count: AtomicU64,
     read_count: AtomicU64,
     marker_writer: OnceLock<Arc<dyn MarkerWriter>>,
+    /// The high watermarks of the logs that this process has parked.
+    parked_high_watermarks: Mutex<BTreeMap<TopicIdPartition, Offset>>,
+    moves: dir_moves::DirMoves,
+    /// The last measurement of each directory.
+    space: Mutex<BTreeMap<DirectoryId, DirSpace>>,
+    isr_shrinks: AtomicU64,
+    isr_expansions: AtomicU64,
 }
 
 impl Replicas {
@@ -89,8 +106,48 @@ impl Replicas {
             recreated_count: AtomicU64::new(0),
             read_count: AtomicU64::new(0),
             marker_writer: OnceLock::new(),
+            parked_high_watermarks: Mutex::default(),
+            moves: dir_moves::DirMoves::default(),
+            space: Mutex::default(),
+            isr_shrinks: AtomicU64::new(0),
+            isr_expansions: AtomicU64::new(0),
             context,
         })
+    }
+
+    /// Sets the function that receives the times of each acknowledged append. Only the first call
+    /// has an effect.
+    pub fn observe_append_times(&self, observer: Arc<dyn AppendObserver>) {
+        self.shared.append_observer.get_or_init(|| observer);
+    }
+
+    /// Returns how many replicas have left and how many have joined the ISRs of the partitions that
+    /// this broker leads.
+    pub fn isr_change_counts(&self) -> [u64; 2] {
+        [&self.isr_shrinks, &self.isr_expansions].map(|it| it.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn count_isr_changes(&self, delta: &ImageDelta) {
+        for change in &delta.partitions {
+            if let (Some(old), Some(new)) = (&change.old, &change.new)
+                && new.leader == Some(self.context.broker_id)
+            {
+                for (counter, members, others) in [
+                    (&self.isr_shrinks, &old.isr, &new.isr),
+                    (&self.isr_expansions, &new.isr, &old.isr),
+                ] {
+                    counter.fetch_add(
+                        members.iter().filter(|it| !others.contains(it)).count() as u64,
+                        Ordering::Relaxed,
+                    );
+                }
+            }
+        }
+    }
+
+    /// Returns the budget of the appends that are waiting for acknowledgement.
+    pub fn append_budget(&self) -> &ByteBudget {
+        &self.shared.append_budget
     }
 
     /// Returns the table of replicas.

@@ -96,6 +96,7 @@ impl Replicas {
         concurrency: usize,
         progress: &watch::Sender<OpenProgress>,
     ) -> Result<OpenReport, OpenAllError> {
+        self.reconcile_parked(image)?;
         let ScanResult {
             to_open,
             strays,

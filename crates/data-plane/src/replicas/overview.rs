@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use trimaran_types::replica::{ReplicaEnd, ReplicaSize};
 use trimaran_types::{DirectoryId, TopicIdPartition};
 
-use super::Replicas;
 use super::table::OpenFailure;
+use super::{DirMove, Replicas};
 use crate::partition::{PartitionHandle, PartitionRole};
 
 /// The maximum number of reasons returned per category.
@@ -80,6 +80,10 @@ pub struct LogDirContent {
     pub space: Option<(u64, u64)>,
     /// The replicas in it that are in service.
     pub replicas: Vec<ReplicaInDir>,
+    /// The incomplete copies of the replicas that are moving here.
+    pub future_replicas: Vec<ReplicaInDir>,
+    /// The directory id, or `None` if it could not be opened at start-up.
+    pub id: Option<DirectoryId>,
 }
 
 /// A replica in a log directory.
@@ -234,6 +238,13 @@ impl Replicas {
                 has_failed: dir.has_failed(),
                 space: dir.dir.context().disk.space(path),
                 replicas: dir_replicas.map(describe_replica).collect(),
+                id: Some(dir.id()),
+                future_replicas: self
+                    .dir_moves()
+                    .iter()
+                    .filter(|it| it.target == dir.id())
+                    .map(|it| self.describe_copy(it))
+                    .collect(),
             }
         });
         let unusable = self.dirs.unusable().iter().map(|(path, _)| LogDirContent {
@@ -242,6 +253,21 @@ impl Replicas {
             ..LogDirContent::default()
         });
         usable.chain(unusable).collect()
+    }
+
+    /// Files are copied without reading their offsets, so the lag is estimated from the missing
+    /// bytes.
+    fn describe_copy(&self, copy: &DirMove) -> ReplicaInDir {
+        let lag = self.get(copy.partition).map_or(0, |replica| {
+            let (bytes, status) = (replica.size().bytes, replica.status());
+            let missing = bytes.saturating_sub(copy.copied_bytes) as f64 / bytes as f64;
+            (status.log_end.distance_from(status.log_start) as f64 * missing).ceil() as u64
+        });
+        ReplicaInDir {
+            partition: copy.partition,
+            bytes: copy.copied_bytes,
+            lag,
+        }
     }
 }
 

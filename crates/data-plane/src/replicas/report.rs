@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::heartbeat::StragglingLeaders;
 use trimaran_types::heartbeat::{DamagedReplica, PeerReachability};
+use trimaran_types::heartbeat::{DirectoryReport, StragglingLeaders};
 use trimaran_types::limits::REPLICAS_REPORTED_MAX;
-use trimaran_types::{PartitionIndex, TopicId, TopicIdPartition};
+use trimaran_types::{DirectoryId, PartitionIndex, TopicId, TopicIdPartition};
 
 use super::Replicas;
 use super::damage::is_marked_lost;
@@ -39,6 +39,8 @@ pub struct DamageReport {
     /// Whether `damaged` or `restored` was truncated. If so, a fenced broker must not request
     /// unfencing.
     pub has_more: bool,
+    /// The log directories, and the replicas that move between them.
+    pub log_dirs: DirectoryReport,
 }
 
 /// The current report, and the replicas that the next one lists as out of space.
@@ -112,6 +114,7 @@ impl Replicas {
             lacking_space: self.reports.lacking_space.lock().clone(),
             written: previous.written.clone(),
             peers: previous.peers.clone(),
+            log_dirs: previous.log_dirs.clone(),
             stragglers: previous.stragglers.clone(),
         }
     }
@@ -154,6 +157,27 @@ impl Replicas {
             Arc::make_mut(report).peers = peers;
             true
         });
+    }
+
+    pub(super) fn report_log_dirs(&self, change: impl FnOnce(&mut DirectoryReport)) {
+        self.reports.current.send_if_modified(|report| {
+            let mut changed = report.log_dirs.clone();
+            change(&mut changed);
+            let differs = report.log_dirs != changed;
+            if differs {
+                Arc::make_mut(report).log_dirs = changed;
+            }
+            differs
+        });
+    }
+
+    /// Returns whether a replica in the directory has been out of space for several seconds.
+    pub(super) fn is_out_of_space(&self, directory: DirectoryId) -> bool {
+        self.reports
+            .lacking_space
+            .lock()
+            .iter()
+            .any(|id| self.table.directory_of(*id) == Some(directory))
     }
 
     pub(super) fn report_stragglers(&self, stragglers: StragglingLeaders) {

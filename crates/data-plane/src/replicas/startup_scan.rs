@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use trimaran_commit_log::{LogDirError, RetireReason};
+use trimaran_commit_log::{LogDirError, RetireReason, parked_name};
 use trimaran_metadata::{MetadataImage, PartitionState};
 use trimaran_types::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicName, TopicPartition};
 
 use super::create::LogOrigin;
 use super::damage::is_marked_lost;
+use super::parking::parked_id;
 use super::{DataDir, OpenAllError, Replicas};
 use crate::partition::TopicSettings;
 
@@ -70,13 +71,14 @@ impl Replicas {
         let mut scan = ScanResult::default();
         let mut seen: BTreeMap<TopicIdPartition, PathBuf> = BTreeMap::new();
         for log_dir in self.dirs.iter() {
-            let logs = match log_dir.dir.partitions() {
+            let mut logs = match log_dir.dir.partitions() {
                 Ok(found) => found,
                 Err(error) => {
                     self.fail_directory(log_dir, error)?;
                     continue;
                 }
             };
+            logs.retain(|log| parked_id(image, &log.partition).is_none());
             for log in logs {
                 let (topic, topic_id, dir) = (log.partition, log.topic_id, log.dir);
                 // A directory without a readable id is looked up by name and checked on opening.
@@ -97,6 +99,12 @@ impl Replicas {
                     scan.add(kind, log_dir.id(), topic);
                     continue;
                 };
+                if self.is_superseded(log_dir.id(), id, &topic, state)
+                    || (seen.contains_key(&id) && !is_relied_on(state, local_id))
+                {
+                    scan.add(Unassigned::Stray, log_dir.id(), topic);
+                    continue;
+                }
                 if let Some(first) = seen.insert(id, dir.clone()) {
                     let (partition, second) = (topic, dir);
                     return Err(OpenAllError::DuplicateLog {
@@ -109,31 +117,67 @@ impl Replicas {
                 // If the partition may rely on it, serve it where it is.
                 let is_lost_in_metadata = is_marked_lost(state, local_id);
                 if self.assigned_directory(image, id, state) != Some(log_dir.id()) {
-                    if !is_relied_on(state, local_id) && !is_lost_in_metadata {
+                    let is_needed = is_relied_on(state, local_id) || self.has_parked_entry(id);
+                    if !is_needed && !is_lost_in_metadata {
                         scan.add(Unassigned::Stray, log_dir.id(), topic);
                         continue;
                     }
                     tracing::warn!(partition = %topic, path = %dir.display(), "a log is not in the log directory recorded in the metadata; serving it from its current location");
                 }
-                let is_spare = is_spare(state, local_id);
-                let origin = match is_spare && is_lost_in_metadata {
-                    true => LogOrigin::MarkedLost,
-                    false => LogOrigin::FromLastRun,
-                };
-                let defaults = &self.context.log_defaults;
-                let settings = TopicSettings::from_image(image, &topic.topic, state, defaults);
-                let log = LogToOpen {
-                    settings,
-                    is_spare,
-                    origin,
-                    topic,
-                    id,
-                };
+                let log = self.log_to_open(image, id, topic, state);
                 scan.to_open.entry(log_dir.id()).or_default().push(log);
             }
         }
         scan.lost = self.find_lost(image, assigned, &seen)?;
         Ok(scan)
+    }
+
+    fn log_to_open(
+        &self,
+        image: &MetadataImage,
+        id: TopicIdPartition,
+        topic: TopicPartition,
+        state: &PartitionState,
+    ) -> LogToOpen {
+        let (local_id, defaults) = (self.context.broker_id, &self.context.log_defaults);
+        let is_spare = is_spare(state, local_id);
+        let origin = match is_spare && is_marked_lost(state, local_id) {
+            true => LogOrigin::MarkedLost,
+            false => LogOrigin::FromLastRun,
+        };
+        LogToOpen {
+            settings: TopicSettings::from_image(image, &topic.topic, state, defaults),
+            is_spare,
+            origin,
+            topic,
+            id,
+        }
+    }
+
+    /// Returns whether the log in `holder` is left from a failure of that directory, because the
+    /// one in which the replica was last in sync has it too. Metadata that still has this broker
+    /// in the ISR may be outdated, and decides nothing.
+    fn is_superseded(
+        &self,
+        holder: DirectoryId,
+        id: TopicIdPartition,
+        name: &TopicPartition,
+        state: &PartitionState,
+    ) -> bool {
+        let local_id = self.context.broker_id;
+        let recorded = state.directory_of(local_id).filter(|it| *it != holder);
+        !state.isr.contains(&local_id)
+            && self
+                .dirs
+                .working()
+                .any(|it| Some(it.id()) == recorded && it.dir.holds(id, name).unwrap_or(false))
+    }
+
+    /// Returns whether the replica's log is parked, or was moving to another directory.
+    fn has_parked_entry(&self, id: TopicIdPartition) -> bool {
+        self.dirs
+            .working()
+            .any(|it| it.dir.is_registered(&parked_name(id)))
     }
 
     /// Returns the missing logs that were once created here and that their partitions rely on.
@@ -145,7 +189,7 @@ impl Replicas {
     ) -> Result<Vec<LostLog>, OpenAllError> {
         let mut lost = Vec::new();
         for (id, (topic, state)) in assigned {
-            if found.contains_key(&id) {
+            if found.contains_key(&id) || self.has_parked_entry(id) {
                 continue;
             }
             let partition = id.partition;
@@ -208,7 +252,10 @@ impl Replicas {
         };
         let mut unknown = Vec::new();
         for topic in dir.dir.registered_logs() {
-            if belongs(&topic).is_none() && !dir.dir.has_segments(&topic)? {
+            if belongs(&topic).is_none()
+                && parked_id(image, &topic).is_none()
+                && !dir.dir.has_segments(&topic)?
+            {
                 unknown.push(topic);
             }
         }

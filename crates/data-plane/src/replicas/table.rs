@@ -129,6 +129,14 @@ impl ReplicaTable {
         self.replicas.write().remove(&partition)
     }
 
+    /// Removes this instance of a replica. Returns `false` if it is no longer open, or may be
+    /// corrupt.
+    pub(super) fn remove_open(&self, instance: &PartitionHandle) -> bool {
+        let mut replicas = self.replicas.write();
+        matches!(replicas.get(&instance.id()), Some(Replica::Open { handle, is_suspect: false, .. }) if handle.is_same(instance))
+            && replicas.remove(&instance.id()).is_some()
+    }
+
     /// Records a failed open, and returns whether it is the first.
     pub(super) fn record_open_failure(
         &self,

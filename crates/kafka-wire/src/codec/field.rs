@@ -54,7 +54,6 @@ fixed_width! {
     Uuid: uuid, identity, identity;
     u16: i16, u16::cast_signed, i16::cast_unsigned;
     f64: i64, float_to_bits, float_from_bits;
-    ErrorCode: i16, error_number, ErrorCode;
 }
 
 const fn float_to_bits(value: f64) -> i64 {
@@ -65,8 +64,16 @@ const fn float_from_bits(bits: i64) -> f64 {
     f64::from_bits(bits.cast_unsigned())
 }
 
-const fn error_number(code: ErrorCode) -> i16 {
-    code.0
+impl Codec for ErrorCode {
+    #[inline]
+    fn encode(&self, writer: &mut Writer, _version: i16) {
+        writer.error_code(*self);
+    }
+
+    #[inline]
+    fn decode(reader: &mut Reader, _version: i16) -> Result<Self, DecodeError> {
+        Ok(Self(reader.i16()?))
+    }
 }
 
 impl Codec for String {

@@ -6,6 +6,8 @@ use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
 
+use crate::ErrorCode;
+
 /// A place in a frame at which the sender must insert [external](super::Records::external) batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
@@ -21,12 +23,18 @@ pub struct Frame {
     gaps: Vec<Gap>,
     buffers: VecDeque<Bytes>,
     remaining_bytes: usize,
+    errors: Vec<ErrorCode>,
 }
 
 impl Frame {
     /// Builds a frame from its buffers. `first` must start with a four-byte placeholder for the
     /// length.
-    pub(super) fn new(mut first: BytesMut, rest: Vec<Bytes>, gaps: Vec<Gap>) -> Self {
+    pub(super) fn new(
+        mut first: BytesMut,
+        rest: Vec<Bytes>,
+        gaps: Vec<Gap>,
+        errors: Vec<ErrorCode>,
+    ) -> Self {
         let remaining_bytes = first.len() + rest.iter().map(Bytes::len).sum::<usize>();
         let gap_bytes: usize = gaps.iter().map(|gap| gap.bytes).sum();
         let length = u32::try_from(remaining_bytes + gap_bytes - 4).unwrap_or(u32::MAX);
@@ -37,7 +45,13 @@ impl Frame {
             gaps,
             buffers,
             remaining_bytes,
+            errors,
         }
+    }
+
+    /// Returns the distinct error codes in the message, at any depth.
+    pub fn errors(&self) -> &[ErrorCode] {
+        &self.errors
     }
 
     /// Removes and returns the gaps, in the order of the message.

@@ -5,6 +5,7 @@ use uuid::Uuid;
 
 use super::frame::Gap;
 use super::{Codec, Frame, Records};
+use crate::ErrorCode;
 
 /// Buffers of at least this size are sent by reference instead of being copied.
 const SHARED_BYTES_MIN: usize = 4 * 1024;
@@ -21,6 +22,7 @@ pub struct Writer {
     current: BytesMut,
     gaps: Vec<Gap>,
     is_flexible: bool,
+    errors: Vec<ErrorCode>,
 }
 
 impl Writer {
@@ -31,6 +33,7 @@ impl Writer {
             completed: Vec::new(),
             current: BytesMut::new(),
             gaps: Vec::new(),
+            errors: Vec::new(),
             is_flexible,
         }
     }
@@ -42,6 +45,14 @@ impl Writer {
         // Placeholder for the total length, which `finish` fills in.
         writer.i32(0);
         writer
+    }
+
+    /// Writes an error code, and notes it for [`Frame::errors`].
+    pub(crate) fn error_code(&mut self, code: ErrorCode) {
+        if code != ErrorCode::NONE && !self.errors.contains(&code) {
+            self.errors.push(code);
+        }
+        self.i16(code.0);
     }
 
     /// Switches the encoding, for writing the body after the header.
@@ -61,8 +72,9 @@ impl Writer {
     /// Completes a frame for sending.
     pub(crate) fn finish(mut self) -> Frame {
         let gaps = std::mem::take(&mut self.gaps);
+        let errors = std::mem::take(&mut self.errors);
         let (first, rest) = self.into_buffers();
-        Frame::new(first, rest, gaps)
+        Frame::new(first, rest, gaps, errors)
     }
 
     /// Returns the first buffer, and those that follow it.

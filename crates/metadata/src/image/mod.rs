@@ -7,7 +7,9 @@
 
 mod brokers;
 mod configs;
+mod deleted_topics;
 mod features;
+mod log_directories;
 mod partition;
 mod partition_ref;
 mod producer_ids;
@@ -16,18 +18,22 @@ mod topic;
 mod topics;
 mod validate;
 
+use imbl::OrdMap;
 use serde::Serialize;
 use trimaran_security::acl::AclSet;
 use trimaran_security::quota::QuotaSet;
 use trimaran_security::users::UserSet;
-use trimaran_types::{BrokerId, MetadataOffset, TopicIdPartition, TopicName, TopicPartition};
+use trimaran_types::heartbeat::LogDirectory;
+use trimaran_types::{
+    BrokerId, MetadataOffset, TopicId, TopicIdPartition, TopicName, TopicPartition,
+};
 
 use crate::metadata_version::MetadataVersion;
-use crate::settings::{ALL_LOG_DIRS, CORDONED};
 
 pub use brokers::{BrokerRegistration, BrokersImage, RegistrationLastChange};
 pub(crate) use configs::ConfigResource;
 pub use configs::{ConfigsImage, MIN_INSYNC_REPLICAS_DEFAULT};
+pub use deleted_topics::{DeletedTopic, DeletedTopicsImage};
 pub use features::FeaturesImage;
 pub use partition::{InvalidPartition, PartitionLastChange, PartitionState};
 pub use partition_ref::PartitionRef;
@@ -65,6 +71,12 @@ pub struct MetadataImage {
     /// The schema registry. The tree omits it while it is empty.
     #[serde(skip_serializing_if = "SchemasImage::is_empty")]
     pub schemas: SchemasImage,
+    /// The deleted topics that can still be restored.
+    #[serde(skip_serializing_if = "DeletedTopicsImage::is_empty")]
+    pub deleted_topics: DeletedTopicsImage,
+    /// The paths and space levels of each broker's log directories.
+    #[serde(skip_serializing_if = "OrdMap::is_empty")]
+    pub log_directories: OrdMap<BrokerId, Vec<LogDirectory>>,
 }
 
 /// The position in the metadata log up to which an image has been replayed.
@@ -139,10 +151,11 @@ impl MetadataImage {
         self.configs.effective_broker_value(broker, key)
     }
 
-    /// Returns whether the broker must not receive new replicas, for example because it is being
-    /// drained.
-    pub fn is_cordoned(&self, broker: BrokerId) -> bool {
-        self.broker_config(broker, CORDONED.name) == Some(ALL_LOG_DIRS)
+    /// Returns a topic that exists, or that is deleted and can be restored.
+    pub fn live_or_deleted_topic(&self, id: TopicId) -> Option<&TopicImage> {
+        self.topics
+            .get(id)
+            .or_else(|| Some(&self.deleted_topics.get(id)?.topic))
     }
 
     /// Returns the cluster-level name of the topic setting `key`, and its cluster-wide value if one

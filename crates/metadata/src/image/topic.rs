@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::Serialize;
-use trimaran_types::{PartitionIndex, TopicId, TopicName};
+use trimaran_types::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName};
 
 use super::PartitionState;
+use crate::record::DeferredMarker;
 
 /// One topic and its partitions, numbered from 0 without a gap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -16,6 +17,20 @@ pub struct TopicImage {
     /// The topic's name.
     pub name: TopicName,
     partitions: OrdMap<PartitionIndex, Arc<PartitionState>>,
+    #[serde(skip)]
+    deferred_markers: OrdMap<MarkerKey, DeferredMarker>,
+}
+
+/// A partition, the leader epoch of its deletion, a coordinator epoch and a producer.
+type MarkerKey = (PartitionIndex, LeaderEpoch, i32, ProducerId);
+
+const fn marker_key(marker: &DeferredMarker) -> MarkerKey {
+    (
+        marker.partition.partition,
+        marker.leader_epoch,
+        marker.coordinator_epoch,
+        marker.producer_id,
+    )
 }
 
 impl TopicImage {
@@ -24,6 +39,7 @@ impl TopicImage {
             topic_id,
             name,
             partitions: OrdMap::new(),
+            deferred_markers: OrdMap::new(),
         }
     }
 
@@ -42,6 +58,34 @@ impl TopicImage {
     /// Returns the number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partitions.len()
+    }
+
+    /// Iterates over the markers that a partition missed while the topic was deleted, oldest first.
+    pub fn deferred_markers(
+        &self,
+        partition: PartitionIndex,
+    ) -> impl Iterator<Item = &DeferredMarker> {
+        let from = self
+            .deferred_markers
+            .range((partition, LeaderEpoch(-1), 0, ProducerId(0))..);
+        from.take_while(move |(key, _)| key.0 == partition)
+            .map(|(_, marker)| marker)
+    }
+
+    /// Returns whether the producer's transaction at the time of the deletion already has its
+    /// marker. The producer's later transactions cannot have written to the deleted partition.
+    pub fn has_deferred_marker(&self, marker: &DeferredMarker) -> bool {
+        self.deferred_markers.contains_key(&marker_key(marker))
+    }
+
+    pub(crate) fn defer_marker(&mut self, marker: DeferredMarker) {
+        self.deferred_markers
+            .entry(marker_key(&marker))
+            .or_insert(marker);
+    }
+
+    pub(crate) fn clear_deferred_markers(&mut self) {
+        self.deferred_markers.clear();
     }
 
     pub(crate) const fn map(&self) -> &OrdMap<PartitionIndex, Arc<PartitionState>> {

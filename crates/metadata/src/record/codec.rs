@@ -10,11 +10,11 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 use trimaran_security::acl::ResourceType;
 
 use super::{
-    AccessControlEntry, BrokerRegistrationChange, ClientQuota, Config, ConfigResourceType,
-    DeleteSubjectVersions, FeatureLevel, NoOp, Partition, PartitionChange, ProducerIds,
-    RegisterBroker, RemoveAccessControlEntry, RemoveTopic, RemoveUserScramCredential,
-    RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode, SubjectVersion, Topic,
-    UnregisterBroker, UserScramCredential,
+    AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
+    ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FeatureLevel, LogDirectories, NoOp,
+    Partition, PartitionChange, ProducerIds, RegisterBroker, RemoveAccessControlEntry, RemoveTopic,
+    RemoveUserScramCredential, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility,
+    SchemaMode, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 
@@ -132,6 +132,16 @@ metadata_records! {
     SchemaCompatibility = 0;
     /// A mode of the schema registry was set or removed.
     SchemaMode = 0;
+    /// A topic was deleted, and can still be restored.
+    SoftDeleteTopic = 0;
+    /// A deleted topic was restored.
+    RestoreTopic = 0;
+    /// A transaction ended while one of its topics was deleted.
+    DeferredMarker = 0;
+    /// A broker's log directories were described.
+    LogDirectories = 0;
+    /// Explains the next record.
+    Annotation = 0;
 }
 
 impl MetadataRecord {
@@ -179,6 +189,14 @@ impl MetadataRecord {
             ) => MetadataVersion::V5,
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
+            (
+                RecordType::SoftDeleteTopic
+                | RecordType::RestoreTopic
+                | RecordType::DeferredMarker
+                | RecordType::LogDirectories
+                | RecordType::Annotation,
+                _,
+            ) => MetadataVersion::V8,
             _ => MetadataVersion::V1,
         }
     }

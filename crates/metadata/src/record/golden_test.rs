@@ -9,13 +9,14 @@ use trimaran_security::SecurityProtocol;
 use trimaran_security::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use trimaran_security::quota::{EntityName, QuotaEntity, QuotaKind};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
+use trimaran_types::heartbeat::{LogDirectory, SpaceLevel};
 use trimaran_types::schemas::{
     CompatibilityLevel, RegistryMode, SchemaDefinition, SchemaGuid, SchemaId, SchemaReference,
     SchemaType, SchemaVersion, SubjectName,
 };
 use trimaran_types::{
     BrokerEpoch, BrokerId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset, PartitionEpoch,
-    PartitionIndex, Timestamp, TopicId, TopicName,
+    PartitionIndex, ProducerEpoch, ProducerId, Timestamp, TopicId, TopicIdPartition, TopicName,
 };
 
 use super::*;
@@ -267,6 +268,50 @@ fn group_config() -> MetadataRecord {
     config(ConfigResourceType::Group, "workers", Some("1000"))
 }
 
+fn maintenance_samples() -> Vec<(&'static str, MetadataRecord)> {
+    let topic_id = topic_id();
+    let deletion = SoftDeleteTopic {
+        topic_id,
+        deleted_at: Timestamp(1_000),
+        offset: MetadataOffset(7),
+        expires_at: Timestamp(901_000),
+    };
+    let marker = DeferredMarker {
+        partition: TopicIdPartition {
+            topic_id,
+            partition: PartitionIndex(2),
+        },
+        leader_epoch: LeaderEpoch(3),
+        producer_id: ProducerId(4),
+        producer_epoch: ProducerEpoch(5),
+        coordinator_epoch: 6,
+        is_commit: true,
+    };
+    let directory = |space| LogDirectory {
+        id: directories()[0],
+        path: "/data".to_owned(),
+        space,
+    };
+    let directories = LogDirectories {
+        broker_id: BrokerId(1),
+        log_dirs: [
+            SpaceLevel::Sufficient,
+            SpaceLevel::Low,
+            SpaceLevel::Critical,
+        ]
+        .map(directory)
+        .into(),
+    };
+    let text = "purging topic t".to_owned();
+    vec![
+        ("soft-delete-topic", deletion.into()),
+        ("restore-topic", RestoreTopic { topic_id }.into()),
+        ("deferred-marker", marker.into()),
+        ("log-directories", directories.into()),
+        ("annotation", Annotation { text }.into()),
+    ]
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
     let groups = vec![("config-group", group_config())];
     [
@@ -274,6 +319,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         security_samples(),
         schema_samples(),
         groups,
+        maintenance_samples(),
     ]
     .concat()
 }
@@ -465,6 +511,13 @@ fn schema_records_and_acls_on_subjects_require_metadata_version_5() {
 #[test]
 fn group_settings_require_metadata_version_6() {
     assert_eq!(group_config().metadata_version(), MetadataVersion::V6);
+}
+
+#[test]
+fn maintenance_records_require_metadata_version_8() {
+    for (name, record) in maintenance_samples() {
+        assert_eq!(record.metadata_version(), MetadataVersion::V8, "{name}");
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! "unchanged". Adding a field requires a new version of the record.
 
 mod access_control_entry;
+mod annotation;
 mod broker_registration_change;
 mod change_origin;
 mod client_quota;
@@ -12,6 +13,7 @@ mod codec;
 mod config;
 mod feature_level;
 mod leader_recovery;
+mod log_directories;
 mod no_op;
 mod partition;
 mod partition_change;
@@ -20,11 +22,13 @@ mod reason;
 mod register_broker;
 mod remove_topic;
 mod schemas;
+mod soft_deletion;
 mod topic;
 mod unregister_broker;
 mod user_scram_credential;
 
 pub use access_control_entry::{AccessControlEntry, RemoveAccessControlEntry};
+pub use annotation::Annotation;
 pub use broker_registration_change::BrokerRegistrationChange;
 pub use change_origin::ChangeOrigin;
 pub use client_quota::ClientQuota;
@@ -33,6 +37,7 @@ pub use codec::{MetadataRecord, RecordType};
 pub use config::{Config, ConfigResourceType};
 pub use feature_level::FeatureLevel;
 pub use leader_recovery::LeaderRecovery;
+pub use log_directories::LogDirectories;
 pub use no_op::NoOp;
 pub use partition::Partition;
 pub use partition_change::PartitionChange;
@@ -43,6 +48,7 @@ pub use remove_topic::RemoveTopic;
 pub use schemas::{
     DeleteSubjectVersions, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode, SubjectVersion,
 };
+pub use soft_deletion::{DeferredMarker, RestoreTopic, SoftDeleteTopic};
 pub use topic::Topic;
 pub use unregister_broker::UnregisterBroker;
 pub use user_scram_credential::{RemoveUserScramCredential, UserScramCredential};

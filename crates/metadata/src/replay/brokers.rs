@@ -4,7 +4,9 @@ use trimaran_types::{BrokerEpoch, BrokerId};
 
 use super::InvalidRecord;
 use crate::image::{BrokerRegistration, MetadataImage, RegistrationLastChange};
-use crate::record::{BrokerRegistrationChange, ChangeOrigin, RegisterBroker, UnregisterBroker};
+use crate::record::{
+    BrokerRegistrationChange, ChangeOrigin, LogDirectories, RegisterBroker, UnregisterBroker,
+};
 
 pub(super) fn register(
     image: &mut MetadataImage,
@@ -64,6 +66,7 @@ pub(super) fn unregister(
     }
     image.brokers.remove(broker);
     image.configs.remove_broker(broker);
+    image.log_directories.remove(&record.broker_id);
     Ok(())
 }
 
@@ -110,4 +113,19 @@ fn registration_mut(
         });
     }
     Ok(registration)
+}
+
+pub(super) fn describe_directories(
+    image: &mut MetadataImage,
+    record: &LogDirectories,
+) -> Result<(), InvalidRecord> {
+    let broker = record.broker_id;
+    image
+        .brokers
+        .get(broker)
+        .ok_or(InvalidRecord::UnknownBroker { broker })?;
+    image
+        .log_directories
+        .insert(broker, record.log_dirs.clone());
+    Ok(())
 }

@@ -216,9 +216,17 @@ impl MetadataImage {
                 if self.metadata_version() < MetadataVersion::V5 {
                     self.schemas.clear_retired_ids();
                 }
+                if self.metadata_version() < MetadataVersion::V8 {
+                    self.log_directories.clear();
+                    topics::clear_deferred_markers(self);
+                }
                 Ok(())
             }
-            MetadataRecord::NoOp(_) => Ok(()),
+            MetadataRecord::NoOp(_) | MetadataRecord::Annotation(_) => Ok(()),
+            MetadataRecord::SoftDeleteTopic(record) => topics::soft_delete(self, record),
+            MetadataRecord::RestoreTopic(record) => topics::restore(self, record),
+            MetadataRecord::DeferredMarker(record) => topics::defer_marker(self, record),
+            MetadataRecord::LogDirectories(record) => brokers::describe_directories(self, record),
             MetadataRecord::AccessControlEntry(record) => security::create_acl(self, record),
             MetadataRecord::RemoveAccessControlEntry(record) => security::remove_acl(self, record),
             MetadataRecord::UserScramCredential(record) => {

@@ -1,12 +1,17 @@
-//! Replays the records that create and delete topics.
+//! Replays the records that create, delete and restore topics.
+
+use std::sync::Arc;
+
+use trimaran_types::{LeaderEpoch, PartitionEpoch};
 
 use super::InvalidRecord;
-use crate::image::{MetadataImage, TopicImage};
-use crate::record::{RemoveTopic, Topic};
+use crate::DeletedTopic;
+use crate::image::{ConfigResource, MetadataImage, PartitionState, TopicImage};
+use crate::record::{DeferredMarker, RemoveTopic, RestoreTopic, SoftDeleteTopic, Topic};
 
 pub(super) fn create(image: &mut MetadataImage, record: &Topic) -> Result<(), InvalidRecord> {
     let topic_id = record.topic_id;
-    if image.topics.get(topic_id).is_some() {
+    if image.live_or_deleted_topic(topic_id).is_some() {
         return Err(InvalidRecord::TopicIdTaken { topic_id });
     }
     if let Some(existing) = image.topics.colliding_name(&record.name) {
@@ -21,10 +26,107 @@ pub(super) fn create(image: &mut MetadataImage, record: &Topic) -> Result<(), In
 
 pub(super) fn remove(image: &mut MetadataImage, record: &RemoveTopic) -> Result<(), InvalidRecord> {
     let topic_id = record.topic_id;
+    if image.deleted_topics.by_id.remove(&topic_id).is_some() {
+        return Ok(());
+    }
     let topic = image
         .topics
         .remove(topic_id)
         .ok_or(InvalidRecord::UnknownTopic { topic_id })?;
     image.configs.remove_topic(&topic.name);
     Ok(())
+}
+
+/// Moves a topic to the deleted topics, and ends the leader epochs of its partitions.
+pub(super) fn soft_delete(
+    image: &mut MetadataImage,
+    record: &SoftDeleteTopic,
+) -> Result<(), InvalidRecord> {
+    let topic_id = record.topic_id;
+    let live = image
+        .topics
+        .remove(topic_id)
+        .ok_or(InvalidRecord::UnknownTopic { topic_id })?;
+    let mut topic = TopicImage::clone(&live);
+    for (index, state) in live
+        .partitions()
+        .filter(|(_, state)| state.leader.is_some())
+    {
+        topic.set_partition(
+            index,
+            PartitionState {
+                leader: None,
+                leader_epoch: LeaderEpoch(state.leader_epoch.0.saturating_add(1)),
+                partition_epoch: PartitionEpoch(state.partition_epoch.0.saturating_add(1)),
+                last_known_eligible: state.leader.into_iter().collect(),
+                ..state.clone()
+            },
+        );
+    }
+    let configs = image
+        .configs
+        .topics_map()
+        .get(&topic.name)
+        .cloned()
+        .unwrap_or_default();
+    image.configs.remove_topic(&topic.name);
+    let deleted = DeletedTopic {
+        topic,
+        configs,
+        deletion: record.clone(),
+    };
+    image
+        .deleted_topics
+        .by_id
+        .insert(topic_id, Arc::new(deleted));
+    Ok(())
+}
+
+pub(super) fn restore(
+    image: &mut MetadataImage,
+    record: &RestoreTopic,
+) -> Result<(), InvalidRecord> {
+    let topic_id = record.topic_id;
+    let deleted = image
+        .deleted_topics
+        .by_id
+        .remove(&topic_id)
+        .ok_or(InvalidRecord::UnknownTopic { topic_id })?;
+    let name = deleted.topic.name.clone();
+    if let Some(existing) = image.topics.colliding_name(&name).cloned() {
+        return Err(InvalidRecord::TopicNameTaken { name, existing });
+    }
+    image.topics.insert(deleted.topic.clone());
+    let resource = ConfigResource::Topic(name);
+    for (key, value) in &deleted.configs {
+        image.configs.set(&resource, key, Some(value));
+    }
+    Ok(())
+}
+
+/// In the log, the record refers to a deleted topic. In a snapshot, it follows the topic's
+/// partitions.
+pub(super) fn defer_marker(
+    image: &mut MetadataImage,
+    record: &DeferredMarker,
+) -> Result<(), InvalidRecord> {
+    let topic_id = record.partition.topic_id;
+    let topic = match image.deleted_topics.by_id.get_mut(&topic_id) {
+        Some(deleted) => &mut Arc::make_mut(deleted).topic,
+        None => image
+            .topics
+            .get_mut(topic_id)
+            .ok_or(InvalidRecord::UnknownTopic { topic_id })?,
+    };
+    topic.defer_marker(*record);
+    Ok(())
+}
+
+/// Removes the deferred markers, which a snapshot below `metadata.version` 8 cannot hold.
+pub(super) fn clear_deferred_markers(image: &mut MetadataImage) {
+    for topic_id in image.topics.map().clone().keys() {
+        if let Some(topic) = image.topics.get_mut(*topic_id) {
+            topic.clear_deferred_markers();
+        }
+    }
 }

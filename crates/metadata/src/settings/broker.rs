@@ -1,7 +1,7 @@
 //! [`BrokerSetting`]: the settings that can be changed at runtime, cluster-wide or per broker.
 
 use super::topic::{TOPIC_SETTINGS, TopicSetting, topic_setting_by_cluster_name};
-use super::{AllowedValues, SettingScope};
+use super::{AllowedValues, MAINTENANCE_SETTINGS, SettingScope};
 
 /// A dynamic broker setting, which takes effect without a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,11 +30,11 @@ const fn integer_setting(
     }
 }
 
-/// Kafka's setting that keeps new replicas off a broker (KIP-1066). Only `*` (all log directories) and
-/// the empty list are supported.
+/// Kafka's setting that keeps new replicas out of some log directories, or with `*` off a broker
+/// (KIP-1066).
 pub const CORDONED: BrokerSetting = BrokerSetting {
     name: "cordoned.log.dirs",
-    values: AllowedValues::ListOf(&[ALL_LOG_DIRS]),
+    values: AllowedValues::LogDirs,
     reach: SettingScope::OneBroker,
     topic_setting: None,
 };
@@ -46,6 +46,14 @@ pub const CLEANER_RATE: BrokerSetting = BrokerSetting {
     reach: SettingScope::OneBroker,
     topic_setting: None,
 };
+
+/// The limit on the bytes per second that a broker copies between its log directories.
+pub const DIRECTORY_MOVE_RATE: BrokerSetting = integer_setting(
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+    0,
+    i64::MAX,
+    SettingScope::OneBroker,
+);
 
 /// The wildcard that selects every log directory of a broker.
 pub(crate) const ALL_LOG_DIRS: &str = "*";
@@ -60,6 +68,7 @@ const BROKER_ONLY_SETTINGS: &[BrokerSetting] = &[
     integer_setting("leader.replication.throttled.rate", 100 * 1024, i64::MAX, SettingScope::OneBroker),
     integer_setting("log.cleaner.backoff.ms", 10, i64::MAX, SettingScope::OneBroker),
     CLEANER_RATE,
+    DIRECTORY_MOVE_RATE,
     integer_setting("num.partitions", 1, 10_000, SettingScope::WholeCluster),
     integer_setting("producer.id.expiration.ms", 1, i32::MAX as i64, SettingScope::OneBroker),
 ];
@@ -72,6 +81,7 @@ pub const CONTROLLER_SETTINGS: &[&str] = &[
     "controller.quorum.heartbeat.interval.ms",
     "controller.quorum.voters",
     "controller.request.timeout.ms",
+    "initial.self.healing.mode",
     "leader.imbalance.check.interval.seconds",
     "metadata.feed.cache.bytes",
     "metadata.log.dir",
@@ -110,6 +120,7 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
     "log.cleaner.enable",
     "log.cleaner.io.buffer.size",
     "log.cleaner.threads",
+    "log.dir.min.free.percent",
     "log.dirs",
     "log.initial.task.delay.ms",
     "log.journal.bytes",
@@ -149,18 +160,20 @@ pub const STATIC_BROKER_SETTINGS: &[&str] = &[
 /// Iterates over all dynamic broker settings.
 pub fn broker_settings() -> impl Iterator<Item = BrokerSetting> {
     let defaults = TOPIC_SETTINGS.iter().filter_map(BrokerSetting::default_of);
-    defaults.chain(BROKER_ONLY_SETTINGS.iter().copied())
+    defaults.chain(other_settings())
+}
+
+fn other_settings() -> impl Iterator<Item = BrokerSetting> {
+    BROKER_ONLY_SETTINGS
+        .iter()
+        .copied()
+        .chain(MAINTENANCE_SETTINGS.map(|(setting, _)| setting))
 }
 
 /// Returns the dynamic broker setting called `name`, if there is one.
 pub fn broker_setting(name: &str) -> Option<BrokerSetting> {
     let default = topic_setting_by_cluster_name(name).and_then(BrokerSetting::default_of);
-    default.or_else(|| {
-        BROKER_ONLY_SETTINGS
-            .iter()
-            .find(|setting| setting.name == name)
-            .copied()
-    })
+    default.or_else(|| other_settings().find(|setting| setting.name == name))
 }
 
 impl BrokerSetting {

@@ -24,6 +24,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("compression.type", "How records are compressed in the log; 'producer' keeps them as they were sent."),
     ("compression.zstd.level", "The zstd compression level, used if compression.type is zstd."),
     ("delete.retention.ms", "How long a compacted topic keeps tombstones."),
+    ("deletion.protection.enable", "Whether requests to delete the topic are rejected."),
     ("errors.deadletterqueue.group.enable", "Marks a dead-letter topic in Kafka; no effect, because Trimaran does not require the mark."),
     ("file.delete.delay.ms", "How long the files of deleted segments stay on the disk."),
     ("flush.messages", "Number of records after which a log is synced to disk; with 1, every acknowledged \
@@ -75,6 +76,11 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
          other brokers."),
     ("log.cleaner.backoff.ms", "Time that the log cleaner sleeps when no log needs compaction."),
     ("log.cleaner.io.max.bytes.per.second", "Maximum bytes per second that compaction reads and writes."),
+    ("delete.topic.grace.ms", "How long a deleted topic can be restored; 0 makes every deletion permanent."),
+    ("replica.alter.log.dirs.io.max.bytes.per.second", "Maximum bytes per second that a broker copies between its log directories."),
+    ("self.healing.broker.timeout.ms", "Time without a heartbeat after which a broker counts as lost, and its replicas are restored elsewhere."),
+    ("self.healing.interval.ms", "Time between two examinations of the cluster by self-healing."),
+    ("self.healing.mode", "Whether the controller moves replicas and leaders by itself (auto), only reports the moves (suggest), or does neither (off)."),
     ("num.partitions", "Number of partitions of a new topic, if none is specified."),
     ("producer.id.expiration.ms", "Time after which an idle producer id or idempotency key expires."),
     // Static broker settings, which are read from the configuration file.
@@ -108,6 +114,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("log.cleaner.enable", "Whether topics with cleanup.policy=compact are compacted."),
     ("log.cleaner.io.buffer.size", "Bytes that compaction reads or writes at once."),
     ("log.cleaner.threads", "Number of log compaction threads."),
+    ("log.dir.min.free.percent", "Share of free space below which a log directory is reported and avoided; 0 disables this."),
     ("log.dirs", "The directories with the broker's data."),
     ("log.initial.task.delay.ms", "Delay between startup and the first retention check."),
     ("log.journal.bytes", "Size of the flush journal of each log directory; 0 for none."),

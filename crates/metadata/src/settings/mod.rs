@@ -8,6 +8,7 @@
 mod broker;
 pub mod descriptions;
 mod group;
+mod maintenance;
 mod offset_reset;
 mod removed;
 mod replication_factor;
@@ -18,12 +19,15 @@ mod values;
 
 pub(crate) use broker::ALL_LOG_DIRS;
 pub use broker::{
-    BrokerSetting, CLEANER_RATE, CONTROLLER_SETTINGS, CORDONED, STATIC_BROKER_SETTINGS,
-    broker_setting, broker_settings,
+    BrokerSetting, CLEANER_RATE, CONTROLLER_SETTINGS, CORDONED, DIRECTORY_MOVE_RATE,
+    STATIC_BROKER_SETTINGS, broker_setting, broker_settings,
 };
 pub use group::{
     DEAD_LETTER_TOPIC, GROUP_ID_BYTES_MAX, GROUP_SETTINGS, GroupSetting, ShareGroupSettings,
     group_setting, validate_group_id,
+};
+pub use maintenance::{
+    DELETION_PROTECTION, HEALING_MODE, HealingMode, MAINTENANCE_SETTINGS, MaintenanceSettings,
 };
 pub use offset_reset::ShareOffsetReset;
 pub use removed::{RemovedSetting, removed_setting};

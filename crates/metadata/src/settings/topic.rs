@@ -1,7 +1,7 @@
 //! [`TOPIC_SETTINGS`]: the settings of a topic, by Kafka's names.
 
 use super::schema_validation::{DEFAULT_STRATEGY, STRATEGY_NAMES};
-use super::{AllowedValues, SchemaValidation, SettingScope};
+use super::{AllowedValues, DELETION_PROTECTION, SchemaValidation, SettingScope};
 
 /// A setting of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,9 @@ impl TopicSetting {
     /// Internal settings are listed only for topics that set them, as in Kafka. The settings for
     /// schema validation count as internal, so that tools can copy a listing to a Kafka cluster.
     pub fn is_internal(&self) -> bool {
-        self.name.starts_with("internal.") || SchemaValidation::is_setting(self.name)
+        self.name.starts_with("internal.")
+            || SchemaValidation::is_setting(self.name)
+            || self.name == DELETION_PROTECTION
     }
 }
 
@@ -105,6 +107,7 @@ pub const TOPIC_SETTINGS: &[TopicSetting] = &[
     topic_only("confluent.value.schema.validation", AllowedValues::Boolean, Some("false")),
     topic_only("confluent.value.subject.name.strategy", STRATEGIES, Some(DEFAULT_STRATEGY)),
     per_broker("delete.retention.ms", "log.cleaner.delete.retention.ms", from(0), Some("86400000")),
+    topic_only(DELETION_PROTECTION, AllowedValues::Boolean, Some("false")),
     topic_only("errors.deadletterqueue.group.enable", AllowedValues::Boolean, Some("false")),
     per_broker("file.delete.delay.ms", "log.segment.delete.delay.ms", from(0), Some("60000")),
     cluster_wide("flush.messages", "log.flush.interval.messages", from(1), Some("1")),

@@ -37,7 +37,7 @@ const READ_ONLY: &[(ValueType, &[&str])] = &[
         "group.max.session.timeout.ms", "group.max.size", "group.min.session.timeout.ms",
         "initial.broker.registration.timeout.ms", "log.cleaner.io.buffer.size", "log.cleaner.threads",
         "log.retention.hours", "log.retention.minutes", "log.roll.hours", "log.roll.jitter.hours",
-        "max.connections", "node.id", "num.network.threads", "num.recovery.threads.per.data.dir",
+        "log.dir.min.free.percent", "max.connections", "node.id", "num.network.threads", "num.recovery.threads.per.data.dir",
         "offset.metadata.max.bytes", "offsets.retention.minutes", "offsets.topic.num.partitions",
         "offsets.topic.segment.bytes", "replica.fetch.wait.max.ms", "request.timeout.ms", "transaction.max.timeout.ms",
         "transaction.state.log.min.isr", "transaction.state.log.num.partitions",
@@ -68,7 +68,9 @@ pub fn value_type(name: &str) -> ValueType {
         Some(AllowedValues::Integer { high, .. }) if high > i32::MAX.into() => ValueType::Long,
         Some(AllowedValues::Integer { .. } | AllowedValues::Level { .. }) => ValueType::Int,
         Some(AllowedValues::Ratio | AllowedValues::Rate { .. }) => ValueType::Double,
-        Some(AllowedValues::ListOf(_) | AllowedValues::Replicas) => ValueType::List,
+        Some(AllowedValues::ListOf(_) | AllowedValues::Replicas | AllowedValues::LogDirs) => {
+            ValueType::List
+        }
         None => {
             let row = READ_ONLY.iter().find(|(_, names)| names.contains(&name));
             row.map_or(ValueType::String, |(value_type, _)| *value_type)

@@ -37,6 +37,8 @@ pub enum AllowedValues {
     ListOf(&'static [&'static str]),
     /// `*`, or a list of `partition:broker` pairs, which may be empty.
     Replicas,
+    /// `*`, or a possibly empty list of absolute paths.
+    LogDirs,
 }
 
 /// The error returned for a value that a setting does not accept.
@@ -93,6 +95,7 @@ impl AllowedValues {
                 .eq_ignore_ascii_case("false")
                 .then(|| "false".to_owned()),
             Self::Replicas => normalise_replica_list(text),
+            Self::LogDirs => normalise_paths(text),
             Self::Boolean => {
                 let text = text.to_ascii_lowercase();
                 matches!(text.as_str(), "true" | "false").then_some(text)
@@ -108,6 +111,7 @@ impl AllowedValues {
             Self::Integer { .. } => "a whole number".to_owned(),
             Self::Level { low, high } => format!("{low} to {high}, or -1"),
             Self::Ratio => "0 to 1".to_owned(),
+            Self::LogDirs => "'*', or a comma-separated list of absolute paths".to_owned(),
             Self::Rate { low } => format!("a number of at least {low}"),
             Self::Disabled(reason) => format!("'false': {reason}"),
             Self::Replicas => "'*', or partition:broker pairs such as 0:1,0:2".to_owned(),
@@ -175,6 +179,17 @@ fn normalise_list(values: &[&str], text: &str) -> Option<String> {
         }
     }
     Some(parts.join(","))
+}
+
+fn normalise_paths(text: &str) -> Option<String> {
+    let paths: Vec<&str> = text.split(',').map(str::trim).collect();
+    if text.is_empty() || paths.iter().all(|it| *it == "*") {
+        return Some(paths[0].to_owned());
+    }
+    paths
+        .iter()
+        .all(|it| it.starts_with('/'))
+        .then(|| paths.join(","))
 }
 
 #[cfg(test)]

@@ -2,15 +2,14 @@
 //! longer needs.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::sleep;
 use trimaran_metadata::MetadataImage;
-use trimaran_types::BrokerId;
+use trimaran_types::{BrokerId, TopicName};
 
 use super::{POLL_INTERVAL, wait_for};
-use crate::cluster::{Cluster, LOG_DIR, Node};
+use crate::cluster::{Cluster, Node};
 use crate::runtime::{Violation, elapsed, heap};
 
 const CHECK: &str = "no-growth";
@@ -69,14 +68,21 @@ fn check_files(broker: &Node, image: &MetadataImage) -> Result<(), String> {
         .filter(|it| it.state.replicas.contains(&BrokerId(broker.id)))
         .map(|it| format!("{}-{}", it.topic.name, it.partition.0))
         .collect();
-    let logs = Path::new(LOG_DIR).join("logs");
+    let is_restorable = |log: &str| {
+        image
+            .deleted_topics
+            .iter()
+            .any(|it| log.starts_with(TopicName::parked(it.topic.topic_id).as_str()))
+    };
     for (path, _) in broker.log_disk().into_iter().flat_map(|disk| disk.files()) {
-        let relative = path.strip_prefix(&logs).ok().and_then(Path::to_str);
+        let relative = path
+            .to_str()
+            .and_then(|it| Some(it.split_once("/logs/")?.1));
         let Some((log, file)) = relative.and_then(|it| it.split_once('/')) else {
             continue;
         };
         let is_needed = hosted.contains(log) && !TEMPORARY.iter().any(|it| file.ends_with(it));
-        if !is_needed && !SET_ASIDE.iter().any(|it| log.ends_with(it)) {
+        if !is_needed && !is_restorable(log) && !SET_ASIDE.iter().any(|it| log.ends_with(it)) {
             return Err(format!("{} keeps {}", broker.name(), path.display()));
         }
     }

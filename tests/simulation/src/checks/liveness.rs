@@ -225,6 +225,14 @@ pub(crate) fn check_in_sync(cluster: &Cluster) -> Result<(), String> {
     if active < cluster.brokers.len() {
         return Err(format!("only {active} brokers are in service"));
     }
+    // The replicas of a deleted topic are not repaired, so the next fault must wait for its return.
+    if image
+        .deleted_topics
+        .iter()
+        .any(|it| crate::workloads::awaits_undelete(&it.topic))
+    {
+        return Err("a topic has not been restored".to_owned());
+    }
     for partition in image.partitions() {
         let state = partition.state;
         let is_moving = !state.adding_replicas.is_empty() || !state.removing_replicas.is_empty();

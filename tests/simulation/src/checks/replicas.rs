@@ -7,7 +7,7 @@ use trimaran_records::BatchHeader;
 use trimaran_sim_disk::NodeDisk;
 use trimaran_types::LeaderEpoch;
 
-use crate::cluster::{Cluster, LOG_DIR};
+use crate::cluster::{Cluster, LOG_DIRS};
 use crate::runtime::Violation;
 
 /// Whether the replicas may differ at their ends.
@@ -29,7 +29,7 @@ type Batches = BTreeMap<i64, Batch>;
 
 /// Returns the segment files of a partition in the order of their offsets.
 pub(crate) fn segments(disk: &NodeDisk, partition: &str) -> Vec<PathBuf> {
-    let directory = Path::new(LOG_DIR).join("logs").join(partition);
+    let directory = logs_of(disk, partition).join(partition);
     let entries = disk.mount().list(&directory).unwrap_or_default();
     let segments = entries.iter().filter(|entry| entry.name.ends_with(".log"));
     let mut paths: Vec<PathBuf> = segments.map(|entry| directory.join(&entry.name)).collect();
@@ -66,7 +66,7 @@ pub(crate) fn compare(cluster: &Cluster, writes: Writes) -> Result<usize, Violat
 
 /// Returns the log start offset that the replica has persisted.
 fn read_log_start(disk: &NodeDisk, partition: &str) -> Option<i64> {
-    let file = disk.read(&Path::new(LOG_DIR).join("logs/log-start-offset-checkpoint"))?;
+    let file = disk.read(&logs_of(disk, partition).join("log-start-offset-checkpoint"))?;
     let (topic, index) = partition.rsplit_once('-')?;
     let prefix = format!("{topic} {index} ");
     let mut lines = str::from_utf8(&file).ok()?.lines();
@@ -119,6 +119,16 @@ fn compare_pair(ours: &Batches, theirs: &Batches, writes: Writes) -> Result<usiz
     match differences.min() {
         Some(offset) => Err(offset),
         None => Ok(ours.keys().filter(|at| range.contains(*at)).count()),
+    }
+}
+
+/// Returns the `logs` directory that has the partition's log.
+fn logs_of(disk: &NodeDisk, partition: &str) -> PathBuf {
+    let [first, second] = LOG_DIRS.map(|it| Path::new(it).join("logs"));
+    if disk.mount().list(&second.join(partition)).is_ok() {
+        second
+    } else {
+        first
     }
 }
 

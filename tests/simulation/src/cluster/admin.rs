@@ -104,6 +104,7 @@ impl Admin {
 }
 
 fn parse<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, String> {
+    let body = if body.is_empty() { b"null" } else { body };
     serde_json::from_slice(body).map_err(|error| format!("invalid response from {path}: {error}"))
 }
 

@@ -20,6 +20,8 @@ pub(crate) use settings::Settings;
 
 /// The log directory of every node.
 pub(crate) const LOG_DIR: &str = "/data";
+/// The log directories of a broker that has two. They share its disk.
+pub(crate) const LOG_DIRS: [&str; 2] = [LOG_DIR, "/data-2"];
 pub(crate) const KAFKA_PORT: u16 = 9092;
 const HTTP_PORT: u16 = 8082;
 const INTER_NODE_PORT: u16 = 8083;

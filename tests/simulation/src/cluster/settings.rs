@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{CONTROLLER_PORT, CONTROLLERS, HTTP_PORT, INTER_NODE_PORT, KAFKA_PORT, LOG_DIR};
+use super::{
+    CONTROLLER_PORT, CONTROLLERS, HTTP_PORT, INTER_NODE_PORT, KAFKA_PORT, LOG_DIR, LOG_DIRS,
+};
 use crate::runtime::random;
 
 /// Settings, each with the values from which a seed chooses.
@@ -54,6 +56,12 @@ const BROKER_CHOICES: Choices = &[
     ("log.retention.check.interval.ms", &[1_000, 10_000, 20_000]),
     ("log.cleaner.backoff.ms", &[500, 5_000, 15_000]),
     ("log.cleaner.threads", &[1, 2]),
+    (
+        "delete.topic.grace.ms",
+        &[0, 60_000, 86_400_000, 86_400_000],
+    ),
+    ("self.healing.broker.timeout.ms", &[10_000, 60_000]),
+    ("self.healing.interval.ms", &[2_000, 10_000]),
     ("log.cleaner.dedupe.buffer.size", &[2 << 20]),
     ("log.scrub.interval.ms", &[20_000, 60_000]),
     ("offsets.topic.num.partitions", &[1, 3]),
@@ -96,6 +104,10 @@ pub(crate) struct Settings {
     pub(crate) topic: Properties,
     broker: Properties,
     controller: Properties,
+    /// Whether each broker has two log directories.
+    pub(crate) has_two_dirs: bool,
+    /// Whether `self.healing.mode` is `auto`.
+    pub(crate) heals: bool,
 }
 
 impl Settings {
@@ -110,6 +122,8 @@ impl Settings {
         let mut topic = draw(TOPIC_CHOICES);
         topic.push(("preallocate".to_owned(), random::one_in(2).to_string()));
         Self {
+            has_two_dirs: random::one_in(3),
+            heals: random::one_in(3),
             brokers: random::pick(&[3, 3, 4, 4, 5, 6]),
             tick: Duration::from_millis(random::pick(timing.tick_ms)),
             network_latency_max: Duration::from_millis(random::pick(&[0, 10, 30])),
@@ -125,6 +139,8 @@ impl Settings {
     pub(crate) const fn defaults() -> Self {
         Self {
             brokers: 3,
+            has_two_dirs: false,
+            heals: false,
             tick: Duration::from_millis(5),
             network_latency_max: Duration::ZERO,
             socket_buffer_bytes: 4 << 20,
@@ -187,10 +203,13 @@ impl Settings {
     pub(super) fn broker_file(&self, id: u32) -> String {
         let address = |id| format!("controller-{id}:{CONTROLLER_PORT}");
         let controllers: Vec<String> = (1..=CONTROLLERS).map(address).collect();
+        let dirs = LOG_DIRS[..=usize::from(self.has_two_dirs)].join(",");
+        let healing = if self.heals { "auto" } else { "suggest" };
         format!(
             "node.id={id}\n\
              allow_insecure=true\n\
-             log.dirs={LOG_DIR}\n\
+             log.dirs={dirs}\n\
+             self.healing.mode={healing}\n\
              listeners.client=broker-{id}:{HTTP_PORT}\n\
              listeners.kafka=broker-{id}:{KAFKA_PORT}\n\
              listeners.inter_node=broker-{id}:{INTER_NODE_PORT}\n\

@@ -50,6 +50,12 @@ pub(crate) enum FaultKind {
     QuorumTransfer,
     /// A running controller is removed from the quorum and replaced.
     QuorumChange,
+    /// A broker crashes just before or after one of its next renames.
+    CrashAtStep,
+    /// Replicas move between the log directories of a broker, which may crash at any step.
+    DirectoryMove,
+    /// A broker loses its disk, and stays away until self-healing has replaced all its replicas.
+    DestroyedBroker,
 }
 
 impl FaultKind {
@@ -58,7 +64,11 @@ impl FaultKind {
     pub(super) const fn is_destructive(self) -> bool {
         matches!(
             self,
-            Self::Corruption | Self::WipedBroker | Self::WipedController | Self::QuorumChange
+            Self::Corruption
+                | Self::DestroyedBroker
+                | Self::WipedBroker
+                | Self::WipedController
+                | Self::QuorumChange
         )
     }
 }

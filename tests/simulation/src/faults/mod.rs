@@ -12,6 +12,7 @@
 mod disk;
 mod kind;
 mod links;
+mod maintenance;
 mod membership;
 mod process;
 
@@ -152,8 +153,13 @@ impl Injector {
         others.retain(|kind| !kind.is_destructive() && *kind != FaultKind::LongAbsence);
         // A replica on a failed disk cannot be elected cleanly either, so the two faults together
         // can disqualify the whole ISR.
-        if first == FaultKind::WipedBroker {
-            others.retain(|kind| *kind != FaultKind::FailingDisk);
+        if matches!(first, FaultKind::WipedBroker | FaultKind::DestroyedBroker) {
+            others.retain(|kind| {
+                !matches!(
+                    kind,
+                    FaultKind::FailingDisk | FaultKind::CrashAtStep | FaultKind::DirectoryMove
+                )
+            });
         }
         let mut faults = vec![self.inject(first, Role::Any, Mode::Storm)];
         let (count, spread) = (random::between(1, 8), random::pick(&[1, 10, 30]));
@@ -192,6 +198,9 @@ impl Injector {
             FaultKind::WipedController | FaultKind::QuorumChange => {
                 self.replace_controller(kind, mode).boxed_local()
             }
+            FaultKind::CrashAtStep => self.crash_broker_at_step().boxed_local(),
+            FaultKind::DirectoryMove => self.move_between_directories().boxed_local(),
+            FaultKind::DestroyedBroker => self.destroy_broker(mode).boxed_local(),
             FaultKind::QuorumTransfer => self.transfer_leadership().boxed_local(),
             FaultKind::Reassignment | FaultKind::CancelledReassignment => {
                 self.reassign(kind).boxed_local()

@@ -17,6 +17,7 @@ mod readers;
 mod schemas;
 mod topics;
 mod transactions;
+mod undelete;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,8 @@ use trimaran_tests::history::Recorder;
 
 use client::Client;
 pub(crate) use topics::{HTTP_TOPIC, KAFKA_TOPIC, PARTITIONS};
+use trimaran_types::TopicId;
+pub(crate) use undelete::awaits_undelete;
 
 /// A kind of client, which can be switched off without affecting the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -60,6 +63,8 @@ pub(crate) enum Workload {
     Queues,
     /// Totals of queues and lag of groups, on topics that grow, lose records and have transactions.
     Accounting,
+    /// Transactions on a topic that is deleted in their course, replaced, and restored.
+    Undelete,
 }
 
 impl Workload {
@@ -136,6 +141,8 @@ struct Shared {
     scratch_topics: Cell<u32>,
     /// The number of attempts to register a schema.
     registrations: Cell<u32>,
+    /// The id of the topic that is deleted and restored, unless it has been purged.
+    undeleted_id: Cell<Option<TopicId>>,
 }
 
 /// A client that runs until the workloads stop.
@@ -158,6 +165,7 @@ impl Workloads {
             last_id: Cell::new(0),
             scratch_topics: Cell::new(0),
             registrations: Cell::new(0),
+            undeleted_id: Cell::new(None),
         });
         Self { shared }
     }
@@ -170,6 +178,9 @@ impl Workloads {
         }
         if self.shared.plan.enabled.contains(&Workload::Accounting) {
             Box::pin(accounting::prepare(&mut client)).await?;
+        }
+        if self.shared.plan.enabled.contains(&Workload::Undelete) {
+            Box::pin(undelete::prepare(&mut client)).await?;
         }
         Box::pin(topics::create_all(&mut client)).await
     }
@@ -246,6 +257,7 @@ impl Workloads {
                 tasks.push(Box::pin(administration::change_topics(client())));
                 tasks.push(Box::pin(administration::delete_records(client())));
             }
+            Workload::Undelete => tasks.push(Box::pin(undelete::run(client()))),
             Workload::Accounting => tasks.push(Box::pin(accounting::run(client()))),
             Workload::Queues => {
                 for _ in 0..2 {

@@ -12,7 +12,9 @@ use super::topics::{
     self, COMPACTED_TOPIC, DEAD_LETTER_TOPIC, EXPIRING_TOPIC, INPUT_TOPIC, TRIMMED_TOPIC,
 };
 use super::transactions::TransactionalProducer;
-use super::{PARTITIONS, Workload, administration, compaction, copying, groups, queues, schemas};
+use super::{
+    PARTITIONS, Workload, administration, compaction, copying, groups, queues, schemas, undelete,
+};
 
 /// How long anything may stay unavailable after the faults have healed.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -28,6 +30,7 @@ pub(super) async fn read_all(client: &mut Client) -> Result<()> {
         (Workload::Transactions, copying::CURRENT),
         (Workload::LegacyTransactions, copying::LEGACY),
         (Workload::Compaction, compaction::IDENTITY),
+        (Workload::Undelete, undelete::IDENTITY),
     ] {
         if plan.enabled.contains(&workload) {
             let mut producer = TransactionalProducer::new(identity);
@@ -36,7 +39,14 @@ pub(super) async fn read_all(client: &mut Client) -> Result<()> {
             result.with_context(|| format!("cannot fence the producer {}", identity.name))?;
         }
     }
-    for topic in topics::enabled(&plan) {
+    let restored = client
+        .retry(LIMIT, undelete::restore)
+        .await
+        .context("cannot restore the deleted topic")?;
+    for topic in topics::enabled(&plan)
+        .into_iter()
+        .chain(restored.then_some(undelete::TOPIC))
+    {
         for partition in (0..PARTITIONS).map(|index| Partition::new(topic, index)) {
             let result = read_partition(client, &partition).await;
             result.with_context(|| format!("cannot read {partition} back"))?;

@@ -65,7 +65,13 @@ pub(super) fn enabled(plan: &Plan) -> Vec<&'static str> {
 
 /// Returns whether transactional producers write to `topic`.
 pub(super) fn has_transactions(topic: &str) -> bool {
-    [copying::CURRENT.name, copying::LEGACY.name, COMPACTED_TOPIC].contains(&topic)
+    [
+        copying::CURRENT.name,
+        copying::LEGACY.name,
+        COMPACTED_TOPIC,
+        super::undelete::TOPIC,
+    ]
+    .contains(&topic)
 }
 
 /// Returns a random partition of `topic`.

@@ -12,7 +12,7 @@ use trimaran_kafka_wire::{ApiRequest, ErrorCode};
 use trimaran_tests::history::{
     Attempt, OffsetCommit, ProducerInit, Transaction, TransactionOutcome,
 };
-use trimaran_types::Offset;
+use trimaran_types::{Offset, TopicId};
 
 use super::client::{
     CallError, CallResult, Client, Coordinator, Partition, Producer, REQUEST_TIMEOUT, outcome,
@@ -41,6 +41,8 @@ pub(super) enum Step {
     Stall,
     /// Starts a new instance, and so turns the current one into a zombie.
     StartSuccessor,
+    /// Deletes a topic, so that the transaction ends without it.
+    DeleteTopic(TopicId),
 }
 
 /// A transactional id that one instance after another uses.
@@ -237,6 +239,7 @@ impl Instance {
                     self.commit_offset(client, transaction, &partition, offset)
                         .await?;
                 }
+                Step::DeleteTopic(id) => super::undelete::delete(client, id).await?,
                 Step::Stall => {
                     let stall_ms = u64::from(self.timeout_ms.unsigned_abs()) + 5_000;
                     let end = client.now() + Duration::from_millis(stall_ms);

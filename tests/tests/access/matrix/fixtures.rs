@@ -36,6 +36,8 @@ pub(super) enum Fixture {
     Topic,
     /// The topic does not exist, although a need refers to it.
     NoTopic,
+    /// The topic has been deleted, and can be restored.
+    DeletedTopic,
     /// A reassignment of the partition is in progress.
     Reassignment,
     /// The partition's leader is not the preferred one.
@@ -421,6 +423,11 @@ impl Setup<'_> {
         let topic = case.resources.name(ResourceType::Topic);
         let (method, path, body) = match fixture {
             Fixture::Topic | Fixture::NoTopic | Fixture::Reassignment => return Ok(true),
+            Fixture::DeletedTopic => (
+                Method::DELETE,
+                "/v3/clusters/{cluster}/topics/{topic}".to_owned(),
+                json!({}),
+            ),
             Fixture::Offsets => {
                 let offset = json!({ "topic_name": topic, "partition_id": 0, "next_offset": 0 });
                 (

@@ -4,8 +4,9 @@
 //! the other routes. A row without needs requires only a login.
 
 use super::fixtures::Fixture::{
-    Acl, Assignment, Consumer, DeadLetterTopic, Lease, NoTopic, Offsets, OtherPreferredLeader,
-    Queue, Reassignment, Schema, SubjectLevel, SubjectMode, Subscription, Topic, User,
+    Acl, Assignment, Consumer, DeadLetterTopic, DeletedTopic, Lease, NoTopic, Offsets,
+    OtherPreferredLeader, Queue, Reassignment, Schema, SubjectLevel, SubjectMode, Subscription,
+    Topic, User,
 };
 use super::fixtures::SCHEMA;
 use super::row::Consequence::{DenialWith, NotFound};
@@ -67,6 +68,12 @@ fn status() -> Vec<Row> {
         http("GET /v1/brokers/problems").needs("Describe C"),
         http("GET /v1/health").needs("Describe C"),
         http("GET /v1/clients").needs("Describe C"),
+        http("GET /v1/top").needs("Describe C"),
+        http("GET /v1/log-levels?node=controller-1").needs("DescribeConfigs C"),
+        http("POST /v1/log-levels?node=broker-1").body(r#"{"levels": {"root": "INFO"}}"#).needs("AlterConfigs C").audits("change_log_levels"),
+        http("GET /v1/brokers/{broker}/log-dirs").needs("Describe C"),
+        http("POST /v1/brokers/{broker}/log-dirs").body(r#"{"topic": "{topic}", "partition": 0, "path": "{log_dir}"}"#)
+            .needs("Alter C").given(&[Topic]).audits("move_replica"),
         http("GET /v1/summary/brokers").needs("Describe C"),
         http("GET /v1/explain/quorum").needs("Describe C"),
         http("GET /v1/explain/brokers/{broker}").needs("Describe C"),
@@ -158,6 +165,10 @@ fn topics() -> Vec<Row> {
         v3("POST /topics").body(r#"{"topic_name": "{topic}"}"#).needs("Create C | Create T").fails_with(400),
         topic("PATCH").body(r#"{"partitions_count": 2}"#).needs("Alter T").audits("create_partitions"),
         topic("DELETE").needs("Delete C | Describe T, Delete C | Delete T").audits("delete_topic"),
+        http("GET /v1/deleted-topics").shows("{topic}", "Describe T").given(&[DeletedTopic]),
+        http("DELETE /v1/deleted-topics/{topic}").needs("Delete C | Delete T").given(&[DeletedTopic]).audits("purge_topic"),
+        http("POST /v1/deleted-topics/{topic}/undelete").body("{}")
+            .needs("Create C | Create T, Delete C | Delete T").given(&[DeletedTopic]).audits("undelete_topic"),
         topic("POST /partitions/{partition}:truncate").body(r#"{"before_offset": 1}"#).needs("Delete T").audits("delete_records"),
     ]
 }

@@ -152,7 +152,7 @@ fn cluster() -> Vec<Row> {
         // These versions have no field for the error.
         kafka!(DescribeLogDirsRequest, 1..=2, |r| { topics: Some([{ topic: r.topic(), partitions: vec![0] }]) }).shows("log_dir", "Describe C").given(&[Topic]),
         kafka!(AlterReplicaLogDirsRequest, 1..=2, |r| { dirs: [{ path: text(&r.log_dir), topics: [{ name: r.topic(), partitions: vec![0] }] }] })
-            .needs("Alter C").given(&[Topic]),
+            .needs("Alter C").given(&[Topic]).audits("move_replica"),
         kafka!(ElectLeadersRequest, 0..=2, |r| { topic_partitions: Some([{ topic: r.topic(), partitions: vec![0] }]) })
             .needs("Alter C").given(&[OtherPreferredLeader]).audits("elect_leaders"),
         kafka!(AlterPartitionReassignmentsRequest, 0..=1, |r| { topics: [{ name: r.topic(), partitions: [{ replicas: Some(vec![BrokerId(2)]) }] }] })

@@ -240,7 +240,14 @@ impl RecordOps {
             for partition_fetch in partition_fetches {
                 match &partition_fetch.result {
                     Ok(result) => {
-                        self.traffic.fetched(result.record_count(), result.bytes());
+                        if let Ok(id) = partition_fetch.id {
+                            self.traffic.fetched(
+                                context,
+                                id,
+                                result.record_count(),
+                                result.bytes(),
+                            );
+                        }
                         if let Some(range) = &result.file_range {
                             self.traffic.fetched_zero_copy(range.bytes());
                         }

@@ -15,7 +15,7 @@ use trimaran_data_plane::partition::{AppendOrder, PartitionError};
 use trimaran_metadata::{MetadataImage, TopicImage};
 use trimaran_records::{Attributes, Compression, ProducedBatch, RecordBatch, ValidationError};
 use trimaran_security::acl::{Operation, Resource};
-use trimaran_types::{KafkaError, Offset, Timestamp, TopicIdPartition, TopicPartition};
+use trimaran_types::{KafkaError, Offset, Timestamp, TopicId, TopicIdPartition, TopicPartition};
 
 use super::ProduceTransaction;
 use super::compression::compress;
@@ -215,7 +215,41 @@ impl RecordOps {
             },
         ))
         .await;
-        ProducedBatches { topics, results }
+        self.record_failures(context, ProducedBatches { topics, results })
+    }
+
+    /// Records the first failure of each topic for `trimaran top`.
+    fn record_failures(
+        &self,
+        context: &RequestContext,
+        produced: ProducedBatches,
+    ) -> ProducedBatches {
+        let mut start = 0;
+        for (topic, count) in &produced.topics {
+            if let Some(failure) = produced.results[start..start + count]
+                .iter()
+                .find_map(|it| it.outcome.as_ref().err())
+            {
+                let name = match topic {
+                    TopicRef::Name(name) => name.clone(),
+                    TopicRef::Id(id) => self.topic_label(*id),
+                };
+                self.traffic
+                    .notable
+                    .record_failed_produce(context, &name, &failure.cause);
+            }
+            start += count;
+        }
+        produced
+    }
+
+    /// Returns the topic's name, or its id if it is unknown.
+    pub(super) fn topic_label(&self, id: TopicId) -> String {
+        self.metadata
+            .image()
+            .topics
+            .get(id)
+            .map_or_else(|| id.to_string(), |it| it.name.to_string())
     }
 
     /// Waits briefly for the requested partitions to reach the metadata. It does not wait for a
@@ -396,8 +430,8 @@ impl Appends<'_> {
                 appended.await.map_err(local_error)?
             }
         };
-        let metrics = &self.ops.traffic;
-        metrics.produced(header.record_count as usize, bytes);
+        ops.traffic
+            .produced(self.context, id, header.record_count as usize, bytes);
         // For a duplicate, Kafka returns the batch's timestamp even if the topic uses `CreateTime`.
         let duplicate_time = response.is_duplicate.then_some(header.max_timestamp);
         Ok(AppendedBatch {

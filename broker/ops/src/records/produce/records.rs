@@ -288,19 +288,28 @@ impl RecordOps {
             let share = share.insert(self.memory.for_work(&context.principal).share());
             Box::pin(share.grow_when_free(work_bytes)).await;
         }
-        let batches = records.partitions.iter().flat_map(|it| &it.batches);
-        let bytes = batches.map(|batch| batch.bytes().len()).sum();
         let target = ProduceTarget {
+            traffic: &self.traffic,
             router: &self.router,
             codecs: &self.codecs,
             compression: records.compression,
             topic_id: records.topic_id,
             key: records.key.as_ref(),
             acks,
-            deadline: context.deadline,
+            context,
         };
         let results = send(target, records.partitions, records.count).await;
-        self.traffic.produced(records.count, bytes);
+        if let Some(error) = results
+            .iter()
+            .flatten()
+            .find_map(|it| it.result.as_ref().err())
+        {
+            self.traffic.notable.record_failed_produce(
+                context,
+                &self.topic_label(records.topic_id),
+                error,
+            );
+        }
         results
     }
 

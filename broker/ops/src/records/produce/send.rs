@@ -1,8 +1,8 @@
 //! Sends batches to all partitions concurrently and returns one result per record.
 
 use futures_util::StreamExt as _;
+use futures_util::TryFutureExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::time::Instant;
 use trimaran_api::replica::{AppendResponse, RequiredAcks};
 use trimaran_broker_cluster::peer::routing::{PartitionRouter, RoutingError};
 use trimaran_data_plane::codec_work::CodecWork;
@@ -12,8 +12,9 @@ use trimaran_types::{KafkaError, Offset, PartitionIndex, Timestamp, TopicId, Top
 use super::RequestKey;
 use super::assign::PartitionBatches;
 use super::compression::compress;
-use crate::OpResult;
 use crate::records::errors::append_error;
+use crate::traffic::Traffic;
+use crate::{OpResult, RequestContext};
 
 /// The destination and options for a produce request.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +32,8 @@ pub(super) struct ProduceTarget<'a> {
     /// The required acknowledgement level.
     pub(super) acks: RequiredAcks,
     /// The time at which the request times out.
-    pub(super) deadline: Instant,
+    pub(super) context: &'a RequestContext,
+    pub(super) traffic: &'a Traffic,
 }
 
 /// The result of producing one record.
@@ -128,10 +130,21 @@ async fn send_partition(target: ProduceTarget<'_>, assigned: PartitionBatches) -
         topic_id: target.topic_id,
         partition,
     };
-    let append = |batches| {
-        target
-            .router
-            .append(partition_id, batches, target.acks, target.deadline)
+    let append = |batches: Vec<RecordBatch>| {
+        let records = batches
+            .iter()
+            .map(|it| it.header().record_count as usize)
+            .sum();
+        let bytes = batches.iter().map(|it| it.bytes().len()).sum();
+        let appending =
+            target
+                .router
+                .append(partition_id, batches, target.acks, target.context.deadline);
+        appending.inspect_ok(move |_| {
+            target
+                .traffic
+                .produced(target.context, partition_id, records, bytes)
+        })
     };
     let Some(key) = target.key else {
         let response = append(batches).await;
@@ -184,7 +197,7 @@ async fn find_unscoped(
     };
     match target
         .router
-        .append(partition, vec![lookup?], acks, target.deadline)
+        .append(partition, vec![lookup?], acks, target.context.deadline)
         .await
     {
         Err(error) if error.kafka_error() == KafkaError::OutOfOrderSequenceNumber => None,

@@ -26,7 +26,7 @@ use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::TopicImage;
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_security::quota::QuotaKind;
-use trimaran_types::{KafkaError, Timestamp, TopicName};
+use trimaran_types::{KafkaError, PartitionIndex, Timestamp, TopicId, TopicIdPartition, TopicName};
 
 use self::leaders::Leaders;
 use self::merge::{Merge, ReadOutcome};
@@ -72,6 +72,8 @@ impl RecordOps {
             }
         }
         let search = Search {
+            context,
+            topic_id: topic.topic().topic_id,
             ops: self,
             memory: self.memory.for_responses(&context.principal),
             leaders: Leaders::new(self, topic.topic().topic_id, query.isolation),
@@ -99,7 +101,9 @@ impl RecordOps {
         let effort = CodecWork::json_effort(merge.match_bytes());
         let mut response = merge.finish();
         add_unresolved(&mut response, unresolved);
-        self.traffic.fetched(response.records.len(), 0);
+        for record in &response.records {
+            search.count(record.partition, 1, 0);
+        }
         let encode = move || {
             let _share = share;
             serde_json::to_vec(&response)
@@ -120,6 +124,8 @@ struct Search<'a> {
     deadline: Instant,
     byte_quota: Option<Allowance>,
     time_quota: Option<Allowance>,
+    context: &'a RequestContext,
+    topic_id: TopicId,
 }
 
 impl Search<'_> {
@@ -190,6 +196,18 @@ impl Search<'_> {
         }
     }
 
+    fn count(&self, partition: PartitionIndex, records: usize, bytes: usize) {
+        self.ops.traffic.fetched(
+            self.context,
+            TopicIdPartition {
+                topic_id: self.topic_id,
+                partition,
+            },
+            records,
+            bytes,
+        );
+    }
+
     /// Returns whether the caller has exceeded a quota.
     fn is_throttled(&self) -> bool {
         let mut quotas = self.byte_quota.iter().chain(&self.time_quota);
@@ -211,7 +229,7 @@ impl Search<'_> {
                 return Ok((outcome, None));
             }
         };
-        let read_bytes = records.bytes.len();
+        let (partition, read_bytes) = (window.partition, records.bytes.len());
         let read_share = self.reserve(read_bytes)?;
         let (codec_effort, _) = scan_batch_headers(&records.bytes);
         let effort = codec_effort.saturating_add(read_bytes);
@@ -241,7 +259,7 @@ impl Search<'_> {
             Ok(chunk) => chunk,
             Err(error) => return Ok((ReadOutcome::Failed(error.to_string()), None)),
         };
-        self.ops.traffic.fetched(0, chunk.stored_bytes);
+        self.count(partition, 0, chunk.stored_bytes);
         if let Some(quota) = &self.byte_quota {
             quota.spend_bytes(chunk.stored_bytes);
         }

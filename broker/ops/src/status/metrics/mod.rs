@@ -4,6 +4,8 @@
 //! the registered observers on each scrape. The labels are routes and statuses, both of which are
 //! bounded.
 
+mod load;
+mod requests;
 mod space;
 mod sync_times;
 
@@ -12,24 +14,18 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use http::StatusCode;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
-use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::{Metric, Registry};
 
 use super::security::SecurityStatus;
 use crate::traffic::Traffic;
+pub(super) use load::register_load;
+pub use requests::RequestMetrics;
 pub(super) use space::register_space;
 pub use sync_times::SyncTimes;
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct RequestLabels {
-    route: String,
-    status: u16,
-}
 
 /// Gauges that are also exported under the name that an earlier release gave them.
 const DEPRECATED_NAMES: &[(&str, &str)] = &[
@@ -87,7 +83,7 @@ impl Default for StartTime {
 #[derive(Default)]
 pub struct Metrics {
     start_time: StartTime,
-    requests: Family<RequestLabels, Counter>,
+    pub requests: RequestMetrics,
     pub traffic: Arc<Traffic>,
     sync_times: SyncTimes,
     observer: OnceLock<Observer>,
@@ -102,15 +98,6 @@ impl std::fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    /// Counts a completed HTTP request.
-    pub fn count_request(&self, route: &str, status: StatusCode) {
-        let labels = RequestLabels {
-            route: route.to_owned(),
-            status: status.as_u16(),
-        };
-        self.requests.get_or_create(&labels).inc();
-    }
-
     /// Returns the histograms of sync durations.
     pub const fn sync_times(&self) -> &SyncTimes {
         &self.sync_times
@@ -165,11 +152,7 @@ impl Metrics {
             security.register_metrics(&mut root_registry);
         }
         let registry = root_registry.sub_registry_with_prefix("trimaran_broker");
-        registry.register(
-            "http_requests",
-            "Completed requests, by route and status",
-            self.requests.clone(),
-        );
+        self.requests.register(registry);
         self.traffic.register(registry);
         self.sync_times.register(registry);
         let observed = self.observer.get().map(|observe| observe());
@@ -198,9 +181,18 @@ mod tests {
     #[test]
     fn counters_and_observations_appear_in_the_output() {
         let metrics = Metrics::default();
-        metrics.count_request("/topics/{topic}", StatusCode::OK);
-        metrics.count_request("/topics/{topic}", StatusCode::OK);
-        metrics.traffic.produced(3, 100);
+        metrics
+            .requests
+            .record_http("/topics/{topic}", http::StatusCode::OK, Duration::ZERO);
+        metrics
+            .requests
+            .record_http("/topics/{topic}", http::StatusCode::OK, Duration::ZERO);
+        metrics.traffic.produced(
+            &crate::RequestContext::internal(Duration::ZERO),
+            trimaran_test_replicas::partition(1, 0),
+            3,
+            100,
+        );
         let synced = |ms| SyncEvent {
             kind: "journal",
             duration: Duration::from_millis(ms),

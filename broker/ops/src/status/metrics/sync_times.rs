@@ -8,7 +8,7 @@ use trimaran_commit_log::SyncEvent;
 
 /// Histogram bucket bounds in seconds, from a sync into the device's cache up to one that makes
 /// clients time out.
-const LATENCY_BUCKETS: [f64; 14] = [
+pub(super) const LATENCY_BUCKETS: [f64; 14] = [
     0.000_5, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0,
 ];
 

@@ -8,6 +8,7 @@
 
 mod descriptors;
 mod recurring_logs;
+mod space;
 mod storage;
 
 use std::fmt;

@@ -18,6 +18,7 @@ pub(super) fn problems(replicas: &Replicas) -> Vec<Problem> {
     problems.extend(replicas.dir_statuses().iter().filter_map(of_directory));
     problems.extend(replicas.slow_dirs().iter().map(of_slow_directory));
     problems.extend(of_stragglers(replicas));
+    problems.extend(super::space::problems(replicas));
     problems.extend(of_offline_replicas(replicas));
     problems.extend(of_set_aside_logs(replicas));
     problems

@@ -2,6 +2,7 @@
 //! `queues`, `schemas`, `security`, `admin`, `summary` or `search`.
 
 mod admin;
+mod maintenance;
 mod queues;
 mod schemas;
 mod search;
@@ -25,6 +26,7 @@ pub(super) fn operations() -> Vec<Operation> {
         security::operations(),
         admin::operations(),
         summary::operations(),
+        maintenance::operations(),
         search::operations(),
     ]
     .into_iter()

@@ -1,10 +1,12 @@
 //! Describes the summary routes.
 
 use axum::http::Method;
+use serde_json::json;
 use trimaran_api::paths;
 use trimaran_api::rest::summary::{
     BrokerSummaryList, GroupSummaryList, PartitionSummaryList, TopicSummaryList,
 };
+use trimaran_api::rest::top::Top;
 
 use super::{ApiGroup, JSON, Operation};
 
@@ -38,5 +40,16 @@ pub(super) fn operations() -> Vec<Operation> {
             "The log directories of all brokers, and the throughput of the last 10 minutes",
         )
         .response::<BrokerSummaryList>(200),
+        get(
+            paths::TOP,
+            "The busiest topics, partitions and clients, and recent slow or rejected requests",
+        )
+        .query(
+            "limit",
+            json!({ "type": "integer", "minimum": 0, "default": 10 }),
+            "The most entries in each list.",
+        )
+        .response::<Top>(200)
+        .errors(&[400]),
     ]
 }

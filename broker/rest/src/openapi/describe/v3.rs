@@ -158,6 +158,11 @@ fn topic_operations() -> Vec<Operation> {
             .body::<PartitionsCountBody>(json!({ "partitions_count": 6 }))
             .response::<TopicData>(200),
         Operation::new(&V3, Method::DELETE, TOPIC, "Delete a topic with its data")
+            .query(
+                "purge",
+                json!({ "type": "boolean" }),
+                "Whether to skip the grace period, in which the topic can be restored.",
+            )
             .empty_response(204),
     ]
 }

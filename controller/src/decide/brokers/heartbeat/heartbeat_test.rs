@@ -289,6 +289,23 @@ fn failed_directory_removes_its_replicas_from_the_isr() {
 }
 
 #[test]
+fn failed_directory_of_a_follower_starts_a_leader_epoch() {
+    let mut cluster = TestCluster::with_brokers(2);
+    let mut request = cluster.register_request(3);
+    request.directories = vec![id(31), id(32)];
+    cluster.register(&request);
+    cluster.unfence(3);
+    cluster.create_topic("t", &[&[1, 3]], &[]);
+    let before = cluster.state("t", 0).clone();
+    let mut heartbeat_request = cluster.heartbeat_request(3);
+    heartbeat_request.offline_directories = vec![before.directories[1]];
+    cluster.heartbeat(&heartbeat_request);
+    let state = cluster.state("t", 0);
+    assert_eq!(leader_and_isr(state), (Some(1), vec![1]));
+    assert!(state.leader_epoch > before.leader_epoch);
+}
+
+#[test]
 fn heartbeats_of_earlier_incarnations_are_rejected() {
     let mut cluster = TestCluster::with_brokers(1);
     let old = cluster.heartbeat_request(1);

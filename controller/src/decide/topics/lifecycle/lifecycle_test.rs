@@ -4,6 +4,7 @@ use trimaran_types::{LeaderEpoch, PartitionEpoch, PartitionIndex};
 
 use super::*;
 use crate::decide::test_cluster::{TestCluster, expect_error, id, ids, leader_and_isr, setting};
+use crate::decide::topics::{Deletion, delete_topic};
 
 fn request(name: &str) -> CreateTopicRequest {
     CreateTopicRequest {
@@ -332,15 +333,26 @@ fn deleted_topic_name_can_be_reused() {
     cluster.create_topic("t", &[&[1]], &[("retention.ms", "5")]);
     let name = TopicName::new("t").unwrap();
     let old = cluster.partition_id("t", 0).topic_id;
-    let decision = delete_topic(&cluster.image, &name, Some(old)).unwrap();
+    let decision = delete_topic(&cluster.image, &name, Some(old), Deletion::Permanent).unwrap();
     assert_eq!(cluster.commit(decision), old);
     assert_eq!(
-        expect_error(delete_topic(&cluster.image, &name, None)).error,
+        expect_error(delete_topic(
+            &cluster.image,
+            &name,
+            None,
+            Deletion::Permanent
+        ))
+        .error,
         KafkaError::UnknownTopicOrPartition
     );
     cluster.create_topic("t", &[&[1]], &[]);
     assert_ne!(cluster.partition_id("t", 0).topic_id, old);
-    let by_old_id = expect_error(delete_topic(&cluster.image, &name, Some(old)));
+    let by_old_id = expect_error(delete_topic(
+        &cluster.image,
+        &name,
+        Some(old),
+        Deletion::Permanent,
+    ));
     assert_eq!(by_old_id.error, KafkaError::UnknownTopicId);
     assert_eq!(cluster.image.configs.topic(&name).count(), 0);
 }

@@ -57,9 +57,20 @@ struct Device {
     pages_max: usize,
     /// The calls that fail, and the inverse of their probability to fail.
     failing: Option<(FailingCalls, usize)>,
+    /// The number of steps that the process has left. Each rename has one step before and one after
+    /// it.
+    steps_left: Option<u64>,
 }
 
 impl Device {
+    /// Counts a step, and returns whether the process has ended at it.
+    fn ends_at_step(&mut self) -> bool {
+        let is_last = self.steps_left == Some(0);
+        self.steps_left = self.steps_left.and_then(|it| it.checked_sub(1));
+        self.generation += u64::from(is_last);
+        is_last
+    }
+
     fn find(&self, path: &Path) -> io::Result<Entry> {
         let mut entry = Entry::Directory(Arc::clone(&self.root));
         for name in names(path) {
@@ -121,6 +132,7 @@ impl NodeDisk {
             used_pages: 0,
             pages_max: PAGES_DEFAULT,
             failing: None,
+            steps_left: None,
         })))
     }
 
@@ -136,6 +148,18 @@ impl NodeDisk {
     /// Ends the current process. Its unsynced changes stay in the page cache.
     pub fn kill(&self) {
         self.0.lock().generation += 1;
+    }
+
+    /// Acts like [`Self::kill`] at a later moment: step 0 is just before the next rename, step 1
+    /// just after it, and so on. Renames commit all changes of directories and checkpoints. `None`
+    /// cancels.
+    pub fn kill_at_step(&self, step: Option<u64>) {
+        self.0.lock().steps_left = step;
+    }
+
+    /// Returns whether the step given to [`Self::kill_at_step`] is still ahead.
+    pub fn awaits_step(&self) -> bool {
+        self.0.lock().steps_left.is_some()
     }
 
     /// Ends the current process, and keeps none, all or a random part of the unsynced changes.

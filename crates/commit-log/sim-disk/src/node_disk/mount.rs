@@ -172,6 +172,9 @@ impl Disk for Mount {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut device = self.begin(FailingCalls::Writes)?;
         let entry = device.find(from)?;
+        if device.ends_at_step() {
+            return Err(Errno::IO.into());
+        }
         let replaced = device.find(to).ok();
         let (directory, from) = device.find_parent(from)?;
         let (to_directory, to) = device.find_parent(to)?;
@@ -189,6 +192,7 @@ impl Disk for Mount {
         }
         let change = EntryChange::Rename { from, to, entry };
         directory.lock().change(change);
+        device.ends_at_step();
         Ok(())
     }
 

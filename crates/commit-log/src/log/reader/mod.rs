@@ -106,6 +106,12 @@ pub struct LogReader {
 }
 
 impl LogReader {
+    /// Makes all readers of a closed log fail. Call it before the log's directory is renamed, so
+    /// that none reads a successor's files.
+    pub fn retire(&self) {
+        self.shared.retire();
+    }
+
     pub(crate) const fn new(shared: Arc<Shared>) -> Self {
         Self { shared }
     }

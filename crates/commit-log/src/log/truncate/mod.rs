@@ -205,6 +205,7 @@ impl Log {
     ) -> Vec<SegmentView> {
         let mut state = self.shared.write();
         state.generation += 1;
+        state.truncations += 1;
         state.log_end = end;
         state.epochs = self.epochs.clone();
         state.log_start = state.log_start.min(end);

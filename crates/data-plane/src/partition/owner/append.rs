@@ -1,9 +1,11 @@
 //! The leader's append path: writes all queued requests in one call, and acknowledges them when the
 //! state machine allows.
 
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_commit_log::{AppendError, AppendInfo as Written};
-use trimaran_records::{BatchProducer, EndMarker, RecordBatch, TimestampType};
+use trimaran_metadata::record::DeferredMarker;
+use trimaran_records::{BatchProducer, EndMarker, RecordBatch, TimestampType, TransactionEnd};
 use trimaran_replication::leader::{Appended, Outcome};
 use trimaran_types::replica::{AppendResponse, RequiredAcks};
 use trimaran_types::{KafkaError, LeaderEpoch, Timestamp};
@@ -68,6 +70,13 @@ impl Owner {
         if requests.is_empty() {
             return;
         }
+        if !self.write_deferred_markers() {
+            return self.reject_all(
+                requests,
+                KafkaError::KafkaStorageError,
+                Outcome::NothingWritten,
+            );
+        }
         let mut admitted = Vec::with_capacity(requests.len());
         for request in requests {
             match self.admit(&request) {
@@ -96,6 +105,60 @@ impl Owner {
             }
         }
         self.write(client_requests, epoch);
+    }
+
+    /// Ends the transactions that were decided while the topic was deleted. Returns `false` if a
+    /// write has failed. No other append may then follow, because a producer's next transaction
+    /// would merge with its open one.
+    pub(super) fn write_deferred_markers(&mut self) -> bool {
+        let Role::Leader(leader) = self.replication.role() else {
+            return true;
+        };
+        let epoch = leader.leader_epoch();
+        while let Some(deferred) = self.deferred_markers.first().copied() {
+            if self.needs_marker(&deferred) {
+                let end = if deferred.is_commit {
+                    TransactionEnd::Commit
+                } else {
+                    TransactionEnd::Abort
+                };
+                let marker = EndMarker {
+                    end,
+                    coordinator_epoch: deferred.coordinator_epoch,
+                    timestamp: Clock::wall(),
+                };
+                let (budget, now) = (&self.context.broker.append_budget, Instant::now());
+                let request = AppendRequest {
+                    origin: AppendOrigin::Coordinator(None),
+                    batches: vec![marker.to_batch(deferred.producer_id, deferred.producer_epoch)],
+                    acks: RequiredAcks::Leader,
+                    queued_at: now,
+                    deadline: now,
+                    reply: oneshot::channel().0,
+                    permits: [budget.share(), budget.share()],
+                };
+                self.write(vec![request], epoch);
+                if self.needs_marker(&deferred) {
+                    return false;
+                }
+            }
+            self.deferred_markers.remove(0);
+        }
+        true
+    }
+
+    /// Returns whether the producer has an open transaction from before the deletion, and the
+    /// marker is not fenced.
+    fn needs_marker(&self, marker: &DeferredMarker) -> bool {
+        self.log
+            .producer(marker.producer_id)
+            .is_some_and(|producer| {
+                let is_earlier =
+                    |start| self.log.epochs().epoch_at(start) <= Some(marker.leader_epoch);
+                producer.transaction_start.is_some_and(is_earlier)
+                    && producer.epoch <= marker.producer_epoch
+                    && producer.coordinator_epoch <= Some(marker.coordinator_epoch)
+            })
     }
 
     /// Returns whether `request` is a delayed copy of a marker, which would end the next transaction.
@@ -224,7 +287,7 @@ impl Owner {
                 leader_epoch: epoch,
                 is_duplicate: request_batches.iter().all(|batch| batch.is_duplicate),
             };
-            let (waiter, deadline) = self.appends.register(request, response, now);
+            let (waiter, deadline) = self.appends.register(request, response, last.next(), now);
             if let Role::Leader(leader) = self.replication.role_mut() {
                 let appended = Appended {
                     waiter,

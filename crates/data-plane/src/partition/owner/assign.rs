@@ -35,6 +35,7 @@ impl Owner {
             settings,
             is_new,
             may_lack_records,
+            deferred_markers,
         } = assignment;
         if matches!(self.replication.role(), Role::Failed) {
             return;
@@ -86,6 +87,8 @@ impl Owner {
         }
         self.replication.on_state_applied(state.partition_epoch);
         self.execute_actions(actions);
+        self.deferred_markers = deferred_markers;
+        self.write_deferred_markers();
         self.complete_deletions();
         self.publish();
         self.wake_affected_fetches(settings_unchanged);

@@ -75,7 +75,13 @@ impl Owner {
         for action in actions {
             match action {
                 Action::AdvanceHighWatermark { .. } => self.publish(),
-                Action::Acknowledge { waiter, .. } => self.appends.acknowledge(waiter),
+                Action::Acknowledge { waiter, .. } => {
+                    if let Some(times) = self.appends.acknowledge(waiter)
+                        && let Some(observer) = self.context.broker.append_observer.get()
+                    {
+                        observer.observe(&self.context.name, times);
+                    }
+                }
                 Action::Reject {
                     waiter,
                     error,

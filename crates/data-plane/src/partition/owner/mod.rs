@@ -14,6 +14,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use trimaran_commit_log::{FlushToken, Log};
+use trimaran_metadata::record::DeferredMarker;
 use trimaran_replication::leader::Outcome;
 use trimaran_replication::{Durability, LogPositions};
 use trimaran_types::{KafkaError, MonotonicTime, TopicIdPartition};
@@ -55,6 +56,8 @@ pub(super) struct Owner {
     deletions: PendingDeletions,
     /// Declared last, so that the status channel is closed before the alarm is raised.
     context: OwnerContext,
+    /// The markers that a leader must write before any other append, if the log still needs them.
+    deferred_markers: Vec<DeferredMarker>,
 }
 
 /// The replica's identity and the state that it shares with others. It never changes.
@@ -94,6 +97,7 @@ impl Owner {
             flushes: Flushes::default(),
             following: Following::new(start.dir.log_starts.clone(), initial.log_start),
             deletions: PendingDeletions::default(),
+            deferred_markers: Vec::new(),
             context: OwnerContext {
                 id: start.id,
                 name,
@@ -299,6 +303,7 @@ impl Owner {
     }
 
     fn after_flush(&mut self) {
+        self.appends.on_synced(self.log.flushed_end());
         let actions = self
             .replication
             .on_flush(self.context.now(), self.log.flushed_end());

@@ -149,6 +149,7 @@ pub(super) fn assignment(
         peers: [(LOCAL, peer(1)), (PEER, peer(2))].into(),
         settings: Arc::new(settings(min_isr)),
         is_new: false,
+        deferred_markers: Vec::new(),
         may_lack_records: false,
     }
 }

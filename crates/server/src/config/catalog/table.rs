@@ -24,7 +24,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         ssl.truststore.certificates ssl.truststore.location ssl.truststore.type super.users"),
     (Controller,
         "auto.leader.rebalance.enable controller.quorum.election.timeout.ms
-        controller.quorum.heartbeat.interval.ms controller.request.timeout.ms
+        controller.quorum.heartbeat.interval.ms controller.request.timeout.ms initial.self.healing.mode
         leader.imbalance.check.interval.seconds metadata.feed.cache.bytes
         metadata.log.entries.between.snapshots metadata.log.entries.kept"),
     // Listeners and requests.
@@ -45,6 +45,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         log.retention.check.interval.ms log.scrub.interval.ms log.scrub.io.max.bytes.per.second
         num.partitions num.recovery.threads.per.data.dir producer.id.expiration.ms
         replica.fetch.wait.max.ms replica.lag.bytes.max replica.lag.time.max.ms replica.straggler.detection.enable
+        delete.topic.grace.ms log.dir.min.free.percent
+        self.healing.broker.timeout.ms self.healing.interval.ms self.healing.mode
         replica.selector.class"),
     // Defaults of topics.
     (Broker,

@@ -1,0 +1,235 @@
+//! The slow periodic work of the active controller: self-healing, purging deleted topics, and
+//! looking for missing voters.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use trimaran_api::controller::{BootstrapStatus, LoadReport, VoterStatus};
+use trimaran_api::problems::{Problem, Severity, kinds};
+use trimaran_api::rpc::Request;
+use trimaran_api::{headers, paths};
+use trimaran_metadata::settings::{HealingMode, MaintenanceSettings};
+use trimaran_metadata::{BrokersImage, MetadataImage, PartitionState};
+use trimaran_types::{BrokerId, TopicIdPartition};
+
+use crate::config::{controller_name, pinning_headers};
+use crate::decide::Decision;
+use crate::decide::rebalance::{Healer, HealingMove, Observations, start_moves};
+use crate::decide::topics::purge_due;
+use crate::http::Node;
+use crate::proposer::Confirm;
+use crate::raft::quorum_status;
+
+const TICK: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Runs the work during each term in which this controller is active, until it shuts down.
+pub(super) async fn maintain(node: Arc<Node>) {
+    let (mut active_term, stopping) = (node.proposer.watch_active_term(), node.raft.stopping());
+    loop {
+        node.problems.lock().clear();
+        let is_active = active_term.borrow_and_update().is_some();
+        tokio::select! {
+            () = stopping.cancelled() => return,
+            changed = active_term.changed() => if changed.is_err() { return },
+            _ = async { tokio::join!(heal(&node), purge(&node), watch_voters(&node)) }, if is_active => {}
+        }
+    }
+}
+
+fn report(node: &Node, kind: &str, problems: Vec<Problem>) {
+    let mut current = node.problems.lock();
+    current.retain(|it| it.kind != kind);
+    current.extend(problems);
+}
+
+async fn purge(node: &Node) {
+    loop {
+        tokio::time::sleep(TICK).await;
+        let now = node.raft.clock().wall();
+        if purge_due(&node.raft.published().image(), now).is_empty() {
+            continue;
+        }
+        let proposal = node.proposer.propose(Confirm::Nothing, move |view| {
+            Ok(Decision {
+                records: purge_due(view, now),
+                response: (),
+            })
+        });
+        if let Err(error) = proposal.await {
+            tracing::warn!(%error, "cannot purge deleted topics; trying again");
+        }
+        // Let the brokers report the freed space before another topic is purged for it.
+        tokio::time::sleep(2 * TICK).await;
+    }
+}
+
+/// Plans a round after each interval, when the brokers or the settings change, and when the
+/// previous moves have completed.
+async fn heal(node: &Node) {
+    let (mut healer, clock) = (Healer::default(), node.raft.clock());
+    let (mut planned_at, mut stable_since) = (clock.now(), clock.now());
+    let (mut brokers, mut inputs, mut moving) = (BrokersImage::default(), None, Vec::new());
+    loop {
+        tokio::time::sleep(TICK).await;
+        let (image, now) = (node.raft.published().image(), clock.now());
+        let settings = MaintenanceSettings::from_image(&image);
+        if brokers != image.brokers {
+            (brokers, stable_since, inputs) = (image.brokers.clone(), now, None);
+        }
+        if settings.mode == HealingMode::Off || node.raft.has_lost_quorum() {
+            report(node, kinds::SELF_HEALING, Vec::new());
+            inputs = None;
+            continue;
+        }
+        let lost = node
+            .sessions
+            .lock()
+            .lost(node.proposer.active_term(), &image, now);
+        let has_changed = inputs.replace((settings, lost.clone())) != inputs;
+        let has_completed = !moving.is_empty()
+            && !moving.iter().any(|id| {
+                image
+                    .partition(*id)
+                    .is_some_and(PartitionState::is_reassigning)
+            });
+        if !has_changed && !has_completed && now.ms_since(planned_at) < settings.interval_ms {
+            continue;
+        }
+        let is_stable = now.ms_since(stable_since) >= settings.interval_ms;
+        let loads = if is_stable || !lost.is_empty() {
+            fetch_loads(node, &image).await
+        } else {
+            BTreeMap::new()
+        };
+        let full_replicas = node.sessions.lock().full_replicas();
+        let observed = Observations {
+            lost,
+            loads,
+            full_replicas,
+            slow: node.sessions.lock().slow_brokers(now),
+        };
+        let planning =
+            trimaran_runtime::spawn_blocking(move || (healer.plan(&image, &observed, now), healer));
+        let plan;
+        (plan, healer) = planning.await.unwrap_or_default();
+        report(node, kinds::SELF_HEALING, plan.notes);
+        planned_at = now;
+        if has_completed {
+            moving.clear();
+        }
+        if !plan.moves.is_empty() {
+            moving = start(node, plan.moves).await;
+            healer.record_started(moving.iter().copied(), now);
+        }
+    }
+}
+
+/// Commits moves, and returns the partitions of those that have started.
+async fn start(node: &Node, moves: Vec<HealingMove>) -> Vec<TopicIdPartition> {
+    tracing::info!(
+        partitions = moves.len(),
+        first = moves[0].explanation,
+        "self-healing starts moves"
+    );
+    let full_replicas = node.sessions.lock().full_replicas();
+    let connectivity = node.sessions.lock().connectivity();
+    let proposal = node.proposer.propose(Confirm::Nothing, move |view| {
+        start_moves(view, &full_replicas, &connectivity, moves)
+    });
+    proposal
+        .await
+        .inspect_err(
+            |error| tracing::warn!(%error, "cannot start the moves of self-healing; trying again"),
+        )
+        .unwrap_or_default()
+}
+
+async fn fetch_loads(node: &Node, image: &MetadataImage) -> BTreeMap<BrokerId, LoadReport> {
+    let mut queries = Vec::new();
+    for broker in image.brokers.iter().filter(|it| it.is_active()) {
+        let request = Request::get(paths::LOAD_REPORT)
+            .header(
+                headers::CLUSTER_ID,
+                node.raft.identity().cluster_id.to_string(),
+            )
+            .header(headers::TARGET_NODE, format!("broker-{}", broker.broker_id))
+            .timeout(QUERY_TIMEOUT);
+        queries.push(async move {
+            Some((
+                broker.broker_id,
+                request
+                    .call(&node.connector, &broker.inter_node_address)
+                    .await
+                    .ok()?,
+            ))
+        });
+    }
+    join_all(queries).await.into_iter().flatten().collect()
+}
+
+/// Reports the configured controllers that are not voters, and the voters that run with an empty
+/// directory.
+async fn watch_voters(node: &Node) {
+    loop {
+        tokio::time::sleep(TICK).await;
+        let (quorum, mut problems) = (quorum_status(&node.raft), Vec::new());
+        let mut add = |severity, summary, cause: &str, remedy| {
+            problems.push(Problem {
+                kind: kinds::MISSING_VOTER.to_owned(),
+                severity,
+                summary,
+                cause: cause.to_owned(),
+                remedy,
+                partitions: 0,
+            })
+        };
+        for configured in &node.config.voters {
+            let (id, address) = (configured.controller_id, &configured.address);
+            let command = format!("trimaran quorum add {id}@{address}");
+            match quorum.voters.iter().find(|it| it.controller_id == id) {
+                None => add(
+                    Severity::Note,
+                    format!("controller {id} is configured, but is not in the quorum"),
+                    "controller.quorum.voters lists it, and it was removed or never added",
+                    command,
+                ),
+                Some(voter)
+                    if id != quorum.observed_by && has_other_directory(node, voter).await =>
+                {
+                    add(
+                        Severity::Degraded,
+                        format!("controller {id} cannot rejoin the quorum"),
+                        "its disk was replaced or emptied, so it has lost its votes",
+                        format!("trimaran quorum remove {id} && {command}"),
+                    )
+                }
+                Some(_) => {}
+            }
+        }
+        report(node, kinds::MISSING_VOTER, problems);
+    }
+}
+
+async fn has_other_directory(node: &Node, voter: &VoterStatus) -> bool {
+    if voter
+        .last_contact_ms
+        .is_some_and(|ms| Duration::from_millis(ms) < QUERY_TIMEOUT)
+    {
+        return false;
+    }
+    let request = Request::get(paths::BOOTSTRAP)
+        .headers(pinning_headers(
+            &node.connector,
+            controller_name(voter.controller_id.0),
+        ))
+        .timeout(QUERY_TIMEOUT);
+    let status = request
+        .call::<BootstrapStatus>(&node.connector, &voter.address)
+        .await;
+    status.is_ok_and(|it| {
+        it.controller_id == voter.controller_id && it.directory_id != voter.directory_id
+    })
+}

@@ -1,0 +1,212 @@
+//! Measures the free space of each log directory, estimates when it runs out, and reports its level
+//! to the controllers.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::Instant;
+use trimaran_types::heartbeat::{LogDirectory, SpaceLevel};
+
+use super::{DataDir, Replicas};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The period over which the fill rate is measured. Retention frees space every five minutes by
+/// default.
+const RATE_PERIOD: Duration = Duration::from_secs(900);
+
+/// A directory that has been filling for a whole `RATE_PERIOD` is reported this long before it is
+/// full.
+const WARNING_TIME: Duration = Duration::from_secs(3_600);
+
+/// A measurement of a log directory's file system.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DirSpace {
+    /// The size of the file system, without its reserved blocks.
+    pub total_bytes: u64,
+    /// The space that the broker can still use.
+    pub free_bytes: u64,
+    /// The free space at which the level returns to sufficient. It lies above the threshold, so
+    /// that the level does not flap.
+    pub target_bytes: u64,
+    /// How short of space the directory is.
+    pub level: SpaceLevel,
+    /// The time until it is full at the recent rate, if it is filling.
+    pub time_left: Option<Duration>,
+    /// Whether `health` warns about it.
+    pub needs_attention: bool,
+}
+
+impl DirSpace {
+    /// Returns the bytes that a move may add without bringing the directory near its threshold.
+    pub const fn spare_bytes(&self) -> u64 {
+        self.free_bytes.saturating_sub(self.target_bytes)
+    }
+}
+
+/// The recent measurements of one directory. Performs no I/O.
+#[derive(Debug, Default)]
+struct SpaceHistory {
+    min_free_percent: u8,
+    samples: VecDeque<(Instant, u64)>,
+    covers_period: bool,
+    level: SpaceLevel,
+}
+
+impl SpaceHistory {
+    fn record(&mut self, now: Instant, total_bytes: u64, free_bytes: u64) -> DirSpace {
+        self.samples.push_back((now, free_bytes));
+        while self
+            .samples
+            .pop_front_if(|(at, _)| now - *at > RATE_PERIOD)
+            .is_some()
+        {
+            self.covers_period = true;
+        }
+        let (since, free_before) = self.samples[0];
+        let filled = free_before.saturating_sub(free_bytes);
+        let time_left = Duration::try_from_secs_f64(
+            (now - since).as_secs_f64() * free_bytes as f64 / filled as f64,
+        )
+        .ok();
+        let threshold = total_bytes / 100 * u64::from(self.min_free_percent);
+        let is_below = |level: SpaceLevel, limit: u64| {
+            free_bytes < limit + if self.level >= level { limit / 2 } else { 0 }
+        };
+        self.level = if is_below(SpaceLevel::Critical, threshold / 2) {
+            SpaceLevel::Critical
+        } else if is_below(SpaceLevel::Low, threshold) {
+            SpaceLevel::Low
+        } else {
+            SpaceLevel::Sufficient
+        };
+        let is_full_soon =
+            threshold > 0 && self.covers_period && time_left.is_some_and(|it| it < WARNING_TIME);
+        DirSpace {
+            total_bytes,
+            free_bytes,
+            target_bytes: threshold + threshold / 2,
+            level: self.level,
+            time_left,
+            needs_attention: is_full_soon || self.level > SpaceLevel::Sufficient,
+        }
+    }
+}
+
+impl DataDir {
+    /// Returns the absolute path, by which clients identify the directory.
+    pub fn absolute_path(&self) -> String {
+        let path = self.dir.data_dir();
+        std::path::absolute(path)
+            .as_deref()
+            .unwrap_or(path)
+            .display()
+            .to_string()
+    }
+}
+
+impl Replicas {
+    /// Returns the last measurement of a directory that has not failed.
+    pub fn space_of(&self, dir: &DataDir) -> Option<DirSpace> {
+        self.space
+            .lock()
+            .get(&dir.id())
+            .copied()
+            .filter(|_| !dir.has_failed())
+    }
+
+    /// Measures the directories independently of each other, until dropped.
+    pub async fn measure_space(self: Arc<Self>, min_free_percent: u8) {
+        join_all(
+            self.dirs
+                .iter()
+                .map(|dir| self.measure_space_of(dir, min_free_percent)),
+        )
+        .await;
+    }
+
+    async fn measure_space_of(&self, dir: &DataDir, min_free_percent: u8) {
+        let mut history = SpaceHistory {
+            min_free_percent,
+            ..SpaceHistory::default()
+        };
+        loop {
+            let (disk, path) = (
+                Arc::clone(&dir.dir.context().disk),
+                dir.dir.data_dir().to_owned(),
+            );
+            if let Ok(Some((total, free))) =
+                trimaran_runtime::spawn_blocking(move || disk.usable_space(&path)).await
+            {
+                let mut space = history.record(Instant::now(), total, free);
+                // A lack of file descriptors also fails writes, but purging topics would not cure it.
+                if free < total / 100 && self.is_out_of_space(dir.id()) {
+                    space.level = SpaceLevel::Critical;
+                }
+                self.space.lock().insert(dir.id(), space);
+            }
+            let described = self.dirs.iter().map(|dir| LogDirectory {
+                id: dir.id(),
+                path: dir.absolute_path(),
+                space: self.space_of(dir).unwrap_or_default().level,
+            });
+            let directories = described.collect();
+            self.report_log_dirs(|report| report.directories = directories);
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn history() -> SpaceHistory {
+        SpaceHistory {
+            min_free_percent: 10,
+            ..SpaceHistory::default()
+        }
+    }
+
+    #[test]
+    fn level_recovers_only_well_above_its_threshold() {
+        use SpaceLevel::{Critical, Low, Sufficient};
+        let mut history = history();
+        for (free, level) in [
+            (100, Sufficient),
+            (99, Low),
+            (149, Low),
+            (36, Critical),
+            (74, Critical),
+            (75, Low),
+            (150, Sufficient),
+            (101, Sufficient),
+        ] {
+            assert_eq!(
+                history.record(Instant::now(), 1_000, free).level,
+                level,
+                "{free}"
+            );
+        }
+    }
+
+    #[test]
+    fn steady_filling_is_reported_before_the_threshold_but_a_burst_is_not() {
+        let (mut history, start) = (history(), Instant::now());
+        let spaces: Vec<_> = (0..=16)
+            .map(|minute| {
+                history.record(
+                    start + Duration::from_secs(minute * 60),
+                    1_000,
+                    560 - minute * 10,
+                )
+            })
+            .collect();
+        assert_eq!(spaces[0].time_left, None);
+        assert!(!spaces[5].needs_attention);
+        assert_eq!(spaces[16].time_left, Some(Duration::from_secs(40 * 60)));
+        assert!(spaces[16].needs_attention);
+    }
+}

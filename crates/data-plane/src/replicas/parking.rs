@@ -1,0 +1,302 @@
+//! Parks the logs of deleted topics, returns them when a topic is restored, and removes them when
+//! it is purged (ADR 0051).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use trimaran_commit_log::{DiscoveredLog, LogDirError, RetireReason, parked_name};
+use trimaran_metadata::{MetadataImage, PartitionState};
+use trimaran_types::{BrokerId, DirectoryId, TopicIdPartition, TopicPartition};
+
+use super::table::Replica;
+use super::{DataDir, Replicas};
+use crate::partition::{CloseMode, PartitionHandle};
+
+const CONCURRENT_CLOSES_MAX: usize = 16;
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A log's own name, and its partition.
+type NamedLog = (TopicPartition, TopicIdPartition);
+
+/// Returns the state of a partition that has a replica on `broker`, even if its topic is deleted.
+fn hosted_state(
+    image: &MetadataImage,
+    id: TopicIdPartition,
+    broker: BrokerId,
+) -> Option<&PartitionState> {
+    let state = image
+        .live_or_deleted_topic(id.topic_id)?
+        .partition(id.partition)?;
+    state.replicas.contains(&broker).then_some(state)
+}
+
+/// Returns the partition whose parked log has this name. An earlier release let topics have such
+/// names.
+pub(super) fn parked_id(image: &MetadataImage, name: &TopicPartition) -> Option<TopicIdPartition> {
+    let topic_id = name
+        .topic
+        .parked_id()
+        .filter(|_| image.topics.by_name(&name.topic).is_none())?;
+    Some(TopicIdPartition {
+        topic_id,
+        partition: name.partition,
+    })
+}
+
+impl Replicas {
+    /// Stops the replicas of deleted topics and parks their logs, which frees the names for new
+    /// topics.
+    pub(crate) async fn park(self: &Arc<Self>, partitions: &[TopicIdPartition]) {
+        let image = self.context.current_image();
+        let mut logs: BTreeMap<DirectoryId, Vec<NamedLog>> = BTreeMap::new();
+        let mut handles = Vec::new();
+        for &id in partitions {
+            let assigned = hosted_state(&image, id, self.context.broker_id)
+                .and_then(|state| self.assigned_directory(&image, id, state));
+            let (directory, name) = match self.table.state(id) {
+                Some(Replica::Open { handle, .. }) => {
+                    handles.push(handle.clone());
+                    (Some(handle.directory_id()), handle.topic().clone())
+                }
+                Some(Replica::Opening {
+                    failure,
+                    on_disk: Some((directory, _)),
+                }) => (Some(directory), failure.name),
+                // A corrupt log is set aside. Parking its name makes the restored replica count as
+                // lost instead of empty.
+                Some(Replica::Damaged { damage, .. }) => {
+                    self.delete(&[id]).await;
+                    (assigned, damage.name)
+                }
+                Some(Replica::Opening { failure, .. }) => {
+                    let holder = self
+                        .dirs
+                        .working()
+                        .find(|it| {
+                            it.dir.is_registered(&failure.name)
+                                || it.dir.is_registered(&parked_name(id))
+                        })
+                        .map(DataDir::id);
+                    if holder.is_none() {
+                        self.delete(&[id]).await;
+                    }
+                    (holder, failure.name)
+                }
+                None => continue,
+            };
+            self.table.remove(id);
+            if let Some(directory) = directory {
+                logs.entry(directory).or_default().push((name, id));
+            }
+        }
+        for handles in handles.chunks(CONCURRENT_CLOSES_MAX) {
+            join_all(handles.iter().map(|it| self.close_for_parking(it))).await;
+        }
+        for (directory, logs) in logs {
+            self.park_in(directory, logs).await;
+            self.purge_parked_in(directory);
+        }
+    }
+
+    /// Closes a replica that has left the table.
+    pub(super) async fn close_for_parking(&self, handle: &PartitionHandle) {
+        if let Err(cause) = handle.close(CloseMode::Clean).await {
+            tracing::warn!(partition = %handle.topic(), cause, "a log was not closed cleanly, and is verified when it opens again");
+        }
+        handle.reader().retire();
+        self.parked_high_watermarks
+            .lock()
+            .insert(handle.id(), handle.status().high_watermark);
+    }
+
+    /// Retries until the logs are parked, or deleted because their topics were purged, or the
+    /// directory has failed.
+    async fn park_in(self: &Arc<Self>, directory: DirectoryId, logs: Vec<NamedLog>) {
+        loop {
+            let (replicas, logs) = (Arc::clone(self), logs.clone());
+            let parked = trimaran_runtime::spawn_blocking(move || {
+                let Some(dir) = replicas.dirs.get(directory).filter(|it| !it.has_failed()) else {
+                    return Ok(());
+                };
+                let image = replicas.context.current_image();
+                let (kept, purged): (Vec<_>, Vec<_>) = logs
+                    .into_iter()
+                    .partition(|(_, id)| image.live_or_deleted_topic(id.topic_id).is_some());
+                let purged: Vec<_> = purged.into_iter().map(|(name, _)| name).collect();
+                replicas.delete_logs(dir, &purged)?;
+                dir.dir.park_logs(&kept)
+            });
+            let Ok(Err(error)) = parked.await else { return };
+            tracing::error!(%error, "cannot park the logs of a deleted topic; trying again");
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Durably deletes closed logs, whose files are then removed in the background. Blocks.
+    pub(super) fn delete_logs(
+        self: &Arc<Self>,
+        dir: &DataDir,
+        names: &[TopicPartition],
+    ) -> Result<(), LogDirError> {
+        if !names.is_empty() {
+            dir.dir.retire_logs(names, RetireReason::Delete)?;
+            self.remove_deleted_in(dir.id());
+        }
+        Ok(())
+    }
+
+    /// Deletes, in the background, the parked logs whose topics have been purged.
+    pub(crate) fn purge_parked(self: &Arc<Self>) {
+        for directory in self.dirs.ids() {
+            self.purge_parked_in(directory);
+        }
+    }
+
+    fn purge_parked_in(self: &Arc<Self>, directory: DirectoryId) {
+        let replicas = Arc::clone(self);
+        trimaran_runtime::spawn_blocking(move || {
+            let Some(dir) = replicas.dirs.get(directory).filter(|it| !it.has_failed()) else {
+                return;
+            };
+            // The image is read second, so it knows the topic of every listed log unless that was
+            // purged.
+            let (mut names, image) = (dir.dir.registered_logs(), replicas.context.current_image());
+            let is_purged =
+                |id: TopicIdPartition| image.live_or_deleted_topic(id.topic_id).is_none();
+            names.retain(|name| parked_id(&image, name).is_some_and(is_purged));
+            replicas
+                .parked_high_watermarks
+                .lock()
+                .retain(|id, _| !is_purged(*id));
+            if let Err(error) = replicas.delete_logs(dir, &names) {
+                tracing::warn!(%error, "cannot delete the logs of a purged topic; trying again with the next deletion or start");
+            }
+        });
+    }
+
+    /// Returns the directory in which to open a replica: the one that has its log, or else
+    /// `assigned`. If a move has left a parked log in two directories, the one outside `assigned`
+    /// is deleted. Blocks.
+    pub(super) fn locate<'a>(
+        self: &'a Arc<Self>,
+        id: TopicIdPartition,
+        name: &TopicPartition,
+        assigned: &'a DataDir,
+    ) -> Result<&'a DataDir, LogDirError> {
+        let mut chosen = assigned;
+        for other in self.dirs.working().filter(|it| it.id() != assigned.id()) {
+            if !other.dir.holds(id, name)? {
+                continue;
+            }
+            if chosen.dir.holds(id, name)? {
+                self.delete_logs(other, &[parked_name(id)])?;
+            } else {
+                chosen = other;
+            }
+        }
+        Ok(chosen)
+    }
+
+    /// At start-up, parks the logs of the topics that were deleted meanwhile, and those whose
+    /// renaming was interrupted. Deletes the parked logs that are obsolete. Blocks.
+    pub(super) fn reconcile_parked(&self, image: &MetadataImage) -> Result<(), LogDirError> {
+        let mut found = Vec::new();
+        for dir in self.dirs.working() {
+            match dir.dir.partitions() {
+                Ok(logs) => found.push((dir, logs)),
+                Err(error) => self.fail_directory(dir, error)?,
+            }
+        }
+        let in_use: BTreeMap<TopicIdPartition, DirectoryId> = found
+            .iter()
+            .flat_map(|(dir, logs)| {
+                logs.iter()
+                    .filter_map(|log| Some((own_id(image, log)?, dir.id())))
+            })
+            .collect();
+        for (dir, logs) in &found {
+            if let Err(error) = self.reconcile_parked_in(dir, logs, &in_use, image) {
+                self.fail_directory(dir, error)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn reconcile_parked_in(
+        &self,
+        dir: &DataDir,
+        logs: &[DiscoveredLog],
+        in_use: &BTreeMap<TopicIdPartition, DirectoryId>,
+        image: &MetadataImage,
+    ) -> Result<(), LogDirError> {
+        let local_id = self.context.broker_id;
+        let existing: BTreeSet<&TopicPartition> = logs.iter().map(|log| &log.partition).collect();
+        let parked: Vec<_> = existing
+            .iter()
+            .copied()
+            .filter(|name| parked_id(image, name).is_some())
+            .cloned()
+            .collect();
+        if !parked.is_empty() {
+            dir.dir.register_logs(&parked)?;
+        }
+        let (mut to_park, mut obsolete) = (Vec::new(), Vec::new());
+        for name in dir.dir.registered_logs() {
+            if let Some(id) = parked_id(image, &name) {
+                let recorded =
+                    hosted_state(image, id, local_id).and_then(|it| it.directory_of(local_id));
+                // The recorded directory keeps its log, because another one may have returned with an
+                // old copy. It also keeps an entry without a log, because the other one may fail.
+                let is_superseded =
+                    in_use
+                        .get(&id)
+                        .is_some_and(|holder| match *holder == dir.id() {
+                            true => existing.contains(&name),
+                            false => recorded != Some(dir.id()),
+                        });
+                obsolete.extend((recorded.is_none() || is_superseded).then_some(name));
+            } else if !existing.contains(&name) {
+                let lost = image
+                    .deleted_topics
+                    .named(&name.topic)
+                    .map(|it| it.topic.topic_id)
+                    .find(|it| dir.dir.was_created_for(*it, &name));
+                to_park.extend(lost.map(|topic_id| {
+                    (
+                        name.clone(),
+                        TopicIdPartition {
+                            topic_id,
+                            partition: name.partition,
+                        },
+                    )
+                }));
+            }
+        }
+        if !obsolete.is_empty() {
+            dir.dir.retire_logs(&obsolete, RetireReason::Delete)?;
+        }
+        to_park.extend(logs.iter().filter_map(|log| {
+            let id =
+                own_id(image, log).filter(|id| hosted_state(image, *id, local_id).is_some())?;
+            (image.topics.get(id.topic_id).is_none() || dir.dir.is_registered(&parked_name(id)))
+                .then(|| (log.partition.clone(), id))
+        }));
+        if to_park.is_empty() {
+            return Ok(());
+        }
+        dir.dir.park_logs(&to_park)
+    }
+}
+
+/// Returns the partition of a log that has the id and the name of a live or deleted topic.
+fn own_id(image: &MetadataImage, log: &DiscoveredLog) -> Option<TopicIdPartition> {
+    let topic = image
+        .live_or_deleted_topic(log.topic_id?)
+        .filter(|it| it.name == log.partition.topic)?;
+    Some(TopicIdPartition {
+        topic_id: topic.topic_id,
+        partition: log.partition.partition,
+    })
+}
