@@ -33,7 +33,7 @@ COPY programs /programs
 FROM ${PREBUILT:+prebuilt-}programs AS selected-programs
 
 # Adds root certificates, which verify an OAuth provider, and `nc`, which many Compose files use as a health check.
-# Removes what a container does not use: OpenSSL, the tools for file systems, character set converters, vector maths and caches.
+# Removes what a container does not use: OpenSSL, the tools for disks and hardware, character set converters, vector maths and caches.
 FROM ${BASE} AS system
 RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certificates.crt \
     && if ! command -v nc >/dev/null || [ ! -e "$certificates" ]; then \
@@ -45,7 +45,11 @@ RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certifi
     && install -D -m 644 /tmp/certificates "$certificates" \
     && rm -rf /tmp/certificates /usr/lib/*/gconv /usr/lib/*/libmvec.so.* /var/cache/apt/* /var/cache/debconf/* /var/lib/apt/lists/* \
         /var/lib/dpkg/*-old /var/lib/dpkg/info/*.symbols /var/log/*.log /var/log/apt/* \
-        /usr/share/bash-completion /usr/share/lintian /usr/share/zoneinfo/right
+        /usr/share/bash-completion /usr/share/lintian /usr/share/zoneinfo/right \
+    && for unused in addpart agetty 'blk*' chcpu chmem delpart 'fsck*' fstrim hwclock isosize ldattach localedef lsblk 'mkfs*' \
+        mkswap partx readprofile resizepart rtcwake sulogin swaplabel wdctl wipefs zic zramctl cdrom ftp rsh; do \
+        find /usr/bin /usr/sbin /usr/lib/apt/methods -name "$unused" -delete; \
+    done
 
 # Removed files would still take space in the base's layer, so the system is copied into a new one.
 FROM scratch
