@@ -238,3 +238,58 @@ groups:
         annotations:
           summary: "Transactions keep timing out, which delays read_committed consumers."
           runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-transactions-timing-out'
+
+  - name: trimaran-load
+    rules:
+      - alert: TrimaranProduceErrors
+        expr: |
+          sum by (cluster, error) (
+            rate(trimaran_broker_request_errors_total{request=~"Produce|/topics/.topic.(/partitions/.partition.)?"}[5m])
+          ) > 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Produce requests keep failing with {{ $labels.error }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-produce-errors'
+
+      - alert: TrimaranProduceSlow
+        expr: |
+          rate(trimaran_broker_produce_stage_seconds_sum[5m]) / rate(trimaran_broker_produce_stage_seconds_count[5m]) > 0.25
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Appends on {{ $labels.instance }} are slow in the stage {{ $labels.stage }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-produce-slow'
+
+      - alert: TrimaranIsrUnstable
+        expr: |
+          sum by (cluster) (increase(trimaran_broker_isr_shrinks_total[10m])) > 0
+          unless on (cluster) trimaran_uptime_seconds < 120
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replicas keep leaving their ISRs."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-isr-unstable'
+
+      - alert: TrimaranThreadsSaturated
+        expr: |
+          avg without (thread) (rate(trimaran_broker_network_thread_busy_seconds_total[5m])) > 0.8
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The network threads of {{ $labels.instance }} are saturated."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-threads-saturated'
+
+      - alert: TrimaranMemoryBudgetExhausted
+        expr: |
+          trimaran_broker_memory_used_bytes / trimaran_broker_memory_limit_bytes > 0.9
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is short of memory for {{ $labels.budget }}."
+          runbook_url: '{{ or $externalLabels.trimaran_docs "docs" }}/operations.md#alert-memory-budget-exhausted'

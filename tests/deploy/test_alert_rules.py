@@ -45,6 +45,11 @@ STALLED = 'trimaran_broker_queue_stalled_partitions{group="workers"}'
 LOADING = 'trimaran_broker_coordinators_loading{topic="__consumer_offsets"}'
 COMMITTED = "trimaran_broker_transactions_committed_total"
 TIMED_OUT = "trimaran_broker_transactions_timed_out_total"
+ERRORS = 'trimaran_broker_request_errors_total{protocol="kafka",request="Produce",error="MESSAGE_TOO_LARGE"}'
+SYNC_TIME = 'trimaran_broker_produce_stage_seconds_sum{stage="local_sync"}'
+SHRINKS = "trimaran_broker_isr_shrinks_total"
+BUSY = 'trimaran_broker_network_thread_busy_seconds_total{thread="0"}'
+MEMORY = 'trimaran_broker_memory_used_bytes{budget="requests"}'
 
 # The value of each metric in a healthy cluster: the first sample, and the increase per minute.
 NODE_METRICS = {"up": (1, 0), UPTIME: (DAY, 60), EXPIRY: (15 * DAY, 0)}
@@ -62,6 +67,9 @@ BROKER_METRICS = {
     'trimaran_broker_log_dir_capacity_bytes{dir="/data"}': (100, 0),
     "trimaran_broker_transactions_ending": (2, 0),
     COMMITTED: (0, 100),
+    **dict.fromkeys([ERRORS, SYNC_TIME, SHRINKS, BUSY, MEMORY], (0, 0)),
+    'trimaran_broker_produce_stage_seconds_count{stage="local_sync"}': (0, 100),
+    'trimaran_broker_memory_limit_bytes{budget="requests"}': (100, 0),
 }
 
 
@@ -202,6 +210,23 @@ FAULTS = [
     Fault(
         "TransactionsTimingOut", "warning", 30, BROKER, TIMED_OUT, 1,
         "Transactions keep timing out, which delays read_committed consumers.", step=1,
+    ),
+    Fault(
+        "ProduceErrors", "warning", 15, BROKER, ERRORS, 600,
+        "Produce requests keep failing with MESSAGE_TOO_LARGE.", {"error": "MESSAGE_TOO_LARGE"}, step=600,
+    ),
+    Fault(
+        "ProduceSlow", "warning", 15, BROKER, SYNC_TIME, 200,
+        "Appends on a-broker-1 are slow in the stage local_sync.", {**TARGET, "stage": "local_sync"}, step=200,
+    ),
+    Fault("IsrUnstable", "warning", 30, BROKER, SHRINKS, 1, "Replicas keep leaving their ISRs.", step=1),
+    Fault(
+        "ThreadsSaturated", "warning", 15, BROKER, BUSY, 300,
+        "The network threads of a-broker-1 are saturated.", TARGET, step=55,
+    ),
+    Fault(
+        "MemoryBudgetExhausted", "warning", 15, BROKER, MEMORY, 95,
+        "a-broker-1 is short of memory for requests.", {**TARGET, "budget": "requests"},
     ),
 ]  # fmt: skip
 

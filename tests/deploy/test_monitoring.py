@@ -18,6 +18,7 @@ from typing import Any
 
 import pytest
 import yaml
+from confluent_kafka.admin import AdminClient
 from launcher import DevCluster
 
 from support.monitoring import ALERTS, DASHBOARD, GUIDE, alert_rules
@@ -50,7 +51,7 @@ class MonitoredCluster(DevCluster):
         assert response.status == 200, body
         return json.loads(body)["data"]
 
-    def call_broker(self, method: str, path: str, body: dict[str, Any]) -> Any:
+    def call_broker(self, method: str, path: str, body: dict[str, Any], status: int = 200) -> Any:
         """Sends a request as the administrator, and returns the parsed response."""
         credentials = base64.b64encode(f"admin:{self.admin_password}".encode()).decode()
         headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
@@ -60,7 +61,7 @@ class MonitoredCluster(DevCluster):
             connection.request(method, path, json.dumps(body), headers)
             response = connection.getresponse()
             text = response.read().decode()
-        assert response.status == 200, text
+        assert response.status == status, text
         return json.loads(text)
 
     def values(self, query: str) -> list[float]:
@@ -104,6 +105,22 @@ def create_queue(cluster: MonitoredCluster) -> None:
     cluster.call_broker("POST", f"{QUEUE}/reject", {"receipts": [second["receipt"]]})
 
 
+def send_kafka_requests(cluster: MonitoredCluster) -> None:
+    """Sends Metadata requests as the administrator."""
+    settings = {
+        "bootstrap.servers": cluster.bootstrap_servers,
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": str(cluster.data / "certs/ca.pem"),
+        "sasl.mechanism": "PLAIN",
+        "sasl.username": "admin",
+        "sasl.password": cluster.admin_password,
+    }
+    with cluster.host.entered():
+        client = AdminClient(settings)
+    increase = "sum(increase(trimaran_broker_kafka_requests_total[10m])) > 0"
+    wait_until("the requests are scraped", lambda: client.list_topics(timeout=60) and cluster.values(increase))
+
+
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredCluster]:
     directory = tmp_path_factory.mktemp("monitoring")
@@ -123,6 +140,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MonitoredClust
         cluster.trimaran("produce orders", stdin="".join(f"{number}\n" for number in range(100)))
         cluster.trimaran("consume orders --group billing --count 40")
         create_queue(cluster)
+        send_kafka_requests(cluster)
+        cluster.call_broker("GET", "/topics/missing", {}, status=404)
         yield cluster
 
 
@@ -203,7 +222,7 @@ def test_killed_nodes_activate_their_alerts(cluster: MonitoredCluster) -> None:
     assert cluster.values("max(trimaran_controller_partitions_leaderless)") == [1]
     assert cluster.values("max(trimaran_controller_partitions_under_min_isr)") == [1]
 
-    # The leader survives, because it still considers itself active when it has lost its majority.
+    # The leader survives, so that the alert depends on its noticing that it has lost its majority.
     (leader,) = cluster.api("query", {"query": "trimaran_controller_active == 1"})["result"]
     first, second = [
         name for name, address in cluster.addresses("controller").items() if address != leader["metric"]["instance"]

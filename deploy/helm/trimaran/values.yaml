@@ -75,7 +75,9 @@ controllers:
 # Quote numbers of more than 15 digits, because Helm rounds them.
 config:
   broker: {}
-  controller: {}
+  controller:
+    # This applies only to a new cluster. Afterwards, use `trimaran config set self.healing.mode=...`.
+    initial.self.healing.mode: auto
 
 # For a cluster without encryption and logins, set both tls.enabled and auth.enabled to false.
 tls:
