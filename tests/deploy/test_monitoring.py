@@ -107,7 +107,7 @@ def create_queue(cluster: MonitoredCluster) -> None:
 
 def send_kafka_requests(cluster: MonitoredCluster) -> None:
     """Sends Metadata requests as the administrator."""
-    settings = {
+    settings: dict[str, Any] = {
         "bootstrap.servers": cluster.bootstrap_servers,
         "security.protocol": "SASL_SSL",
         "ssl.ca.location": str(cluster.data / "certs/ca.pem"),
