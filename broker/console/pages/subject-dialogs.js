@@ -1,7 +1,7 @@
 /** The dialogs that check, register and delete schemas, and set compatibility levels. */
 
 import { useState } from "preact/hooks";
-import { ApiError, asError, path, request } from "../core/api.js";
+import { asError, path, request } from "../core/api.js";
 import { sentence, words } from "../core/format.js";
 import { html } from "../core/html.js";
 import { href, navigate, setQuery } from "../core/router.js";
@@ -84,12 +84,7 @@ export function LevelDialog({ subject, level }) {
       await request("PUT", url, { compatibility: values.level });
       return `Set the compatibility level to ${words(values.level)}.`;
     }
-    try {
-      await request("DELETE", url);
-    } catch (error) {
-      // The subject has no level of its own.
-      if (!(error instanceof ApiError && error.status === 404)) throw error;
-    }
+    await request("PUT", url, { compatibility: null });
     return `${subject} follows the default level.`;
   };
   const options = Object.keys(LEVELS).map((name) => [name, words(name)]);

@@ -39,7 +39,7 @@ export function SubjectsPage() {
   const deleted = usePoll(query().has("deleted") ? "/subjects?deletedOnly=true" : null, 10_000);
   // This response contains the texts, so it is requested rarely. It covers the first 1,000 readable subjects.
   /** @type {import("../core/types.js").Resource<SubjectVersion[]>} */
-  const schemas = usePoll("/schemas?latestOnly=true", 60_000);
+  const schemas = usePoll("/schemas?latestOnly=true&subjectPrefix=:*:", 60_000);
   /** @type {import("../core/types.js").Resource<{compatibilityLevel: string}>} */
   const config = usePoll("/config", 10_000);
   const level = config.data?.compatibilityLevel;

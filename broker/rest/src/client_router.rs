@@ -337,9 +337,12 @@ fn view_routes() -> DocumentedRoutes {
 /// Makes every route of `router` reachable with a trailing slash, because some clients end every
 /// path with one.
 ///
-/// A request that matches no route is routed a second time with its trailing slashes removed.
+/// A request that matches no route is routed a second time with its trailing slashes removed, and
+/// with a registry's `/contexts/NAME` prefix resolved.
 fn allow_trailing_slash(router: Router) -> Router {
-    let fallback = router.clone().map_request(without_slash);
+    let fallback = router
+        .clone()
+        .map_request(|request| schemas::resolve_context_path(without_slash(request)));
     router.fallback_service(fallback)
 }
 

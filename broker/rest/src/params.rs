@@ -105,7 +105,7 @@ impl<S: Send + Sync> FromRequestParts<S> for PathParams {
                 "instance" => &mut path.instance,
                 "consumer" => &mut path.consumer,
                 "user" => &mut path.user,
-                "subject" => &mut path.subject,
+                "subject" | "context" => &mut path.subject,
                 "version" => &mut path.version,
                 "id" => &mut path.id,
                 "guid" => &mut path.guid,

@@ -475,12 +475,18 @@ fn url(base: &str, path: &str) -> String {
     let Ok(mut url) = Url::parse(base) else {
         return format!("{base}/{path}");
     };
-    if let Ok(mut segments) = url.path_segments_mut() {
-        let input_segments = path.split('/').filter(|segment| !segment.is_empty());
-        let input_segments =
-            input_segments.map(|segment| segment.replace("%2F", "/").replace("%25", "%"));
-        segments.pop_if_empty().extend(input_segments);
+    let mut escaped = url.path().trim_end_matches('/').to_owned();
+    for segment in path.split('/').filter(|it| !matches!(*it, "" | "." | "..")) {
+        escaped.push('/');
+        // URLs allow characters such as `;` and `+` in a path, but Java's servers interpret them.
+        for byte in segment.replace("%2F", "/").replace("%25", "%").bytes() {
+            match byte.is_ascii_alphanumeric() || b"-._~:".contains(&byte) {
+                true => escaped.push(byte.into()),
+                false => escaped += &format!("%{byte:02X}"),
+            }
+        }
     }
+    url.set_path(&escaped);
     url.into()
 }
 

@@ -6,6 +6,7 @@ use serde_json::value::RawValue;
 use trimaran_api::rest::schemas::SchemaData;
 use trimaran_schemas::wire::{self, KEY_HEADER, VALUE_HEADER};
 use trimaran_schemas::{DataError, Schema, SchemaType};
+use trimaran_types::TopicName;
 use trimaran_types::schemas::SchemaGuid;
 
 use crate::connection::Connection;
@@ -22,8 +23,11 @@ const CACHED_SCHEMAS_MAX: usize = 1_000;
 #[derive(Debug)]
 pub(super) struct RecordDecoder {
     connection: Connection,
-    /// `None` marks a schema that the registry does not have.
-    schemas: HashMap<SchemaKey, Option<Schema>>,
+    topic: TopicName,
+    /// Whether Avro's logical types are shown as text.
+    is_readable: bool,
+    /// The schemas of keys and of values. `None` marks a schema that the registry does not have.
+    schemas: HashMap<(&'static str, SchemaKey), Option<Schema>>,
     /// The parts that are printed, and so decoded.
     parts: &'static [Part],
     /// The parts for which undecodable data has been reported.
@@ -52,8 +56,15 @@ struct Framed<'a> {
 }
 
 impl RecordDecoder {
-    pub(super) fn new(connection: &Connection, decodes_keys: bool) -> Self {
+    pub(super) fn new(
+        connection: &Connection,
+        topic: &TopicName,
+        decodes_keys: bool,
+        is_readable: bool,
+    ) -> Self {
         Self {
+            topic: topic.clone(),
+            is_readable,
             connection: connection.starting_at(0),
             schemas: HashMap::new(),
             parts: match decodes_keys {
@@ -79,8 +90,9 @@ impl RecordDecoder {
             let Some(framed) = data.as_deref().and_then(|it| Framed::split(it, header)) else {
                 continue;
             };
-            let json = match self.schema(framed.schema).await? {
-                Some(schema) => framed.to_json(schema),
+            let is_readable = self.is_readable;
+            let json = match self.schema((name, framed.schema)).await? {
+                Some(schema) => framed.to_json(schema, is_readable),
                 None => Err(DataError::new("its schema is not registered")),
             };
             match json {
@@ -103,9 +115,10 @@ impl RecordDecoder {
         Ok(())
     }
 
-    async fn schema(&mut self, key: SchemaKey) -> Result<Option<&Schema>> {
+    async fn schema(&mut self, key: (&'static str, SchemaKey)) -> Result<Option<&Schema>> {
         if !self.schemas.contains_key(&key) {
-            let schema = Box::pin(fetch(Registry::new(&self.connection), key)).await?;
+            let subject = format!("{}-{}", self.topic, key.0);
+            let schema = Box::pin(fetch(Registry::new(&self.connection), key.1, subject)).await?;
             if self.schemas.len() >= CACHED_SCHEMAS_MAX {
                 self.schemas.clear();
             }
@@ -115,16 +128,20 @@ impl RecordDecoder {
     }
 }
 
-async fn fetch(registry: Registry<'_>, key: SchemaKey) -> Result<Option<Schema>> {
+/// The subject selects the context of an id.
+async fn fetch(registry: Registry<'_>, key: SchemaKey, subject: String) -> Result<Option<Schema>> {
     let path = match key {
         SchemaKey::Id(id) => format!("schemas/ids/{id}"),
         SchemaKey::Guid(guid) => format!("schemas/guids/{guid}"),
     };
-    let Some(data) = optional(registry.get::<SchemaData>(&path, &[]).await)? else {
+    let query = [
+        ("subject", subject),
+        ("referenceFormat", "qualified".to_owned()),
+    ];
+    let Some(data) = optional(registry.get::<SchemaData>(&path, &query).await)? else {
         return Ok(None);
     };
-    let schema = registry.parse(data.schema_type, &data.schema, &data.references);
-    schema.await.map(Some)
+    registry.parse(&data).await.map(Some)
 }
 
 /// Returns the GUID or the id in a schema header, and the rest of the header.
@@ -156,14 +173,19 @@ impl<'a> Framed<'a> {
     }
 
     /// Returns the payload as one line of JSON.
-    fn to_json(&self, schema: &Schema) -> Result<Vec<u8>, DataError> {
+    fn to_json(&self, schema: &Schema, is_readable: bool) -> Result<Vec<u8>, DataError> {
         let (indexes, payload) = match (schema.schema_type(), self.header_rest) {
             (SchemaType::Protobuf, None) => wire::split_message_indexes(self.data)?,
             (SchemaType::Protobuf, Some(rest)) => (wire::split_message_indexes(rest)?.0, self.data),
             (SchemaType::Avro | SchemaType::Json, _) => (Vec::new(), self.data),
         };
         let mut json = Vec::new();
-        schema.decode(&indexes, payload, &mut json)?;
+        let decode = if is_readable {
+            Schema::decode_readable
+        } else {
+            Schema::decode
+        };
+        decode(schema, &indexes, payload, &mut json)?;
         if schema.schema_type() != SchemaType::Json {
             return Ok(json);
         }

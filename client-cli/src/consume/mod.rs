@@ -89,6 +89,9 @@ pub(crate) struct ConsumeArguments {
     /// key or value names. Other data is written unchanged. --filter then matches the decoded data.
     #[arg(long)]
     pub(crate) decode: bool,
+    /// Show Avro's decimals, dates and times as the bytes and numbers that they are stored as.
+    #[arg(long, requires = "decode")]
+    pub(crate) avro_json: bool,
     /// The isolation level for transactional records.
     #[arg(long, value_enum, default_value_t = IsolationLevel::ReadUncommitted)]
     pub(crate) isolation: IsolationLevel,
@@ -156,7 +159,9 @@ impl ConsumeArguments {
                 key: self.key_format,
                 value: self.value_format,
             },
-            decoder: self.decode.then(|| RecordDecoder::new(connection, is_json)),
+            decoder: self
+                .decode
+                .then(|| RecordDecoder::new(connection, &self.topic, is_json, !self.avro_json)),
             has_reported_mismatch: false,
             remaining: self.count.unwrap_or(u64::MAX),
         };

@@ -134,6 +134,7 @@ impl Search<'_> {
                 max_scan_ms: Some(SCAN_MS),
                 isolation_level: self.arguments.isolation.into(),
                 decode: self.arguments.decode,
+                readable: self.arguments.decode && !self.arguments.avro_json,
                 ..SearchRequest::default()
             };
             let response = self.send(&request, is_progress).await?;

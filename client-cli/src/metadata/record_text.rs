@@ -72,6 +72,15 @@ pub(super) fn describe_record(record: &MetadataRecord, state: &ReplayState) -> S
         MetadataRecord::SchemaCompatibility(set) => {
             registry_setting(set.subject.as_ref(), "compatibility", set.level)
         }
+        MetadataRecord::SchemaOptions(set) => registry_setting(
+            set.subject.as_ref(),
+            "options",
+            serde_json::to_string(&set.options).ok(),
+        ),
+        MetadataRecord::ReservedSchemaIds(it) => format!(
+            "schema ids up to {} reserved in context '{}'",
+            it.highest, it.context
+        ),
         MetadataRecord::SchemaMode(set) => registry_setting(set.subject.as_ref(), "mode", set.mode),
     };
     text.chars()
@@ -115,7 +124,10 @@ fn log_directories(described: &LogDirectories) -> String {
 }
 
 fn schema(created: &Schema) -> String {
-    let (id, definition) = (created.id, &created.definition);
+    let (id, definition) = (
+        created.context.qualify(&created.id.to_string()),
+        &created.definition,
+    );
     let (schema_type, bytes) = (definition.schema_type, definition.text.len());
     format!("schema {id} created, {schema_type}, {bytes} bytes")
 }

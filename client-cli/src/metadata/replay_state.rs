@@ -107,6 +107,8 @@ impl ReplayState {
             | MetadataRecord::Schema(_)
             | MetadataRecord::SchemaCompatibility(_)
             | MetadataRecord::SchemaMode(_)
+            | MetadataRecord::SchemaOptions(_)
+            | MetadataRecord::ReservedSchemaIds(_)
             | MetadataRecord::SubjectVersion(_) => {}
         }
     }

@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::value::RawValue;
 use trimaran_api::rest::schemas::SchemaData;
 use trimaran_rest_body::v2::decode_key;
-use trimaran_schemas::{Schema, SchemaType, wire};
+use trimaran_schemas::{Schema, SchemaType, UtcOffset, wire};
 use trimaran_types::TopicName;
 
 use super::input::{RecordCallback, StopReason};
@@ -20,7 +20,7 @@ use crate::schema::{Registry, SubjectVersion, VersionSelector, optional};
 pub(super) struct SchemaOptions {
     /// Encode values with the latest schema of the subject TOPIC-value, and keys with that of
     /// TOPIC-key if this subject exists. Strings, such as the fields of a table, are converted to
-    /// the numbers and booleans that the schema requires.
+    /// the numbers, booleans, decimals, dates and times that the schema requires.
     #[arg(long)]
     encode: bool,
     /// Encode values with the latest schema of this subject, or with that of SUBJECT:VERSION.
@@ -35,6 +35,12 @@ pub(super) struct SchemaOptions {
     /// The top-level Protobuf message of keys. Default: the first one in the schema.
     #[arg(long, value_name = "NAME")]
     key_message: Option<String>,
+    /// The time zone of Avro timestamps that have none: UTC, or an offset such as +01:00.
+    #[arg(long, value_name = "OFFSET", allow_hyphen_values = true)]
+    utc_offset: Option<UtcOffset>,
+    /// Read Avro's JSON encoding, in which unions are wrapped and a decimal is a string of bytes.
+    #[arg(long, conflicts_with = "utc_offset")]
+    avro_json: bool,
 }
 
 /// Encodes the keys, the values, both or neither.
@@ -50,6 +56,8 @@ struct PartEncoder {
     id: i32,
     schema: Schema,
     message_indexes: Vec<u32>,
+    utc_offset: Option<UtcOffset>,
+    is_avro_json: bool,
     /// The subject and the version, for messages.
     label: String,
 }
@@ -83,8 +91,8 @@ impl SchemaOptions {
             None => None,
         };
         Ok(RecordEncoder {
-            key: PartEncoder::load(registry, key, self.key_message.as_deref()).await?,
-            value: PartEncoder::load(registry, value, self.value_message.as_deref()).await?,
+            key: PartEncoder::load(self, registry, key, self.key_message.as_deref()).await?,
+            value: PartEncoder::load(self, registry, value, self.value_message.as_deref()).await?,
         })
     }
 }
@@ -96,6 +104,7 @@ async fn fetch(registry: Registry<'_>, selected: &SubjectVersion) -> Result<Sche
 
 impl PartEncoder {
     async fn load(
+        options: &SchemaOptions,
         registry: Registry<'_>,
         data: Option<SchemaData>,
         message: Option<&str>,
@@ -109,12 +118,13 @@ impl PartEncoder {
         let Some(data) = data else {
             return Ok(None);
         };
-        let schema = registry.parse(data.schema_type, &data.schema, &data.references);
-        let schema = schema.await?;
+        let schema = registry.parse(&data).await?;
         let index = message.map(|name| message_index(&schema, name));
         let (subject, version) = (data.subject.unwrap_or_default(), data.version);
         Ok(Some(Self {
             id: data.id,
+            utc_offset: options.utc_offset,
+            is_avro_json: options.avro_json && data.schema_type == SchemaType::Avro,
             schema,
             message_indexes: vec![index.transpose()?.unwrap_or(0)],
             label: format!("{subject}:{}", version.unwrap_or_default()),
@@ -124,7 +134,13 @@ impl PartEncoder {
     fn encode_json(&self, json: &str) -> Result<Vec<u8>, String> {
         let (indexes, mut bytes) = (&self.message_indexes, Vec::new());
         wire::write_prefix(self.id, self.schema.schema_type(), indexes, &mut bytes);
-        match self.schema.encode_plain(indexes, json, &mut bytes) {
+        let result = match self.is_avro_json {
+            true => self.schema.encode(indexes, json, &mut bytes),
+            false => self
+                .schema
+                .encode_plain(indexes, json, self.utc_offset, &mut bytes),
+        };
+        match result {
             Ok(()) => Ok(bytes),
             Err(error) => Err(format!("does not match schema {}: {error}", self.label)),
         }

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 use trimaran_api::rest::schemas::SchemaData;
-use trimaran_types::schemas::SubjectName;
+use trimaran_schemas::Equivalence;
+use trimaran_types::schemas::{ContextName, SchemaType, SubjectName};
 
 use super::file::FileOptions;
 use super::line_diff::{Change, DiffLine, compare, format_hunks};
@@ -81,16 +82,33 @@ impl DiffArguments {
         let body = self.options.read(path)?;
         let schema_type = body.schema_type.unwrap_or_default();
         let mut references = body.references.unwrap_or_default();
+        let (context, _) = ContextName::split(old.subject.as_deref().unwrap_or_default());
         for reference in &mut references {
             let selector = referenced_version(reference);
-            let data: SchemaData = registry.version(&reference.subject, selector, true).await?;
+            let data: SchemaData = registry
+                .version(&context.qualify(&reference.subject), selector, true)
+                .await?;
             reference.version = data.version.unwrap_or(reference.version);
         }
         if references.is_empty() && schema_type == old.schema_type {
             references.clone_from(&old.references);
         }
-        let schema = registry.parse(schema_type, &body.schema, &references);
-        let schema = schema.await?.canonical_text().to_owned();
+        let data = SchemaData {
+            schema_type,
+            schema: body.schema,
+            references: references.clone(),
+            ..old.clone()
+        };
+        let schema = registry.parse(&data).await?;
+        // A Protobuf schema may have been stored in another notation.
+        let is_same = schema_type == SchemaType::Protobuf
+            && schema.equivalence(&registry.parse(old).await?) != Equivalence::Different;
+        let schema = if is_same {
+            &old.schema
+        } else {
+            schema.canonical_text()
+        }
+        .to_owned();
         Ok(SchemaData {
             version: None,
             schema_type,

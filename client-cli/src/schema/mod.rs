@@ -49,9 +49,11 @@ pub(crate) enum SchemaCommand {
     },
     /// Show or change the compatibility level of a subject or of the registry.
     Compatibility(settings::LevelArguments),
+    /// Show or change the configuration of a subject, a context or the registry.
+    Config(settings::ConfigArguments),
     /// Show or change the mode of a subject or of the registry.
     Mode(settings::ModeArguments),
-    /// Copy another schema registry, keeping its ids, versions and compatibility levels.
+    /// Copy another schema registry, keeping its ids, versions, contexts and configuration.
     Import(import::ImportArguments),
 }
 
@@ -65,6 +67,7 @@ impl SchemaCommand {
             Self::Check(arguments) => arguments.run(registry, printer).await,
             Self::Diff(arguments) => Box::pin(arguments.run(registry, printer)).await,
             Self::Compatibility(arguments) => arguments.run(registry, printer).await,
+            Self::Config(arguments) => arguments.run(registry, printer).await,
             Self::Mode(arguments) => arguments.run(registry, printer).await,
             Self::Import(arguments) => Box::pin(arguments.run(registry, printer)).await,
             Self::Delete {

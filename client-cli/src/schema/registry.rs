@@ -6,10 +6,10 @@ use std::time::Duration;
 use reqwest::Method;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use trimaran_api::rest::schemas::{ReferenceData, SchemaData, error_codes};
+use trimaran_api::rest::schemas::{SchemaData, error_codes};
 use trimaran_schemas::limits::DEPENDENCIES_MAX;
 use trimaran_schemas::{Dependency, Schema};
-use trimaran_types::schemas::SchemaType;
+use trimaran_types::schemas::ContextName;
 
 use super::selector::{VersionSelector, referenced_version};
 use crate::connection::{Connection, escape_segment};
@@ -56,6 +56,22 @@ impl<'a> Registry<'a> {
         response.map_err(|error| with_hint(Failure::from_read_error(&error)))
     }
 
+    /// Sends a `GET` that not every registry supports or permits. Returns `None` if it is rejected.
+    pub(super) async fn get_if_supported<T: DeserializeOwned>(
+        self,
+        path: &str,
+        query: &[(&str, String)],
+    ) -> Result<Option<T>> {
+        let path = self.path(path);
+        let response = Box::pin(self.connection.read(&path, query, Duration::ZERO, None)).await;
+        match response.map_err(|error| Failure::from_read_error(&error)) {
+            Err(failure) if matches!(failure.error_code(), Some(400..=499 | 40000..=49999)) => {
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
     /// Sends a request that is safe to repeat.
     pub(super) async fn send<B: Serialize + Sync, T: DeserializeOwned>(
         self,
@@ -98,6 +114,8 @@ impl<'a> Registry<'a> {
         let mut versions = Vec::new();
         loop {
             let mut query = query.to_vec();
+            // An earlier prefix takes precedence.
+            query.push(("subjectPrefix", ":*:".to_owned()));
             query.push(("offset", versions.len().to_string()));
             let page: Vec<SchemaData> = self.get("schemas", &query).await?;
             if page.is_empty() {
@@ -129,14 +147,9 @@ impl<'a> Registry<'a> {
     }
 
     /// Parses a schema, after fetching the schemas that it references directly or indirectly.
-    pub(crate) async fn parse(
-        self,
-        schema_type: SchemaType,
-        text: &str,
-        references: &[ReferenceData],
-    ) -> Result<Schema> {
-        let mut texts = Vec::new();
-        self.add_dependencies(references, &mut HashSet::new(), &mut texts)
+    pub(crate) async fn parse(self, data: &SchemaData) -> Result<Schema> {
+        let (schema_type, text, mut texts) = (data.schema_type, &data.schema, Vec::new());
+        self.add_dependencies(data, &mut HashSet::new(), &mut texts)
             .await?;
         let dependencies = texts.iter().map(|(name, text)| Dependency { name, text });
         let dependencies: Vec<Dependency<'_>> = dependencies.collect();
@@ -149,11 +162,12 @@ impl<'a> Registry<'a> {
     /// defines it. Each level of the recursion adds a name, so `DEPENDENCIES_MAX` bounds its depth.
     async fn add_dependencies(
         self,
-        references: &[ReferenceData],
+        user: &SchemaData,
         names: &mut HashSet<String>,
         texts: &mut Vec<(String, String)>,
     ) -> Result {
-        for reference in references {
+        let (context, _) = ContextName::split(user.subject.as_deref().unwrap_or_default());
+        for reference in &user.references {
             if !names.insert(reference.name.clone()) {
                 continue;
             }
@@ -163,8 +177,10 @@ impl<'a> Registry<'a> {
                 )));
             }
             let selector = referenced_version(reference);
-            let data: SchemaData = self.version(&reference.subject, selector, true).await?;
-            Box::pin(self.add_dependencies(&data.references, names, texts)).await?;
+            let data: SchemaData = self
+                .version(&context.qualify(&reference.subject), selector, true)
+                .await?;
+            Box::pin(self.add_dependencies(&data, names, texts)).await?;
             texts.push((reference.name.clone(), data.schema));
         }
         Ok(())

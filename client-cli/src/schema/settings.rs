@@ -1,21 +1,22 @@
-//! `trimaran schema compatibility` and `trimaran schema mode`.
+//! `trimaran schema compatibility`, `config` and `mode`.
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use reqwest::Method;
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use trimaran_types::schemas::{CompatibilityLevel, RegistryMode, SubjectName};
 
 use super::registry::{flag, subject_segment};
 use super::{Registry, optional};
 use crate::failure::Result;
-use crate::output::Printer;
+use crate::output::{Printer, printable};
 
 /// Arguments of `trimaran schema compatibility`.
 #[derive(Debug, Args)]
 pub(crate) struct LevelArguments {
-    /// The subject. Default: the registry, whose level applies to subjects without their own.
+    /// The subject, or :.CONTEXT:. Default: the registry, whose level applies to subjects without their own.
+    #[arg(value_parser = SubjectName::new_scope)]
     subject: Option<SubjectName>,
     /// Set the level.
     #[arg(
@@ -33,7 +34,8 @@ pub(crate) struct LevelArguments {
 /// Arguments of `trimaran schema mode`.
 #[derive(Debug, Args)]
 pub(crate) struct ModeArguments {
-    /// The subject. Default: the registry, whose mode applies to subjects without their own.
+    /// The subject, or :.CONTEXT:. Default: the registry, whose mode applies to subjects without their own.
+    #[arg(value_parser = SubjectName::new_scope)]
     subject: Option<SubjectName>,
     /// Set the mode.
     #[arg(
@@ -49,6 +51,29 @@ pub(crate) struct ModeArguments {
     /// Enter the mode IMPORT although there are live versions.
     #[arg(long, requires = "set")]
     force: bool,
+}
+
+/// Arguments of `trimaran schema config`.
+#[derive(Debug, Args)]
+pub(crate) struct ConfigArguments {
+    /// The subject, or :.CONTEXT:. Default: the registry.
+    #[arg(value_parser = SubjectName::new_scope)]
+    subject: Option<SubjectName>,
+    /// Set a field, such as normalize=true or alias=SUBJECT. Metadata and rules are JSON. Can be repeated.
+    #[arg(long, value_name = "FIELD=VALUE", value_parser = parse_field)]
+    set: Vec<(String, Value)>,
+    /// Remove a field. Can be repeated.
+    #[arg(long, value_name = "FIELD")]
+    unset: Vec<String>,
+}
+
+fn parse_field(text: &str) -> Result<(String, Value), String> {
+    let (name, value) = text.split_once('=').ok_or("expected FIELD=VALUE")?;
+    let value = match value.trim_start().starts_with('{') {
+        true => serde_json::from_str(value).map_err(|error| error.to_string())?,
+        false => value.into(),
+    };
+    Ok((name.to_owned(), value))
 }
 
 /// A setting that the registry has, and that a subject can override.
@@ -76,7 +101,7 @@ impl Setting {
         response_field: "mode",
     };
 
-    fn path(self, subject: Option<&str>) -> Result<String> {
+    pub(super) fn path(self, subject: Option<&str>) -> Result<String> {
         let segment = subject.map(subject_segment).transpose()?;
         Ok(format!("{}/{}", self.route, segment.unwrap_or_default()))
     }
@@ -111,9 +136,13 @@ impl Setting {
         force: bool,
     ) -> Result {
         let path = self.path(subject)?;
-        let Some(value) = value else {
-            return registry.remove_setting(&path).await;
-        };
+        if value.is_none() {
+            // A DELETE would remove the other options too, but earlier releases reject a null.
+            let current: Option<Map<String, Value>> = registry.get(&path, &[]).await.ok();
+            if self.route == Self::MODE.route || current.is_some_and(|it| it.len() == 1) {
+                return registry.remove_setting(&path).await;
+            }
+        }
         let (query, body) = ([flag("force", force)], json!({ self.request_field: value }));
         let request = registry.send::<_, IgnoredAny>(Method::PUT, &path, &query, Some(&body));
         request.await.map(drop)
@@ -164,5 +193,35 @@ impl ModeArguments {
             change.await?;
         }
         Setting::MODE.print(registry, subject, printer).await
+    }
+}
+
+impl ConfigArguments {
+    pub(super) async fn run(self, registry: Registry<'_>, printer: &mut Printer) -> Result {
+        let path = Setting::LEVEL.path(self.subject.as_ref().map(SubjectName::as_str))?;
+        let removed = self.unset.into_iter().map(|it| {
+            (
+                it.replace("compatibilityLevel", "compatibility"),
+                Value::Null,
+            )
+        });
+        let body: Map<String, Value> = removed.chain(self.set).collect();
+        if !body.is_empty() {
+            registry
+                .send::<_, IgnoredAny>(Method::PUT, &path, &[], Some(&body))
+                .await?;
+        }
+        let config: Map<String, Value> = registry
+            .get(&path, &[flag("defaultToGlobal", true)])
+            .await?;
+        printer.result(&config, |config| {
+            let lines = config.iter().map(|(name, value)| {
+                let value = value
+                    .as_str()
+                    .map_or_else(|| value.to_string(), str::to_owned);
+                printable(&format!("{name:20} {value}"))
+            });
+            lines.collect::<Vec<_>>().join("\n")
+        })
     }
 }

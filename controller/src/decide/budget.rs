@@ -5,12 +5,15 @@
 
 use trimaran_metadata::record::{
     AccessControlEntry, DeleteSubjectVersions, PartitionChange, RegisterBroker,
-    RemoveAccessControlEntry, SchemaCompatibility, SchemaMode, SubjectVersion,
+    RemoveAccessControlEntry, ReservedSchemaIds, RetiredSchemaId, SchemaCompatibility, SchemaMode,
+    SubjectVersion,
 };
 use trimaran_metadata::{ListenerEndpoint, MetadataRecord};
 use trimaran_security::quota::{EntityName, QuotaEntity};
 use trimaran_types::heartbeat::LogDirectory;
-use trimaran_types::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_ENTRY_RECORDS_MAX};
+use trimaran_types::limits::{
+    METADATA_ENTRY_BYTES_MAX, METADATA_ENTRY_RECORDS_MAX, SUBJECT_NAME_BYTES_MAX,
+};
 use trimaran_types::schemas::SchemaDefinition;
 
 /// An upper bound on the envelope, field names, numbers and fixed-length strings of any record.
@@ -125,7 +128,18 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         }
         MetadataRecord::RemoveUserScramCredential(record) => (0, 0, record.name.len()),
         MetadataRecord::ClientQuota(record) => (0, 0, entity_name_bytes(&record.entity)),
-        MetadataRecord::Schema(record) => (0, 0, definition_bytes_max(&record.definition)),
+        MetadataRecord::Schema(record) => (
+            0,
+            0,
+            definition_bytes_max(&record.definition) + record.context.qualify("").len(),
+        ),
+        MetadataRecord::RetiredSchemaId(RetiredSchemaId { context, .. })
+        | MetadataRecord::ReservedSchemaIds(ReservedSchemaIds { context, .. }) => {
+            (0, 0, context.qualify("").len())
+        }
+        MetadataRecord::SchemaOptions(record) => {
+            (0, 0, record.options.text_bytes() + SUBJECT_NAME_BYTES_MAX)
+        }
         MetadataRecord::SubjectVersion(SubjectVersion { subject, .. })
         | MetadataRecord::DeleteSubjectVersions(DeleteSubjectVersions { subject, .. }) => {
             (0, 0, subject.as_str().len())
@@ -142,7 +156,6 @@ pub(crate) fn encoded_bytes_max(record: &MetadataRecord) -> usize {
         | MetadataRecord::SoftDeleteTopic(_)
         | MetadataRecord::RestoreTopic(_)
         | MetadataRecord::DeferredMarker(_)
-        | MetadataRecord::RetiredSchemaId(_)
         | MetadataRecord::RemoveTopic(_)
         | MetadataRecord::ProducerIds(_)
         | MetadataRecord::NoOp(_) => (0, 0, 0),

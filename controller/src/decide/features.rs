@@ -156,6 +156,12 @@ fn downgrade_records(
     if to < MetadataVersion::V1 {
         return Err(update_failed(format!("there is no metadata.version {to}")));
     }
+    if to < MetadataVersion::V9 && view.schemas.uses_contexts_or_options() {
+        return Err(update_failed(format!(
+            "metadata.version {to} cannot store the schema registry's contexts, or configuration other \
+             than compatibility levels; delete them permanently before the downgrade"
+        )));
+    }
     if to < MetadataVersion::V8 {
         check_no_protection(view, to)?;
     }

@@ -1,8 +1,10 @@
 //! [`build_recovery_snapshot`]: builds the snapshot from which a recovered quorum restarts. Pure.
 
 use trimaran_metadata::record::{ProducerIds, RetiredSchemaId};
-use trimaran_metadata::{ImagePosition, MetadataImage, MetadataRecord, MetadataVersion, Snapshot};
-use trimaran_types::schemas::{SchemaGuid, SchemaId};
+use trimaran_metadata::{
+    ImagePosition, MetadataImage, MetadataRecord, MetadataVersion, NO_FINGERPRINT, Snapshot,
+};
+use trimaran_types::schemas::SchemaId;
 use trimaran_types::{BrokerEpoch, BrokerId, Timestamp};
 
 /// The amount added to offsets, epochs and ids: more than the lost part of the log can
@@ -46,14 +48,17 @@ pub(crate) fn build_recovery_snapshot(image: &MetadataImage, index: u64, term: u
         next_producer_id: ids.next_producer_id.saturating_add(RECOVERY_GAP.into()),
     };
     snapshot.records.push(skipped.into());
-    if image.metadata_version() >= MetadataVersion::V5
-        && let Some(next) = image.schemas.next_id()
-    {
-        let retired = RetiredSchemaId {
-            id: SchemaId(next.0.saturating_add(gap)),
-            fingerprint: SchemaGuid([0; 16]),
-        };
-        snapshot.records.push(retired.into());
+    for context in image.schemas.contexts_with_ids() {
+        if image.metadata_version() >= MetadataVersion::V5
+            && let Some(next) = image.schemas.next_id(&context)
+        {
+            let retired = RetiredSchemaId {
+                context,
+                id: SchemaId(next.0.saturating_add(gap)),
+                fingerprint: NO_FINGERPRINT,
+            };
+            snapshot.records.push(retired.into());
+        }
     }
     snapshot
 }

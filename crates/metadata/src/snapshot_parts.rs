@@ -54,7 +54,7 @@ impl Snapshot {
         for _ in 0..count {
             let mut records = require_supported_records(vec![input.value::<DecodedRecord>()?])?;
             if let [MetadataRecord::Schema(schema)] = &mut records[..]
-                && let Some(stored) = known.schemas.schema(schema.id)
+                && let Some(stored) = known.schemas.schema(&schema.context, schema.id)
                 && stored.definition == schema.definition
             {
                 schema.definition = stored.definition.clone();

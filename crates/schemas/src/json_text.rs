@@ -27,12 +27,7 @@ pub(crate) type Member<'a> = (Cow<'a, str>, OrderedJson<'a>);
 impl<'a> OrderedJson<'a> {
     /// Parses the text of a schema. A repeated key has its first position and its last value.
     pub(crate) fn parse_schema(text: &'a str, depth_max: usize) -> Result<Self, SchemaError> {
-        if exceeds_depth(text.as_bytes(), depth_max) {
-            return Err(SchemaError::TooLarge(format!(
-                "the schema is nested more than {depth_max} levels deep; define nested \
-                 types separately and refer to them by name"
-            )));
-        }
+        check_schema_depth(text, depth_max)?;
         let mut value = Self::parse_data(text, depth_max)
             .map_err(|error| SchemaError::Invalid(error.message))?;
         value.visit_objects(merge_repeated_keys);
@@ -108,6 +103,16 @@ impl<'a> OrderedJson<'a> {
             _ => {}
         }
     }
+}
+
+pub(crate) fn check_schema_depth(text: &str, depth_max: usize) -> Result<(), SchemaError> {
+    if exceeds_depth(text.as_bytes(), depth_max) {
+        return Err(SchemaError::TooLarge(format!(
+            "the schema is nested more than {depth_max} levels deep; define nested \
+             types separately and refer to them by name"
+        )));
+    }
+    Ok(())
 }
 
 fn merge_repeated_keys(members: &mut Vec<Member<'_>>) {

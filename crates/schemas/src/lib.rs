@@ -6,6 +6,7 @@
 //! bounded by the [`limits`].
 
 mod avro;
+pub mod contract;
 mod errors;
 mod json;
 mod json_text;
@@ -13,8 +14,9 @@ pub mod limits;
 mod protobuf;
 pub mod wire;
 
+pub use avro::UtcOffset;
 pub use errors::{DataError, Incompatibility, SchemaError};
-pub use trimaran_types::schemas::SchemaType;
+pub use trimaran_types::schemas::{CompatibilityPolicy, SchemaType};
 
 use avro::AvroSchema;
 use json::JsonSchema;
@@ -32,6 +34,39 @@ pub struct Dependency<'a> {
     pub text: &'a str,
 }
 
+/// Where the text of a schema comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// It has an id, so records may depend on how an earlier release interpreted it.
+    Stored,
+    /// A client has sent it without an id.
+    Submitted,
+}
+
+/// How closely a schema corresponds to a stored one, in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Equivalence {
+    /// The declarations differ.
+    Different,
+    /// The declarations are equal, but the indexes of nested Protobuf messages differ.
+    OtherIndexes,
+    /// Those indexes differ only because an earlier release stored the text without its map entries.
+    EarlierIndexes,
+    /// Only the notation differs.
+    Same,
+}
+
+/// A notation that the query parameter `format` selects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TextFormat {
+    /// Avro with its referenced types inlined.
+    Resolved,
+    /// Protobuf as a base64 `FileDescriptorProto`.
+    Serialized,
+    /// Protobuf without extensions and custom options.
+    IgnoreExtensions,
+}
+
 /// A parsed schema of any type.
 ///
 /// The parameter `message_indexes` is the path to a Protobuf message; `[0]` and an empty path
@@ -47,8 +82,18 @@ enum Format {
 }
 
 impl Schema {
-    /// Parses a schema. A leading byte-order mark is ignored.
+    /// Parses a schema that a registry has stored.
     pub fn parse(
+        schema_type: SchemaType,
+        text: &str,
+        dependencies: &[Dependency<'_>],
+    ) -> Result<Self, SchemaError> {
+        Self::parse_from(Origin::Stored, schema_type, text, dependencies)
+    }
+
+    /// Parses a schema. A leading byte-order mark is ignored.
+    pub fn parse_from(
+        origin: Origin,
         schema_type: SchemaType,
         text: &str,
         dependencies: &[Dependency<'_>],
@@ -59,7 +104,7 @@ impl Schema {
         let schema = Self(match schema_type {
             SchemaType::Avro => Format::Avro(Box::new(AvroSchema::parse(text, dependencies)?)),
             SchemaType::Protobuf => {
-                Format::Protobuf(Box::new(ProtobufSchema::parse(text, dependencies)?))
+                Format::Protobuf(Box::new(ProtobufSchema::parse(text, dependencies, origin)?))
             }
             SchemaType::Json => Format::Json(Box::new(JsonSchema::parse(text, dependencies)?)),
         });
@@ -96,20 +141,71 @@ impl Schema {
         }
     }
 
-    /// Returns the normalised text of an Avro schema with its referenced types inlined, for
-    /// comparisons. Returns `None` for other schema types, and if the result is nested too deeply.
-    pub fn inlined_text(&self) -> Option<String> {
-        match &self.0 {
-            Format::Avro(schema) => schema.inlined_text(),
-            Format::Protobuf(_) | Format::Json(_) => None,
+    /// Compares this schema with a stored one. Avro's referenced types are compared as if they were
+    /// inlined, and the references of the other formats are not compared.
+    pub fn equivalence(&self, stored: &Self) -> Equivalence {
+        let is_same = match (&self.0, &stored.0) {
+            (Format::Protobuf(own), Format::Protobuf(stored)) => return own.equivalence(stored),
+            (Format::Avro(own), Format::Avro(stored)) => own
+                .inlined_text()
+                .is_some_and(|it| Some(it) == stored.inlined_text()),
+            (Format::Json(own), Format::Json(stored)) => {
+                own.canonical_text() == stored.canonical_text()
+            }
+            _ => false,
+        };
+        if is_same {
+            Equivalence::Same
+        } else {
+            Equivalence::Different
         }
     }
 
-    /// Returns a Protobuf schema as a base64 `FileDescriptorProto`, for `format=serialized`.
-    pub fn serialized_text(&self) -> Option<String> {
+    /// Compares only the message indexes with those of a stored schema that has the same types.
+    pub fn index_equivalence(&self, stored: &Self) -> Equivalence {
+        match (&self.0, &stored.0) {
+            (Format::Protobuf(own), Format::Protobuf(stored)) => own.index_equivalence(stored),
+            _ => Equivalence::Same,
+        }
+    }
+
+    /// Checks that each default of an Avro field has the field's type.
+    pub fn check_defaults(&self) -> Result<(), SchemaError> {
         match &self.0 {
-            Format::Protobuf(schema) => Some(schema.serialized_text()),
-            Format::Avro(_) | Format::Json(_) => None,
+            Format::Avro(schema) => schema.check_defaults(),
+            Format::Protobuf(_) | Format::Json(_) => Ok(()),
+        }
+    }
+
+    /// Returns the names of the fields of the outermost record, messages or object.
+    pub fn top_level_fields(&self) -> Vec<String> {
+        match &self.0 {
+            Format::Avro(schema) => schema.top_level_fields(),
+            Format::Protobuf(schema) => schema.top_level_fields(),
+            Format::Json(schema) => schema.top_level_fields(),
+        }
+    }
+
+    /// Returns the estimated memory of the compiled types, without the texts that they contain.
+    pub fn compiled_bytes(&self) -> usize {
+        match &self.0 {
+            Format::Avro(schema) => schema.compiled_bytes(),
+            Format::Protobuf(schema) => schema.compiled_bytes(),
+            Format::Json(schema) => schema.compiled_bytes(),
+        }
+    }
+
+    /// Returns the text in a notation, or `None` if that belongs to another schema type.
+    pub fn formatted_text(&self, format: TextFormat) -> Result<Option<String>, SchemaError> {
+        match (&self.0, format) {
+            (Format::Avro(schema), TextFormat::Resolved) => schema.resolved_text().map(Some),
+            (Format::Protobuf(schema), TextFormat::Serialized) => {
+                schema.serialized_text().map(Some)
+            }
+            (Format::Protobuf(schema), TextFormat::IgnoreExtensions) => {
+                Ok(Some(schema.text_without_extensions()))
+            }
+            _ => Ok(None),
         }
     }
 
@@ -126,12 +222,23 @@ impl Schema {
     /// Returns the reasons why this schema cannot read data written with `writer`. The list is
     /// empty if it can.
     pub fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
+        self.incompatibilities_under(CompatibilityPolicy::Strict, writer)
+    }
+
+    /// Returns the incompatibilities that a policy reports. The policy affects only JSON Schema.
+    pub fn incompatibilities_under(
+        &self,
+        policy: CompatibilityPolicy,
+        writer: &Self,
+    ) -> Vec<Incompatibility> {
         match (&self.0, &writer.0) {
             (Format::Avro(reader), Format::Avro(writer)) => reader.incompatibilities(writer),
             (Format::Protobuf(reader), Format::Protobuf(writer)) => {
                 reader.incompatibilities(writer)
             }
-            (Format::Json(reader), Format::Json(writer)) => reader.incompatibilities(writer),
+            (Format::Json(reader), Format::Json(writer)) => {
+                reader.incompatibilities(writer, policy)
+            }
             _ => vec![Incompatibility {
                 path: String::new(),
                 rule: "SCHEMA_TYPE_CHANGED",
@@ -156,15 +263,17 @@ impl Schema {
     }
 
     /// Works like [`encode`](Self::encode), but also accepts unwrapped union values, and strings
-    /// in place of numbers and booleans, as CSV input supplies them.
+    /// in place of numbers and booleans, as CSV input supplies them. Avro's logical types have their
+    /// readable form, and `utc_offset` applies to timestamps without a time zone.
     pub fn encode_plain(
         &self,
         message_indexes: &[u32],
         json: &str,
+        utc_offset: Option<UtcOffset>,
         out: &mut Vec<u8>,
     ) -> Result<(), DataError> {
         append_or_restore(out, |out| match &self.0 {
-            Format::Avro(schema) => schema.encode_plain(json, out),
+            Format::Avro(schema) => schema.encode_plain(json, utc_offset, out),
             Format::Protobuf(schema) => schema.encode_plain(message_indexes, json, out),
             Format::Json(schema) => schema.encode_plain(json, out),
         })
@@ -183,6 +292,21 @@ impl Schema {
             Format::Protobuf(schema) => schema.decode(message_indexes, payload, out),
             Format::Json(schema) => schema.decode(payload, out),
         })
+    }
+
+    /// Works like [`decode`](Self::decode), but shows Avro's decimals, dates, times and UUIDs as text.
+    pub fn decode_readable(
+        &self,
+        message_indexes: &[u32],
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        match &self.0 {
+            Format::Avro(schema) => {
+                append_or_restore(out, |out| schema.decode_readable(payload, out))
+            }
+            Format::Protobuf(_) | Format::Json(_) => self.decode(message_indexes, payload, out),
+        }
     }
 
     /// Checks that a payload without a prefix matches the schema.
@@ -270,5 +394,25 @@ mod tests {
         schema.encode(&[], "[1,true]", &mut out).unwrap_err();
         schema.decode(&[], &[4, 2], &mut out).unwrap_err();
         assert_eq!(out, [7]);
+    }
+
+    #[test]
+    fn json_schema_nests_sixty_nullable_objects() {
+        let schema = |innermost: &str| {
+            let open =
+                r#"{"oneOf":[{"type":"null"},{"type":"object","properties":{"a":"#.repeat(60);
+            Schema::parse(
+                SchemaType::Json,
+                &format!(r#"{open}{{"type":"{innermost}"}}{}"#, "}}]}".repeat(60)),
+                &[],
+            )
+        };
+        let (old, new) = (schema("integer").unwrap(), schema("number").unwrap());
+        assert_eq!(new.incompatibilities(&old), []);
+        assert!(!old.incompatibilities(&new).is_empty());
+        let payload = r#"{"a":"#.repeat(60) + "1.5" + &"}".repeat(60);
+        assert_eq!(new.validate(&[], payload.as_bytes()), Ok(()));
+        assert!(old.validate(&[], payload.as_bytes()).is_err());
+        assert!(schema("unknown").is_err());
     }
 }

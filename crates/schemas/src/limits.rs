@@ -3,8 +3,11 @@
 /// Maximum size of a schema's text, in bytes.
 pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
 
-/// Maximum nesting depth of the text of a Protobuf schema or a JSON Schema.
-pub const SCHEMA_DEPTH_MAX: usize = 64;
+/// Maximum nesting depth of Protobuf messages, and of an option's value.
+pub const PROTOBUF_DEPTH_MAX: usize = 64;
+
+/// Maximum nesting depth of a JSON Schema's text, in which a nullable object takes four levels.
+pub const JSON_SCHEMA_DEPTH_MAX: usize = 256;
 
 /// Maximum nesting depth of an Avro schema's text, in which a nullable record takes four levels.
 /// `apache-avro` parses at most 127.

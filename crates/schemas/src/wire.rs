@@ -3,7 +3,7 @@
 //! The payload follows the byte 0 and a big-endian schema id. Alternatively, a record header holds
 //! the byte 1 and the schema's GUID. For Protobuf, the message indexes follow the id or the GUID.
 
-use crate::limits::SCHEMA_DEPTH_MAX;
+use crate::limits::PROTOBUF_DEPTH_MAX;
 use crate::{DataError, SchemaType};
 
 /// The record header that identifies the schema of the key.
@@ -50,9 +50,9 @@ pub fn split_message_indexes(mut bytes: &[u8]) -> Result<(Vec<u32>, &[u8]), Data
     };
     let indexes = match next()? {
         0 => vec![0],
-        count if count as usize > SCHEMA_DEPTH_MAX => {
+        count if count as usize > PROTOBUF_DEPTH_MAX => {
             return Err(DataError::new(format!(
-                "the data has {count} Protobuf message indexes, but the limit is {SCHEMA_DEPTH_MAX}"
+                "the data has {count} Protobuf message indexes, but the limit is {PROTOBUF_DEPTH_MAX}"
             )));
         }
         count => (0..count).map(|_| next()).collect::<Result<_, _>>()?,

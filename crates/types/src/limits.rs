@@ -67,3 +67,6 @@ pub const SUBJECT_NAME_BYTES_MAX: usize = 1_024;
 
 /// The maximum size of the schema registry in bytes. Every node holds the whole registry in memory.
 pub const SCHEMA_REGISTRY_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// The highest schema id that can be imported. It leaves ids for the schemas that are registered later.
+pub const IMPORTED_SCHEMA_ID_MAX: i32 = 2_000_000_000;

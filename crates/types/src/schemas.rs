@@ -110,6 +110,15 @@ named_enums! {
         FullTransitive = "FULL_TRANSITIVE",
     }
 
+    /// How strictly the objects of JSON Schemas are compared.
+    CompatibilityPolicy, "compatibility policy" {
+        /// Data may have every property that its schema allows.
+        #[default]
+        Strict = "STRICT",
+        /// Data has only the properties that its schema declares.
+        Lenient = "LENIENT",
+    }
+
     /// The changes that a subject, or the whole registry, accepts.
     RegistryMode, "mode" {
         /// Schemas can be registered, and the registry assigns their ids.
@@ -211,7 +220,55 @@ impl From<SchemaGuid> for String {
     }
 }
 
-/// The name of a subject: 1 to [`SUBJECT_NAME_BYTES_MAX`] bytes without control characters.
+/// A name space with its own subjects, ids and settings. Its text form is `.` or `.NAME`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ContextName(Option<Arc<str>>);
+
+impl ContextName {
+    /// The context of the subjects that have no qualifier.
+    pub const DEFAULT: Self = Self(None);
+
+    /// Splits `:.CONTEXT:NAME`. Any other text is a name in the default context.
+    pub fn split(text: &str) -> (Self, &str) {
+        let Some(rest) = text.strip_prefix(":.") else {
+            return (Self::DEFAULT, text);
+        };
+        let (context, name) = rest.split_once(':').unwrap_or((rest, ""));
+        (Self((!context.is_empty()).then(|| context.into())), name)
+    }
+
+    /// Returns whether this is the default context.
+    pub const fn is_default(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Returns the name of a subject as seen from this context. One in another context is unchanged.
+    pub fn qualify(&self, subject: &str) -> String {
+        let (own, name) = Self::split(subject);
+        match own.0.as_ref().or(self.0.as_ref()) {
+            Some(context) => format!(":.{context}:{name}"),
+            None => name.to_owned(),
+        }
+    }
+
+    /// Returns the owner of the context's settings, which is `None` for the default context.
+    pub fn scope(&self) -> Option<SubjectName> {
+        (!self.is_default()).then(|| SubjectName(self.qualify("").into()))
+    }
+}
+
+impl fmt::Display for ContextName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, ".{}", self.0.as_deref().unwrap_or_default())
+    }
+}
+
+/// The owner of the settings that apply to every context without its own.
+pub const GLOBAL_SCOPE: &str = ":.__GLOBAL:";
+
+/// The name of a subject: 1 to [`SUBJECT_NAME_BYTES_MAX`] bytes without control characters. It starts
+/// with `:.CONTEXT:` outside the default context. That qualifier alone owns the context's settings.
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(inline))]
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -221,22 +278,61 @@ impl SubjectName {
     /// Validates `name`, and removes the qualifier of the default context (`:.:`) from it.
     ///
     /// # Errors
-    /// Fails if the name is empty, too long or reserved, contains a control character, or names
-    /// another context.
+    /// Fails if the name is empty, too long or reserved, or contains a control character.
     pub fn new(name: &str) -> Result<Self, InvalidSchemaValue> {
-        let name = name.strip_prefix(":.:").unwrap_or(name);
+        let subject = Self::new_scope(name)?;
+        if subject.is_context() {
+            return Err(InvalidSchemaValue::new(
+                "subject",
+                name,
+                "a name after the context",
+            ));
+        }
+        Ok(subject)
+    }
+
+    /// Works like [`new`](Self::new), but also accepts the qualifier of a context.
+    ///
+    /// # Errors
+    /// Fails as [`new`](Self::new) does.
+    pub fn new_scope(text: &str) -> Result<Self, InvalidSchemaValue> {
+        let (name, local) = (
+            ContextName::DEFAULT.qualify(text),
+            ContextName::split(text).1,
+        );
         let expected = if !(1..=SUBJECT_NAME_BYTES_MAX).contains(&name.len()) {
             format!("1 to {SUBJECT_NAME_BYTES_MAX} bytes")
         } else if name.chars().any(char::is_control) {
             "a name without control characters".to_owned()
-        } else if name.starts_with(":.") || name.starts_with(":*:") {
-            "a name without a context, because only the default context is supported".to_owned()
-        } else if matches!(name, "*" | "__GLOBAL" | "__EMPTY") {
+        } else if local.starts_with(":.") || local.starts_with(":*:") {
+            "a name in one context".to_owned()
+        } else if matches!(local, "*" | "__GLOBAL" | "__EMPTY")
+            || name.starts_with(GLOBAL_SCOPE) && !local.is_empty()
+        {
             "a name that is not reserved".to_owned()
         } else {
-            return Ok(Self(Arc::from(name)));
+            return Ok(Self(name.into()));
         };
-        Err(InvalidSchemaValue::new("subject", name, expected))
+        Err(InvalidSchemaValue::new("subject", text, expected))
+    }
+
+    /// Returns the subject's context.
+    pub fn context(&self) -> ContextName {
+        ContextName::split(&self.0).0
+    }
+
+    /// Returns whether this is only the qualifier of a context.
+    pub fn is_context(&self) -> bool {
+        ContextName::split(&self.0).1.is_empty()
+    }
+
+    /// Returns the subject that this name denotes in a reference or an alias within `context`.
+    #[must_use]
+    pub fn within(&self, context: &ContextName) -> Self {
+        match context.is_default() {
+            true => self.clone(),
+            false => Self(context.qualify(&self.0).into()),
+        }
     }
 
     /// Returns the name as a string slice.
@@ -269,7 +365,7 @@ impl TryFrom<String> for SubjectName {
     type Error = InvalidSchemaValue;
 
     fn try_from(name: String) -> Result<Self, Self::Error> {
-        Self::new(&name)
+        Self::new_scope(&name)
     }
 }
 
@@ -301,10 +397,10 @@ pub struct SchemaDefinition {
     pub text: Arc<str>,
     /// The direct references, in the order in which they were registered.
     pub references: Vec<SchemaReference>,
-    /// Confluent's `metadata` as compact JSON. The registry reads only its `properties`, for lookups.
+    /// Confluent's `metadata` as compact JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Arc<str>>,
-    /// Confluent's `ruleSet` as compact JSON. The registry stores it without interpreting it.
+    /// Confluent's `ruleSet` as compact JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_set: Option<Arc<str>>,
 }
@@ -317,6 +413,77 @@ impl SchemaDefinition {
         let references = references.map(|it| it.name.len() + it.subject.as_str().len());
         let others: usize = optional.map(|text| text.len()).chain(references).sum();
         self.text.len() + others
+    }
+}
+
+/// The configuration of a subject or a context, other than its compatibility level. Metadata and
+/// rules are compact JSON.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RegistryOptions {
+    /// The subject that this name stands for. It is not inherited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alias: Option<SubjectName>,
+    /// Whether schemas are normalised although a request does not ask for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub normalize: Option<bool>,
+    /// Whether the property `confluent:reserved` is enforced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub validate_fields: Option<bool>,
+    /// Whether the defaults of new Avro schemas are checked, which they are by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub validate_new_schemas: Option<bool>,
+    /// How strictly JSON Schemas are compared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compatibility_policy: Option<CompatibilityPolicy>,
+    /// A property of the metadata. Only versions with the same value must be compatible.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compatibility_group: Option<Arc<str>>,
+    /// The metadata to which a new version adds its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_metadata: Option<Arc<str>>,
+    /// The metadata that is added to a new version's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub override_metadata: Option<Arc<str>>,
+    /// The rules to which a new version adds its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_rule_set: Option<Arc<str>>,
+    /// The rules that are added to a new version's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub override_rule_set: Option<Arc<str>>,
+}
+
+impl RegistryOptions {
+    /// Returns whether no option is set.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn contract_parts(&self) -> impl Iterator<Item = &Arc<str>> {
+        [
+            &self.default_metadata,
+            &self.override_metadata,
+            &self.default_rule_set,
+            &self.override_rule_set,
+        ]
+        .into_iter()
+        .flatten()
+    }
+
+    /// Returns whether new versions receive metadata or rules from these options.
+    pub fn has_contract(&self) -> bool {
+        self.contract_parts().next().is_some()
+    }
+
+    /// Returns the total length of the texts.
+    pub fn text_bytes(&self) -> usize {
+        let texts = self
+            .contract_parts()
+            .chain(&self.compatibility_group)
+            .map(|it| it.len());
+        texts
+            .chain(self.alias.iter().map(|it| it.as_str().len()))
+            .sum()
     }
 }
 

@@ -10,7 +10,7 @@ use libfuzzer_sys::fuzz_target;
 use serde_json::value::RawValue;
 use trimaran_fuzz::memory::with_peak_memory;
 use trimaran_schemas::limits::DECODED_BYTES_MAX;
-use trimaran_schemas::{Schema, SchemaError, SchemaType, wire};
+use trimaran_schemas::{Schema, SchemaError, SchemaType, TextFormat, wire};
 
 const SCHEMA_TYPES: [SchemaType; 3] = [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json];
 /// A growing output buffer holds its old and its new allocation, which is twice as large.
@@ -66,6 +66,8 @@ fn check_texts(schema: &Schema) {
     let reparse = |text: &str| Schema::parse(schema.schema_type(), text, &[]);
     let stored = reparse(schema.canonical_text()).expect("the canonical text is valid");
     assert_eq!(stored.canonical_text(), schema.canonical_text());
+    let _ = schema.check_defaults();
+    let _ = schema.formatted_text(TextFormat::Serialized);
     let normalized = schema.normalized_text();
     match reparse(&normalized) {
         Ok(again) => assert_eq!(again.normalized_text(), normalized),
@@ -82,6 +84,7 @@ fn check_payload(schema: &Schema, indexes: &[u32], payload: &[u8]) {
     let mut json = Vec::new();
     let decoded = with_peak_memory(payload.len(), FIXED_BYTES, || {
         let _ = schema.validate(indexes, payload);
+        let _ = schema.decode_readable(indexes, payload, &mut Vec::new());
         schema.decode(indexes, payload, &mut json)
     });
     if decoded.is_ok() {
@@ -91,9 +94,13 @@ fn check_payload(schema: &Schema, indexes: &[u32], payload: &[u8]) {
         let Ok(input) = str::from_utf8(input) else {
             continue;
         };
-        for encode in [Schema::encode, Schema::encode_plain] {
+        for is_plain in [false, true] {
             let mut encoded = Vec::new();
-            if encode(schema, indexes, input, &mut encoded).is_ok() {
+            let result = match is_plain {
+                true => schema.encode_plain(indexes, input, None, &mut encoded),
+                false => schema.encode(indexes, input, &mut encoded),
+            };
+            if result.is_ok() {
                 assert_eq!(schema.validate(indexes, &encoded), Ok(()));
             }
         }

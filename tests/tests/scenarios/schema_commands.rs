@@ -332,7 +332,7 @@ async fn complete_a_killed_import(
 
     let summary = target.json(import).await?;
     let expected = json!({
-        "imported": 3, "existing": 1, "soft_deleted": 3, "levels": 2, "rejected": [],
+        "imported": 3, "existing": 1, "soft_deleted": 3, "levels": 2, "options": 0, "rejected": [],
         "mode": "READWRITE",
     });
     ensure!(summary == expected, "{summary}");
@@ -350,7 +350,7 @@ async fn complete_a_killed_import(
     target.succeed("schema mode --set readonly").await?;
     let summary = target.json(import).await?;
     let expected = json!({
-        "imported": 0, "existing": 4, "soft_deleted": 0, "levels": 0, "rejected": [],
+        "imported": 0, "existing": 4, "soft_deleted": 0, "levels": 0, "options": 0, "rejected": [],
         "mode": "READONLY",
     });
     ensure!(summary == expected, "{summary}");
@@ -416,4 +416,89 @@ async fn request_to_the_source(cluster: &Cluster, options: &[&str]) -> Result<St
         "{stderr}"
     );
     Ok(head)
+}
+
+#[test]
+fn import_copies_contexts_and_options_and_never_frees_an_id() {
+    let spec = ClusterSpec::new(1, 1);
+    scenario(&spec, async |cluster| {
+        let other = Cluster::start(&spec).await?;
+        let (source, target) = (Shell(&other), Shell(cluster));
+        let import = format!(
+            "schema import {}",
+            other.url(&other.broker_addresses()[0], "")
+        );
+        source.register("a;b+c", "a.avsc", "\"int\"").await?;
+        source.register(":.test:s", "a.avsc", "\"long\"").await?;
+        source.register("locked", "a.avsc", "\"float\"").await?;
+        source.register("removed", "a.avsc", "\"double\"").await?;
+        for line in [
+            "schema delete removed",
+            "schema delete removed --permanent",
+            "schema config short --set alias=a;b+c",
+            "schema config :.test: --set normalize=true",
+        ] {
+            source.succeed(line).await?;
+        }
+        target.succeed("schema mode locked --set readonly").await?;
+        target
+            .succeed("features downgrade --metadata-version 8")
+            .await?;
+        target.expect(&import, 1, "NOT COPIED :.test:s:1").await?;
+        target.expect("schema mode", 0, "IMPORT").await?;
+        target.succeed("features upgrade").await?;
+        target.expect(&import, 1, "NOT COPIED locked:1").await?;
+        target.register("new", "a.avsc", "\"bytes\"").await?;
+        ensure!(target.json("schema show new").await?["id"] == 4);
+        target.succeed("schema mode locked --unset").await?;
+        target.succeed(&import).await?;
+        for line in [
+            "schema show short",
+            "schema show locked",
+            "schema show :.test:s",
+            "schema config :.test:s",
+        ] {
+            ensure!(
+                source.json(line).await? == target.json(line).await?,
+                "{line}"
+            );
+        }
+        target
+            .expect("features downgrade --metadata-version 8", 1, "contexts")
+            .await
+    });
+}
+
+#[test]
+fn logical_types_round_trip_with_the_schema_of_the_topics_context() {
+    scenario(&ClusterSpec::new(1, 1), async |cluster| {
+        let shell = Shell(cluster);
+        let price = r#"{"name":"price","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}}"#;
+        let sold = r#"{"name":"sold","type":{"type":"long","logicalType":"timestamp-millis"}}"#;
+        // Both schemas have the id 1.
+        shell.register("other", "a.avsc", "\"int\"").await?;
+        shell
+            .register(":.shop:sales-value", "a.avsc", &order(&[price, sold]))
+            .await?;
+        shell.succeed("topic create sales --partitions 1").await?;
+        shell.write("sales.csv", "price;sold\r\n12,34;01.01.1970 01:01\r\n")?;
+        let produce = "produce sales sales.csv --encode";
+        shell
+            .expect(produce, 1, "sold: \"01.01.1970 01:01\" has no time zone")
+            .await?;
+        shell
+            .succeed(&format!("{produce} --utc-offset +01:00"))
+            .await?;
+        let readable = [json!({ "price": "12.34", "sold": "1970-01-01T00:01:00.000Z" })];
+        shell
+            .expect_values(
+                "consume sales --decode --filter value.price=12.34",
+                &readable,
+            )
+            .await?;
+        let stored = [json!({ "price": "\u{4}\u{d2}", "sold": 60_000 })];
+        shell
+            .expect_values("consume sales --decode --avro-json", &stored)
+            .await
+    });
 }

@@ -413,3 +413,153 @@ fn latest_version_with_metadata_has_all_requested_properties() {
         Ok(())
     });
 }
+
+fn with(mut body: Value, field: &str, value: Value) -> Value {
+    body[field] = value;
+    body
+}
+
+#[test]
+fn contracts_are_inherited_merged_and_validated() {
+    run(async |registry| {
+        let rules = |name: &str| json!({ "domainRules": [{ "name": name, "type": "CEL" }] });
+        let major = |number: i32| json!({ "properties": { "major": number } });
+        let contract = with(
+            with(order("int"), "metadata", major(1)),
+            "ruleSet",
+            rules("own"),
+        );
+        let first = registry.register("a", &contract, 1, 1).await?;
+        ensure!(registry.register("a", &order("int"), 1, 1).await? == first);
+        ensure!(registry.succeed("POST /subjects/a", &order("int")).await? == first);
+        let config = json!({ "compatibilityGroup": "major", "overrideRuleSet": rules("forced") });
+        registry.succeed("PUT /config/a", &config).await?;
+        let second = registry.register("a", &order("long"), 2, 2).await?;
+        let names = [0, 1].map(|it| &second["ruleSet"]["domainRules"][it]["name"]);
+        ensure!(
+            names == ["own", "forced"] && second["metadata"]["properties"]["major"] == "1",
+            "{second}"
+        );
+        let post = "POST /subjects/a/versions";
+        registry.reject(post, &order("string"), 409).await?;
+        let third = registry
+            .register("a", &with(order("string"), "metadata", major(2)), 3, 3)
+            .await?;
+        let fourth = registry
+            .register("a", &json!({ "metadata": {}, "version": 4 }), 4, 4)
+            .await?;
+        ensure!(
+            fourth["schema"] == third["schema"]
+                && fourth["metadata"]["properties"] == json!({ "confluent:version": "4" })
+        );
+        registry.register("a", &order("string"), 4, 4).await?;
+        let invalid_default = json!([{ "name": "a", "type": "string", "default": null }]);
+        for (body, code) in [
+            (json!({ "metadata": { "tags": ["PII"] } }), 42201),
+            (json!({ "ruleSet": rules("a b") }), 42210),
+            (json!({ "propagateSchemaTags": true }), 422),
+            (record("Order", invalid_default), 42201),
+        ] {
+            registry.reject(post, &body, code).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn options_take_effect_or_are_rejected() {
+    run(async |registry| {
+        let object = |properties: &str| json!({ "schemaType": "JSON", "schema": format!("{{\"properties\":{{{properties}}}}}") });
+        registry
+            .succeed(
+                "PUT /config",
+                &json!({ "normalize": true, "validateFields": true }),
+            )
+            .await?;
+        registry
+            .register("a", &object(r#""x":{},"y":{}"#), 1, 1)
+            .await?;
+        registry
+            .succeed("PUT /config/b", &json!({ "alias": "a" }))
+            .await?;
+        registry
+            .register("b", &object(r#""y":{},"x":{}"#), 1, 1)
+            .await?;
+        let (post, wider) = (
+            "POST /subjects/a/versions",
+            object(r#""z":{"type":"string"}"#),
+        );
+        registry.reject(post, &wider, 409).await?;
+        registry
+            .succeed(
+                "PUT /config",
+                &json!({ "normalize": null, "compatibilityPolicy": "LENIENT" }),
+            )
+            .await?;
+        registry.register("a", &wider, 2, 2).await?;
+        registry
+            .reject(
+                post,
+                &json!({ "metadata": { "properties": { "confluent:reserved": "z" } } }),
+                409,
+            )
+            .await?;
+        registry
+            .reject(
+                "PUT /config",
+                &json!({ "compatibility": "NONE", "aliasForDeks": "k" }),
+                422,
+            )
+            .await?;
+        for query in ["findTags=PII", "format=yaml", "deleted=1"] {
+            registry
+                .reject(&format!("GET /schemas/ids/1?{query}"), NO_BODY, 40002)
+                .await?;
+        }
+        let expected = json!({ "compatibilityLevel": "BACKWARD", "validateFields": true, "compatibilityPolicy": "LENIENT" });
+        registry.expect("GET /config", expected).await
+    });
+}
+
+#[test]
+fn contexts_have_their_own_ids_references_and_modes() {
+    run(async |registry| {
+        let references = json!([{ "name": "Order", "subject": "a", "version": 1 }]);
+        let user = with(json!({ "schema": "[\"Order\"]" }), "references", references);
+        registry.register("a", &order("int"), 1, 1).await?;
+        let outer = registry.register("b", &user, 2, 1).await?;
+        registry
+            .succeed("PUT /mode", &json!({ "mode": "READONLY" }))
+            .await?;
+        registry
+            .register(":.test:a", &order("string"), 1, 1)
+            .await?;
+        ensure!(registry.register(":.test:c", &user, 2, 1).await?["guid"] != outer["guid"]);
+        for (path, kind) in [
+            ("/schemas/ids/2/schema?", "int"),
+            ("/schemas/ids/2/schema?subject=c&", "string"),
+            ("/contexts/.test/schemas/ids/2/schema?", "string"),
+        ] {
+            let schema = registry
+                .succeed(&format!("GET {path}format=resolved"), NO_BODY)
+                .await?;
+            ensure!(schema[0]["fields"][0]["type"] == kind, "{path}: {schema}");
+        }
+        registry
+            .expect("GET /contexts", json!([".", ".test"]))
+            .await?;
+        registry
+            .expect(
+                "GET /contexts/.test/subjects",
+                json!([":.test:a", ":.test:c"]),
+            )
+            .await?;
+        registry
+            .reject("DELETE /contexts/.test", NO_BODY, 42211)
+            .await?;
+        registry
+            .reject("DELETE /subjects/:.test:a", NO_BODY, 42206)
+            .await
+            .map(drop)
+    });
+}

@@ -4,6 +4,9 @@
 //! then the directory is synced. A file that is corrupt, belongs to another cluster or has a newer
 //! version is ignored, and the image is fetched from the controllers again.
 //!
+//! If the registry has schemas, a checkpoint is appended without those that the file already has, until
+//! the file is twice as large as the registry.
+//!
 //! The image includes the users' credentials, so only the file's owner may read it.
 
 use std::io;
@@ -11,9 +14,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
-use trimaran_commit_log::Disk;
-use trimaran_metadata::{ImageFile, MetadataImage, SnapshotError};
+use trimaran_commit_log::{Disk, OpenMode};
+use trimaran_metadata::{ImageFile, MetadataImage, MetadataVersion, SchemasImage, SnapshotError};
 use trimaran_types::ClusterId;
 
 /// Maximum file size, enough for about ten million partitions. Trimaran cannot have written a
@@ -25,7 +29,7 @@ const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 const DELAY_MIN: Duration = Duration::from_secs(5);
 const DELAY_MAX: Duration = Duration::from_secs(300);
 
-/// Decides when the next checkpoint is written. A checkpoint rewrites the whole image, so it waits
+/// Decides when the next checkpoint is written. A checkpoint visits the whole image, so it waits
 /// 1 ms for each partition and schema. Its share of the broker's time is then independent of the
 /// cluster's size.
 #[derive(Debug)]
@@ -60,6 +64,8 @@ impl Schedule {
 pub struct MetadataCheckpoint {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
+    /// The length of the file and its schemas, if a checkpoint can be appended to it.
+    appendable: Arc<Mutex<Option<(u64, SchemasImage)>>>,
 }
 
 /// The reason why the checkpoint could not be written or read.
@@ -91,6 +97,7 @@ impl MetadataCheckpoint {
         Self {
             disk,
             directory: log_dir.join("metadata"),
+            appendable: Arc::default(),
         }
     }
 
@@ -125,6 +132,9 @@ impl MetadataCheckpoint {
                 cause: "it lacks the users' credentials",
             });
         }
+        *self.appendable.lock() = file
+            .is_appendable
+            .then(|| (bytes.len() as u64, image.schemas.clone()));
         Ok(Some(image))
     }
 
@@ -146,14 +156,41 @@ impl MetadataCheckpoint {
     /// Writes `image` durably.
     ///
     /// # Errors
-    /// Fails on an I/O error, which leaves the previous file intact.
+    /// Fails on an I/O error, which leaves the previous checkpoint intact.
     pub fn save(
         &self,
         cluster_id: ClusterId,
         image: &MetadataImage,
     ) -> Result<(), CheckpointError> {
-        let content = ImageFile::encode(cluster_id, image)?;
-        self.replace(&content).map_err(|cause| self.io_error(cause))
+        let appendable = self.appendable.lock().take();
+        if image.metadata_version() < MetadataVersion::V9 || image.schemas.schema_count() == 0 {
+            let content = ImageFile::encode(cluster_id, image)?;
+            return self.replace(&content).map_err(|cause| self.io_error(cause));
+        }
+        if let Some((length, written)) = appendable
+            && length <= 2 * image.schemas.bytes() as u64
+        {
+            let section = ImageFile::encode_section(cluster_id, image, Some(&written))?;
+            if self.append(length, &section).is_ok() {
+                *self.appendable.lock() =
+                    Some((length + section.len() as u64, image.schemas.clone()));
+                return Ok(());
+            }
+        }
+        let content = ImageFile::encode_section(cluster_id, image, None)?;
+        self.replace(&content)
+            .map_err(|cause| self.io_error(cause))?;
+        *self.appendable.lock() = Some((content.len() as u64, image.schemas.clone()));
+        Ok(())
+    }
+
+    fn append(&self, length: u64, section: &[u8]) -> io::Result<()> {
+        let file = self.disk.open(&self.file(), OpenMode::Existing)?;
+        if file.bytes()? != length {
+            return Err(io::Error::other("the file was replaced"));
+        }
+        file.write_all_at(length, section)?;
+        file.sync_data()
     }
 
     fn replace(&self, content: &[u8]) -> io::Result<()> {
@@ -190,9 +227,12 @@ mod tests {
 
     use trimaran_commit_log::RealDisk;
     use trimaran_metadata::MetadataEntry;
-    use trimaran_metadata::record::Topic;
+    use trimaran_metadata::record::{DeleteSubjectVersions, Schema, SubjectVersion, Topic};
     use trimaran_security::users::{ScramCredential, ScramMechanism};
     use trimaran_sim_disk::NodeDisk;
+    use trimaran_types::schemas::{
+        SchemaDefinition, SchemaGuid, SchemaId, SchemaType, SchemaVersion, SubjectName,
+    };
     use trimaran_types::{MetadataOffset, Timestamp, TopicId, TopicName};
 
     use super::*;
@@ -314,5 +354,73 @@ mod tests {
         )
         .unwrap();
         assert_eq!(checkpoint.load(cluster(1)).unwrap(), Some(image()));
+    }
+
+    fn with_schema(image: &MetadataImage, subject: &str, id: i32, bytes: usize) -> MetadataImage {
+        let (subject, id) = (SubjectName::new(subject).unwrap(), SchemaId(id));
+        let definition = SchemaDefinition {
+            schema_type: SchemaType::Avro,
+            text: " ".repeat(bytes).into(),
+            references: Vec::new(),
+            metadata: None,
+            rule_set: None,
+        };
+        let schema = Schema {
+            context: subject.context(),
+            id,
+            guid: SchemaGuid([1; 16]),
+            definition,
+        };
+        let version = SubjectVersion {
+            subject,
+            version: SchemaVersion(1),
+            id,
+            deleted: true,
+        };
+        image
+            .replay_pending(&[
+                MetadataVersion::V9.record().into(),
+                schema.into(),
+                version.into(),
+            ])
+            .unwrap()
+    }
+
+    #[test]
+    fn checkpoint_appends_only_new_schemas_and_survives_a_torn_append() {
+        let directory = tempfile::tempdir().unwrap();
+        let open =
+            || MetadataCheckpoint::in_log_dir(Arc::new(RealDisk::default()), directory.path());
+        let save_after_restart = |image: &MetadataImage| {
+            let checkpoint = open();
+            checkpoint.load(cluster(1)).unwrap();
+            checkpoint.save(cluster(1), image).unwrap();
+            assert_eq!(
+                open().load(cluster(1)).unwrap().unwrap().schemas,
+                image.schemas
+            );
+            fs::read(checkpoint.file()).unwrap()
+        };
+        let without = |image: &MetadataImage, subject: &str| {
+            let deletion = DeleteSubjectVersions {
+                subject: subject.parse().unwrap(),
+                version: None,
+                permanent: true,
+            };
+            image.replay_pending(&[deletion.into()]).unwrap()
+        };
+        let first = with_schema(&with_schema(&image(), "large", 1, 100_000), "small", 2, 10);
+        let second = with_schema(&without(&first, "small"), ":.other:large", 1, 20);
+        let (before, after) = (save_after_restart(&first), save_after_restart(&second));
+        assert!(after.starts_with(&before) && after.len() < before.len() + 2_000);
+        for length in [before.len() + 3, after.len() - 1] {
+            fs::write(open().file(), &after[..length]).unwrap();
+            assert_eq!(
+                open().load(cluster(1)).unwrap().unwrap().schemas,
+                first.schemas
+            );
+            save_after_restart(&second);
+        }
+        assert!(save_after_restart(&without(&second, "large")).len() < 2_000);
     }
 }

@@ -1,12 +1,13 @@
 //! Checks a schema against versions of a subject, in the directions that a level requires.
 
-use trimaran_metadata::{SchemasImage, VersionEntry};
-use trimaran_schemas::{Incompatibility, Schema};
+use trimaran_metadata::VersionEntry;
+use trimaran_schemas::Incompatibility;
 use trimaran_security::acl::Operation;
 use trimaran_types::schemas::{CompatibilityLevel, SubjectName};
 
 use super::lookup::select_version;
-use super::parsing::SchemaCache;
+use super::matching::Versions;
+use super::parsing::{Candidate, parse_error};
 use super::{SchemaOps, SchemaSubmission, VersionSelector, stored_schema};
 use crate::{OpResult, RequestContext};
 
@@ -33,50 +34,107 @@ impl SchemaOps {
         let subject = subject.clone();
         self.run_schema_work(move |schemas, cache| {
             let level = schemas.effective_level(Some(subject.as_str()));
-            let live = schemas.subject(subject.as_str());
-            let versions: Vec<VersionEntry> = match selector {
+            let versions = Versions {
+                schemas,
+                cache,
+                subject: &subject,
+            };
+            let live = schemas
+                .subject(subject.as_str())
+                .into_iter()
+                .flat_map(|it| it.live_versions());
+            let entries: Vec<VersionEntry> = match selector {
                 Some(number @ VersionSelector::Number(_)) => {
                     vec![select_version(schemas, &subject, number, false)?]
                 }
-                None if level.is_transitive() => {
-                    live.into_iter().flat_map(|it| it.live_versions()).collect()
-                }
-                _ => live.and_then(|it| it.latest()).into_iter().collect(),
+                Some(VersionSelector::Latest) => versions.latest().into_iter().collect(),
+                None => live.collect(),
             };
-            let (schema, _) = submission.parse(schemas)?;
-            violations(schemas, cache, &schema, level, &versions)
+            let mut candidate = submission.parse_for(schemas, &subject)?;
+            versions.inherit(&mut candidate)?;
+            violations(versions, &candidate, level, &entries)
         })
         .await
     }
 }
 
-/// Describes how `schema` is incompatible with the newest of the ascending `versions` with which it
-/// violates `level`.
+/// Describes how the candidate is incompatible with the newest of the ascending `entries` with which it
+/// violates `level`, and how it violates the reserved fields. Fails if it is not valid as a new schema.
 pub(super) fn violations(
-    schemas: &SchemasImage,
-    cache: &SchemaCache,
-    schema: &Schema,
+    versions: Versions<'_>,
+    candidate: &Candidate,
     level: CompatibilityLevel,
-    versions: &[VersionEntry],
+    entries: &[VersionEntry],
 ) -> OpResult<Vec<String>> {
-    let mut messages = Vec::new();
-    for entry in versions.iter().rev() {
+    let Versions {
+        schemas,
+        cache,
+        subject,
+    } = versions;
+    let (schema, options) = (
+        &candidate.schema,
+        schemas.effective_options(Some(subject.as_str())),
+    );
+    if options.validate_new_schemas != Some(false) {
+        schema.check_defaults().map_err(parse_error)?;
+    }
+    let mut messages = match options.validate_fields {
+        Some(true) => reserved_field_violations(versions, candidate),
+        _ => Vec::new(),
+    };
+    let policy = options.compatibility_policy.unwrap_or_default();
+    let is_in_group = |entry: &&VersionEntry| {
+        options.compatibility_group.as_ref().is_none_or(|name| {
+            versions.contract(Some(**entry)).property(name) == candidate.contract.property(name)
+        })
+    };
+    let count = if level.is_transitive() { usize::MAX } else { 1 };
+    for entry in entries.iter().rev().filter(is_in_group).take(count) {
         if level == CompatibilityLevel::None || !messages.is_empty() {
             break;
         }
-        let existing = cache.get_or_parse(schemas, stored_schema(schemas, entry.id)?)?;
+        let existing = cache.get_or_parse(schemas, stored_schema(schemas, subject, entry.id)?)?;
         let version = entry.version;
         if level.is_backward() {
             let direction = format!("the new schema cannot read data of version {version}");
-            messages.extend(describe(&direction, schema.incompatibilities(&existing)));
+            messages.extend(describe(
+                &direction,
+                schema.incompatibilities_under(policy, &existing),
+            ));
         }
         if level.is_forward() {
             let direction = format!("version {version} cannot read data of the new schema");
-            messages.extend(describe(&direction, existing.incompatibilities(schema)));
+            messages.extend(describe(
+                &direction,
+                existing.incompatibilities_under(policy, schema),
+            ));
         }
     }
     messages.truncate(MESSAGES_MAX);
     Ok(messages)
+}
+
+fn reserved_field_violations(versions: Versions<'_>, candidate: &Candidate) -> Vec<String> {
+    let (previous, reserved) = (
+        versions.contract(versions.latest()),
+        candidate.contract.reserved_fields(),
+    );
+    let released = previous
+        .reserved_fields()
+        .into_iter()
+        .filter(|it| !reserved.contains(it));
+    let released = released.map(|it| {
+        format!("the name '{it:.200}' must stay in confluent:reserved (RESERVED_FIELD_REMOVED)")
+    });
+    let used = candidate
+        .schema
+        .top_level_fields()
+        .into_iter()
+        .filter(|it| reserved.contains(it.as_str()) || it.starts_with("$$"));
+    let used = used.map(|it| {
+        format!("the name '{it:.200}' is reserved (FIELD_CONFLICTS_WITH_RESERVED_FIELD)")
+    });
+    released.chain(used).take(MESSAGES_MAX).collect()
 }
 
 fn describe(direction: &str, found: Vec<Incompatibility>) -> impl Iterator<Item = String> {

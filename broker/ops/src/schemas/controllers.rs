@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
-use trimaran_api::controller::{SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection};
+use trimaran_api::controller::{
+    RegisterSchema, SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection,
+};
 use trimaran_api::paths;
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_api::rpc::{CallError, Request};
 use trimaran_metadata::{MetadataVersion, SchemasImage};
 use trimaran_types::KafkaError;
+use trimaran_types::schemas::SubjectName;
 
 use super::{SchemaOps, registry_error};
 use crate::{OpError, OpResult, Reason, RequestContext};
@@ -111,26 +114,16 @@ impl SchemaOps {
         read(&self.metadata.image().schemas).map_err(|error| caught_up.err().unwrap_or(error))
     }
 
-    /// Reads from the image, and involves the controllers only if `read` fails. `read` must be quick.
-    ///
-    /// # Errors
-    /// Fails as [`SchemaOps::read_current`] does.
-    pub(super) async fn read_or_catch_up<T>(
-        &self,
-        read: impl Fn(&SchemasImage) -> OpResult<T>,
-    ) -> OpResult<T> {
-        if let Ok(value) = self.metadata.with_image(|image| read(&image.schemas)) {
-            return Ok(value);
-        }
-        self.read_current(read).await
-    }
-
     /// Checks that the cluster's `metadata.version` has the registry.
     ///
     /// # Errors
     /// Fails with 42205 if it does not.
     pub(crate) async fn require_registry(&self) -> OpResult<()> {
-        let required = MetadataVersion::V5;
+        self.require_level(MetadataVersion::V5, "the schema registry")
+            .await
+    }
+
+    async fn require_level(&self, required: MetadataVersion, feature: &str) -> OpResult<()> {
         if self.metadata.image().metadata_version() < required {
             self.catch_up_with_registry().await?;
         }
@@ -139,7 +132,7 @@ impl SchemaOps {
             return Ok(());
         }
         let message = format!(
-            "the schema registry needs metadata.version {}, but the cluster is at {}; upgrade all \
+            "{feature} needs metadata.version {}, but the cluster is at {}; upgrade all \
              nodes, then run: trimaran features upgrade",
             required.0, actual.0
         );
@@ -159,6 +152,20 @@ impl SchemaOps {
         change: &SchemaChange,
     ) -> OpResult<Result<SchemaOutcome, SchemaRejection>> {
         self.require_registry().await?;
+        let is_qualified = |subject: &SubjectName| !subject.context().is_default();
+        let needs_contexts = match change {
+            SchemaChange::Register(RegisterSchema { subject, .. })
+            | SchemaChange::Delete { subject, .. } => is_qualified(subject),
+            SchemaChange::SetLevel { subject, .. } | SchemaChange::SetMode { subject, .. } => {
+                subject.iter().any(is_qualified)
+            }
+            SchemaChange::Configure { .. } | SchemaChange::ReserveIds { .. } => true,
+            SchemaChange::ReadIndex => false,
+        };
+        if needs_contexts {
+            self.require_level(MetadataVersion::V9, "a context or a configuration option")
+                .await?;
+        }
         let changed: SchemaChanged = self
             .controllers
             .post_change(context, paths::SCHEMAS, change)

@@ -7,16 +7,17 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::settings::{SchemaValidation, SubjectNameStrategy};
-use trimaran_metadata::{StoredSchema, VersionEntry};
+use trimaran_metadata::{SchemasImage, StoredSchema, VersionEntry};
 use trimaran_rest_body::{RecordError, SchemaSelector, SchemaSource, SubjectSource};
 use trimaran_schemas::limits::DECODED_BYTES_MAX;
-use trimaran_schemas::{DataError, Schema, wire};
+use trimaran_schemas::{DataError, Origin, Schema, wire};
 use trimaran_security::acl::Operation;
 use trimaran_types::TopicName;
-use trimaran_types::schemas::{SchemaId, SchemaType, SubjectName};
+use trimaran_types::schemas::{ContextName, SchemaId, SchemaType, SubjectName};
 
 use super::controllers::possibly_stale;
-use super::lookup::{find_inlined, select_version, unregistered_id};
+use super::lookup::{select_version, unregistered_id};
+use super::matching::Versions;
 use super::records::{Field, Permission, RecordSchemas};
 use super::{
     ImportedIdentity, SchemaKey, SchemaOps, SchemaSubmission, SubjectSchema, VersionSelector,
@@ -133,12 +134,13 @@ enum RequestedSubject<'a> {
 impl RequestedSubject<'_> {
     fn resolve(
         self,
+        schemas: &SchemasImage,
         record_name: impl FnOnce() -> OpResult<Option<String>>,
     ) -> OpResult<SubjectName> {
-        match self {
-            Self::Named(subject) => Ok(subject.clone()),
-            Self::Derived(rule) => rule.subject(record_name),
-        }
+        Ok(schemas.resolve_alias(match self {
+            Self::Named(subject) => subject.clone(),
+            Self::Derived(rule) => rule.subject(record_name)?,
+        }))
     }
 }
 
@@ -190,7 +192,7 @@ impl RecordSchemas {
         subject: RequestedSubject<'_>,
         selector: VersionSelector,
     ) -> OpResult<SubjectSchema> {
-        let subject = subject.resolve(|| Ok(None))?;
+        let subject = subject.resolve(&self.image.schemas, || Ok(None))?;
         self.require_read(&subject)?;
         let entry = select_version(&self.image.schemas, &subject, selector, false);
         let entry = entry.map_err(|error| self.miss(error))?;
@@ -203,8 +205,9 @@ impl RecordSchemas {
         id: SchemaId,
         expected_type: Option<SchemaType>,
     ) -> OpResult<SubjectSchema> {
-        let subject = subject.resolve(|| {
-            let schema = self.resolve(SchemaKey::Id(id), Permission::Read)?;
+        let image = Arc::clone(&self.image);
+        let subject = subject.resolve(&image.schemas, || {
+            let schema = self.resolve(ContextName::DEFAULT, SchemaKey::Id(id), Permission::Read)?;
             Ok(schema.parsed.record_name(&[]))
         })?;
         self.require_read(&subject)?;
@@ -237,34 +240,41 @@ impl RecordSchemas {
     ) -> OpResult<SubjectSchema> {
         let digest: TextDigest = (schema_type, Sha256::digest(text.as_bytes()).into());
         let (schemas, texts) = (&self.image.schemas, &self.ops.registry.texts);
-        let (subject, definition) = match texts.get(&digest) {
+        let (subject, cached) = match texts.get(&digest) {
             Some(stored) => {
                 let record_name = || Ok(self.parse(&stored)?.record_name(&[]));
-                (subject.resolve(record_name)?, stored.definition.clone())
+                (subject.resolve(schemas, record_name)?, Some(stored))
             }
             None => {
-                let (parsed, definition) = submission(schema_type, text).parse(schemas)?;
-                (subject.resolve(|| Ok(parsed.record_name(&[])))?, definition)
+                let parsed = submission(schema_type, text).parse(
+                    schemas,
+                    &ContextName::DEFAULT,
+                    Origin::Submitted,
+                    false,
+                )?;
+                (
+                    subject.resolve(schemas, || Ok(parsed.schema.record_name(&[])))?,
+                    None,
+                )
             }
         };
         let access = self.ops.authorizer.access(&self.context);
         if !access.is_granted(Operation::Write, subject_resource(&subject)) {
             self.require_read(&subject)?;
         }
-        let entry = schemas.find_version(subject.as_str(), &definition);
+        let cached = cached.filter(|it| it.context == subject.context());
+        let entry = cached.and_then(|it| schemas.version_with_id(&subject, it.id));
         if let Some(entry) = entry.filter(|entry| !entry.deleted) {
-            let version = SubjectSchema::new(schemas, &subject, entry)?;
+            return SubjectSchema::new(schemas, &subject, entry);
+        }
+        let versions = Versions {
+            schemas,
+            cache: &self.ops.registry.cache,
+            subject: &subject,
+        };
+        if let Ok(version) = versions.look_up(&submission(schema_type, text), false) {
             texts.insert(digest, &version.schema);
             return Ok(version);
-        }
-        // This match is not cached, because another subject may have the text itself.
-        if schema_type == SchemaType::Avro {
-            let (parsed, _) = submission(schema_type, text).parse(schemas)?;
-            let cache = &self.ops.registry.cache;
-            if let Some(entry) = find_inlined(schemas, cache, &subject, &parsed, &definition, false)
-            {
-                return SubjectSchema::new(schemas, &subject, entry);
-            }
         }
         let registration = (subject, schema_type, Arc::clone(text));
         if let Some(error) = self.registrations.attempted.get(&registration) {

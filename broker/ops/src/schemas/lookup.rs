@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::{SchemasImage, StoredSchema, SubjectImage, VersionEntry};
-use trimaran_schemas::Schema;
-use trimaran_security::LiteralJson;
+use trimaran_schemas::contract::Contract;
 use trimaran_security::acl::Operation;
-use trimaran_types::schemas::{SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion, SubjectName};
+use trimaran_types::schemas::{
+    ContextName, SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion, SubjectName,
+};
 
-use super::parsing::SchemaCache;
+use super::matching::Versions;
 use super::{
     SchemaOps, SchemaSubmission, SubjectSchema, registry_error, schema_not_found, stored_schema,
     subject_not_found, subject_resource,
@@ -25,10 +26,17 @@ pub enum SchemaKey {
 }
 
 impl SchemaKey {
-    pub(super) fn find(self, schemas: &SchemasImage) -> Option<&Arc<StoredSchema>> {
+    /// An id belongs to `context`. A GUID prefers it, but finds a schema in any context.
+    pub(super) fn find<'a>(
+        self,
+        schemas: &'a SchemasImage,
+        context: &ContextName,
+    ) -> Option<&'a Arc<StoredSchema>> {
         match self {
-            Self::Id(id) => schemas.schema(id),
-            Self::Guid(guid) => schemas.by_guid(guid),
+            Self::Id(id) => schemas.schema(context, id),
+            Self::Guid(guid) => schemas
+                .by_guid(guid)
+                .min_by_key(|it| it.context != *context),
         }
     }
 }
@@ -50,79 +58,96 @@ pub enum VersionSelector {
 }
 
 impl SchemaOps {
-    /// Returns a schema, even if all its versions are soft-deleted.
-    ///
-    /// # Errors
-    /// Fails with 40403 if it does not exist, or with a retriable error if that is uncertain.
-    pub(crate) async fn resolve_schema(&self, key: SchemaKey) -> OpResult<Arc<StoredSchema>> {
-        self.read_or_catch_up(|schemas| {
-            let schema = key.find(schemas);
-            schema.cloned().ok_or_else(|| schema_not_found(key))
-        })
-        .await
-    }
-
-    /// Returns the version under which a subject has a schema, preferring a live one.
-    ///
-    /// # Errors
-    /// Fails with 40403 if there is none, or with a retriable error if that is uncertain.
-    pub(crate) async fn resolve_version_with_id(
-        &self,
-        subject: &SubjectName,
-        id: SchemaId,
-    ) -> OpResult<VersionEntry> {
-        self.read_or_catch_up(|schemas| {
-            let entry = schemas.version_with_id(subject, id);
-            entry.ok_or_else(|| unregistered_id(subject, id))
-        })
-        .await
-    }
-
-    /// Returns a version of a subject. Finding the latest one takes a round trip to the controllers,
-    /// which concurrent callers share.
-    ///
-    /// # Errors
-    /// Fails with 40401 or 40402 if it does not exist, or with a retriable error if that is uncertain.
-    pub(crate) async fn resolve_subject_version(
-        &self,
-        subject: &SubjectName,
-        selector: VersionSelector,
-        include_deleted: bool,
-    ) -> OpResult<SubjectSchema> {
-        let read = |schemas: &SchemasImage| {
-            let entry = select_version(schemas, subject, selector, include_deleted)?;
-            SubjectSchema::new(schemas, subject, entry)
-        };
-        match selector {
-            VersionSelector::Latest => self.read_current(read).await,
-            VersionSelector::Number(_) => self.read_or_catch_up(read).await,
+    /// Returns the subject for which `subject` is an alias, or else `subject`.
+    pub async fn resolve_alias(&self, subject: SubjectName) -> SubjectName {
+        let is_plain = self.metadata.with_image(|image| {
+            let schemas = &image.schemas;
+            !schemas.has_contexts()
+                || schemas.subject(subject.as_str()).is_some()
+                    && schemas.resolve_alias(subject.clone()) == subject
+        });
+        if is_plain {
+            return subject;
         }
+        let resolved = self
+            .read_current(|schemas| Ok(schemas.resolve_alias(subject.clone())))
+            .await;
+        resolved.unwrap_or(subject)
     }
 
-    /// Returns a schema by its id or GUID.
+    /// Returns the highest id that a context has assigned or reserved.
     ///
     /// # Errors
-    /// Fails without Read on one of its subjects, or as `SchemaOps::resolve_schema` does.
+    /// Does not fail if the controllers are unavailable, but may then be outdated.
+    pub async fn highest_id(&self, context: &ContextName) -> OpResult<SchemaId> {
+        self.read_current(|schemas| Ok(schemas.highest_id(context)))
+            .await
+    }
+
+    /// Returns a schema by its id or GUID, even if all its versions are soft-deleted. `scope` is a subject
+    /// or a context, and selects the context of an id. The result includes the schema's version in that
+    /// subject, if it has one that the caller may see.
+    ///
+    /// # Errors
+    /// Fails without Read on one of its subjects, with 40403 if it does not exist, or with a retriable error
+    /// if that is uncertain.
     pub async fn describe_schema(
         &self,
         context: &RequestContext,
         key: SchemaKey,
-    ) -> OpResult<Arc<StoredSchema>> {
-        let schema = self.resolve_schema(key).await?;
-        self.require_schema_read(context, &self.metadata.image().schemas, key, schema.id)?;
-        Ok(schema)
+        scope: Option<&SubjectName>,
+    ) -> OpResult<(Arc<StoredSchema>, Option<SubjectSchema>)> {
+        let read = |schemas: &SchemasImage| {
+            let scope = scope.map(|it| schemas.resolve_alias(it.clone()));
+            let version = match (key, &scope) {
+                (SchemaKey::Id(id), Some(scope)) => version_of_id(schemas, scope, id),
+                _ => None,
+            };
+            let owner = version.as_ref().map(|it| &it.subject).or(scope.as_ref());
+            let schema = key.find(
+                schemas,
+                &owner.map(SubjectName::context).unwrap_or_default(),
+            );
+            Ok((
+                Arc::clone(schema.ok_or_else(|| schema_not_found(key))?),
+                version,
+            ))
+        };
+        let (schema, version) = match self.metadata.with_image(|image| read(&image.schemas)) {
+            Ok((schema, version)) if version.as_ref().map(|it| &it.subject) == scope => {
+                (schema, version)
+            }
+            _ => self.read_current(read).await?,
+        };
+        self.require_schema_read(context, &self.metadata.image().schemas, key, &schema)?;
+        let access = self.authorizer.access(context);
+        Ok((
+            schema,
+            version
+                .filter(|it| access.is_visible(Operation::Describe, subject_resource(&it.subject))),
+        ))
     }
 
-    /// Requires Read on one of the subjects of the schema `id`, which the caller selected by `key`.
+    /// Requires Read on one of the subjects of `schema`, which the caller selected by `key`.
     pub(super) fn require_schema_read(
         &self,
         context: &RequestContext,
         schemas: &SchemasImage,
         key: SchemaKey,
-        id: SchemaId,
+        schema: &StoredSchema,
     ) -> OpResult<()> {
         let access = self.authorizer.access(context);
-        let subjects = || schemas.uses(id).map(|(name, _)| subject_resource(name));
+        let equal = || {
+            schemas.by_guid(schema.guid).filter(|it| {
+                matches!(key, SchemaKey::Guid(_))
+                    || (&it.context, it.id) == (&schema.context, schema.id)
+            })
+        };
+        let subjects = || {
+            equal()
+                .flat_map(|it| schemas.uses(it))
+                .map(|(name, _)| subject_resource(name))
+        };
         if subjects().any(|subject| access.is_granted(Operation::Read, subject)) {
             return Ok(());
         }
@@ -138,24 +163,12 @@ impl SchemaOps {
         })
     }
 
-    /// Returns the version under which a subject has a schema, if the caller may see the subject.
-    pub async fn find_visible_version(
-        &self,
-        context: &RequestContext,
-        subject: &SubjectName,
-        id: SchemaId,
-    ) -> Option<VersionEntry> {
-        let resource = subject_resource(subject);
-        if !(self.authorizer.access(context)).is_visible(Operation::Describe, resource) {
-            return None;
-        }
-        self.resolve_version_with_id(subject, id).await.ok()
-    }
-
-    /// Returns a version of a subject.
+    /// Returns a version of a subject, or else of its namesake in another context. Finding the latest one
+    /// takes a round trip to the controllers, which concurrent callers share.
     ///
     /// # Errors
-    /// Fails without Read on the subject, or as `SchemaOps::resolve_subject_version` does.
+    /// Fails without Read on the subject, with 40401 or 40402 if it does not exist, or with a retriable
+    /// error if that is uncertain.
     pub async fn describe_subject_version(
         &self,
         context: &RequestContext,
@@ -167,12 +180,47 @@ impl SchemaOps {
         self.authorizer
             .access(context)
             .require(Operation::Read, resource)?;
-        self.resolve_subject_version(subject, selector, include_deleted)
-            .await
+        let read = |schemas: &SchemasImage, subject: &SubjectName| {
+            let entry = select_version(schemas, subject, selector, include_deleted)?;
+            SubjectSchema::new(schemas, subject, entry)
+        };
+        if selector != VersionSelector::Latest
+            && let Ok(version) = self
+                .metadata
+                .with_image(|image| read(&image.schemas, subject))
+        {
+            return Ok(version);
+        }
+        self.read_current(|schemas| {
+            read(schemas, subject).or_else(|error| {
+                let others = self.readable_namesakes(context, schemas, subject);
+                others
+                    .iter()
+                    .find_map(|it| read(schemas, it).ok())
+                    .ok_or(error)
+            })
+        })
+        .await
     }
 
-    /// Returns the version of a subject that has the submitted schema, or else its normalised form,
-    /// or else references to the types that it defines inline.
+    /// Returns the subjects of the same name in other contexts, on which the caller has Read.
+    fn readable_namesakes(
+        &self,
+        context: &RequestContext,
+        schemas: &SchemasImage,
+        subject: &SubjectName,
+    ) -> Vec<SubjectName> {
+        let (access, others) = (
+            self.authorizer.access(context),
+            schemas.namesakes(subject).skip(1),
+        );
+        others
+            .filter(|it| access.is_visible(Operation::Read, subject_resource(it)))
+            .collect()
+    }
+
+    /// Returns the version of a subject that has the submitted schema, or else of its namesake in another
+    /// context.
     ///
     /// # Errors
     /// Fails without Read on the subject, if the schema is invalid, or if no version has it.
@@ -186,34 +234,18 @@ impl SchemaOps {
         self.authorize_submission(context, Operation::Read, subject, &submission)?;
         let caught_up = self.catch_up_with_registry().await;
         let subject = subject.clone();
+        let others = self.readable_namesakes(context, &self.metadata.image().schemas, &subject);
         let result = self.run_schema_work(move |schemas, cache| {
-            find_subject(schemas, &subject, include_deleted)?;
-            let find = |definition: &SchemaDefinition| {
-                let entry = schemas.find_version(subject.as_str(), definition);
-                entry.filter(|entry| include_deleted || !entry.deleted)
-            };
-            let (schema, mut definition) = submission.parse(schemas)?;
-            let entry = find(&definition).or_else(|| {
-                // Serialisers do not normalise by default, but the tool that registered may have.
-                definition.text = schema.normalized_text().into();
-                definition.references.sort_unstable();
-                find(&definition)
-            });
-            let entry = entry.or_else(|| {
-                find_inlined(
+            let look_up = |subject| {
+                Versions {
                     schemas,
                     cache,
-                    &subject,
-                    &schema,
-                    &definition,
-                    include_deleted,
-                )
-            });
-            let Some(entry) = entry else {
-                let message = format!("subject '{subject}' has no version with this schema");
-                return Err(registry_error(error_codes::SCHEMA_NOT_FOUND, message));
+                    subject,
+                }
+                .look_up(&submission, include_deleted)
             };
-            SubjectSchema::new(schemas, &subject, entry)
+            look_up(&subject)
+                .or_else(|error| others.iter().find_map(|it| look_up(it).ok()).ok_or(error))
         });
         (result.await).map_err(|error| caught_up.err().unwrap_or(error))
     }
@@ -239,7 +271,7 @@ impl SchemaOps {
             let versions = find_subject(schemas, &subject, include_deleted)?.versions();
             let entry = versions.into_iter().rfind(|entry| {
                 (include_deleted || !entry.deleted)
-                    && stored_schema(schemas, entry.id)
+                    && stored_schema(schemas, &subject, entry.id)
                         .is_ok_and(|stored| has_properties(&stored.definition, &properties))
             });
             let Some(entry) = entry else {
@@ -253,40 +285,26 @@ impl SchemaOps {
 }
 
 fn has_properties(definition: &SchemaDefinition, properties: &[(String, String)]) -> bool {
-    let text = definition.metadata.as_deref().unwrap_or("null");
-    serde_json::from_str::<LiteralJson>(text).is_ok_and(|LiteralJson(metadata)| {
-        let actual = &metadata["properties"];
-        actual.is_object() && (properties.iter()).all(|(key, value)| actual[key] == *value)
-    })
+    let contract = Contract::of(definition);
+    contract.metadata.is_some()
+        && properties
+            .iter()
+            .all(|(key, value)| contract.property(key) == Some(value))
 }
 
-/// Returns the highest version that equals an Avro schema without references once its own references
-/// are inlined. Classes that Avro's Java library generates send their schema in that form.
-pub(super) fn find_inlined(
+/// Returns the version that has an id: in a subject or one of its namesakes, or anywhere in a context.
+pub(super) fn version_of_id(
     schemas: &SchemasImage,
-    cache: &SchemaCache,
-    subject: &SubjectName,
-    schema: &Schema,
-    definition: &SchemaDefinition,
-    include_deleted: bool,
-) -> Option<VersionEntry> {
-    if !definition.references.is_empty() {
-        return None;
+    scope: &SubjectName,
+    id: SchemaId,
+) -> Option<SubjectSchema> {
+    if scope.is_context() {
+        let (subject, entry) = schemas.uses(schemas.schema(&scope.context(), id)?).next()?;
+        return SubjectSchema::new(schemas, subject, entry).ok();
     }
-    let versions = schemas.subject(subject.as_str())?.versions();
-    let text = schema.inlined_text()?;
-    let is_match = |stored: &Arc<StoredSchema>| {
-        let other = &stored.definition;
-        !other.references.is_empty()
-            && other.schema_type == definition.schema_type
-            && other.metadata == definition.metadata
-            && other.rule_set == definition.rule_set
-            && (cache.get_or_parse(schemas, stored))
-                .is_ok_and(|parsed| parsed.inlined_text().as_ref() == Some(&text))
-    };
-    versions.into_iter().rfind(|entry| {
-        (include_deleted || !entry.deleted) && stored_schema(schemas, entry.id).is_ok_and(is_match)
-    })
+    schemas
+        .namesakes(scope)
+        .find_map(|it| SubjectSchema::new(schemas, &it, schemas.version_with_id(&it, id)?).ok())
 }
 
 pub(super) fn unregistered_id(subject: &SubjectName, id: SchemaId) -> OpError {

@@ -1,6 +1,7 @@
 //! The schema registry. Its state is part of the metadata, so every broker reads it from its image.
 //!
-//! - `lookup` and `listing` read schemas and subjects, and `settings` the levels and modes.
+//! - `lookup` and `listing` read schemas and subjects, and `settings` the configuration and modes.
+//! - `matching` finds the version that has a submitted schema.
 //! - `register` parses a schema, checks it with `compatibility`, and proposes it on condition that
 //!   the subject has not changed. `delete` removes versions.
 //! - `controllers` sends changes, and catches up with those made through other brokers.
@@ -17,6 +18,7 @@ mod delete;
 mod encoding;
 mod listing;
 mod lookup;
+mod matching;
 mod parsing;
 mod records;
 mod register;
@@ -45,6 +47,7 @@ pub use parsing::{SchemaSubmission, SubmittedReference};
 pub use records::Field;
 pub(super) use records::{FieldData, RecordSchemas, SchemaScope};
 pub use register::ImportedIdentity;
+pub use settings::ConfigChange;
 pub(super) use validation::Validator;
 
 use controllers::ReadBarrier;
@@ -110,7 +113,7 @@ impl SubjectSchema {
         Ok(Self {
             subject: subject.clone(),
             entry,
-            schema: Arc::clone(stored_schema(schemas, entry.id)?),
+            schema: Arc::clone(stored_schema(schemas, subject, entry.id)?),
         })
     }
 }
@@ -132,8 +135,13 @@ impl SchemaOps {
     }
 }
 
-fn stored_schema(schemas: &SchemasImage, id: SchemaId) -> OpResult<&Arc<StoredSchema>> {
-    let schema = schemas.schema(id);
+/// Returns the schema with this id in the subject's context.
+fn stored_schema<'a>(
+    schemas: &'a SchemasImage,
+    subject: &SubjectName,
+    id: SchemaId,
+) -> OpResult<&'a Arc<StoredSchema>> {
+    let schema = schemas.schema(&subject.context(), id);
     schema.ok_or_else(|| schema_not_found(SchemaKey::Id(id)))
 }
 

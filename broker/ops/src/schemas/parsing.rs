@@ -8,11 +8,12 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::{SchemasImage, StoredSchema};
+use trimaran_schemas::contract::{Contract, ContractPart};
 use trimaran_schemas::limits::{DEPENDENCIES_MAX, SCHEMA_BYTES_MAX};
-use trimaran_schemas::{Dependency, Schema, SchemaError};
+use trimaran_schemas::{Dependency, Origin, Schema, SchemaError, TextFormat};
 use trimaran_security::acl::Operation;
 use trimaran_types::schemas::{
-    SchemaDefinition, SchemaId, SchemaReference, SchemaType, SubjectName,
+    ContextName, SchemaDefinition, SchemaId, SchemaReference, SchemaType, SubjectName,
 };
 
 use super::lookup::select_version;
@@ -21,9 +22,9 @@ use crate::{OpError, OpResult, RequestContext};
 
 /// The estimated memory of one of the cache's two generations.
 const GENERATION_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// The estimated memory of a parsed schema: a fixed part, and a part for each byte of text.
+/// The estimated memory of a parsed schema: its compiled types, a fixed part, and its copies of texts.
 const PARSED_BYTES_FIXED: usize = 8 * 1024;
-const PARSED_BYTES_PER_TEXT_BYTE: usize = 12;
+const PARSED_BYTES_PER_TEXT_BYTE: usize = 6;
 
 /// A schema as a client sent it.
 #[derive(Debug, Clone, Default)]
@@ -31,10 +32,7 @@ pub struct SchemaSubmission {
     pub schema_type: SchemaType,
     pub text: Arc<str>,
     pub references: Vec<SubmittedReference>,
-    /// Confluent's `metadata`, as JSON text.
-    pub metadata: Option<Arc<str>>,
-    /// Confluent's `ruleSet`, as JSON text.
-    pub rule_set: Option<Arc<str>>,
+    pub contract: Contract,
     /// Whether to use the normalised text instead of the canonical one.
     pub normalize: bool,
 }
@@ -47,41 +45,83 @@ pub struct SubmittedReference {
     pub version: VersionSelector,
 }
 
-impl SchemaSubmission {
-    /// Parses the schema, and returns it with the definition under which the registry stores it.
-    pub(super) fn parse(&self, schemas: &SchemasImage) -> OpResult<(Schema, SchemaDefinition)> {
-        let extras = [&self.metadata, &self.rule_set].into_iter().flatten();
-        if extras.map(|text| text.len()).sum::<usize>() > SCHEMA_BYTES_MAX {
+/// A submitted schema that has been parsed.
+#[derive(Debug)]
+pub(super) struct Candidate {
+    pub(super) schema: Schema,
+    /// The definition under which the registry would store it.
+    pub(super) definition: SchemaDefinition,
+    pub(super) contract: Contract,
+}
+
+impl Candidate {
+    pub(super) fn set_contract(&mut self, contract: Contract) -> OpResult<()> {
+        let definition = &mut self.definition;
+        definition.metadata = contract.metadata.as_ref().map(ContractPart::to_stored);
+        definition.rule_set = contract.rule_set.as_ref().map(ContractPart::to_stored);
+        self.contract = contract;
+        let parts = definition.metadata.iter().chain(&definition.rule_set);
+        if parts.map(|text| text.len()).sum::<usize>() > SCHEMA_BYTES_MAX {
             let message = format!("metadata and ruleSet exceed {SCHEMA_BYTES_MAX} bytes together");
             return Err(registry_error(error_codes::SCHEMA_TOO_LARGE, message));
         }
-        let mut references = self.resolve_references(schemas)?;
-        if self.normalize {
+        Ok(())
+    }
+}
+
+impl SchemaSubmission {
+    /// Parses a new schema for a subject, whose configuration may ask for normalisation.
+    pub(super) fn parse_for(
+        &self,
+        schemas: &SchemasImage,
+        subject: &SubjectName,
+    ) -> OpResult<Candidate> {
+        let normalize = self.normalize
+            || schemas.effective_options(Some(subject.as_str())).normalize == Some(true);
+        self.parse(schemas, &subject.context(), Origin::Submitted, normalize)
+    }
+
+    pub(super) fn parse(
+        &self,
+        schemas: &SchemasImage,
+        context: &ContextName,
+        origin: Origin,
+        normalize: bool,
+    ) -> OpResult<Candidate> {
+        let mut references = self.resolve_references(schemas, context)?;
+        if normalize {
             references.sort_unstable();
+            references.dedup();
         }
-        let dependencies = dependencies(schemas, &references)?;
-        let schema = Schema::parse(self.schema_type, &self.text, &dependencies);
-        let schema = schema.map_err(parse_error)?;
-        let text: Arc<str> = match self.normalize {
-            true => schema.normalized_text().into(),
-            false => schema.canonical_text().into(),
+        let dependencies = dependencies(schemas, context, &references)?;
+        let parse = |text: &str| {
+            Schema::parse_from(origin, self.schema_type, text, &dependencies).map_err(parse_error)
         };
-        // A stored text that exceeded the limit could not be parsed again.
-        if text.len() > SCHEMA_BYTES_MAX {
-            let message = format!("the schema's canonical text exceeds {SCHEMA_BYTES_MAX} bytes");
-            return Err(registry_error(error_codes::SCHEMA_TOO_LARGE, message));
+        let mut schema = parse(&self.text)?;
+        if normalize {
+            schema = parse(&schema.normalized_text())?;
         }
         let definition = SchemaDefinition {
             schema_type: self.schema_type,
-            text,
+            text: schema.canonical_text().into(),
             references,
-            metadata: self.metadata.clone(),
-            rule_set: self.rule_set.clone(),
+            metadata: None,
+            rule_set: None,
         };
-        Ok((schema, definition))
+        let mut candidate = Candidate {
+            schema,
+            definition,
+            contract: Contract::default(),
+        };
+        candidate.set_contract(self.contract.clone())?;
+        Ok(candidate)
     }
 
-    fn resolve_references(&self, schemas: &SchemasImage) -> OpResult<Vec<SchemaReference>> {
+    fn resolve_references(
+        &self,
+        schemas: &SchemasImage,
+        context: &ContextName,
+    ) -> OpResult<Vec<SchemaReference>> {
         let mut resolved: Vec<SchemaReference> = Vec::new();
         for reference in &self.references {
             let invalid = |cause: &str| {
@@ -90,9 +130,12 @@ impl SchemaSubmission {
             };
             // A soft-deleted version still resolves for lookups. The controller rejects new uses.
             let is_numbered = reference.version != VersionSelector::Latest;
-            let entry = select_version(schemas, &reference.subject, reference.version, is_numbered)
+            let subject = reference.subject.within(context);
+            let entry = select_version(schemas, &subject, reference.version, is_numbered)
                 .map_err(|error| invalid(&format!("{error}; register it first")))?;
-            let actual_type = stored_schema(schemas, entry.id)?.definition.schema_type;
+            let actual_type = stored_schema(schemas, &subject, entry.id)?
+                .definition
+                .schema_type;
             if actual_type != self.schema_type {
                 let expected = self.schema_type;
                 return Err(invalid(&format!("it is {actual_type}, not {expected}")));
@@ -127,7 +170,12 @@ impl SchemaOps {
             return Err(too_many_dependencies());
         }
         let mut references = submission.references.iter();
-        references.try_for_each(|it| access.require(Operation::Read, subject_resource(&it.subject)))
+        references.try_for_each(|it| {
+            access.require(
+                Operation::Read,
+                subject_resource(&it.subject.within(&subject.context())),
+            )
+        })
     }
 
     /// Returns the parsed form of a stored schema.
@@ -143,16 +191,17 @@ impl SchemaOps {
             .await
     }
 
-    /// Returns a Protobuf schema as a base64 `FileDescriptorProto`, and `None` for other formats.
+    /// Returns a schema's text in a notation, or `None` if that belongs to another schema type.
     ///
     /// # Errors
-    /// Fails as `SchemaOps::parsed_schema` does.
-    pub async fn serialized_schema(&self, stored: &Arc<StoredSchema>) -> OpResult<Option<String>> {
-        if stored.definition.schema_type != SchemaType::Protobuf {
-            return Ok(None);
-        }
+    /// Fails as `SchemaOps::parsed_schema` does, or if the notation cannot express the schema.
+    pub async fn formatted_schema(
+        &self,
+        stored: &Arc<StoredSchema>,
+        format: TextFormat,
+    ) -> OpResult<Option<String>> {
         let schema = self.parsed_schema(stored).await?;
-        self.run_schema_work(move |_, _| Ok(schema.serialized_text()))
+        self.run_schema_work(move |_, _| schema.formatted_text(format).map_err(parse_error))
             .await
     }
 }
@@ -160,16 +209,24 @@ impl SchemaOps {
 /// Returns the transitive references, each before its users. The first use of a name defines it.
 fn dependencies<'a>(
     schemas: &'a SchemasImage,
+    context: &ContextName,
     references: &'a [SchemaReference],
 ) -> OpResult<Vec<Dependency<'a>>> {
     let mut ordered = Vec::new();
-    add_dependencies(schemas, references, &mut HashSet::new(), &mut ordered)?;
+    add_dependencies(
+        schemas,
+        context,
+        references,
+        &mut HashSet::new(),
+        &mut ordered,
+    )?;
     Ok(ordered)
 }
 
 /// Each level of the recursion adds a name, so `DEPENDENCIES_MAX` bounds its depth.
 fn add_dependencies<'a>(
     schemas: &'a SchemasImage,
+    context: &ContextName,
     references: &'a [SchemaReference],
     names: &mut HashSet<&'a str>,
     ordered: &mut Vec<Dependency<'a>>,
@@ -182,9 +239,16 @@ fn add_dependencies<'a>(
             return Err(too_many_dependencies());
         }
         let selector = VersionSelector::Number(reference.version);
-        let entry = select_version(schemas, &reference.subject, selector, true)?;
-        let definition = &stored_schema(schemas, entry.id)?.definition;
-        add_dependencies(schemas, &definition.references, names, ordered)?;
+        let subject = reference.subject.within(context);
+        let entry = select_version(schemas, &subject, selector, true)?;
+        let definition = &stored_schema(schemas, &subject, entry.id)?.definition;
+        add_dependencies(
+            schemas,
+            &subject.context(),
+            &definition.references,
+            names,
+            ordered,
+        )?;
         ordered.push(Dependency {
             name: &reference.name,
             text: &definition.text,
@@ -199,7 +263,7 @@ fn too_many_dependencies() -> OpError {
     registry_error(error_codes::SCHEMA_TOO_LARGE, message)
 }
 
-fn parse_error(error: SchemaError) -> OpError {
+pub(super) fn parse_error(error: SchemaError) -> OpError {
     let error_code = match error {
         SchemaError::Invalid(_) => error_codes::INVALID_SCHEMA,
         SchemaError::TooLarge(_) => error_codes::SCHEMA_TOO_LARGE,
@@ -215,9 +279,9 @@ pub(super) struct SchemaCache(Mutex<Generations>);
 /// entries that nothing has used for a whole generation.
 #[derive(Debug, Default)]
 struct Generations {
-    current: HashMap<SchemaId, CacheEntry>,
+    current: HashMap<(ContextName, SchemaId), CacheEntry>,
     current_bytes: usize,
-    previous: HashMap<SchemaId, CacheEntry>,
+    previous: HashMap<(ContextName, SchemaId), CacheEntry>,
 }
 
 #[derive(Debug)]
@@ -234,7 +298,10 @@ impl Generations {
             self.current_bytes = 0;
         }
         self.current_bytes += entry.bytes;
-        if let Some(replaced) = self.current.insert(entry.stored.id, entry) {
+        if let Some(replaced) = self
+            .current
+            .insert((entry.stored.context.clone(), entry.stored.id), entry)
+        {
             self.current_bytes -= replaced.bytes;
         }
     }
@@ -242,14 +309,15 @@ impl Generations {
 
 impl SchemaCache {
     fn get(&self, stored: &Arc<StoredSchema>) -> Option<Arc<Schema>> {
+        let key = (stored.context.clone(), stored.id);
         let mut generations = self.0.lock();
-        if let Some(entry) = generations.previous.remove(&stored.id)
-            && !generations.current.contains_key(&stored.id)
+        if let Some(entry) = generations.previous.remove(&key)
+            && !generations.current.contains_key(&key)
         {
             generations.insert(entry);
         }
         // A schema that was deleted and imported again may refer to versions with other content.
-        let entry = generations.current.get(&stored.id)?;
+        let entry = generations.current.get(&key)?;
         Arc::ptr_eq(&entry.stored, stored).then(|| Arc::clone(&entry.schema))
     }
 
@@ -262,7 +330,7 @@ impl SchemaCache {
             return Ok(schema);
         }
         let definition = &stored.definition;
-        let dependencies = dependencies(schemas, &definition.references)?;
+        let dependencies = dependencies(schemas, &stored.context, &definition.references)?;
         let schema = Schema::parse(definition.schema_type, &definition.text, &dependencies);
         let schema = Arc::new(schema.map_err(parse_error)?);
         let dependency_bytes: usize = dependencies.iter().map(|it| it.text.len()).sum();
@@ -270,7 +338,9 @@ impl SchemaCache {
         self.0.lock().insert(CacheEntry {
             stored: Arc::clone(stored),
             schema: Arc::clone(&schema),
-            bytes: PARSED_BYTES_FIXED + PARSED_BYTES_PER_TEXT_BYTE * text_bytes,
+            bytes: schema.compiled_bytes()
+                + PARSED_BYTES_FIXED
+                + PARSED_BYTES_PER_TEXT_BYTE * text_bytes,
         });
         Ok(schema)
     }

@@ -13,10 +13,11 @@ use trimaran_metadata::settings::{FieldValidation, SchemaValidation};
 use trimaran_metadata::{MetadataImage, StoredSchema};
 use trimaran_records::RecordView;
 use trimaran_schemas::{DataError, Schema, wire};
-use trimaran_types::KafkaError;
-use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaType};
+use trimaran_types::schemas::{ContextName, SchemaGuid, SchemaId, SchemaType, SubjectName};
+use trimaran_types::{KafkaError, TopicName};
 
 use super::encoding::Registrations;
+use super::lookup::version_of_id;
 use super::{SchemaKey, SchemaOps, schema_not_found};
 use crate::{OpError, OpResult, RequestContext};
 
@@ -138,10 +139,13 @@ impl<'a> SchemaScope<'a> {
             // This is read before the image, so that the image is at least as current.
             let caught_up = self.caught_up.get().cloned();
             let may_catch_up = caught_up.is_none();
+            let image = self.ops.metadata.image();
+            let has_other_contexts = image.schemas.contexts().nth(1).is_some();
             let mut schemas = RecordSchemas {
+                has_other_contexts,
                 ops: self.ops.clone(),
                 context: self.context.clone(),
-                image: self.ops.metadata.image(),
+                image,
                 caught_up,
                 has_missed: false,
                 resolved: HashMap::new(),
@@ -181,7 +185,9 @@ pub(crate) struct RecordSchemas {
     pub(super) caught_up: Option<OpResult<()>>,
     /// Whether a newer image could change the result of the work.
     pub(super) has_missed: bool,
-    resolved: HashMap<(SchemaKey, Permission), OpResult<Arc<ResolvedSchema>>>,
+    resolved: HashMap<(ContextName, SchemaKey, Permission), OpResult<Arc<ResolvedSchema>>>,
+    /// Whether the registry has schemas outside the default context.
+    has_other_contexts: bool,
     pub(super) registrations: Registrations,
     /// The total size of the keys and values that this run has encoded.
     pub(super) encoded_bytes: usize,
@@ -205,33 +211,62 @@ impl RecordSchemas {
         Err(OpError::new(KafkaError::RequestTimedOut, message))
     }
 
-    /// Appends a key or value as JSON, and returns the id and the type of its schema.
+    /// Appends a key or value as JSON, and returns the id and the type of its schema. `is_readable` shows
+    /// Avro's logical types as text.
     ///
     /// # Errors
     /// Fails with `INVALID_RECORD` if it has no known schema or does not match it. Also fails without
     /// Read on a subject of the schema, or if it is uncertain whether the schema exists.
     pub(crate) fn decode(
         &mut self,
+        source: (&TopicName, Field),
         data: FieldData<'_>,
+        is_readable: bool,
         out: &mut Vec<u8>,
     ) -> OpResult<(SchemaId, SchemaType)> {
-        let payload = self.split(data, Permission::Read)?;
+        let payload = self.split(source, data, Permission::Read)?;
         let ResolvedSchema { stored, parsed } = &*payload.schema;
-        let decoded = parsed.decode(&payload.message_indexes, payload.bytes, out);
+        let decode = if is_readable {
+            Schema::decode_readable
+        } else {
+            Schema::decode
+        };
+        let decoded = decode(parsed, &payload.message_indexes, payload.bytes, out);
         decoded.map_err(|error| mismatch_error(stored.id, &error))?;
         Ok((stored.id, stored.definition.schema_type))
+    }
+
+    /// Returns the context of a record's schema. Like Confluent's deserialisers, it prefers the context in
+    /// which the topic's subject has the id.
+    fn context_of(&mut self, (topic, field): (&TopicName, Field), key: SchemaKey) -> ContextName {
+        let subject = self
+            .has_other_contexts
+            .then(|| SubjectName::new(&format!("{topic}-{}", field.name())));
+        let Some(Ok(subject)) = subject else {
+            return ContextName::DEFAULT;
+        };
+        let subject = self.image.schemas.resolve_alias(subject);
+        let SchemaKey::Id(id) = key else {
+            return subject.context();
+        };
+        let version = version_of_id(&self.image.schemas, &subject, id);
+        self.has_missed |=
+            version.is_none() && self.image.schemas.namesakes(&subject).nth(1).is_some();
+        version.map_or(subject, |it| it.subject).context()
     }
 
     /// Reads the schema header or the prefix of a key or value.
     pub(super) fn split<'a>(
         &mut self,
+        source: (&TopicName, Field),
         data: FieldData<'a>,
         permission: Permission,
     ) -> OpResult<Payload<'a>> {
         let malformed = |error: DataError| invalid_record(error.to_string());
         let (key, rest) = split_key(data).map_err(malformed)?;
+        let context = self.context_of(source, key);
         let schema = self
-            .resolve(key, permission)
+            .resolve(context, key, permission)
             .map_err(|error| match error.code {
                 KafkaError::ResourceNotFound => invalid_record(error.message),
                 _ => error,
@@ -250,28 +285,35 @@ impl RecordSchemas {
     /// Returns a schema. Only the first call for a key takes a lock or checks the permission.
     pub(super) fn resolve(
         &mut self,
+        context: ContextName,
         key: SchemaKey,
         permission: Permission,
     ) -> OpResult<Arc<ResolvedSchema>> {
-        if let Some(result) = self.resolved.get(&(key, permission)) {
+        if let Some(result) = self.resolved.get(&(context.clone(), key, permission)) {
             return result.clone();
         }
-        let result = self.load(key, permission);
+        let result = self.load(&context, key, permission);
         if self.resolved.len() == RESOLVED_MAX {
             self.resolved.clear();
         }
-        self.resolved.insert((key, permission), result.clone());
+        self.resolved
+            .insert((context, key, permission), result.clone());
         result
     }
 
-    fn load(&mut self, key: SchemaKey, permission: Permission) -> OpResult<Arc<ResolvedSchema>> {
-        let Some(stored) = key.find(&self.image.schemas).cloned() else {
+    fn load(
+        &mut self,
+        context: &ContextName,
+        key: SchemaKey,
+        permission: Permission,
+    ) -> OpResult<Arc<ResolvedSchema>> {
+        let Some(stored) = key.find(&self.image.schemas, context).cloned() else {
             return Err(self.miss(schema_not_found(key)));
         };
         if permission == Permission::Read {
             let schemas = &self.image.schemas;
             self.ops
-                .require_schema_read(&self.context, schemas, key, stored.id)?;
+                .require_schema_read(&self.context, schemas, key, &stored)?;
         }
         let parsed = self.parse(&stored)?;
         Ok(Arc::new(ResolvedSchema { stored, parsed }))

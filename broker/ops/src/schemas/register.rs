@@ -9,15 +9,21 @@ use serde_json::json;
 use trimaran_api::controller::{RegisterSchema, SchemaChange, SchemaOutcome, SchemaRejectionKind};
 use trimaran_api::rest::schemas::error_codes;
 use trimaran_metadata::{SchemasImage, StoredSchema, VersionEntry};
+use trimaran_schemas::{Equivalence, Origin};
 use trimaran_security::acl::Operation;
 use trimaran_types::Backoff;
-use trimaran_types::schemas::{SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion, SubjectName};
+use trimaran_types::schemas::{
+    RegistryMode, SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion, SubjectName,
+};
 
 use super::compatibility::violations;
 use super::controllers::{rejection_error, unexpected_outcome};
-use super::lookup::find_inlined;
-use super::parsing::SchemaCache;
-use super::{SchemaOps, SchemaSubmission, SubjectSchema, registry_error, subject_resource};
+use super::matching::Versions;
+use super::parsing::{Candidate, SchemaCache};
+use super::{
+    SchemaOps, SchemaSubmission, SubjectSchema, SubmittedReference, VersionSelector,
+    registry_error, stored_schema, subject_resource,
+};
 use crate::{OpResult, RequestContext};
 
 /// The delays after conflicts with registrations through other brokers.
@@ -31,6 +37,8 @@ pub struct ImportedIdentity {
     pub id: Option<SchemaId>,
     pub version: Option<SchemaVersion>,
     pub guid: Option<SchemaGuid>,
+    /// Whether the schema must become the latest version, even if an earlier one has it.
+    pub is_latest: bool,
 }
 
 /// A request to register a schema.
@@ -50,16 +58,105 @@ enum Plan {
 }
 
 impl Registration {
+    /// Parses the schema. A request without one repeats that of the latest version.
+    fn candidate(&self, versions: Versions<'_>) -> OpResult<Candidate> {
+        let (schemas, submission, context) =
+            (versions.schemas, &self.submission, self.subject.context());
+        if self.identity.id.is_some() {
+            return submission.parse(schemas, &context, Origin::Stored, submission.normalize);
+        }
+        let Some(latest) = versions
+            .latest()
+            .filter(|_| submission.text.trim().is_empty())
+        else {
+            return submission.parse_for(schemas, &self.subject);
+        };
+        let latest = stored_schema(schemas, &self.subject, latest.id)?
+            .definition
+            .clone();
+        let references = latest.references.into_iter().map(|it| SubmittedReference {
+            name: it.name,
+            subject: it.subject,
+            version: VersionSelector::Number(it.version),
+        });
+        let repeated = SchemaSubmission {
+            schema_type: latest.schema_type,
+            text: latest.text,
+            references: references.collect(),
+            ..submission.clone()
+        };
+        repeated.parse(schemas, &context, Origin::Stored, submission.normalize)
+    }
+
+    /// Returns the version that satisfies the request. Otherwise it completes the candidate's contract.
+    fn existing(
+        &self,
+        versions: Versions<'_>,
+        candidate: &mut Candidate,
+    ) -> OpResult<Option<VersionEntry>> {
+        let (name, identity) = (Some(self.subject.as_str()), self.identity);
+        let admits = |entry: &VersionEntry| {
+            identity.id.is_none_or(|it| it == entry.id)
+                && identity.version.is_none_or(|it| it == entry.version)
+                && (!identity.is_latest || Some(*entry) == versions.latest())
+                && (!entry.deleted || identity.id.is_some() && identity.version.is_some())
+        };
+        // A new version with the client's own indexes is better, if the mode allows one.
+        let minimum = match versions.schemas.effective_mode(name) {
+            RegistryMode::ReadWrite => Equivalence::Same,
+            _ => Equivalence::EarlierIndexes,
+        };
+        if identity.id.is_some() {
+            return Ok(versions.find(candidate, minimum, admits));
+        }
+        let is_complete = !self.submission.text.trim().is_empty()
+            && !versions.schemas.effective_options(name).has_contract();
+        if is_complete && let Some(entry) = versions.find(candidate, minimum, admits) {
+            return Ok(Some(entry));
+        }
+        versions.inherit(candidate)?;
+        let is_searched = is_complete && candidate.contract == self.submission.contract;
+        Ok(if is_searched {
+            None
+        } else {
+            versions.find(candidate, minimum, admits)
+        })
+    }
+
+    /// Returns the version that the proposal requires. If the request chooses its version, or the metadata
+    /// has `confluent:version`, that property receives the number.
+    fn number(
+        &self,
+        schemas: &SchemasImage,
+        candidate: &mut Candidate,
+    ) -> OpResult<Option<SchemaVersion>> {
+        let identity = self.identity;
+        if identity.id.is_some() {
+            return Ok(identity.version);
+        }
+        let highest = schemas
+            .subject(self.subject.as_str())
+            .and_then(|it| it.highest());
+        let next = SchemaVersion(highest.map_or(1, |it| it.version.0.saturating_add(1)));
+        if identity.version.is_none() && !identity.is_latest && !candidate.contract.has_version() {
+            return Ok(self.submission.text.trim().is_empty().then_some(next));
+        }
+        let (mut contract, version) =
+            (candidate.contract.clone(), identity.version.unwrap_or(next));
+        contract.set_version(version);
+        candidate.set_contract(contract)?;
+        Ok(Some(version))
+    }
+
     fn plan(&self, schemas: &SchemasImage, cache: &SchemaCache) -> OpResult<Plan> {
         let (subject, identity) = (&self.subject, self.identity);
-        let (schema, definition) = self.submission.parse(schemas)?;
-        let existing = schemas.find_version(subject.as_str(), &definition);
-        let existing = (existing.filter(|entry| !entry.deleted))
-            .or_else(|| find_inlined(schemas, cache, subject, &schema, &definition, false));
-        if let Some(entry) = existing
-            && identity.id.is_none_or(|id| id == entry.id)
-            && identity.version.is_none_or(|it| it == entry.version)
-        {
+        let versions = Versions {
+            schemas,
+            cache,
+            subject,
+        };
+        let mut candidate = self.candidate(versions)?;
+        if let Some(entry) = self.existing(versions, &mut candidate)? {
             return SubjectSchema::new(schemas, subject, entry).map(Plan::Existing);
         }
         let mode = schemas.effective_mode(Some(subject.as_str()));
@@ -72,8 +169,15 @@ impl Registration {
                 message,
             ));
         }
-        let basis = schemas.registration_basis(subject.as_str(), &definition.references);
-        let mut messages = violations(schemas, cache, &schema, basis.level, &basis.versions)?;
+        let version = self.number(schemas, &mut candidate)?;
+        let basis = schemas.registration_basis(subject.as_str(), &candidate.definition.references);
+        let mut messages = match identity.id {
+            Some(id) => {
+                versions.adopt_stored_notation(&mut candidate, id);
+                Vec::new()
+            }
+            None => violations(versions, &candidate, basis.level, &basis.versions)?,
+        };
         if !messages.is_empty() {
             messages.truncate(REPORTED_MAX);
             let message = format!(
@@ -85,10 +189,10 @@ impl Registration {
         }
         Ok(Plan::Propose(RegisterSchema {
             subject: subject.clone(),
-            definition,
+            definition: candidate.definition,
             basis,
             id: identity.id,
-            version: identity.version,
+            version,
             guid: identity.guid,
         }))
     }
@@ -109,6 +213,10 @@ impl SchemaOps {
         identity: ImportedIdentity,
     ) -> OpResult<SubjectSchema> {
         self.authorize_submission(context, Operation::Write, subject, &submission)?;
+        // The response to a request without a schema reveals the latest one.
+        if submission.text.trim().is_empty() {
+            self.authorize_submission(context, Operation::Read, subject, &submission)?;
+        }
         let schema_type = submission.schema_type;
         let registration = Arc::new(Registration {
             subject: subject.clone(),
@@ -153,12 +261,15 @@ impl SchemaOps {
         let mut subject_lock = None;
         loop {
             let definition = proposal.definition.clone();
+            let has_chosen_version = proposal.version != registration.identity.version;
             let change = SchemaChange::Register(proposal);
             let rejection = match self.propose_schema_change(context, &change).await? {
                 Ok(outcome) => return registered(subject, definition, &outcome),
                 Err(rejection) => rejection,
             };
-            if rejection.kind != SchemaRejectionKind::Conflict || context.remaining().is_zero() {
+            let is_conflict = rejection.kind == SchemaRejectionKind::Conflict
+                || rejection.kind == SchemaRejectionKind::InvalidVersion && has_chosen_version;
+            if !is_conflict || context.remaining().is_zero() {
                 return Err(rejection_error(rejection));
             }
             // Only one of several concurrent proposals for a subject can succeed. If all of them
@@ -198,6 +309,7 @@ fn registered(
             deleted: false,
         },
         schema: Arc::new(StoredSchema {
+            context: subject.context(),
             id,
             guid,
             definition,

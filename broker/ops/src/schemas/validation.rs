@@ -6,9 +6,10 @@ use trimaran_metadata::settings::SchemaValidation;
 use trimaran_records::RecordView;
 use trimaran_rest_body::Draft;
 use trimaran_types::TopicName;
-use trimaran_types::schemas::SchemaId;
+use trimaran_types::schemas::{ContextName, SchemaId};
 
 use super::encoding::SubjectRule;
+use super::lookup::unregistered_id;
 use super::records::{Field, FieldData, Permission, RecordSchemas, mismatch_error};
 use crate::{OpResult, Reason};
 
@@ -22,7 +23,7 @@ pub(crate) struct Validator<'a> {
     topic: &'a TopicName,
     rules: SchemaValidation,
     /// The schemas, with their Protobuf message indexes, that belong to the field's subject.
-    accepted: HashSet<(Field, SchemaId, Vec<u32>)>,
+    accepted: HashSet<(Field, SchemaId, Vec<u32>, ContextName)>,
 }
 
 impl<'a> Validator<'a> {
@@ -79,9 +80,16 @@ impl<'a> Validator<'a> {
 
     fn check_field(&mut self, field: Field, data: FieldData<'_>) -> OpResult<()> {
         let rules = field.rules(self.rules);
-        let payload = self.schemas.split(data, Permission::NotRequired)?;
+        let payload = self
+            .schemas
+            .split((self.topic, field), data, Permission::NotRequired)?;
         let (id, parsed) = (payload.schema.stored.id, &payload.schema.parsed);
-        let usage = (field, id, payload.message_indexes);
+        let usage = (
+            field,
+            id,
+            payload.message_indexes,
+            payload.schema.stored.context.clone(),
+        );
         let indexes = &usage.2;
         if !self.accepted.contains(&usage) {
             let rule = SubjectRule {
@@ -90,6 +98,11 @@ impl<'a> Validator<'a> {
                 strategy: rules.strategy,
             };
             let subject = rule.subject(|| Ok(parsed.record_name(indexes)))?;
+            let subject = self.schemas.image.schemas.resolve_alias(subject);
+            // A namesake in another context can have another owner, so it does not count.
+            if subject.context() != usage.3 {
+                return Err(self.schemas.miss(unregistered_id(&subject, id)));
+            }
             self.schemas.version_with_id(&subject, id)?;
             self.accepted.insert(usage.clone());
         }

@@ -39,6 +39,7 @@ fn fill_path(path: &str) -> String {
         ("subject", "t-value"),
         ("version", "1"),
         ("id", "1"),
+        ("context", ".staging"),
         ("guid", "00000000-0000-0000-0000-000000000001"),
     ] {
         path = path.replace(&format!("{{{name}}}"), value);

@@ -89,6 +89,12 @@ const PARAMS: &[PathParamSpec] = &[
         schema: || json!({ "type": "integer", "minimum": 0 }),
     },
     PathParamSpec {
+        name: "context",
+        description: "A context of the schema registry, such as `.staging`.",
+        error_statuses: &[422],
+        schema: || json!({ "type": "string" }),
+    },
+    PathParamSpec {
         name: "guid",
         description: "The schema's GUID.",
         error_statuses: &[404],

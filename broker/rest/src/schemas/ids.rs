@@ -6,12 +6,12 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
-use trimaran_api::rest::schemas::{SubjectVersionData, error_codes};
+use trimaran_api::rest::schemas::{ContextIdData, SubjectVersionData, error_codes};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::schemas::{SchemaKey, SchemaSearch};
-use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaType, SubjectName};
+use trimaran_types::schemas::{ContextName, SchemaGuid, SchemaId, SchemaType, SubjectName};
 
-use super::request::{Page, deleted_versions, flag, subject_prefix};
+use super::request::{Page, deleted_versions, flag, scope};
 use super::response::{SchemaResponse, schema_data, version_data, with_format};
 use crate::cluster_changes::json_response;
 use crate::params::{PathParams, QueryArgs};
@@ -36,14 +36,16 @@ pub(super) async fn search(
 ) -> HttpResult {
     let page = Page::from_query(&query)?;
     let search = SchemaSearch {
-        subject_prefix: subject_prefix(&query),
+        subject_prefix: query.text("subjectPrefix").unwrap_or_default(),
+        aliases: flag(&query, "aliases"),
+        rule_type: query.text("ruleType"),
         deleted: deleted_versions(&query),
         latest_only: flag(&query, "latestOnly"),
         offset: page.offset,
         limit: page.limit.min(SEARCH_RESULTS_MAX),
     };
     let versions = ops.schemas.search_schemas(&context, search).await?;
-    let definitions = versions.iter().map(|it| &it.schema.definition);
+    let definitions = versions.iter().map(|(it, _)| &it.schema.definition);
     let texts = definitions.flat_map(|it| it.metadata.iter().chain(&it.rule_set).chain([&it.text]));
     let bytes: usize = texts.map(|it| it.len()).sum();
     if bytes > SEARCH_BYTES_MAX {
@@ -55,36 +57,43 @@ pub(super) async fn search(
     // The texts are copied, and then escaped.
     memory::reserve(&app, 3 * bytes)?;
     let response = trimaran_runtime::spawn_blocking(move || {
-        json_response(&versions.iter().map(version_data).collect::<Vec<_>>())
+        let describe = |(version, aliases)| {
+            let mut data = version_data(&version);
+            data.fields.aliases = aliases;
+            data
+        };
+        json_response(&versions.into_iter().map(describe).collect::<Vec<_>>())
     });
     (response.await).map_err(|error| ApiError::new(500, error.to_string()))?
 }
 
 /// Returns a schema by its id.
 pub(super) async fn by_id(caller: Caller, path: PathParams, query: QueryArgs) -> HttpResult {
-    let id = schema_id(&path)?;
-    let mut data = describe(&caller, SchemaKey::Id(id), &query).await?;
-    // Deserialisers send the subject that they derive from the topic, which need not have the schema.
-    if let Some(Ok(subject)) = query.text("subject").map(SubjectName::new)
-        && let Some(entry) =
-            (caller
-                .ops
-                .schemas
-                .find_visible_version(&caller.context, &subject, id))
-            .await
-    {
-        data.fields.subject = Some(subject.to_string());
-        data.fields.version = Some(entry.version.0);
-        data.fields.deleted = entry.deleted;
-    }
-    json_response(&data)
+    json_response(&describe(&caller, SchemaKey::Id(schema_id(&path)?), &query).await?)
 }
 
 /// Returns a schema by its GUID.
 pub(super) async fn by_guid(caller: Caller, path: PathParams, query: QueryArgs) -> HttpResult {
-    let guid = (path.guid.parse::<SchemaGuid>())
-        .map_err(|error| ApiError::new(error_codes::SCHEMA_NOT_FOUND, error.to_string()))?;
-    json_response(&describe(&caller, SchemaKey::Guid(guid), &query).await?)
+    json_response(&describe(&caller, SchemaKey::Guid(guid(&path)?), &query).await?)
+}
+
+/// Lists the ids that a schema has in the contexts.
+pub(super) async fn ids_of_guid(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+) -> HttpResult {
+    let ids = ops
+        .schemas
+        .list_ids(&context, guid(&path)?)
+        .await?
+        .into_iter();
+    json_response(
+        &ids.map(|(name, id)| ContextIdData {
+            context: name.to_string(),
+            id: id.0,
+        })
+        .collect::<Vec<_>>(),
+    )
 }
 
 /// Returns only the text of a schema.
@@ -99,8 +108,17 @@ async fn describe(
     key: SchemaKey,
     query: &QueryArgs,
 ) -> Result<SchemaResponse, HttpError> {
-    let stored = ops.schemas.describe_schema(context, key).await?;
-    Ok(with_format(schema_data(&stored), &stored, ops, query).await?)
+    let (stored, version) = ops
+        .schemas
+        .describe_schema(context, key, id_scope(query).as_ref())
+        .await?;
+    let mut data = version
+        .as_ref()
+        .map_or_else(|| schema_data(&stored), version_data);
+    if flag(query, "fetchMaxId") {
+        data.fields.max_id = Some(ops.schemas.highest_id(&stored.context).await?.0);
+    }
+    Ok(with_format(data, &stored, ops, query).await?)
 }
 
 /// Lists the subjects that have a schema.
@@ -110,9 +128,10 @@ pub(super) async fn subjects(
     query: QueryArgs,
 ) -> HttpResult {
     let (id, page) = (schema_id(&path)?, Page::from_query(&query)?);
+    let scope = id_scope(&query);
     let uses = ops
         .schemas
-        .list_schema_uses(&context, id, deleted_versions(&query));
+        .list_schema_uses(&context, id, scope.as_ref(), deleted_versions(&query));
     let subjects: BTreeSet<SubjectName> = uses.await?.into_iter().map(|it| it.0).collect();
     json_response(&page.select(subjects))
 }
@@ -124,9 +143,10 @@ pub(super) async fn versions(
     query: QueryArgs,
 ) -> HttpResult {
     let (id, page) = (schema_id(&path)?, Page::from_query(&query)?);
+    let scope = id_scope(&query);
     let uses = ops
         .schemas
-        .list_schema_uses(&context, id, deleted_versions(&query));
+        .list_schema_uses(&context, id, scope.as_ref(), deleted_versions(&query));
     let uses = uses.await?.into_iter();
     let versions = uses.map(|(subject, entry)| SubjectVersionData {
         subject: subject.into(),
@@ -141,4 +161,16 @@ fn schema_id(path: &PathParams) -> Result<SchemaId, ApiError> {
         let message = format!("invalid schema id '{text:.64}'; expected a 32-bit integer");
         ApiError::new(error_codes::SCHEMA_NOT_FOUND, message)
     })
+}
+
+fn guid(path: &PathParams) -> Result<SchemaGuid, ApiError> {
+    path.guid
+        .parse::<SchemaGuid>()
+        .map_err(|error| ApiError::new(error_codes::SCHEMA_NOT_FOUND, error.to_string()))
+}
+
+/// Deserialisers send the subject that they derive from the topic, which need not be valid.
+fn id_scope(query: &QueryArgs) -> Option<SubjectName> {
+    let text = query.text("subject")?;
+    scope(text).unwrap_or_else(|_| ContextName::split(text).0.scope())
 }

@@ -1,10 +1,12 @@
 //! Confluent's Schema Registry API.
 //!
-//! `subjects`, `ids` and `settings` have the handlers. `request` and `response` convert between the
-//! API's messages and the operations' types.
+//! `subjects`, `ids`, `config` and `settings` have the handlers. `request` and `response` convert
+//! between the API's messages and the operations' types.
 //!
 //! `/associations` has no route on purpose: its 404 makes serialisers derive the subject from the topic.
 
+mod config;
+mod context_paths;
 mod ids;
 mod request;
 mod response;
@@ -12,7 +14,9 @@ mod settings;
 mod subjects;
 
 use axum::middleware::from_fn;
-use axum::routing::{get, post};
+use axum::routing::{delete, get, post};
+
+pub(super) use context_paths::resolve_context_path;
 
 use super::openapi::DocumentedRoutes;
 
@@ -20,9 +24,9 @@ use super::openapi::DocumentedRoutes;
 pub(super) fn routes() -> DocumentedRoutes {
     let version = |path: &str| format!("/subjects/{{subject}}/versions/{{version}}{path}");
     let check = |path: &str| format!("/compatibility/subjects/{{subject}}/versions{path}");
-    let level = get(settings::level)
-        .put(settings::set_level)
-        .delete(settings::remove_level);
+    let level = get(config::describe)
+        .put(config::update)
+        .delete(config::remove);
     let mode = get(settings::mode)
         .put(settings::set_mode)
         .delete(settings::remove_mode);
@@ -55,11 +59,17 @@ pub(super) fn routes() -> DocumentedRoutes {
         .route("/schemas/ids/{id}/subjects", get(ids::subjects))
         .route("/schemas/ids/{id}/versions", get(ids::versions))
         .route("/schemas/guids/{guid}", get(ids::by_guid))
+        .route("/schemas/guids/{guid}/ids", get(ids::ids_of_guid))
         .route("/config", level.clone())
         .route("/config/{subject}", level)
         .route("/mode", mode.clone())
         .route("/mode/{subject}", mode)
         .route("/contexts", get(settings::contexts))
+        .route("/contexts/{context}", delete(settings::delete_context))
         .route("/v1/metadata/id", get(settings::cluster_identity))
-        .map_router(|router| router.route_layer(from_fn(response::set_media_type)))
+        .map_router(|router| {
+            router
+                .route_layer(from_fn(request::check_query))
+                .route_layer(from_fn(response::set_media_type))
+        })
 }

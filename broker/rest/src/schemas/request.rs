@@ -5,21 +5,24 @@ use std::sync::Arc;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
+use axum::middleware::Next;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use trimaran_api::ApiError;
 use trimaran_api::rest::schemas::{MEDIA_TYPE, ReferenceData, SchemaBody, error_codes};
-use trimaran_broker_ops::App;
 use trimaran_broker_ops::schemas::{
     DeletedVersions, SchemaSubmission, SubmittedReference, VersionSelector,
 };
+use trimaran_broker_ops::{App, Ops};
 use trimaran_rest_body::json_error;
+use trimaran_schemas::TextFormat;
+use trimaran_schemas::contract::{Contract, ContractPart};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::schemas::{SchemaVersion, SubjectName};
 
 use crate::caller::Caller;
 use crate::params::{PathParams, QueryArgs, bad_request};
-use crate::{HttpError, request_body};
+use crate::{HttpError, HttpResult, request_body};
 
 /// The media types of request bodies. Those of HTML forms are absent, because any web page can make a
 /// browser send them.
@@ -28,6 +31,22 @@ const BODY_MEDIA_TYPES: [&str; 4] = [
     "application/vnd.schemaregistry+json",
     "application/json",
     "application/octet-stream",
+];
+
+/// The boolean query parameters.
+const FLAGS: [&str; 12] = [
+    "aliases",
+    "defaultToGlobal",
+    "deleted",
+    "deletedAsNegative",
+    "deletedOnly",
+    "fetchMaxId",
+    "force",
+    "latestOnly",
+    "normalize",
+    "permanent",
+    "recursive",
+    "verbose",
 ];
 
 /// Extracts a JSON body. Fails with 400 if it is not JSON, and with 42201 if it is not a `T`.
@@ -55,9 +74,9 @@ impl<T: DeserializeOwned + Send> FromRequest<Arc<App>> for RegistryBody<T> {
     }
 }
 
-/// Extracts a schema for the subject in the path. It reads the body only if the caller has Write on
+/// Extracts the subject in the path and a schema. It reads the body only if the caller has Write on
 /// that subject, or Read unless `IS_WRITE`.
-pub(super) struct Submitted<const IS_WRITE: bool>(pub(super) SchemaBody);
+pub(super) struct Submitted<const IS_WRITE: bool>(pub(super) SubjectName, pub(super) SchemaBody);
 
 impl<const IS_WRITE: bool> FromRequest<Arc<App>> for Submitted<IS_WRITE> {
     type Rejection = HttpError;
@@ -71,18 +90,20 @@ impl<const IS_WRITE: bool> FromRequest<Arc<App>> for Submitted<IS_WRITE> {
         } else {
             Operation::Read
         };
-        let admitted = subject(&path.subject).and_then(|it| {
-            Ok(ops.authorizer.reject_if_denied(
-                &context,
-                operation,
-                Resource::subject(it.as_str()),
-            )?)
+        let admitted = path_subject(&ops, &path).await.and_then(|it| {
+            ops.authorizer
+                .reject_if_denied(&context, operation, Resource::subject(it.as_str()))?;
+            Ok(it)
         });
-        if let Err(error) = admitted {
-            request_body::discard(body);
-            return Err(error.into());
-        }
+        let subject = match admitted {
+            Ok(subject) => subject,
+            Err(error) => {
+                request_body::discard(body);
+                return Err(error.into());
+            }
+        };
         Ok(Self(
+            subject,
             RegistryBody::from_request(Request::from_parts(parts, body), app)
                 .await?
                 .0,
@@ -109,26 +130,114 @@ pub(super) fn submission(
     body: SchemaBody,
     query: &QueryArgs,
 ) -> Result<SchemaSubmission, ApiError> {
+    let mut edits = [&body.schema_tags_to_add, &body.schema_tags_to_remove]
+        .into_iter()
+        .flatten();
+    if edits.any(|it| !it.is_empty()) || body.propagate_schema_tags == Some(true) {
+        let message = "`schemaTagsToAdd`, `schemaTagsToRemove` and `propagateSchemaTags` are not \
+                       supported; put the tags into the schema or into `metadata.tags`";
+        return Err(unprocessable(message.to_owned()));
+    }
     let references = body.references.into_iter().flatten().map(reference);
     Ok(SchemaSubmission {
         schema_type: body.schema_type.unwrap_or_default(),
         text: body.schema.into(),
         references: references.collect::<Result<_, _>>()?,
-        metadata: object_text("metadata", body.metadata)?,
-        rule_set: object_text("ruleSet", body.rule_set)?,
+        contract: Contract {
+            metadata: contract_part("metadata", body.metadata)?,
+            rule_set: contract_part("ruleSet", body.rule_set)?,
+        },
         normalize: flag(query, "normalize"),
     })
 }
 
-/// Returns the JSON text of an object. Clients could not read a schema that has any other value.
-fn object_text(field: &str, value: Option<Value>) -> Result<Option<Arc<str>>, ApiError> {
-    match value {
-        None => Ok(None),
-        Some(object @ Value::Object(_)) => Ok(Some(object.to_string().into())),
-        Some(_) => Err(ApiError::new(
+/// Converts metadata or rules. Clients could not read a schema with a malformed part.
+pub(super) fn contract_part<T: ContractPart>(
+    field: &str,
+    value: Option<Value>,
+) -> Result<Option<T>, ApiError> {
+    let malformed = |cause: &str| {
+        ApiError::new(
             error_codes::INVALID_SCHEMA,
-            format!("invalid request body: `{field}` must be an object or null"),
-        )),
+            format!("invalid request body: `{field}` {cause:.300}"),
+        )
+    };
+    let part: T = match value {
+        None => return Ok(None),
+        Some(Value::Object(members)) => serde_json::from_value(members.into())
+            .map_err(|error| malformed(&format!("is malformed: {error}")))?,
+        Some(_) => return Err(malformed("must be an object or null")),
+    };
+    part.validate().map_err(|cause| {
+        ApiError::new(
+            error_codes::INVALID_RULE_SET,
+            format!("invalid `{field}`: {cause}"),
+        )
+    })?;
+    Ok(Some(part))
+}
+
+pub(super) fn unprocessable(message: String) -> ApiError {
+    ApiError::new(error_codes::UNPROCESSABLE, message)
+}
+
+/// Middleware that rejects the parameters of Confluent's API that a handler would otherwise ignore.
+pub(super) async fn check_query(query: QueryArgs, request: Request, next: Next) -> HttpResult {
+    if let Err(error) = check_parameters(&query) {
+        request_body::discard(request.into_body());
+        return Err(error.into());
+    }
+    Ok(next.run(request).await)
+}
+
+fn check_parameters(query: &QueryArgs) -> Result<(), ApiError> {
+    for name in ["findTags", "resourceType", "associationType", "lifecycle"] {
+        if query.text(name).is_some() {
+            return Err(bad_request(format!(
+                "the query parameter '{name}' is not supported"
+            )));
+        }
+    }
+    let require = |name: &str, values: &[&str]| match query.text(name) {
+        Some(text) if !values.iter().any(|it| it.eq_ignore_ascii_case(text)) => {
+            Err(bad_request(format!(
+                "invalid value '{text:.64}' for '{name}': expected {}",
+                values.join(" or ")
+            )))
+        }
+        _ => Ok(()),
+    };
+    require(
+        "format",
+        &["default", "resolved", "serialized", "ignore_extensions"],
+    )?;
+    require("referenceFormat", &["default", "qualified"])?;
+    FLAGS
+        .iter()
+        .try_for_each(|name| require(name, &["true", "false"]))
+}
+
+pub(super) fn text_format(query: &QueryArgs) -> Option<TextFormat> {
+    match query.text("format")?.to_ascii_lowercase().as_str() {
+        "resolved" => Some(TextFormat::Resolved),
+        "serialized" => Some(TextFormat::Serialized),
+        "ignore_extensions" => Some(TextFormat::IgnoreExtensions),
+        _ => None,
+    }
+}
+
+/// Returns the subject in the path, or the one for which it is an alias.
+pub(super) async fn path_subject(ops: &Ops, path: &PathParams) -> Result<SubjectName, ApiError> {
+    Ok(Box::pin(ops.schemas.resolve_alias(subject(&path.subject)?)).await)
+}
+
+/// Parses a subject or a context. The default context is `None`.
+pub(super) fn scope(text: &str) -> Result<Option<SubjectName>, ApiError> {
+    match text {
+        "" | ":." | ":.:" => Ok(None),
+        _ => SubjectName::new_scope(text)
+            .map(Some)
+            .map_err(|error| ApiError::new(error_codes::INVALID_SUBJECT, error.to_string())),
     }
 }
 
@@ -147,7 +256,7 @@ fn reference(data: ReferenceData) -> Result<SubmittedReference, ApiError> {
     })
 }
 
-pub(super) fn subject(text: &str) -> Result<SubjectName, ApiError> {
+fn subject(text: &str) -> Result<SubjectName, ApiError> {
     SubjectName::new(text)
         .map_err(|error| ApiError::new(error_codes::INVALID_SUBJECT, error.to_string()))
 }
@@ -179,13 +288,6 @@ pub(super) fn deleted_versions(query: &QueryArgs) -> DeletedVersions {
     }
 }
 
-/// Returns `subjectPrefix` without a qualifier that selects the default context or all contexts.
-pub(super) fn subject_prefix(query: &QueryArgs) -> &str {
-    let prefix = query.text("subjectPrefix").unwrap_or_default();
-    let unqualified = prefix.strip_prefix(":*:").or(prefix.strip_prefix(":.:"));
-    unqualified.unwrap_or(prefix)
-}
-
 /// The part of a list that the query parameters `offset` and `limit` select.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Page {
@@ -194,7 +296,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// Reads the parameters. A negative value counts as absent.
+    /// Reads the parameters. A negative value, and the limit 0, count as absent.
     pub(super) fn from_query(query: &QueryArgs) -> Result<Self, ApiError> {
         let count = |name: &str| {
             let text = query.text(name).unwrap_or("-1");
@@ -207,7 +309,7 @@ impl Page {
         };
         Ok(Self {
             offset: count("offset")?.unwrap_or(0),
-            limit: count("limit")?.unwrap_or(usize::MAX),
+            limit: count("limit")?.filter(|it| *it > 0).unwrap_or(usize::MAX),
         })
     }
 

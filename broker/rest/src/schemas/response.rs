@@ -15,6 +15,7 @@ use trimaran_broker_ops::schemas::SubjectSchema;
 use trimaran_broker_ops::{OpResult, Ops};
 use trimaran_metadata::StoredSchema;
 
+use super::request::text_format;
 use crate::params::QueryArgs;
 
 /// Middleware that gives every response the registry's media type, or plain JSON's if the client
@@ -61,6 +62,8 @@ pub(super) fn schema_data(stored: &StoredSchema) -> SchemaResponse {
         rule_set: None,
         schema: definition.text.to_string(),
         deleted: false,
+        max_id: None,
+        aliases: Vec::new(),
     };
     SchemaResponse {
         fields,
@@ -78,18 +81,25 @@ pub(super) fn version_data(version: &SubjectSchema) -> SchemaResponse {
     data
 }
 
-/// Gives `data`, which describes `stored`, the text that the query parameter `format` selects.
+/// Gives `data`, which describes `stored`, the notation that `format` and `referenceFormat` select.
 pub(super) async fn with_format(
     mut data: SchemaResponse,
     stored: &Arc<StoredSchema>,
     ops: &Ops,
     query: &QueryArgs,
 ) -> OpResult<SchemaResponse> {
-    let format = query.text("format").unwrap_or_default();
-    if format.eq_ignore_ascii_case("serialized")
-        && let Some(serialized) = ops.schemas.serialized_schema(stored).await?
+    if let Some(format) = text_format(query)
+        && let Some(text) = ops.schemas.formatted_schema(stored, format).await?
     {
-        data.fields.schema = serialized;
+        data.fields.schema = text;
+    }
+    if query
+        .text("referenceFormat")
+        .is_some_and(|it| it.eq_ignore_ascii_case("qualified"))
+    {
+        for reference in &mut data.fields.references {
+            reference.subject = stored.context.qualify(&reference.subject);
+        }
     }
     Ok(data)
 }

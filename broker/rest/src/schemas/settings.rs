@@ -1,55 +1,16 @@
-//! `/config` and `/mode`, globally and for a subject, and the routes that describe the registry.
+//! `/mode`, `/contexts`, and the routes that describe the registry.
 
+use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
 use serde_json::json;
 use trimaran_api::ApiError;
-use trimaran_api::rest::schemas::{LevelData, ModeData, SetLevelBody, error_codes};
-use trimaran_types::schemas::{CompatibilityLevel, RegistryMode, SubjectName};
+use trimaran_api::rest::schemas::{ModeData, error_codes};
+use trimaran_types::schemas::{RegistryMode, SchemaId, SubjectName};
 
-use super::request::{self, RegistryBody, flag};
+use super::request::{self, Page, RegistryBody, flag, unprocessable};
 use crate::cluster_changes::json_response;
 use crate::params::{PathParams, QueryArgs};
 use crate::{Caller, HttpResult};
-
-/// Returns a compatibility level.
-pub(super) async fn level(
-    Caller { ops, context, .. }: Caller,
-    path: PathParams,
-    query: QueryArgs,
-) -> HttpResult {
-    let (subject, inherit) = (optional_subject(&path)?, flag(&query, "defaultToGlobal"));
-    let level = ops
-        .schemas
-        .describe_compatibility_level(&context, subject.as_ref(), inherit);
-    level_response(level.await?)
-}
-
-/// Sets a compatibility level.
-pub(super) async fn set_level(
-    Caller { ops, context, .. }: Caller,
-    path: PathParams,
-    RegistryBody(body): RegistryBody<SetLevelBody>,
-) -> HttpResult {
-    let subject = optional_subject(&path)?;
-    let level = (body.compatibility.parse::<CompatibilityLevel>())
-        .map_err(|error| ApiError::new(error_codes::INVALID_LEVEL, error.to_string()))?;
-    let level = ops
-        .schemas
-        .alter_compatibility_level(&context, subject.as_ref(), Some(level));
-    let compatibility = level.await?.to_string();
-    json_response(&SetLevelBody { compatibility })
-}
-
-/// Removes a compatibility level, and returns it.
-pub(super) async fn remove_level(
-    Caller { ops, context, .. }: Caller,
-    path: PathParams,
-) -> HttpResult {
-    let subject = optional_subject(&path)?;
-    let level = ops
-        .schemas
-        .alter_compatibility_level(&context, subject.as_ref(), None);
-    level_response(level.await?)
-}
 
 /// Returns a mode.
 pub(super) async fn mode(
@@ -57,44 +18,108 @@ pub(super) async fn mode(
     path: PathParams,
     query: QueryArgs,
 ) -> HttpResult {
-    let (subject, inherit) = (optional_subject(&path)?, flag(&query, "defaultToGlobal"));
+    let (subject, inherit) = (
+        request::scope(&path.subject)?,
+        flag(&query, "defaultToGlobal"),
+    );
     let mode = ops
         .schemas
         .describe_registry_mode(&context, subject.as_ref(), inherit);
-    mode_response(mode.await?)
+    mode_response(Some(mode.await?))
 }
 
-/// Sets a mode.
+/// Sets a mode, or removes it if the body has none.
 pub(super) async fn set_mode(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
     query: QueryArgs,
     RegistryBody(body): RegistryBody<ModeData>,
 ) -> HttpResult {
-    let (subject, force) = (optional_subject(&path)?, flag(&query, "force"));
+    let (subject, force) = (request::scope(&path.subject)?, flag(&query, "force"));
+    if body.mode.is_empty() {
+        ops.schemas
+            .clear_registry_modes(&context, subject.as_ref(), false)
+            .await?;
+        return mode_response(None);
+    }
     let mode = (body.mode.parse::<RegistryMode>())
         .map_err(|error| ApiError::new(error_codes::INVALID_MODE, error.to_string()))?;
-    let mode = ops
-        .schemas
-        .alter_registry_mode(&context, subject.as_ref(), Some(mode), force);
-    mode_response(mode.await?)
+    let mut reserved_id = body.reserved_id;
+    if reserved_id.is_some()
+        && (mode != RegistryMode::Import || subject.iter().any(|it| !it.is_context()))
+    {
+        return Err(unprocessable(
+            "`reservedId` applies only to the mode IMPORT of a context".to_owned(),
+        )
+        .into());
+    }
+    ops.schemas
+        .alter_registry_mode(&context, subject.as_ref(), Some(mode), force)
+        .await?;
+    let name = subject
+        .as_ref()
+        .map(SubjectName::context)
+        .unwrap_or_default();
+    if let Some(highest) = reserved_id
+        && !ops
+            .schemas
+            .reserve_ids(&context, name, SchemaId(highest))
+            .await?
+    {
+        reserved_id = None;
+    }
+    json_response(&ModeData {
+        mode: mode.to_string(),
+        reserved_id,
+    })
 }
 
 /// Removes a mode, and returns it.
 pub(super) async fn remove_mode(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
+    query: QueryArgs,
 ) -> HttpResult {
-    let subject = optional_subject(&path)?;
+    let subject = request::scope(&path.subject)?;
+    if flag(&query, "recursive") {
+        return mode_response(
+            ops.schemas
+                .clear_registry_modes(&context, subject.as_ref(), true)
+                .await?,
+        );
+    }
     let mode = ops
         .schemas
         .alter_registry_mode(&context, subject.as_ref(), None, false);
-    mode_response(mode.await?)
+    mode_response(Some(mode.await?))
 }
 
-/// Lists the contexts. Only the default one exists.
-pub(super) async fn contexts(_: Caller) -> HttpResult {
-    json_response(&["."])
+/// Lists the contexts.
+pub(super) async fn contexts(Caller { ops, context, .. }: Caller, query: QueryArgs) -> HttpResult {
+    let (page, prefix) = (
+        Page::from_query(&query)?,
+        query.text("contextPrefix").unwrap_or_default(),
+    );
+    let names = ops
+        .schemas
+        .list_contexts(&context)
+        .await?
+        .into_iter()
+        .map(|it| it.to_string());
+    json_response(&page.select(names.filter(|it| it.starts_with(prefix))))
+}
+
+/// Succeeds if a context is empty.
+pub(super) async fn delete_context(
+    Caller { ops, context, .. }: Caller,
+    path: PathParams,
+) -> HttpResult {
+    let name = path.subject.trim_matches(':');
+    let scope = request::scope(&format!(":.{}:", name.strip_prefix('.').unwrap_or(name)))?;
+    let scope =
+        scope.ok_or_else(|| unprocessable("the default context cannot be deleted".to_owned()))?;
+    ops.schemas.require_empty_context(&context, &scope).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Returns the id of the cluster that stores the registry.
@@ -104,22 +129,9 @@ pub(super) async fn cluster_identity(caller: Caller) -> HttpResult {
     json_response(&json!({ "id": id, "scope": { "path": [], "clusters": clusters } }))
 }
 
-/// Returns the subject in the path, or `None` for a global setting.
-fn optional_subject(path: &PathParams) -> Result<Option<SubjectName>, ApiError> {
-    match path.subject.as_str() {
-        "" | ":.:" => Ok(None),
-        text => request::subject(text).map(Some),
-    }
-}
-
-fn level_response(level: CompatibilityLevel) -> HttpResult {
-    let compatibility_level = level.to_string();
-    json_response(&LevelData {
-        compatibility_level,
+fn mode_response(mode: Option<RegistryMode>) -> HttpResult {
+    json_response(&ModeData {
+        mode: mode.map(|it| it.to_string()).unwrap_or_default(),
+        reserved_id: None,
     })
-}
-
-fn mode_response(mode: RegistryMode) -> HttpResult {
-    let mode = mode.to_string();
-    json_response(&ModeData { mode })
 }

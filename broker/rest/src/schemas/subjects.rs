@@ -3,10 +3,10 @@
 use axum::response::IntoResponse as _;
 use trimaran_api::ApiError;
 use trimaran_api::rest::schemas::{CompatibilityData, SchemaBody, error_codes};
-use trimaran_broker_ops::schemas::ImportedIdentity;
+use trimaran_broker_ops::schemas::{DeletedVersions, ImportedIdentity};
 use trimaran_types::schemas::{SchemaGuid, SchemaId, SchemaVersion};
 
-use super::request::{self, Page, Submitted, deleted_versions, flag, subject_prefix};
+use super::request::{self, Page, Submitted, deleted_versions, flag};
 use super::response::{SchemaResponse, formatted_version};
 use crate::cluster_changes::json_response;
 use crate::params::{PathParams, QueryArgs, bad_request};
@@ -15,9 +15,11 @@ use crate::{Caller, HttpError, HttpResult};
 /// Lists the subjects.
 pub(super) async fn list(Caller { ops, context, .. }: Caller, query: QueryArgs) -> HttpResult {
     let page = Page::from_query(&query)?;
-    let subjects =
-        ops.schemas
-            .list_subjects(&context, subject_prefix(&query), deleted_versions(&query));
+    let subjects = ops.schemas.list_subjects(
+        &context,
+        query.text("subjectPrefix").unwrap_or(":*:"),
+        deleted_versions(&query),
+    );
     json_response(&page.select(subjects.await?))
 }
 
@@ -27,21 +29,36 @@ pub(super) async fn versions(
     path: PathParams,
     query: QueryArgs,
 ) -> HttpResult {
-    let (subject, page) = (request::subject(&path.subject)?, Page::from_query(&query)?);
-    let versions = ops
+    let (subject, page) = (
+        request::path_subject(&ops, &path).await?,
+        Page::from_query(&query)?,
+    );
+    let is_signed = flag(&query, "deletedAsNegative");
+    let deleted = if is_signed {
+        DeletedVersions::Include
+    } else {
+        deleted_versions(&query)
+    };
+    let entries = ops
         .schemas
-        .list_subject_versions(&context, &subject, deleted_versions(&query));
-    json_response(&page.select(versions.await?))
+        .list_subject_versions(&context, &subject, deleted)
+        .await?;
+    json_response(&page.select(entries.iter().map(|it| {
+        if is_signed && it.deleted {
+            -it.version.0
+        } else {
+            it.version.0
+        }
+    })))
 }
 
 /// Registers a schema, or returns the version that already has it.
 pub(super) async fn register(
     Caller { ops, context, .. }: Caller,
-    path: PathParams,
     query: QueryArgs,
-    Submitted(body): Submitted<true>,
+    Submitted(subject, body): Submitted<true>,
 ) -> HttpResult {
-    let (subject, identity) = (request::subject(&path.subject)?, imported_identity(&body)?);
+    let identity = imported_identity(&body)?;
     let submission = request::submission(body, &query)?;
     let version = ops
         .schemas
@@ -58,6 +75,7 @@ fn imported_identity(body: &SchemaBody) -> Result<ImportedIdentity, ApiError> {
     let guid = body.guid.as_deref().filter(|_| id.is_some());
     let guid = guid.map(str::parse::<SchemaGuid>).transpose();
     Ok(ImportedIdentity {
+        is_latest: body.version == Some(-1),
         id,
         version,
         guid: guid
@@ -68,11 +86,9 @@ fn imported_identity(body: &SchemaBody) -> Result<ImportedIdentity, ApiError> {
 /// Returns the version that has a schema.
 pub(super) async fn look_up(
     Caller { ops, context, .. }: Caller,
-    path: PathParams,
     query: QueryArgs,
-    Submitted(body): Submitted<false>,
+    Submitted(subject, body): Submitted<false>,
 ) -> HttpResult {
-    let subject = request::subject(&path.subject)?;
     let submission = request::submission(body, &query)?;
     let version =
         ops.schemas
@@ -87,7 +103,7 @@ pub(super) async fn latest_with_metadata(
     path: PathParams,
     query: QueryArgs,
 ) -> HttpResult {
-    let subject = request::subject(&path.subject)?;
+    let subject = request::path_subject(&ops, &path).await?;
     let (keys, values) = (query.all("key"), query.all("value"));
     if keys.len() != values.len() {
         let message = "the query must have one 'value' for each 'key'";
@@ -118,7 +134,7 @@ async fn describe_version(
     query: &QueryArgs,
 ) -> Result<SchemaResponse, HttpError> {
     let (subject, selector) = (
-        request::subject(&path.subject)?,
+        request::path_subject(ops, path).await?,
         request::version(&path.version)?,
     );
     let version =
@@ -135,13 +151,13 @@ pub(super) async fn referrers(
     query: QueryArgs,
 ) -> HttpResult {
     let (subject, selector) = (
-        request::subject(&path.subject)?,
+        request::path_subject(&ops, &path).await?,
         request::version(&path.version)?,
     );
     let page = Page::from_query(&query)?;
     let ids = ops
         .schemas
-        .list_referrers(&context, &subject, selector)
+        .list_referrers(&context, &subject, selector, deleted_versions(&query))
         .await?;
     json_response(&page.select(ids))
 }
@@ -152,7 +168,10 @@ pub(super) async fn delete(
     path: PathParams,
     query: QueryArgs,
 ) -> HttpResult {
-    let (subject, permanent) = (request::subject(&path.subject)?, flag(&query, "permanent"));
+    let (subject, permanent) = (
+        request::path_subject(&ops, &path).await?,
+        flag(&query, "permanent"),
+    );
     let deleted = ops
         .schemas
         .delete_schema_versions(&context, &subject, None, permanent);
@@ -166,7 +185,7 @@ pub(super) async fn delete_version(
     query: QueryArgs,
 ) -> HttpResult {
     let (subject, selector) = (
-        request::subject(&path.subject)?,
+        request::path_subject(&ops, &path).await?,
         request::version(&path.version)?,
     );
     let permanent = flag(&query, "permanent");
@@ -181,9 +200,8 @@ pub(super) async fn check(
     Caller { ops, context, .. }: Caller,
     path: PathParams,
     query: QueryArgs,
-    Submitted(body): Submitted<false>,
+    Submitted(subject, body): Submitted<false>,
 ) -> HttpResult {
-    let subject = request::subject(&path.subject)?;
     let selector = match path.version.as_str() {
         "" => None,
         text => Some(request::version(text)?),

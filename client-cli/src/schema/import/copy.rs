@@ -6,6 +6,7 @@ use indicatif::ProgressBar;
 use reqwest::Method;
 use serde::Serialize;
 use serde::de::IgnoredAny;
+use serde_json::{Map, Value, json};
 use trimaran_types::schemas::RegistryMode;
 
 use super::snapshot::{Snapshot, SourceVersion, VersionKey};
@@ -14,7 +15,7 @@ use crate::failure::{Failure, Result};
 use crate::output::{grouped, printable};
 use crate::schema::registry::{flag, versions_path};
 use crate::schema::settings::Setting;
-use crate::schema::{Registry, VersionSelector};
+use crate::schema::{Registry, VersionSelector, optional};
 
 /// The result of an import that has processed the whole source.
 #[derive(Debug, Default, Serialize)]
@@ -27,17 +28,19 @@ pub(super) struct ImportSummary {
     soft_deleted: usize,
     /// The number of compatibility levels that this import has changed.
     levels: usize,
+    /// The number of other configuration fields that this import has changed.
+    options: usize,
     rejected: Vec<Rejection>,
     /// The registry's mode after the import.
     mode: RegistryMode,
 }
 
-/// A version, deletion or compatibility level that could not be copied.
+/// A version, deletion or setting that could not be copied.
 #[derive(Debug, Serialize)]
 struct Rejection {
-    /// `None` for the registry's own level.
+    /// `None` for the registry's own setting.
     subject: Option<String>,
-    /// `None` for a level.
+    /// `None` for a setting.
     version: Option<i32>,
     message: String,
 }
@@ -53,13 +56,14 @@ impl ImportSummary {
             format!("already present:    {}", grouped(self.existing)),
             format!("soft-deleted:       {}", grouped(self.soft_deleted)),
             format!("levels changed:     {}", grouped(self.levels)),
+            format!("options changed:    {}", grouped(self.options)),
             format!("registry mode:      {}", self.mode),
         ];
         for rejection in &self.rejected {
             let subject = rejection.subject.as_deref().unwrap_or("the registry");
             let item = match rejection.version {
                 Some(version) => format!("{subject}:{version}"),
-                None => format!("the compatibility level of {subject}"),
+                None => format!("the configuration of {subject}"),
             };
             let line = format!("NOT COPIED {item}: {}", rejection.message);
             lines.push(printable(&line));
@@ -74,10 +78,7 @@ impl ImportSummary {
         }
         let count = grouped(self.rejected.len());
         let message = format!("the import is incomplete; items not copied: {count}");
-        Err(Failure::failed(message).try_next(
-            "resolve the causes above and repeat the command before any new schema is registered, \
-             because that could take an id of the source",
-        ))
+        Err(Failure::failed(message).try_next("resolve the causes above, and repeat the command"))
     }
 
     /// Returns whether a step has succeeded. A rejection is recorded, so that one unacceptable
@@ -110,10 +111,10 @@ impl ImportSummary {
 /// Returns whether the registry has rejected the content of a request, and so has changed nothing.
 pub(super) fn is_rejection(failure: &Failure) -> bool {
     let code = failure.error_code();
-    matches!(code, Some(409 | 413 | 40400..=40499 | 42200..=42299))
+    matches!(code, Some(409 | 413 | 422 | 40400..=40499 | 42200..=42299))
 }
 
-/// Registers the versions, then soft-deletes those that the source has deleted, and sets the levels.
+/// Registers the versions, then soft-deletes those that the source has deleted, and configures them.
 pub(super) async fn copy(
     snapshot: &Snapshot,
     registry: Registry<'_>,
@@ -128,7 +129,7 @@ pub(super) async fn copy(
         bar.inc(1);
         let (subject, number) = (Some(key.0.as_str()), Some(key.1));
         // The registry may have another schema under the version that was not copied.
-        if let Some((name, missing)) = version.references().find(|it| !copied.contains(it)) {
+        if let Some((name, missing)) = version.references(&key.0).find(|it| !copied.contains(it)) {
             let message = format!("it refers to {name}:{missing}, which was not copied");
             summary.reject(subject, number, &message);
         } else if summary.check(subject, number, register(registry, &key.0, version).await)? {
@@ -150,10 +151,10 @@ pub(super) async fn copy(
             summary.soft_deleted += usize::from(is_deleted);
         }
     }
-    start_phase(bar, "copying levels", snapshot.levels.len());
-    for (subject, level) in &snapshot.levels {
+    start_phase(bar, "copying the configuration", snapshot.configs.len());
+    for (subject, config) in &snapshot.configs {
         bar.inc(1);
-        copy_level(registry, subject.as_deref(), level, &mut summary).await?;
+        copy_config(registry, subject.as_deref(), config, &mut summary).await?;
     }
     Ok(summary)
 }
@@ -172,22 +173,33 @@ async fn register(registry: Registry<'_>, subject: &str, version: &SourceVersion
     request.await.map(drop)
 }
 
-async fn copy_level(
+/// Sets each field separately, so that an unsupported one does not block the others.
+async fn copy_config(
     registry: Registry<'_>,
     subject: Option<&str>,
-    level: &str,
+    config: &Map<String, Value>,
     summary: &mut ImportSummary,
 ) -> Result {
-    let result = match Setting::LEVEL.get(registry, subject).await {
-        Ok(current) if current.as_deref() == Some(level) => return Ok(()),
-        Ok(_) => {
-            Setting::LEVEL
-                .set(registry, subject, Some(level), false)
-                .await
-        }
-        Err(failure) => Err(failure),
+    let path = Setting::LEVEL.path(subject)?;
+    let current: Value = match optional(registry.get(&path, &[]).await) {
+        Ok(current) => current.unwrap_or_default(),
+        Err(failure) => return summary.check(subject, None, Err(failure)).map(drop),
     };
-    let is_changed = summary.check(subject, None, result)?;
-    summary.levels += usize::from(is_changed);
+    for (name, value) in config
+        .iter()
+        .filter(|(name, value)| current[name] != **value)
+    {
+        let is_level = name == "compatibilityLevel";
+        let body = json!({ (if is_level { "compatibility" } else { name }): value });
+        let result = registry
+            .send::<_, IgnoredAny>(Method::PUT, &path, &[], Some(&body))
+            .await;
+        let is_changed = summary.check(subject, None, result.map(drop))?;
+        *if is_level {
+            &mut summary.levels
+        } else {
+            &mut summary.options
+        } += usize::from(is_changed);
+    }
     Ok(())
 }

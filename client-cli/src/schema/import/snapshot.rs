@@ -2,17 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::{Map, Value};
 use trimaran_api::rest::schemas::SchemaBody;
+use trimaran_types::schemas::ContextName;
 
 /// A subject and a version number.
 pub(super) type VersionKey = (String, i32);
 
-/// The versions and compatibility levels of a registry.
+/// The versions and the configuration of a registry.
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
     pub(super) versions: BTreeMap<VersionKey, SourceVersion>,
-    /// The levels by subject, with `None` for the registry's own.
-    pub(super) levels: BTreeMap<Option<String>, String>,
+    /// The configurations by subject or context, with `None` for the default context.
+    pub(super) configs: BTreeMap<Option<String>, Map<String, Value>>,
+    /// The highest id that each context has assigned.
+    pub(super) highest_ids: BTreeMap<ContextName, i32>,
 }
 
 /// A version in the source registry.
@@ -24,13 +28,14 @@ pub(super) struct SourceVersion {
 }
 
 impl SourceVersion {
-    /// Returns the versions that the schema refers to.
-    pub(super) fn references(&self) -> impl Iterator<Item = VersionKey> {
-        self.body.references.iter().flatten().map(|reference| {
-            let subject = reference.subject.as_str();
-            let subject = subject.strip_prefix(":.:").unwrap_or(subject);
-            (subject.to_owned(), reference.version)
-        })
+    /// Returns the versions that the schema refers to as a version of `subject`.
+    pub(super) fn references(&self, subject: &str) -> impl Iterator<Item = VersionKey> {
+        let (context, _) = ContextName::split(subject);
+        self.body
+            .references
+            .iter()
+            .flatten()
+            .map(move |it| (context.qualify(&it.subject), it.version))
     }
 }
 
@@ -45,7 +50,7 @@ impl Snapshot {
                 ordered.push((key, version));
             } else if visited.insert(key) {
                 stack.push(((key, version), true));
-                let references = version.references();
+                let references = version.references(&key.0);
                 let entries = references.filter_map(|it| self.versions.get_key_value(&it));
                 stack.extend(entries.map(|entry| (entry, false)));
             }

@@ -10,7 +10,9 @@ use clap::Args;
 use futures_util::{StreamExt as _, stream};
 use indicatif::ProgressBar;
 use reqwest::Url;
+use serde_json::Value;
 use trimaran_api::rest::schemas::SchemaBody;
+use trimaran_types::schemas::ContextName;
 
 use super::snapshot::{Snapshot, SourceVersion};
 use super::start_phase;
@@ -48,7 +50,7 @@ pub(super) struct SourceOptions {
 }
 
 impl SourceOptions {
-    /// Reads all versions and compatibility levels of the source.
+    /// Reads all versions and the configuration of the source.
     pub(super) async fn read(&self, bar: &ProgressBar) -> Result<Snapshot> {
         let (server, base_path) = parse_url(&self.url)?;
         let connection = self.connect(server).map_err(|it| source_failure(&it))?;
@@ -114,17 +116,92 @@ async fn read_registry(registry: Registry<'_>, bar: &ProgressBar) -> Result<Snap
     let subjects = list_subjects(registry).await?;
     start_phase(bar, "reading subjects", subjects.len());
     let mut snapshot = Snapshot::default();
-    let level = Setting::LEVEL.get(registry, None).await?;
-    snapshot.levels.extend(level.map(|level| (None, level)));
+
     let reads = subjects.iter().map(|it| read_subject(registry, it));
     let mut parts = stream::iter(reads).buffer_unordered(CONCURRENT_SUBJECTS);
     while let Some(part) = parts.next().await {
         let part = part?;
         snapshot.versions.extend(part.versions);
-        snapshot.levels.extend(part.levels);
+        snapshot.configs.extend(part.configs);
         bar.inc(1);
     }
+    read_highest_ids(registry, &mut snapshot).await?;
+    for context in snapshot.highest_ids.keys().cloned().collect::<Vec<_>>() {
+        read_config(registry, context.scope().map(String::from), &mut snapshot).await?;
+    }
+    for alias in list_aliases(registry).await? {
+        read_config(registry, Some(alias), &mut snapshot).await?;
+    }
     Ok(snapshot)
+}
+
+/// Records may carry the id of a version that the source has removed or does not show to the caller.
+async fn read_highest_ids(registry: Registry<'_>, snapshot: &mut Snapshot) -> Result {
+    snapshot.highest_ids.insert(ContextName::DEFAULT, 0);
+    for ((subject, _), version) in &snapshot.versions {
+        let highest = snapshot
+            .highest_ids
+            .entry(ContextName::split(subject).0)
+            .or_default();
+        *highest = version.body.id.unwrap_or(0).max(*highest);
+    }
+    for (context, highest) in &mut snapshot.highest_ids {
+        let query = [flag("fetchMaxId", true), ("subject", context.qualify(""))];
+        let schema: Option<Value> = registry
+            .get_if_supported(&format!("schemas/ids/{highest}"), &query)
+            .await?;
+        let reported = schema.and_then(|it| i32::try_from(it["maxId"].as_i64()?).ok());
+        *highest = reported.unwrap_or(0).max(*highest);
+    }
+    Ok(())
+}
+
+/// Lists the aliases, which have no versions and so are not among the subjects.
+async fn list_aliases(registry: Registry<'_>) -> Result<BTreeSet<String>> {
+    let (mut subjects, mut aliases) = (BTreeSet::new(), BTreeSet::new());
+    loop {
+        let count = subjects.len();
+        let query = [
+            flag("aliases", true),
+            flag("latestOnly", true),
+            ("subjectPrefix", ":*:".to_owned()),
+            ("offset", count.to_string()),
+            ("limit", "100".to_owned()),
+        ];
+        let page: Option<Vec<Value>> = registry.get_if_supported("schemas", &query).await?;
+        for version in page.into_iter().flatten() {
+            subjects.insert(version["subject"].to_string());
+            aliases.extend(
+                version["aliases"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(Value::as_str)
+                    .map(str::to_owned),
+            );
+        }
+        if subjects.len() == count {
+            return Ok(aliases);
+        }
+    }
+}
+
+/// Reads a subject's own configuration, or the one that applies to a context.
+async fn read_config(
+    registry: Registry<'_>,
+    subject: Option<String>,
+    snapshot: &mut Snapshot,
+) -> Result {
+    let is_context = subject
+        .as_deref()
+        .is_none_or(|it| ContextName::split(it).1.is_empty());
+    let (path, query) = (
+        Setting::LEVEL.path(subject.as_deref())?,
+        [flag("defaultToGlobal", is_context)],
+    );
+    let config = optional(registry.get(&path, &query).await)?;
+    snapshot.configs.extend(config.map(|it| (subject, it)));
+    Ok(())
 }
 
 /// Lists the subjects, including soft-deleted ones. Some registries limit the length of the list, and
@@ -156,9 +233,7 @@ async fn read_subject(registry: Registry<'_>, subject: &str) -> Result<Snapshot>
         let version = SourceVersion { body, is_deleted };
         part.versions.insert((subject.to_owned(), number), version);
     }
-    if let Some(level) = Setting::LEVEL.get(registry, Some(subject)).await? {
-        part.levels.insert(Some(subject.to_owned()), level);
-    }
+    read_config(registry, Some(subject.to_owned()), &mut part).await?;
     Ok(part)
 }
 

@@ -4,7 +4,7 @@ use trimaran_api::controller::SecurityChanges;
 use trimaran_metadata::record::{Config, ConfigResourceType, RetiredSchemaId, SchemaMode};
 use trimaran_security::SecurityProtocol;
 use trimaran_security::acl::{Acl, Operation, PatternType, Permission};
-use trimaran_types::schemas::{RegistryMode, SchemaGuid, SchemaId};
+use trimaran_types::schemas::{ContextName, RegistryMode, SchemaGuid, SchemaId};
 
 use super::*;
 use crate::decide::change_security;
@@ -316,7 +316,10 @@ fn downgrade_from_level_5_forgets_retired_schema_ids() {
     commit_record(&mut cluster, RetiredSchemaId { id, fingerprint });
     let supported = all_support_latest(&cluster);
     cluster.commit(update_features(&cluster.image, &downgrade_to(V4), &supported).unwrap());
-    assert_eq!(cluster.image.schemas.next_id(), Some(SchemaId(1)));
+    assert_eq!(
+        cluster.image.schemas.next_id(&ContextName::DEFAULT),
+        Some(SchemaId(1))
+    );
 }
 
 #[test]

@@ -29,7 +29,10 @@ pub(super) fn delete(
             !is_affected && (permanent || !used.deleted)
         };
         let mut referrers = registry.referenced_by(subject, entry.version);
-        if let Some(id) = referrers.find(|id| registry.uses(*id).any(remains)) {
+        if let Some(id) = referrers
+            .find(|it| registry.uses(it).any(remains))
+            .map(|it| it.id)
+        {
             let how = if permanent { " permanently" } else { "" };
             let message = format!(
                 "schema {id} refers to version {} of subject '{subject}'; delete the versions of \

@@ -6,11 +6,13 @@
 mod delete;
 mod register;
 
-use trimaran_api::controller::{SchemaChange, SchemaOutcome, SchemaRejection, SchemaRejectionKind};
-use trimaran_metadata::record::{SchemaCompatibility, SchemaMode};
+use trimaran_api::controller::{
+    RegistryConfig, SchemaChange, SchemaOutcome, SchemaRejection, SchemaRejectionKind,
+};
+use trimaran_metadata::record::{SchemaCompatibility, SchemaMode, SchemaOptions};
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion, SchemasImage};
 use trimaran_types::limits::SCHEMA_REGISTRY_BYTES_MAX;
-use trimaran_types::schemas::{CompatibilityLevel, RegistryMode, SubjectName};
+use trimaran_types::schemas::{CompatibilityLevel, GLOBAL_SCOPE, RegistryMode, SubjectName};
 
 use super::Decision;
 
@@ -48,7 +50,24 @@ fn decide(view: &MetadataImage, change: &SchemaChange, bytes_max: usize) -> Sche
             mode,
             force,
         } => set_mode(registry, subject.as_ref(), *mode, *force),
+        SchemaChange::Configure {
+            subject,
+            previous,
+            config,
+        } => configure(registry, subject.as_ref(), previous, config),
+        SchemaChange::ReserveIds { context, highest } => {
+            register::reserve_ids(registry, context, *highest)
+        }
     }?;
+    if decision
+        .records
+        .iter()
+        .any(|it| it.metadata_version() > level)
+    {
+        return Err(not_permitted(format!(
+            "the change needs a higher metadata.version than {level}: trimaran features upgrade"
+        )));
+    }
     check_growth(view, &decision.records, bytes_max)?;
     Ok(decision)
 }
@@ -65,6 +84,30 @@ fn set_level(
     Ok(done(is_changed.then_some(record)))
 }
 
+fn configure(
+    registry: &SchemasImage,
+    subject: Option<&SubjectName>,
+    previous: &RegistryConfig,
+    config: &RegistryConfig,
+) -> SchemaDecision {
+    let mut decision = set_level(registry, subject, config.level)?;
+    let current = RegistryConfig::of(registry, subject);
+    if current != *previous && current != *config {
+        let message = format!(
+            "the configuration of {} changed concurrently; try again",
+            scope(subject)
+        );
+        return Err(rejection(SchemaRejectionKind::Conflict, message));
+    }
+    if current.options != config.options {
+        let (subject, options) = (subject.cloned(), config.options.clone());
+        decision
+            .records
+            .push(SchemaOptions { subject, options }.into());
+    }
+    Ok(decision)
+}
+
 fn set_mode(
     registry: &SchemasImage,
     subject: Option<&SubjectName>,
@@ -77,9 +120,14 @@ fn set_mode(
     }
     let enters_import =
         mode == Some(RegistryMode::Import) && registry.effective_mode(name) != RegistryMode::Import;
-    let has_live_versions = || match name {
-        Some(name) => registry.subject(name).is_some_and(|it| it.is_live()),
-        None => registry.subjects().any(|(_, it)| it.is_live()),
+    let has_live_versions = || match subject {
+        Some(name) if !name.is_context() => registry
+            .subject(name.as_str())
+            .is_some_and(|it| it.is_live()),
+        _ => registry.subjects().any(|(other, it)| {
+            it.is_live()
+                && (name == Some(GLOBAL_SCOPE) || other.context().scope().as_ref() == subject)
+        }),
     };
     if enters_import && !force && has_live_versions() {
         return Err(not_permitted(format!(
@@ -127,6 +175,7 @@ fn require_writable(
 
 fn scope(subject: Option<&SubjectName>) -> String {
     match subject {
+        Some(subject) if subject.is_context() => format!("context '{}'", subject.context()),
         Some(subject) => format!("subject '{subject}'"),
         None => "the schema registry".to_owned(),
     }

@@ -3,21 +3,19 @@
 use trimaran_api::controller::{
     RegisterSchema, SchemaOutcome, SchemaRejection, SchemaRejectionKind as Kind,
 };
-use trimaran_metadata::record::{Schema, SubjectVersion};
+use trimaran_metadata::record::{ReservedSchemaIds, Schema, SubjectVersion};
 use trimaran_metadata::{MetadataRecord, SchemasImage, VersionEntry, schema_fingerprint};
-use trimaran_types::schemas::{RegistryMode, SchemaGuid, SchemaId, SchemaVersion};
+use trimaran_types::limits::IMPORTED_SCHEMA_ID_MAX;
+use trimaran_types::schemas::{ContextName, RegistryMode, SchemaGuid, SchemaId, SchemaVersion};
 
-use super::{SchemaDecision, not_permitted, rejection, require_writable};
+use super::{SchemaDecision, done, not_permitted, rejection, require_writable};
 use crate::decide::Decision;
 use crate::decide::budget::RecordBudget;
-
-/// The highest id that can be imported. It leaves ids for the schemas that are registered later.
-const IMPORTED_ID_MAX: i32 = 2_000_000_000;
 
 /// Adds a version, or returns the existing one if the request repeats an earlier registration.
 pub(super) fn register(registry: &SchemasImage, request: &RegisterSchema) -> SchemaDecision {
     if let Some(entry) = existing_version(registry, request)
-        && let Some(schema) = registry.schema(entry.id)
+        && let Some(schema) = registry.schema(&request.subject.context(), entry.id)
     {
         return Ok(Decision {
             records: Vec::new(),
@@ -43,8 +41,9 @@ pub(super) fn register(registry: &SchemasImage, request: &RegisterSchema) -> Sch
         None => assign_id(registry, request)?,
     };
     let mut records = Vec::new();
-    if registry.schema(id).is_none() {
+    if registry.schema(&request.subject.context(), id).is_none() {
         records.push(MetadataRecord::from(Schema {
+            context: subject.context(),
             id,
             guid,
             definition: definition.clone(),
@@ -81,7 +80,10 @@ fn existing_version(registry: &SchemasImage, request: &RegisterSchema) -> Option
     }?;
     let is_exact = request.id.is_some() && request.version.is_some();
     let is_same = request.id.is_none_or(|id| id == entry.id)
-        && registry.schema(entry.id)?.definition == request.definition;
+        && registry
+            .schema(&request.subject.context(), entry.id)?
+            .definition
+            == request.definition;
     (is_same && (is_exact || !entry.deleted)).then_some(entry)
 }
 
@@ -110,7 +112,10 @@ fn check_references(
     is_import: bool,
 ) -> Result<(), SchemaRejection> {
     for reference in &request.definition.references {
-        let (subject, version) = (&reference.subject, reference.version);
+        let (subject, version) = (
+            reference.subject.within(&request.subject.context()),
+            reference.version,
+        );
         let entry = registry.version(subject.as_str(), version);
         if entry.is_none_or(|entry| entry.deleted && !is_import) {
             let message = format!(
@@ -164,15 +169,22 @@ fn assign_id(
 ) -> Result<(SchemaId, SchemaGuid), SchemaRejection> {
     let definition = &request.definition;
     let earlier = registry.find_version(request.subject.as_str(), definition);
-    let earlier = earlier.and_then(|entry| registry.schema(entry.id));
-    if let Some(schema) = earlier.or_else(|| registry.by_definition(definition)) {
+    let earlier = earlier.and_then(|entry| registry.schema(&request.subject.context(), entry.id));
+    if let Some(schema) = earlier.or_else(|| {
+        registry
+            .by_definition(&request.subject.context(), definition)
+            .next()
+    }) {
         return Ok((schema.id, schema.guid));
     }
-    let id = registry.next_id().ok_or_else(|| {
-        let message = "the schema registry has no ids left; import the schema with an unused id";
-        rejection(Kind::TooLarge, message.to_owned())
-    })?;
-    let guid = schema_fingerprint(definition);
+    let id = registry
+        .next_id(&request.subject.context())
+        .ok_or_else(|| {
+            let message =
+                "the schema registry has no ids left; import the schema with an unused id";
+            rejection(Kind::TooLarge, message.to_owned())
+        })?;
+    let guid = default_guid(request);
     check_guid(registry, request, guid)?;
     Ok((id, guid))
 }
@@ -184,22 +196,55 @@ fn imported_guid(
     id: SchemaId,
 ) -> Result<SchemaGuid, SchemaRejection> {
     let fingerprint = schema_fingerprint(&request.definition);
-    let message = match (registry.schema(id), registry.retired_fingerprint(id)) {
+    let message = match (
+        registry.schema(&request.subject.context(), id),
+        registry.retired_fingerprint(&request.subject.context(), id),
+    ) {
         (Some(schema), _) if schema.definition == request.definition => return Ok(schema.guid),
         (Some(_), _) => format!("id {id} belongs to another schema; import with an unused id"),
         (None, Some(retired)) if retired != fingerprint => format!(
             "id {id} belonged to another schema, and old records may still carry it; import with \
              an unused id"
         ),
-        _ if !(0..=IMPORTED_ID_MAX).contains(&id.0) => {
-            format!("invalid id {id}; expected 0 to {IMPORTED_ID_MAX}")
+        _ if !(0..=IMPORTED_SCHEMA_ID_MAX).contains(&id.0) => {
+            format!("invalid id {id}; expected 0 to {IMPORTED_SCHEMA_ID_MAX}")
         }
         _ => {
-            let guid = request.guid.unwrap_or(fingerprint);
+            let guid = request.guid.unwrap_or_else(|| default_guid(request));
             return check_guid(registry, request, guid).map(|()| guid);
         }
     };
     Err(rejection(Kind::IdMismatch, message))
+}
+
+/// Equal definitions in two contexts share a GUID, unless they have references, which may differ there.
+fn default_guid(request: &RegisterSchema) -> SchemaGuid {
+    let mut definition = request.definition.clone();
+    for reference in &mut definition.references {
+        reference
+            .name
+            .insert_str(0, &request.subject.context().qualify(""));
+    }
+    schema_fingerprint(&definition)
+}
+
+/// Keeps the ids up to `highest` from being assigned.
+pub(super) fn reserve_ids(
+    registry: &SchemasImage,
+    context: &ContextName,
+    highest: SchemaId,
+) -> SchemaDecision {
+    if highest.0 > IMPORTED_SCHEMA_ID_MAX {
+        let message = format!("invalid id {highest}; expected 0 to {IMPORTED_SCHEMA_ID_MAX}");
+        return Err(rejection(Kind::IdMismatch, message));
+    }
+    let record = ReservedSchemaIds {
+        context: context.clone(),
+        highest,
+    };
+    Ok(done(
+        (highest > registry.highest_id(context)).then(|| record.into()),
+    ))
 }
 
 fn check_guid(
@@ -207,7 +252,7 @@ fn check_guid(
     request: &RegisterSchema,
     guid: SchemaGuid,
 ) -> Result<(), SchemaRejection> {
-    match registry.by_guid(guid) {
+    match registry.by_guid(guid).next() {
         Some(other) if other.definition != request.definition => {
             let message = format!(
                 "GUID {guid} belongs to another schema, which has id {}; import with another GUID",

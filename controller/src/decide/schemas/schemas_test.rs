@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use trimaran_api::controller::RegisterSchema;
 use trimaran_metadata::Snapshot;
 use trimaran_types::schemas::{
-    SchemaDefinition, SchemaGuid, SchemaId, SchemaReference, SchemaType, SchemaVersion,
+    ContextName, SchemaDefinition, SchemaGuid, SchemaId, SchemaReference, SchemaType, SchemaVersion,
 };
 
 use super::*;
@@ -138,7 +138,13 @@ fn deletion_has_two_steps_and_never_frees_an_id() {
         ("add a y", "id 3 v1"),
     ]);
     assert_eq!(cluster.image.schemas.level(Some("a")), None);
-    assert_eq!(cluster.image.schemas.schema(SchemaId(2)), None);
+    assert_eq!(
+        cluster
+            .image
+            .schemas
+            .schema(&ContextName::DEFAULT, SchemaId(2)),
+        None
+    );
 }
 
 #[test]
@@ -197,7 +203,10 @@ fn imported_guid_is_kept_and_names_one_schema() {
         }
         assert_eq!(apply(&mut cluster, &change), expected);
     }
-    assert_eq!(cluster.image.schemas.by_guid(guid).unwrap().id, SchemaId(4));
+    assert_eq!(
+        cluster.image.schemas.by_guid(guid).next().unwrap().id,
+        SchemaId(4)
+    );
 }
 
 #[test]

@@ -47,7 +47,7 @@ pub use quorum::{
 pub use reassignments::{ReassignRequest, ReassignResponse, ReassignedPartition, Reassignment};
 pub use rebalance::{BrokerLoad, LoadReport, PartitionSize, RebalancePlan, RebalanceRequest};
 pub use schemas::{
-    RegisterSchema, SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection,
+    RegisterSchema, RegistryConfig, SchemaChange, SchemaChanged, SchemaOutcome, SchemaRejection,
     SchemaRejectionKind,
 };
 pub use security::{QuotaChange, SecurityChanged, SecurityChanges, UserChange};

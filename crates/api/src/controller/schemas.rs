@@ -1,10 +1,10 @@
 //! Changes to the schema registry.
 
 use serde::{Deserialize, Serialize};
-use trimaran_metadata::RegistrationBasis;
+use trimaran_metadata::{RegistrationBasis, SchemasImage};
 use trimaran_types::schemas::{
-    CompatibilityLevel, RegistryMode, SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion,
-    SubjectName,
+    CompatibilityLevel, ContextName, RegistryMode, RegistryOptions, SchemaDefinition, SchemaGuid,
+    SchemaId, SchemaVersion, SubjectName,
 };
 
 /// Body of `POST /v1/schemas`. Repeating a change whose outcome is unknown has no further effect.
@@ -38,9 +38,46 @@ pub enum SchemaChange {
         /// Whether to enter `IMPORT` although live versions exist.
         force: bool,
     },
+    /// Replaces a level and the options together.
+    Configure {
+        /// The subject or context, or `None` for the default context.
+        subject: Option<SubjectName>,
+        /// The configuration from which the broker derived the new one. It must still be current.
+        previous: Box<RegistryConfig>,
+        /// The new configuration.
+        config: Box<RegistryConfig>,
+    },
+    /// Keeps ids from being assigned, so that only an import can use them.
+    ReserveIds {
+        /// The context of the ids.
+        context: ContextName,
+        /// The highest of the ids.
+        highest: SchemaId,
+    },
     /// Changes nothing. The index in the response covers every change that was acknowledged before
     /// the request.
     ReadIndex,
+}
+
+/// The configuration of a subject or a context.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RegistryConfig {
+    /// The compatibility level.
+    pub level: Option<CompatibilityLevel>,
+    /// The other settings.
+    pub options: RegistryOptions,
+}
+
+impl RegistryConfig {
+    /// Returns what has been set for a subject or context, or for the default context if it is `None`.
+    pub fn of(schemas: &SchemasImage, subject: Option<&SubjectName>) -> Self {
+        let name = subject.map(SubjectName::as_str);
+        Self {
+            level: schemas.level(name),
+            options: schemas.options(name).unwrap_or_default(),
+        }
+    }
 }
 
 /// A schema that a broker has parsed and checked.

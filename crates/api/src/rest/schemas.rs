@@ -1,8 +1,9 @@
 //! The messages and error codes of Confluent's Schema Registry API.
 //!
-//! Unknown fields are ignored, because clients send fields of features that Trimaran lacks.
+//! Unknown fields are ignored, as in Confluent's registry, except in a configuration.
 
 use schemars::JsonSchema;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use trimaran_types::schemas::SchemaType;
@@ -38,6 +39,12 @@ pub mod error_codes {
     pub const INVALID_SUBJECT: u32 = 42208;
     /// The schema exceeds a size limit.
     pub const SCHEMA_TOO_LARGE: u32 = 42209;
+    /// The rule set is invalid.
+    pub const INVALID_RULE_SET: u32 = 42210;
+    /// The context still has subjects.
+    pub const CONTEXT_NOT_EMPTY: u32 = 42211;
+    /// A field or a parameter is invalid, or selects a feature that Trimaran lacks.
+    pub const UNPROCESSABLE: u32 = 422;
 }
 
 /// A schema's reference to a version of another subject.
@@ -55,7 +62,9 @@ pub struct ReferenceData {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SchemaBody {
-    /// The schema's text. A Protobuf schema may also be a base64 `FileDescriptorProto`.
+    /// The schema's text. A Protobuf schema may also be a base64 `FileDescriptorProto`. A
+    /// registration without it changes only the metadata or rules of the latest version.
+    #[serde(default, deserialize_with = "text_or_null")]
     pub schema: String,
     /// The format; default `AVRO`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,14 +82,30 @@ pub struct SchemaBody {
     /// The GUID to assign. It applies only together with `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guid: Option<String>,
-    /// Tags and properties, which are stored as given.
+    /// Tags and properties; default: those of the latest version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "super::lenient::optional_json")]
     pub metadata: Option<Value>,
-    /// Rules for clients to execute, which are stored as given.
+    /// Rules for clients to execute; default: those of the latest version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "super::lenient::optional_json")]
     pub rule_set: Option<Value>,
+    /// Not supported; it must be empty.
+    #[serde(default, skip_serializing)]
+    #[schemars(skip)]
+    pub schema_tags_to_add: Option<Vec<IgnoredAny>>,
+    /// Not supported; it must be empty.
+    #[serde(default, skip_serializing)]
+    #[schemars(skip)]
+    pub schema_tags_to_remove: Option<Vec<IgnoredAny>>,
+    /// Not supported; it must be false.
+    #[serde(default, skip_serializing)]
+    #[schemars(skip)]
+    pub propagate_schema_tags: Option<bool>,
+}
+
+fn text_or_null<'de, D: serde::Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    Option::deserialize(input).map(Option::unwrap_or_default)
 }
 
 /// A registered schema.
@@ -118,6 +143,12 @@ pub struct SchemaData {
     /// Whether the version is soft-deleted. It is absent if false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleted: bool,
+    /// The highest id of the context, with `fetchMaxId=true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_id: Option<i32>,
+    /// The aliases of the subject, with `aliases=true`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
 }
 
 /// A version of a subject.
@@ -139,26 +170,89 @@ pub struct CompatibilityData {
     pub messages: Option<Vec<String>>,
 }
 
-/// The body of a request to set a compatibility level, and of its response.
+/// An id of a schema.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ContextIdData {
+    /// The context of the id.
+    pub context: String,
+    /// The id.
+    pub id: i32,
+}
+
+/// The configuration other than the compatibility level.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OptionsData {
+    /// The subject that this name stands for. It is not inherited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alias: Option<String>,
+    /// Whether schemas are normalised although a request does not ask for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub normalize: Option<bool>,
+    /// Whether the property `confluent:reserved` is enforced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub validate_fields: Option<bool>,
+    /// Whether the defaults of new Avro schemas are checked, which they are by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub validate_new_schemas: Option<bool>,
+    /// How strictly JSON Schemas are compared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compatibility_policy: Option<String>,
+    /// A property of the metadata. Only versions with the same value must be compatible.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compatibility_group: Option<String>,
+    /// The metadata to which a new version adds its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_metadata: Option<Value>,
+    /// The metadata that is added to a new version's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub override_metadata: Option<Value>,
+    /// The rules to which a new version adds its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_rule_set: Option<Value>,
+    /// The rules that are added to a new version's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub override_rule_set: Option<Value>,
+}
+
+/// A change of the configuration, and its result. An absent field is unchanged, and null removes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SetLevelBody {
     /// `NONE`, or `BACKWARD`, `FORWARD` or `FULL`, each optionally followed by `_TRANSITIVE`.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub compatibility: String,
+    /// The other settings.
+    #[serde(flatten)]
+    pub options: OptionsData,
 }
 
-/// The compatibility level of a subject or of the registry.
+/// The configuration of a subject or a context.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LevelData {
     /// The level, such as `BACKWARD`.
     pub compatibility_level: String,
+    /// The other settings.
+    #[serde(flatten)]
+    pub options: OptionsData,
 }
 
 /// The mode of a subject or of the registry, in requests and responses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ModeData {
     /// The mode, such as `READWRITE`, `READONLY` or `IMPORT`.
-    #[serde(default)]
+    #[serde(
+        default,
+        deserialize_with = "text_or_null",
+        skip_serializing_if = "String::is_empty"
+    )]
     pub mode: String,
+    /// With the mode `IMPORT` of a context: the highest id of the source registry. From then on, only an
+    /// import can use the ids up to it. The response omits it before `metadata.version` 9.
+    #[serde(
+        default,
+        rename = "reservedId",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub reserved_id: Option<i32>,
 }

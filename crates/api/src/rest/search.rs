@@ -46,6 +46,9 @@ pub struct SearchRequest {
     /// JSON. Everything else is treated as plain bytes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub decode: bool,
+    /// Whether decoded Avro shows decimals, dates, times and UUIDs as text, instead of their encoding.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub readable: bool,
 }
 
 /// The offsets to scan in one partition. Both bounds are clamped to the visible part of the log.

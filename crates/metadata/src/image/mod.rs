@@ -39,7 +39,8 @@ pub use partition::{InvalidPartition, PartitionLastChange, PartitionState};
 pub use partition_ref::PartitionRef;
 pub use producer_ids::{ProducerIdBlockOwner, ProducerIdsImage};
 pub use schemas::{
-    RegistrationBasis, SchemasImage, StoredSchema, SubjectImage, VersionEntry, schema_fingerprint,
+    NO_FINGERPRINT, RegistrationBasis, SchemasImage, StoredSchema, SubjectImage, VersionEntry,
+    schema_fingerprint,
 };
 pub use topic::TopicImage;
 pub use topics::TopicsImage;

@@ -8,13 +8,15 @@ use std::fmt;
 use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use trimaran_security::acl::ResourceType;
+use trimaran_types::schemas::SubjectName;
 
 use super::{
     AccessControlEntry, Annotation, BrokerRegistrationChange, ClientQuota, Config,
     ConfigResourceType, DeferredMarker, DeleteSubjectVersions, FeatureLevel, LogDirectories, NoOp,
     Partition, PartitionChange, ProducerIds, RegisterBroker, RemoveAccessControlEntry, RemoveTopic,
-    RemoveUserScramCredential, RestoreTopic, RetiredSchemaId, Schema, SchemaCompatibility,
-    SchemaMode, SoftDeleteTopic, SubjectVersion, Topic, UnregisterBroker, UserScramCredential,
+    RemoveUserScramCredential, ReservedSchemaIds, RestoreTopic, RetiredSchemaId, Schema,
+    SchemaCompatibility, SchemaMode, SchemaOptions, SoftDeleteTopic, SubjectVersion, Topic,
+    UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
 
@@ -121,17 +123,17 @@ metadata_records! {
     /// A client quota was set or removed.
     ClientQuota = 0;
     /// A schema received an id.
-    Schema = 0;
+    Schema = 1;
     /// A version was added to a subject.
-    SubjectVersion = 0;
+    SubjectVersion = 1;
     /// Versions of a subject were deleted.
-    DeleteSubjectVersions = 0;
+    DeleteSubjectVersions = 1;
     /// A schema id must not be reused.
-    RetiredSchemaId = 0;
+    RetiredSchemaId = 1;
     /// A compatibility level was set or removed.
-    SchemaCompatibility = 0;
+    SchemaCompatibility = 1;
     /// A mode of the schema registry was set or removed.
-    SchemaMode = 0;
+    SchemaMode = 1;
     /// A topic was deleted, and can still be restored.
     SoftDeleteTopic = 0;
     /// A deleted topic was restored.
@@ -142,12 +144,40 @@ metadata_records! {
     LogDirectories = 0;
     /// Explains the next record.
     Annotation = 0;
+    /// The options of a subject or a context were replaced.
+    SchemaOptions = 0;
+    /// Schema ids were reserved for an import.
+    ReservedSchemaIds = 0;
 }
 
 impl MetadataRecord {
+    /// For the registry's records that predate contexts, returns whether the record names one.
+    fn has_schema_context(&self) -> Option<bool> {
+        let is_qualified = |subject: &SubjectName| !subject.context().is_default();
+        Some(match self {
+            Self::Schema(it) => {
+                !it.context.is_default()
+                    || it
+                        .definition
+                        .references
+                        .iter()
+                        .any(|it| is_qualified(&it.subject))
+            }
+            Self::RetiredSchemaId(it) => !it.context.is_default(),
+            Self::SubjectVersion(it) => is_qualified(&it.subject),
+            Self::DeleteSubjectVersions(it) => is_qualified(&it.subject),
+            Self::SchemaCompatibility(it) => it.subject.iter().any(is_qualified),
+            Self::SchemaMode(it) => it.subject.iter().any(is_qualified),
+            _ => return None,
+        })
+    }
+
     /// Returns the oldest version that can represent this record, so that earlier releases can read
     /// it whenever possible.
-    const fn version(&self) -> u16 {
+    fn version(&self) -> u16 {
+        if let Some(has_context) = self.has_schema_context() {
+            return has_context.into();
+        }
         match self {
             Self::RegisterBroker(record) if !record.listeners.is_empty() => 2,
             Self::RegisterBroker(record) if record.kafka_address.is_some() => 1,
@@ -160,7 +190,14 @@ impl MetadataRecord {
 
     /// Returns the `metadata.version` that introduced this version of the record. Below that level,
     /// the cluster may contain nodes of earlier releases that cannot decode the record.
-    pub const fn metadata_version(&self) -> MetadataVersion {
+    pub fn metadata_version(&self) -> MetadataVersion {
+        if let Some(has_context) = self.has_schema_context() {
+            return if has_context {
+                MetadataVersion::V9
+            } else {
+                MetadataVersion::V5
+            };
+        }
         if let Self::AccessControlEntry(AccessControlEntry { acl })
         | Self::RemoveAccessControlEntry(RemoveAccessControlEntry { acl }) = self
             && matches!(acl.resource_type, ResourceType::Subject)
@@ -178,15 +215,7 @@ impl MetadataRecord {
                 | RecordType::ClientQuota,
                 _,
             ) => MetadataVersion::V4,
-            (
-                RecordType::DeleteSubjectVersions
-                | RecordType::RetiredSchemaId
-                | RecordType::Schema
-                | RecordType::SchemaCompatibility
-                | RecordType::SchemaMode
-                | RecordType::SubjectVersion,
-                _,
-            ) => MetadataVersion::V5,
+
             (RecordType::Config, 1) => MetadataVersion::V6,
             (RecordType::FeatureLevel, 1) => MetadataVersion::V7,
             (
@@ -197,6 +226,7 @@ impl MetadataRecord {
                 | RecordType::Annotation,
                 _,
             ) => MetadataVersion::V8,
+            (RecordType::SchemaOptions | RecordType::ReservedSchemaIds, _) => MetadataVersion::V9,
             _ => MetadataVersion::V1,
         }
     }

@@ -11,8 +11,8 @@ use trimaran_security::quota::{EntityName, QuotaEntity, QuotaKind};
 use trimaran_security::users::{ScramCredential, ScramMechanism};
 use trimaran_types::heartbeat::{LogDirectory, SpaceLevel};
 use trimaran_types::schemas::{
-    CompatibilityLevel, RegistryMode, SchemaDefinition, SchemaGuid, SchemaId, SchemaReference,
-    SchemaType, SchemaVersion, SubjectName,
+    CompatibilityLevel, ContextName, RegistryMode, RegistryOptions, SchemaDefinition, SchemaGuid,
+    SchemaId, SchemaReference, SchemaType, SchemaVersion, SubjectName,
 };
 use trimaran_types::{
     BrokerEpoch, BrokerId, DirectoryId, IncarnationId, LeaderEpoch, MetadataOffset, PartitionEpoch,
@@ -252,10 +252,10 @@ fn schema_samples() -> Vec<(&'static str, MetadataRecord)> {
         permission: Permission::Allow,
     };
     vec![
-        ("schema", Schema { id, guid, definition }.into()),
+        ("schema", Schema { context: ContextName::DEFAULT, id, guid, definition }.into()),
         ("subject-version", SubjectVersion { subject: subject(), version, id, deleted: true }.into()),
         ("delete-subject-versions", deletion.into()),
-        ("retired-schema-id", RetiredSchemaId { id, fingerprint: guid }.into()),
+        ("retired-schema-id", RetiredSchemaId { context: ContextName::DEFAULT, id, fingerprint: guid }.into()),
         ("schema-compatibility", SchemaCompatibility { subject: Some(subject()), level }.into()),
         ("schema-mode", SchemaMode { subject: None, mode: Some(RegistryMode::ReadOnly) }.into()),
         ("acl-subject", AccessControlEntry { acl: acl.clone() }.into()),
@@ -312,6 +312,53 @@ fn maintenance_samples() -> Vec<(&'static str, MetadataRecord)> {
     ]
 }
 
+/// The records that `metadata.version` 9 introduced.
+fn context_samples() -> Vec<(&'static str, MetadataRecord)> {
+    let subject = SubjectName::new(":.test:s").unwrap();
+    let (context, id, fingerprint) = (subject.context(), SchemaId(7), SchemaGuid([1; 16]));
+    let options = RegistryOptions {
+        alias: Some(subject.clone()),
+        normalize: Some(true),
+        default_metadata: Some("{}".into()),
+        ..RegistryOptions::default()
+    };
+    vec![
+        (
+            "schema-options",
+            SchemaOptions {
+                subject: Some(subject),
+                options,
+            }
+            .into(),
+        ),
+        (
+            "schema-mode-context",
+            SchemaMode {
+                subject: context.scope(),
+                mode: None,
+            }
+            .into(),
+        ),
+        (
+            "reserved-schema-ids",
+            ReservedSchemaIds {
+                context: context.clone(),
+                highest: id,
+            }
+            .into(),
+        ),
+        (
+            "retired-schema-id-context",
+            RetiredSchemaId {
+                context,
+                id,
+                fingerprint,
+            }
+            .into(),
+        ),
+    ]
+}
+
 fn samples() -> Vec<(&'static str, MetadataRecord)> {
     let groups = vec![("config-group", group_config())];
     [
@@ -320,6 +367,7 @@ fn samples() -> Vec<(&'static str, MetadataRecord)> {
         schema_samples(),
         groups,
         maintenance_samples(),
+        context_samples(),
     ]
     .concat()
 }

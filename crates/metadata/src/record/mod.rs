@@ -46,7 +46,8 @@ pub use reason::{ChangeReason, FenceReason};
 pub use register_broker::{ListenerEndpoint, RegisterBroker};
 pub use remove_topic::RemoveTopic;
 pub use schemas::{
-    DeleteSubjectVersions, RetiredSchemaId, Schema, SchemaCompatibility, SchemaMode, SubjectVersion,
+    DeleteSubjectVersions, ReservedSchemaIds, RetiredSchemaId, Schema, SchemaCompatibility,
+    SchemaMode, SchemaOptions, SubjectVersion,
 };
 pub use soft_deletion::{DeferredMarker, RestoreTopic, SoftDeleteTopic};
 pub use topic::Topic;

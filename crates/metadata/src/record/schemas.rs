@@ -2,14 +2,18 @@
 
 use serde::{Deserialize, Serialize};
 use trimaran_types::schemas::{
-    CompatibilityLevel, RegistryMode, SchemaDefinition, SchemaGuid, SchemaId, SchemaVersion,
-    SubjectName,
+    CompatibilityLevel, ContextName, RegistryMode, RegistryOptions, SchemaDefinition, SchemaGuid,
+    SchemaId, SchemaVersion, SubjectName,
 };
 
 /// A schema received an id. The same entry adds the first version that uses it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Schema {
+    /// The context of the id.
+    #[serde(default, skip_serializing_if = "ContextName::is_default")]
+    pub context: ContextName,
+
     /// The id.
     pub id: SchemaId,
     /// The fingerprint of the definition, or the GUID with which the schema was imported.
@@ -35,7 +39,7 @@ pub struct SubjectVersion {
 /// Versions of a subject were deleted.
 ///
 /// A permanent deletion also retires the schemas that no other version uses. If it removes the last
-/// version, it removes the subject's level and mode.
+/// version, it removes the subject's configuration and mode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteSubjectVersions {
@@ -52,6 +56,10 @@ pub struct DeleteSubjectVersions {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RetiredSchemaId {
+    /// The context of the id.
+    #[serde(default, skip_serializing_if = "ContextName::is_default")]
+    pub context: ContextName,
+
     /// The id.
     pub id: SchemaId,
     /// The fingerprint of the removed schema, which an import may restore under this id.
@@ -76,4 +84,25 @@ pub struct SchemaMode {
     pub subject: Option<SubjectName>,
     /// The mode, or `None` to remove it.
     pub mode: Option<RegistryMode>,
+}
+
+/// The options of a subject or a context were replaced.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SchemaOptions {
+    /// The subject or context, or `None` for the default context.
+    pub subject: Option<SubjectName>,
+    /// All its options.
+    pub options: RegistryOptions,
+}
+
+/// Another registry has assigned ids, so only an import may use them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReservedSchemaIds {
+    /// The context of the id.
+    #[serde(default, skip_serializing_if = "ContextName::is_default")]
+    pub context: ContextName,
+    /// The highest of the ids.
+    pub highest: SchemaId,
 }

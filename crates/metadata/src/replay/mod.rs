@@ -213,9 +213,7 @@ impl MetadataImage {
             MetadataRecord::ProducerIds(record) => cluster::allocate_producer_ids(self, record),
             MetadataRecord::FeatureLevel(record) => {
                 self.features.replay(record, origin);
-                if self.metadata_version() < MetadataVersion::V5 {
-                    self.schemas.clear_retired_ids();
-                }
+                self.schemas.set_metadata_version(self.metadata_version());
                 if self.metadata_version() < MetadataVersion::V8 {
                     self.log_directories.clear();
                     topics::clear_deferred_markers(self);
@@ -248,6 +246,14 @@ impl MetadataImage {
             MetadataRecord::RetiredSchemaId(record) => self.schemas.add_retired_id(record),
             MetadataRecord::SchemaCompatibility(record) => {
                 self.schemas.set_level(record);
+                Ok(())
+            }
+            MetadataRecord::SchemaOptions(record) => {
+                self.schemas.set_options(record);
+                Ok(())
+            }
+            MetadataRecord::ReservedSchemaIds(record) => {
+                self.schemas.reserve_ids(record);
                 Ok(())
             }
             MetadataRecord::SchemaMode(record) => {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use super::logical::Logical;
 use super::nodes::{Annotations, Enum, Field, Kind, Name, Node, NodeId, Record, Table, primitive};
 use super::{describe, excerpt};
 use crate::json_text::{Member, OrderedJson};
@@ -45,7 +46,15 @@ pub(super) fn compile(text: &str, dependencies: &[Dependency<'_>]) -> Result<Tab
 
 impl Table {
     fn add_document(&mut self, text: &str) -> Result<NodeId, SchemaError> {
-        self.add_type(&OrderedJson::parse_schema(text, AVRO_DEPTH_MAX)?, "")
+        let text = blank_comments(text);
+        let root = self.add_type(&OrderedJson::parse_schema(&text, AVRO_DEPTH_MAX)?, "")?;
+        match self.undefined.first() {
+            None => Ok(root),
+            Some(id) => Err(invalid(format!(
+                "unknown type `{}`; define it, or add a reference to the schema that defines it",
+                excerpt(self.nodes[*id].label())
+            ))),
+        }
     }
 
     fn add_type(&mut self, json: &OrderedJson<'_>, namespace: &str) -> Result<NodeId, SchemaError> {
@@ -72,7 +81,7 @@ impl Table {
         }
     }
 
-    /// Adds a primitive type, or finds a named type that has already been defined.
+    /// Adds a primitive type, or finds a named type, whose definition may follow.
     fn add_by_name(
         &mut self,
         name: &str,
@@ -84,13 +93,15 @@ impl Table {
         }
         let full = Name::new(name, namespace).full;
         let node = self.names.get(&full).or_else(|| self.names.get(name));
-        node.copied().ok_or_else(|| {
-            SchemaError::Invalid(format!(
-                "unknown type `{}`; define it before its first use, or add a reference to the \
-                 schema that defines it",
-                excerpt(name)
-            ))
-        })
+        if let Some(id) = node {
+            return Ok(*id);
+        }
+        check_name_length(&full)?;
+        let id = self.add_unnamed("null", Kind::Null, &OrderedJson::Null);
+        self.names.insert(full.clone(), id);
+        self.nodes[id].name = Some(Name { full });
+        self.undefined.insert(id);
+        Ok(id)
     }
 
     fn add_union(
@@ -116,6 +127,7 @@ impl Table {
 
     fn add_unnamed(&mut self, keyword: &'static str, kind: Kind, json: &OrderedJson<'_>) -> NodeId {
         self.nodes.push(Node {
+            logical: Logical::of(&kind, json),
             kind,
             keyword,
             name: None,
@@ -140,8 +152,11 @@ impl Table {
         if name.full.starts_with('.') || primitive(&name.full).is_some() {
             return Err(invalid(format!("a type cannot be named `{}`", name.full)));
         }
-        let id = self.nodes.len();
-        if self.names.insert(name.full.clone(), id).is_some() {
+        let id = *self
+            .names
+            .entry(name.full.clone())
+            .or_insert(self.nodes.len());
+        if id < self.nodes.len() && !self.undefined.remove(&id) {
             return Err(invalid(format!(
                 "the type `{}` is defined twice; refer to it by name after its first definition",
                 name.full
@@ -151,12 +166,17 @@ impl Table {
         if matches!(kind, Kind::Enum(_)) {
             annotations.properties.retain(|(key, _)| key != "default");
         }
-        self.nodes.push(Node {
+        let node = Node {
+            logical: Logical::of(&kind, json),
             kind,
             keyword,
             name: Some(name),
             annotations,
-        });
+        };
+        match self.nodes.get_mut(id) {
+            Some(placeholder) => *placeholder = node,
+            None => self.nodes.push(node),
+        }
         Ok(id)
     }
 
@@ -207,6 +227,33 @@ impl Table {
             annotations: parse_annotations(json, FIELD_ATTRIBUTES, "")?,
         })
     }
+}
+
+/// Replaces the comments that Avro's Java parser allows with spaces, keeping lines and columns.
+fn blank_comments(text: &str) -> String {
+    let (mut out, mut rest) = (String::with_capacity(text.len()), text);
+    let (mut in_string, mut is_escaped) = (false, false);
+    while let Some(next) = rest.chars().next() {
+        let length = if !in_string && rest.starts_with("//") {
+            rest.find(['\n', '\r']).unwrap_or(rest.len())
+        } else if !in_string && let Some(comment) = rest.strip_prefix("/*") {
+            let Some(end) = comment.find("*/") else { break };
+            end + 4
+        } else {
+            in_string ^= next == '"' && !is_escaped;
+            is_escaped = next == '\\' && !is_escaped;
+            out.push(next);
+            rest = &rest[next.len_utf8()..];
+            continue;
+        };
+        out.extend(
+            rest[..length]
+                .chars()
+                .map(|it| if it == '\n' { it } else { ' ' }),
+        );
+        rest = &rest[length..];
+    }
+    out + rest
 }
 
 fn parse_enum(json: &OrderedJson<'_>) -> Result<Enum, SchemaError> {

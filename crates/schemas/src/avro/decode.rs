@@ -2,21 +2,25 @@
 
 use serde::Serialize;
 
+use super::logical::Logical;
 use super::nodes::{Kind, NodeId, Record, Table};
 use super::{Budget, excerpt};
 use crate::DataError;
 use crate::wire::read_zigzag;
 
 /// Reads one value that spans the whole payload, and appends its JSON to `out` if there is one.
+/// `is_readable` selects the readable form of logical types.
 pub(super) fn decode(
     table: &Table,
     payload: &[u8],
     out: Option<&mut Vec<u8>>,
+    is_readable: bool,
 ) -> Result<(), DataError> {
     let output_start = out.as_ref().map_or(0, |out| out.len());
     let mut decoder = Decoder {
         table,
         input: payload,
+        is_readable,
         budget: Budget::new(table, payload.len(), output_start),
         out,
     };
@@ -33,6 +37,7 @@ pub(super) fn decode(
 struct Decoder<'a> {
     table: &'a Table,
     input: &'a [u8],
+    is_readable: bool,
     budget: Budget,
     out: Option<&'a mut Vec<u8>>,
 }
@@ -62,7 +67,7 @@ impl<'a> Decoder<'a> {
                 })?;
                 self.write_raw("}");
             }
-            scalar => self.scalar(scalar)?,
+            scalar => self.scalar(scalar, table.nodes[id].logical.filter(|_| self.is_readable))?,
         }
         match &self.out {
             Some(out) => self.budget.check_output(out),
@@ -70,7 +75,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn scalar(&mut self, kind: &Kind) -> Result<(), DataError> {
+    fn scalar(&mut self, kind: &Kind, logical: Option<Logical>) -> Result<(), DataError> {
         match kind {
             Kind::Boolean => match self.read_array::<1>()? {
                 [byte @ (0 | 1)] => self.write(&(byte == 1)),
@@ -80,11 +85,11 @@ impl<'a> Decoder<'a> {
                 let long = self.read_long()?;
                 let int = i32::try_from(long)
                     .map_err(|_| DataError::new(format!("{long} is out of range for an int")))?;
-                self.write(&int)
+                self.write_integer(int.into(), logical)
             }
             Kind::Long => {
                 let long = self.read_long()?;
-                self.write(&long)
+                self.write_integer(long, logical)
             }
             Kind::Float => {
                 let float = f32::from_le_bytes(self.read_array()?);
@@ -100,9 +105,9 @@ impl<'a> Decoder<'a> {
             }
             Kind::Bytes => {
                 let length = self.read_length()?;
-                self.bytes(length)
+                self.bytes(length, logical)
             }
-            Kind::Fixed(size) => self.bytes(*size),
+            Kind::Fixed(size) => self.bytes(*size, logical),
             Kind::Enum(enumeration) => {
                 let symbol = self.read_choice(&enumeration.symbols, "enum")?;
                 self.write(symbol)
@@ -170,9 +175,20 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Converts bytes to a string with one character for each byte.
-    fn bytes(&mut self, length: usize) -> Result<(), DataError> {
+    fn write_integer(&mut self, number: i64, logical: Option<Logical>) -> Result<(), DataError> {
+        match logical.and_then(|it| it.format_number(number)) {
+            Some(text) => self.write(&text),
+            None => self.write(&number),
+        }
+    }
+
+    /// Converts bytes to their logical type, or else to a string with one character for each byte.
+    fn bytes(&mut self, length: usize, logical: Option<Logical>) -> Result<(), DataError> {
         let bytes = self.read_slice(length)?;
+        if let Some(logical) = logical {
+            let invalid = || DataError::new(format!("{length} bytes are not a valid decimal"));
+            return self.write(&logical.format_bytes(bytes).ok_or_else(invalid)?);
+        }
         if self.out.is_none() {
             return Ok(());
         }

@@ -1,5 +1,6 @@
 //! Converts JSON to Avro's binary encoding.
 
+use super::logical::UtcOffset;
 use super::nodes::{Field, Kind, Node, NodeId, Record, Table};
 use super::{Budget, describe, excerpt};
 use crate::DataError;
@@ -19,7 +20,7 @@ pub(super) enum Notation {
     /// Avro's JSON encoding: a union value other than null is wrapped, as in `{"int": 1}`.
     Avro,
     /// Union values may be unwrapped. Strings may stand for numbers and booleans, and an empty
-    /// string for null.
+    /// string for null. Logical types have their readable form.
     Plain,
     /// The default of a field: a union value is unwrapped and has the first type that fits.
     FieldDefault,
@@ -29,6 +30,7 @@ pub(super) fn encode(
     table: &Table,
     json: &str,
     notation: Notation,
+    utc_offset: Option<UtcOffset>,
     out: &mut Vec<u8>,
 ) -> Result<(), DataError> {
     let value = OrderedJson::parse_data(json, DATA_DEPTH_MAX + 1)?;
@@ -38,6 +40,7 @@ pub(super) fn encode(
     let mut encoder = Encoder {
         table,
         notation,
+        utc_offset,
         budget,
         out,
     };
@@ -46,7 +49,7 @@ pub(super) fn encode(
     // the JSON. A payload that could not be decoded again is rejected.
     let payload = &encoder.out[start..];
     if initial_steps - encoder.budget.steps >= Budget::new(table, payload.len(), 0).steps {
-        super::decode::decode(table, payload, None)?;
+        super::decode::decode(table, payload, None, false)?;
     }
     Ok(())
 }
@@ -55,6 +58,7 @@ struct Encoder<'a> {
     table: &'a Table,
     notation: Notation,
     budget: Budget,
+    utc_offset: Option<UtcOffset>,
     out: &'a mut Vec<u8>,
 }
 
@@ -95,8 +99,13 @@ impl Encoder<'_> {
                 if let OrderedJson::String(text) | OrderedJson::Number(text) = value {
                     self.budget.spend(text.len() / BYTES_PER_STEP)?;
                 }
-                write_scalar(&node.kind, value, self.notation, self.out)
-                    .ok_or_else(|| mismatch(node, value))?;
+                match node.logical.filter(|_| self.notation == Notation::Plain) {
+                    Some(logical) => logical
+                        .encode(&node.kind, value, self.utc_offset, self.out)
+                        .map_err(|cause| DataError::new(format!("{} {cause}", describe(value))))?,
+                    None => write_scalar(&node.kind, value, self.notation, self.out)
+                        .ok_or_else(|| mismatch(node, value))?,
+                }
             }
         }
         self.budget.check_output(self.out)
@@ -152,7 +161,12 @@ impl Encoder<'_> {
             let null = self.value(field.node, &OrderedJson::Null, depth);
             return null.map_err(|_| missing());
         };
-        let notation = std::mem::replace(&mut self.notation, Notation::FieldDefault);
+        // Avro's Java library accepts a string as the default of a floating-point field.
+        let inner = match self.table.nodes[field.node].kind {
+            Kind::Float | Kind::Double => Notation::Plain,
+            _ => Notation::FieldDefault,
+        };
+        let notation = std::mem::replace(&mut self.notation, inner);
         let result = self.value(field.node, default, depth);
         self.notation = notation;
         result.map_err(|mut error| {
@@ -331,7 +345,7 @@ fn write_scalar(
 }
 
 /// Parses an integer, which may have a fraction of zeros.
-fn parse_integer(text: &str) -> Option<i64> {
+pub(super) fn parse_integer(text: &str) -> Option<i64> {
     text.parse().ok().or_else(|| {
         let (whole, fraction) = text.split_once('.')?;
         let is_whole = fraction.bytes().all(|digit| digit == b'0');

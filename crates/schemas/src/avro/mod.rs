@@ -1,23 +1,26 @@
 //! Avro schemas, and the conversion between Avro's binary and JSON encodings.
 //!
 //! A schema is compiled into a table of nodes, which printing, compatibility checks and both
-//! conversions use. Logical types are treated as their underlying types.
+//! conversions use. Only the conversions for people interpret logical types.
 
 mod compatibility;
 mod compile;
 mod decode;
+mod defaults;
 mod encode;
+mod logical;
 mod nodes;
 mod print;
 #[cfg(test)]
 mod tests;
 
 use crate::json_text::OrderedJson;
-use crate::limits::{DATA_DEPTH_MAX, DECODED_BYTES_MAX};
+use crate::limits::{AVRO_DEPTH_MAX, DATA_DEPTH_MAX, DECODED_BYTES_MAX};
 use crate::{DataError, Dependency, Incompatibility, SchemaError};
 
 use encode::Notation;
-use nodes::Table;
+pub use logical::UtcOffset;
+use nodes::{Kind, Table};
 use print::Style;
 
 /// An Avro schema with the types of its dependencies.
@@ -28,18 +31,20 @@ pub(crate) struct AvroSchema {
 }
 
 impl AvroSchema {
-    /// Parses a schema. As in Confluent's registry, a field's default is not checked until it is
-    /// used.
+    /// Parses a schema, without checking its defaults.
     pub(crate) fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
         let table = compile::compile(text, dependencies)?;
+        let canonical_text = print::print(&table, Style::Canonical);
+        // Printing moves each definition to the type's first use, which can nest it more deeply.
+        crate::json_text::check_schema_depth(&canonical_text, AVRO_DEPTH_MAX)?;
         // apache-avro enforces the specification's rules for names, symbols and unions. It receives
         // only the structure, because it copies a type for each alias and can take exponential
         // time to check a default.
         apache_avro::Schema::parse_str(&print::print(&table, Style::Structure))
             .map_err(|error| SchemaError::Invalid(format!("invalid Avro schema: {error}")))?;
         Ok(Self {
-            canonical_text: print::print(&table, Style::Canonical),
             table,
+            canonical_text,
         })
     }
 
@@ -52,7 +57,34 @@ impl AvroSchema {
     }
 
     pub(crate) fn inlined_text(&self) -> Option<String> {
-        print::print_inlined(&self.table)
+        print::print_inlined(&self.table, Style::Inlined)
+    }
+
+    pub(crate) fn resolved_text(&self) -> Result<String, SchemaError> {
+        let message = "the schema is nested too deeply to inline its references";
+        print::print_inlined(&self.table, Style::Resolved)
+            .ok_or_else(|| SchemaError::TooLarge(message.to_owned()))
+    }
+
+    pub(crate) fn check_defaults(&self) -> Result<(), SchemaError> {
+        defaults::check(&self.table, self.canonical_text.len())
+    }
+
+    pub(crate) fn top_level_fields(&self) -> Vec<String> {
+        match &self.table.nodes[self.table.root].kind {
+            Kind::Record(record) => record.positions.keys().cloned().collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the estimated memory of the table, without its texts.
+    pub(crate) fn compiled_bytes(&self) -> usize {
+        let members = self.table.nodes.iter().map(|node| match &node.kind {
+            Kind::Record(record) => 512 + 320 * record.fields.len(),
+            Kind::Enum(enumeration) => 512 + 128 * enumeration.symbols.len(),
+            _ => 0,
+        });
+        self.table.nodes.capacity() * size_of::<nodes::Node>() + members.sum::<usize>()
     }
 
     pub(crate) fn record_name(&self) -> Option<String> {
@@ -65,19 +97,32 @@ impl AvroSchema {
     }
 
     pub(crate) fn encode(&self, json: &str, out: &mut Vec<u8>) -> Result<(), DataError> {
-        encode::encode(&self.table, json, Notation::Avro, out)
+        encode::encode(&self.table, json, Notation::Avro, None, out)
     }
 
-    pub(crate) fn encode_plain(&self, json: &str, out: &mut Vec<u8>) -> Result<(), DataError> {
-        encode::encode(&self.table, json, Notation::Plain, out)
+    pub(crate) fn encode_plain(
+        &self,
+        json: &str,
+        utc_offset: Option<UtcOffset>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        encode::encode(&self.table, json, Notation::Plain, utc_offset, out)
     }
 
     pub(crate) fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
-        decode::decode(&self.table, payload, Some(out))
+        decode::decode(&self.table, payload, Some(out), false)
+    }
+
+    pub(crate) fn decode_readable(
+        &self,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        decode::decode(&self.table, payload, Some(out), true)
     }
 
     pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), DataError> {
-        decode::decode(&self.table, payload, None)
+        decode::decode(&self.table, payload, None, false)
     }
 }
 

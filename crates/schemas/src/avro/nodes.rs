@@ -1,7 +1,8 @@
 //! The compiled form of an Avro schema: a table of types that refer to each other by index.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::logical::Logical;
 use crate::json_text::{Member, OrderedJson};
 
 /// An index into [`Table::nodes`].
@@ -13,6 +14,8 @@ pub(super) struct Table {
     pub(super) nodes: Vec<Node>,
     /// The named types, by full name.
     pub(super) names: BTreeMap<String, NodeId>,
+    /// The types that have been used but not yet defined. It is empty after compilation.
+    pub(super) undefined: BTreeSet<NodeId>,
     /// Nodes before this one belong to dependencies.
     pub(super) first_own: NodeId,
     pub(super) root: NodeId,
@@ -21,6 +24,7 @@ pub(super) struct Table {
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) kind: Kind,
+    pub(super) logical: Option<Logical>,
     /// The value of the `type` attribute, or `union`.
     pub(super) keyword: &'static str,
     /// Present for records, enums and fixed types.

@@ -15,6 +15,8 @@ pub(super) enum Style {
     Normalized,
     /// The normalised style, with each type of a dependency defined at its first use.
     Inlined,
+    /// The canonical style, with each type of a dependency defined at its first use.
+    Resolved,
     /// A self-contained schema for validation: it has no annotations or field defaults, and
     /// placeholders stand for the types of dependencies. Characters that the specification forbids
     /// but Avro's Java library has long accepted are escaped: any character in a namespace, and
@@ -26,9 +28,9 @@ pub(super) fn print(table: &Table, style: Style) -> String {
     Printer::new(table, style).node(table.root, "").to_string()
 }
 
-/// Prints [`Style::Inlined`]. Returns `None` if the types are nested too deeply for a schema.
-pub(super) fn print_inlined(table: &Table) -> Option<String> {
-    let mut printer = Printer::new(table, Style::Inlined);
+/// Returns `None` if inlining nests the types too deeply for a schema.
+pub(super) fn print_inlined(table: &Table, style: Style) -> Option<String> {
+    let mut printer = Printer::new(table, style);
     let json = printer.node(table.root, "");
     (!printer.is_truncated).then(|| json.to_string())
 }
@@ -40,7 +42,7 @@ struct Printer<'a> {
     defined: BTreeSet<NodeId>,
     /// The number of types that enclose the current one.
     depth: usize,
-    /// Whether a type was omitted because of its depth, which only inlining can cause.
+    /// Whether a type was omitted because of its depth.
     is_truncated: bool,
 }
 
@@ -106,7 +108,8 @@ impl<'a> Printer<'a> {
 
     fn named(&mut self, id: NodeId, name: &'a Name, namespace: &str) -> OrderedJson<'a> {
         let table = self.table;
-        let is_own = id >= table.first_own || self.style == Style::Inlined;
+        let is_own =
+            id >= table.first_own || matches!(self.style, Style::Inlined | Style::Resolved);
         let needs_definition = is_own || self.style == Style::Structure;
         if !needs_definition || !self.defined.insert(id) {
             let reference = self.reference(name, namespace);

@@ -322,7 +322,7 @@ fn plain_notation_accepts_unwrapped_unions_and_csv_strings() {
     for (text, json, expected) in cases {
         let schema = parse(text);
         let mut payload = Vec::new();
-        schema.encode_plain(json, &mut payload).unwrap();
+        schema.encode_plain(json, None, &mut payload).unwrap();
         assert_eq!(to_json(&schema, &payload).unwrap(), expected);
     }
 }
@@ -390,7 +390,9 @@ fn backtracking_through_unwrapped_unions_is_limited() {
             {"name":"n","type":["R","S"]}]}]}"#,
     ));
     let json = format!("{}1{}", r#"{"n":"#.repeat(45), "}".repeat(45));
-    let error = schema.encode_plain(&json, &mut Vec::new()).unwrap_err();
+    let error = schema
+        .encode_plain(&json, None, &mut Vec::new())
+        .unwrap_err();
     assert!(error.message.contains("too many values"), "{error}");
 }
 
@@ -446,4 +448,54 @@ fn inlining_stops_at_the_depth_limit() {
     };
     assert!(inlined(r#"["null","T30"]"#).is_some());
     assert_eq!(inlined(r#"["null","T1999"]"#), None);
+}
+
+#[test]
+fn comments_are_ignored_outside_strings() {
+    let text = "/* \" */ {\"type\": \"int\", // it's \r\n \"url\": \"a://b\\\"/*\"} // end";
+    assert_eq!(
+        parse(text).canonical_text(),
+        r#"{"type":"int","url":"a://b\"/*"}"#
+    );
+    assert!(AvroSchema::parse("\"int\" /* open", &[]).is_err());
+}
+
+#[test]
+fn type_may_be_used_before_its_definition() {
+    let schema = |a: &str, b: &str| {
+        record(&format!(
+            r#"{{"name":"a","type":{a}}},{{"name":"b","type":{b}}}"#
+        ))
+    };
+    let fixed = r#"{"type":"fixed","name":"S","size":1}"#;
+    assert_eq!(
+        parse(&schema("\"S\"", fixed)).canonical_text(),
+        schema(fixed, "\"S\"")
+    );
+}
+
+/// The verdicts are those of Confluent's parser 8.3.1.
+#[test]
+fn defaults_are_checked_as_in_java() {
+    let inner = r#"{"type":"record","name":"S","fields":[{"name":"x","type":"int"}]}"#;
+    for (kind, default, is_valid) in [
+        (r#"["null","int"]"#, "1", true),
+        ("\"int\"", "1.0", false),
+        ("\"int\"", "3000000000", false),
+        ("\"string\"", "null", false),
+        ("\"double\"", "\"NaN\"", true),
+        ("\"double\"", "\"1.5\"", true),
+        ("[\"double\"]", "\"NaN\"", false),
+        (inner, "{}", false),
+        ("\"bytes\"", "\"€\"", true),
+    ] {
+        let schema = parse(&record(&format!(
+            r#"{{"name":"a","type":{kind},"default":{default}}}"#
+        )));
+        assert_eq!(
+            schema.check_defaults().is_ok(),
+            is_valid,
+            "{kind} {default}"
+        );
+    }
 }

@@ -18,9 +18,10 @@ use std::fmt;
 use jsonschema::{Draft, PatternOptions, ValidationError, Validator};
 use serde_json::Value;
 use serde_json::value::RawValue;
+use trimaran_types::schemas::CompatibilityPolicy;
 
 use crate::json_text::{OrderedJson, exceeds_depth};
-use crate::limits::{DATA_DEPTH_MAX, DECODED_BYTES_MAX, SCHEMA_DEPTH_MAX};
+use crate::limits::{DATA_DEPTH_MAX, DECODED_BYTES_MAX, JSON_SCHEMA_DEPTH_MAX};
 use crate::{DataError, Dependency, Incompatibility, SchemaError};
 use cost::Cost;
 use graph::Graph;
@@ -34,6 +35,9 @@ const PATTERN_BYTES_MAX: usize = 1 << 20;
 const EXCERPT_BYTES_MAX: usize = 120;
 /// Maximum length of a message of the validator, which can quote parts of the schema, in bytes.
 const MESSAGE_BYTES_MAX: usize = 500;
+/// The estimated memory of a subschema and of a compiled pattern.
+const NODE_BYTES: usize = 2048;
+const PATTERN_BYTES: usize = 64 * 1024;
 
 /// A parsed and compiled JSON Schema.
 pub(crate) struct JsonSchema {
@@ -76,7 +80,7 @@ impl JsonSchema {
 
     /// Returns the canonical text with sorted keys.
     pub(crate) fn normalized_text(&self) -> String {
-        let mut document = OrderedJson::parse_schema(&self.canonical_text, SCHEMA_DEPTH_MAX)
+        let mut document = OrderedJson::parse_schema(&self.canonical_text, JSON_SCHEMA_DEPTH_MAX)
             .expect("the canonical text was printed from a parsed schema");
         document.sort_keys();
         document.to_string()
@@ -86,8 +90,31 @@ impl JsonSchema {
         self.title.clone()
     }
 
-    pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
-        compatibility::check(&self.graph, &writer.graph)
+    pub(crate) fn top_level_fields(&self) -> Vec<String> {
+        let root = self.graph.reference_chain(self.graph.root);
+        root.flat_map(|node| node.map("properties").keys().cloned())
+            .collect()
+    }
+
+    /// Returns the estimated memory of the graph and the validator.
+    pub(crate) fn compiled_bytes(&self) -> usize {
+        let patterns = |node: &graph::Node| {
+            usize::from(node.assertions.contains_key("pattern"))
+                + node.map("patternProperties").len()
+        };
+        self.graph
+            .nodes
+            .iter()
+            .map(|node| NODE_BYTES + PATTERN_BYTES * patterns(node))
+            .sum()
+    }
+
+    pub(crate) fn incompatibilities(
+        &self,
+        writer: &Self,
+        policy: CompatibilityPolicy,
+    ) -> Vec<Incompatibility> {
+        compatibility::check(&self.graph, &writer.graph, policy)
     }
 
     pub(crate) fn encode(&self, json: &str, out: &mut Vec<u8>) -> Result<(), DataError> {
@@ -152,7 +179,7 @@ impl fmt::Debug for JsonSchema {
 
 /// Returns the canonical text and the value of a schema document.
 fn parse_document(text: &str) -> Result<(String, Value), SchemaError> {
-    let document = OrderedJson::parse_schema(text, SCHEMA_DEPTH_MAX)?;
+    let document = OrderedJson::parse_schema(text, JSON_SCHEMA_DEPTH_MAX)?;
     let canonical_text = document.to_string();
     let value = to_value(document)
         .map_err(|error| SchemaError::Invalid(format!("invalid JSON Schema: {error}")))?;
@@ -179,6 +206,11 @@ fn compile(document: &Value) -> Result<Validator, String> {
 /// A violation alone does not reject a schema, because other registries accept malformed
 /// annotations, such as a `description` of `null`.
 fn metaschema_violation(document: &Value) -> Option<String> {
+    // The metaschema needs much more stack for each level than the compiler does.
+    const DEPTH_MAX: usize = 64;
+    if measure(document).0 > DEPTH_MAX {
+        return None;
+    }
     let result = match resolver::draft_of(document) {
         Draft::Draft4 => jsonschema::draft4::meta::validate(document),
         Draft::Draft6 => jsonschema::draft6::meta::validate(document),

@@ -9,7 +9,8 @@ use prost_reflect::{
     Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, Syntax,
 };
 
-use super::print::{declared_oneof, type_name};
+use super::lower::declared_names;
+use super::type_name;
 use crate::Incompatibility;
 
 const FINDINGS_MAX: usize = 100;
@@ -44,7 +45,7 @@ impl Comparison {
         if self.incompatibilities.len() == FINDINGS_MAX {
             return;
         }
-        let (path, message) = (path.to_owned(), message.into());
+        let (path, message) = (declared_names(path), message.into());
         self.incompatibilities.push(Incompatibility {
             path,
             rule,
@@ -184,8 +185,10 @@ fn local_name(message: &MessageDescriptor) -> &str {
     message.full_name()[message.package_name().len()..].trim_start_matches('.')
 }
 
+/// The oneof that the source declares around `field`, unlike the one that `optional` implies.
 fn oneof_name(field: &FieldDescriptor) -> Option<String> {
-    declared_oneof(field).map(|oneof| oneof.full_name().to_owned())
+    let oneof = field.containing_oneof()?;
+    (!field.field_descriptor_proto().proto3_optional()).then(|| oneof.full_name().to_owned())
 }
 
 /// The fields of each declared oneof, by the oneof's full name and the field's number.

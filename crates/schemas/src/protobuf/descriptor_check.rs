@@ -9,12 +9,12 @@ use prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
 };
 
-use crate::limits::SCHEMA_DEPTH_MAX;
+use crate::limits::PROTOBUF_DEPTH_MAX;
 
 /// Messages, fields, enum values and other named definitions in one file.
 const DEFINITIONS_MAX: usize = 20_000;
 /// Every definition stores its full name, so long prefixes multiply.
-const FULL_NAME_BYTES_MAX: usize = 512;
+pub(super) const FULL_NAME_BYTES_MAX: usize = 512;
 /// Reserved and extension ranges in one message or enum.
 const RANGES_MAX: usize = 1_000;
 /// Extensions in a schema and its imports. They are looked up by a linear search.
@@ -112,12 +112,17 @@ impl Checker<'_> {
         message: &DescriptorProto,
         depth: usize,
     ) -> Result<(), String> {
-        if depth > SCHEMA_DEPTH_MAX {
+        if depth > PROTOBUF_DEPTH_MAX + usize::from(is_map_entry(message)) {
             return Err(format!(
-                "the schema is nested deeper than {SCHEMA_DEPTH_MAX} levels"
+                "the schema is nested deeper than {PROTOBUF_DEPTH_MAX} levels"
             ));
         }
         let name = self.define(scope, message.name())?;
+        if is_map_entry(message)
+            && !(message.nested_type.is_empty() && message.enum_type.is_empty())
+        {
+            return Err(format!("the map entry {name} cannot have nested types"));
+        }
         if scope == "google.protobuf" && name.ends_with("Options") {
             return Err(format!(
                 "{name} is built in; import google/protobuf/descriptor.proto"
@@ -218,15 +223,12 @@ fn check_ranges(owner: &str, mut ranges: Vec<(i32, i32)>) -> Result<(), String> 
     Ok(())
 }
 
-/// Text exported from Confluent's registry can declare an entry with `option map_entry = true`.
+/// Returns whether a message is the entry type of a map.
 fn is_map_entry(message: &DescriptorProto) -> bool {
-    message.options.as_ref().is_some_and(|options| {
-        options.map_entry()
-            || options.uninterpreted_option.iter().any(|option| {
-                option.identifier_value() == "true"
-                    && option.name.iter().any(|part| part.name_part == "map_entry")
-            })
-    })
+    message
+        .options
+        .as_ref()
+        .is_some_and(|options| options.map_entry())
 }
 
 fn has_key_and_value(entry: &DescriptorProto) -> bool {

@@ -1,73 +1,193 @@
 //! Protobuf schemas, given as `.proto` source or as a base64 `FileDescriptorProto`.
 //!
-//! Both forms are compiled to a descriptor, and the canonical text is printed from that descriptor.
-//! A schema therefore has one identity, whichever form a client sends.
+//! Source is parsed into a `syntax` tree, and a descriptor is first converted to source (`decompile`).
+//! The stored text is printed from that tree. For payloads and compatibility checks, the tree is
+//! converted to a descriptor (`lower`) and linked with its imports (`compile`).
 
 mod builtin;
 mod compatibility;
 mod compile;
+mod decompile;
 mod descriptor_check;
+mod indexes;
 mod json;
+mod lower;
+mod normalize;
+mod parse;
 mod payload;
 mod print;
-mod source_check;
+mod scan;
+mod syntax;
 #[cfg(test)]
 mod tests;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use prost_reflect::prost::Message as _;
-use prost_reflect::{FileDescriptor, MessageDescriptor};
+use std::sync::OnceLock;
 
-use self::print::Order;
+use prost_reflect::prost::Message as _;
+use prost_reflect::{FileDescriptor, Kind, MessageDescriptor};
+
+use self::compile::{Detail, Extensions};
+use self::indexes::{IndexOrder, declared_indexes};
+use self::normalize::{Form, Normalizer};
 use crate::limits::SCHEMA_BYTES_MAX;
-use crate::{DataError, Dependency, Incompatibility, SchemaError};
+use crate::{DataError, Dependency, Equivalence, Incompatibility, Origin, SchemaError};
+
+/// The estimated memory of a linked file, message, field or enum value, without its name.
+const DEFINITION_BYTES: usize = 1536;
 
 /// A compiled `.proto` file with its imports.
 #[derive(Debug)]
 pub(crate) struct ProtobufSchema {
     file: FileDescriptor,
     canonical_text: String,
+    order: IndexOrder,
+    imports: Vec<(String, String)>,
+    extensions: Extensions,
+    comparable_text: OnceLock<String>,
+    serialized_text: OnceLock<Result<String, SchemaError>>,
+}
+
+fn invalid(cause: String) -> SchemaError {
+    SchemaError::Invalid(format!("invalid Protobuf schema: {cause}"))
 }
 
 impl ProtobufSchema {
     /// Compiles `text`. Imports resolve only to `dependencies` and to the built-in files.
-    pub(crate) fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
-        let invalid = |cause| SchemaError::Invalid(format!("invalid Protobuf schema: {cause}"));
-        let imports = compile::Compiler::with_dependencies(dependencies).map_err(invalid)?;
-        let mut file = imports.clone().compile(text).map_err(invalid)?;
-        let canonical_text = print::print(&file, Order::Declared);
-        if canonical_text.len() > SCHEMA_BYTES_MAX {
+    pub(crate) fn parse(
+        text: &str,
+        dependencies: &[Dependency<'_>],
+        origin: Origin,
+    ) -> Result<Self, SchemaError> {
+        let imports: Vec<_> = dependencies
+            .iter()
+            .map(|it| (it.name.to_owned(), it.text.to_owned()))
+            .collect();
+        let mut tree = compile::read(text, &imports).map_err(invalid)?;
+        let order = match origin {
+            Origin::Stored => IndexOrder::of_stored(text, &tree),
+            Origin::Submitted => IndexOrder::Declared,
+        };
+        let mut canonical_text = print::print(&tree);
+        let is_too_large = canonical_text.len() > SCHEMA_BYTES_MAX;
+        // A stored text must stay readable, although its layout may be more compact.
+        if order == IndexOrder::Interleaved
+            || is_too_large && origin == Origin::Stored && parse::parse(text).is_ok()
+        {
+            text.clone_into(&mut canonical_text);
+        } else if is_too_large {
             return Err(SchemaError::TooLarge(format!(
                 "the canonical text of the Protobuf schema exceeds {SCHEMA_BYTES_MAX} bytes; \
                  move some of its types into referenced schemas"
             )));
         }
         if canonical_text != text {
-            // Only the canonical text is stored, and a descriptor can express more than source can.
-            file = imports.compile(&canonical_text).map_err(|cause| {
-                invalid(format!("its canonical text does not compile: {cause}"))
-            })?;
+            tree = parse::parse(&canonical_text).map_err(invalid)?;
         }
+        let link = |detail| compile::link(&tree, &imports, detail, order);
+        // The first attempt fails if a payload has a type of `descriptor.proto`.
+        let (file, extensions) = link(Detail::Payloads)
+            .or_else(|_| link(Detail::Declarations))
+            .map_err(invalid)?;
         Ok(Self {
             file,
             canonical_text,
+            order,
+            imports,
+            extensions,
+            comparable_text: OnceLock::new(),
+            serialized_text: OnceLock::new(),
         })
     }
 
-    /// The source without comments, in declaration order and with fully qualified type names.
     pub(crate) fn canonical_text(&self) -> &str {
         &self.canonical_text
     }
 
-    /// The canonical text, sorted wherever that changes neither message indexes nor defaults.
-    pub(crate) fn normalized_text(&self) -> String {
-        print::print(&self.file, Order::Sorted)
+    fn tree(&self) -> syntax::File {
+        parse::parse(&self.canonical_text).expect("the canonical text has been parsed before")
     }
 
-    /// The base64 `FileDescriptorProto`, custom options included.
-    pub(crate) fn serialized_text(&self) -> String {
-        STANDARD.encode(self.file.encode_to_vec())
+    fn text_in(&self, form: Form) -> String {
+        let (mut tree, pool) = (self.tree(), self.file.parent_pool());
+        Normalizer {
+            pool,
+            extensions: &self.extensions,
+            form,
+        }
+        .file(&mut tree);
+        print::print(&tree)
+    }
+
+    pub(crate) fn normalized_text(&self) -> String {
+        self.text_in(Form::Normalized)
+    }
+
+    pub(crate) fn text_without_extensions(&self) -> String {
+        print::print_without_extensions(&self.tree())
+    }
+
+    /// The base64 `FileDescriptorProto`, with the options whose declarations are known.
+    pub(crate) fn serialized_text(&self) -> Result<String, SchemaError> {
+        let serialize = || {
+            let tree = self.tree();
+            let link = |detail| compile::link(&tree, &self.imports, detail, self.order);
+            // Registration does not check the values of options, so some may be invalid.
+            let (file, _) = link(Detail::AllOptions).or_else(|_| link(Detail::ConfluentOptions))?;
+            compile::serialize(&file)
+        };
+        self.serialized_text
+            .get_or_init(|| serialize().map_err(invalid))
+            .clone()
+    }
+
+    fn comparable_text(&self) -> &str {
+        self.comparable_text
+            .get_or_init(|| self.text_in(Form::Comparable))
+    }
+
+    pub(crate) fn equivalence(&self, stored: &Self) -> Equivalence {
+        let text = self.comparable_text();
+        if text != stored.comparable_text() || print::is_cut_off(text) {
+            return Equivalence::Different;
+        }
+        self.index_equivalence(stored)
+    }
+
+    pub(crate) fn index_equivalence(&self, stored: &Self) -> Equivalence {
+        if declared_indexes(&self.tree()) == declared_indexes(&stored.tree()) {
+            Equivalence::Same
+        } else if stored.order == IndexOrder::Interleaved {
+            Equivalence::EarlierIndexes
+        } else {
+            Equivalence::OtherIndexes
+        }
+    }
+
+    pub(crate) fn top_level_fields(&self) -> Vec<String> {
+        let messages = self.tree().types.messages;
+        messages
+            .iter()
+            .flat_map(|it| it.all_fields())
+            .map(|it| it.name.clone())
+            .collect()
+    }
+
+    /// The estimated memory of the descriptors, including those of built-in imports.
+    pub(crate) fn compiled_bytes(&self) -> usize {
+        let pool = self.file.parent_pool();
+        let bytes =
+            |name: &str, members: usize| (1 + members) * (DEFINITION_BYTES + 3 * name.len());
+        let messages = pool
+            .all_messages()
+            .map(|it| bytes(it.full_name(), it.fields().len() + it.oneofs().len()));
+        let enums = pool
+            .all_enums()
+            .map(|it| bytes(it.full_name(), it.values().len()));
+        let services = pool
+            .services()
+            .map(|it| bytes(it.full_name(), it.methods().len()));
+        messages.chain(enums).chain(services).sum::<usize>()
+            + bytes("", pool.files().len() + pool.all_extensions().len())
     }
 
     /// The full name of the message at `message_indexes`, if there is one.
@@ -130,29 +250,35 @@ impl ProtobufSchema {
     }
 
     fn message(&self, indexes: &[u32]) -> Result<MessageDescriptor, DataError> {
-        let (first, nested) = indexes.split_first().unwrap_or((&0, &[]));
-        let outermost = self.file.messages().nth(*first as usize);
-        outermost
-            .and_then(|message| nested.iter().try_fold(message, nested_message))
-            .ok_or_else(|| {
-                DataError::new(format!(
-                    "the schema has no message at the indexes {:?}",
-                    &indexes[..indexes.len().min(16)]
-                ))
-            })
+        indexes::message_at(&self.file, self.order, indexes).ok_or_else(|| {
+            DataError::new(format!(
+                "the schema has no message at the indexes {:?}",
+                &indexes[..indexes.len().min(16)]
+            ))
+        })
     }
 }
 
-/// Indexes count the entry types of maps, as descriptors do. An entry type is never the type of a
-/// record, so an index that selects one must have been counted in the source, without them.
-fn nested_message(parent: MessageDescriptor, index: &u32) -> Option<MessageDescriptor> {
-    let index = *index as usize;
-    let child = parent.child_messages().nth(index)?;
-    if !child.is_map_entry() {
-        return Some(child);
-    }
-    parent
-        .child_messages()
-        .filter(|child| !child.is_map_entry())
-        .nth(index)
+/// The name of a type in source. Messages and enums are fully qualified.
+fn type_name(kind: &Kind) -> String {
+    let scalar = match kind {
+        Kind::Message(message) => return format!(".{}", message.full_name()),
+        Kind::Enum(declared) => return format!(".{}", declared.full_name()),
+        Kind::Double => "double",
+        Kind::Float => "float",
+        Kind::Int32 => "int32",
+        Kind::Int64 => "int64",
+        Kind::Uint32 => "uint32",
+        Kind::Uint64 => "uint64",
+        Kind::Sint32 => "sint32",
+        Kind::Sint64 => "sint64",
+        Kind::Fixed32 => "fixed32",
+        Kind::Fixed64 => "fixed64",
+        Kind::Sfixed32 => "sfixed32",
+        Kind::Sfixed64 => "sfixed64",
+        Kind::Bool => "bool",
+        Kind::String => "string",
+        Kind::Bytes => "bytes",
+    };
+    scalar.to_owned()
 }

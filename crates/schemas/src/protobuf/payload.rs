@@ -7,7 +7,8 @@
 use prost_reflect::prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _, Value};
 
-use super::print::type_name;
+use super::lower::declared_names;
+use super::type_name;
 use crate::DataError;
 use crate::limits::{DATA_DEPTH_MAX, DECODED_BYTES_MAX};
 
@@ -93,7 +94,7 @@ impl Decoder {
                     input,
                     depth,
                 )
-                .map_err(|error| error.in_field(field.name()))?;
+                .map_err(|error| error.in_field(&declared_names(field.name())))?;
             } else if let Some(field) = descriptor.and_then(|message| message.get_extension(number))
             {
                 self.scan_field(
@@ -159,12 +160,13 @@ impl Decoder {
         self.charge(descriptor.fields().len())?;
         for field in descriptor.fields() {
             if field.is_required() && !message.has_field(&field) {
-                return Err(DataError::new("the required field is missing").in_field(field.name()));
+                return Err(DataError::new("the required field is missing")
+                    .in_field(&declared_names(field.name())));
             }
         }
         for (field, value) in message.fields() {
             self.check_value(value, depth)
-                .map_err(|error| error.in_field(field.name()))?;
+                .map_err(|error| error.in_field(&declared_names(field.name())))?;
         }
         for (field, value) in message.extensions() {
             self.check_value(value, depth)

@@ -1,633 +1,315 @@
-//! Prints a descriptor as `.proto` source.
+//! Prints a syntax tree in the layout that Confluent's registry stores and its clients send.
 //!
-//! Records name their type by its index among its siblings, and the types that `map` and `group`
-//! fields declare implicitly take indexes too. The printer therefore interleaves messages with
-//! those fields, so that every message keeps its index.
-//!
-//! Comments and the options of extension ranges are omitted, as they are in generated code.
+//! Statements are grouped by kind, and keep their order within a group. Messages therefore keep the
+//! indexes by which records name them.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Write as _;
 
-use prost_reflect::prost_types::FieldDescriptorProto;
-use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
-use prost_reflect::{
-    DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind,
-    MessageDescriptor, OneofDescriptor, ServiceDescriptor, Syntax, Value,
+use super::syntax::{
+    Enum, FIELD_NUMBER_MAX, Field, FieldBlock, FieldKind, File, Message, Method, MethodType, Range,
+    Ranges, Service, Setting, Types, Value,
 };
-
 use crate::limits::SCHEMA_BYTES_MAX;
 
-const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
-
-/// The order of imports, fields, enum values, extensions and reserved numbers and names.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
-    Declared,
-    Sorted,
+/// Prints `file`. The text is cut off once it is well beyond [`SCHEMA_BYTES_MAX`].
+pub(super) fn print(file: &File) -> String {
+    Printer::default().file(file)
 }
 
-/// Prints `file`. The text is cut off once it is well beyond [`SCHEMA_BYTES_MAX`].
-pub(super) fn print(file: &FileDescriptor, order: Order) -> String {
-    let pool = file.parent_pool();
-    let mut scopes: Vec<String> = pool
-        .files()
-        .map(|file| file.package_name().into())
-        .collect();
-    scopes.extend(
-        pool.all_messages()
-            .map(|message| message.full_name().to_owned()),
-    );
-    scopes.extend(
-        pool.all_enums()
-            .map(|declared| declared.full_name().to_owned()),
-    );
-    scopes.extend(
-        pool.services()
-            .map(|service| service.full_name().to_owned()),
-    );
-    let inner_names = scopes
-        .iter()
-        .flat_map(|scope| scope.split('.').skip(1))
-        .collect();
-    let mut printer = Printer {
-        out: String::new(),
-        depth: 0,
-        order,
-        syntax: file.syntax(),
-        inner_names,
-    };
-    printer.file(file);
+/// Prints `file` without extensions, and without custom options other than Confluent's.
+pub(super) fn print_without_extensions(file: &File) -> String {
+    Printer {
+        omits_extensions: true,
+        ..Printer::default()
+    }
+    .file(file)
+}
+
+pub(super) const fn is_cut_off(text: &str) -> bool {
+    text.len() > 2 * SCHEMA_BYTES_MAX
+}
+
+/// Prints a value in Protobuf's text format.
+pub(super) fn print_value(value: &Value) -> String {
+    let mut printer = Printer::default();
+    printer.value(value);
     printer.out
 }
 
-/// The name of a type in source. Messages and enums are fully qualified.
-pub(super) fn type_name(kind: &Kind) -> String {
-    let scalar = match kind {
-        Kind::Message(message) => return format!(".{}", message.full_name()),
-        Kind::Enum(declared) => return format!(".{}", declared.full_name()),
-        Kind::Double => "double",
-        Kind::Float => "float",
-        Kind::Int32 => "int32",
-        Kind::Int64 => "int64",
-        Kind::Uint32 => "uint32",
-        Kind::Uint64 => "uint64",
-        Kind::Sint32 => "sint32",
-        Kind::Sint64 => "sint64",
-        Kind::Fixed32 => "fixed32",
-        Kind::Fixed64 => "fixed64",
-        Kind::Sfixed32 => "sfixed32",
-        Kind::Sfixed64 => "sfixed64",
-        Kind::Bool => "bool",
-        Kind::String => "string",
-        Kind::Bytes => "bytes",
-    };
-    scalar.to_owned()
-}
-
-/// The oneof that the source declares around `field`, unlike the one that `optional` implies.
-pub(super) fn declared_oneof(field: &FieldDescriptor) -> Option<OneofDescriptor> {
-    field
-        .containing_oneof()
-        .filter(|_| !field.field_descriptor_proto().proto3_optional())
-}
-
-/// What fields and extensions have in common.
-struct Field {
-    proto: FieldDescriptorProto,
-    kind: Kind,
-    default: Value,
-    options: DynamicMessage,
-}
-
-impl Field {
-    fn of_message(field: &FieldDescriptor) -> Self {
-        Self {
-            proto: field.field_descriptor_proto().clone(),
-            kind: field.kind(),
-            default: field.default_value(),
-            options: field.options(),
-        }
-    }
-
-    fn of_extension(field: &ExtensionDescriptor) -> Self {
-        Self {
-            proto: field.field_descriptor_proto().clone(),
-            kind: field.kind(),
-            default: field.default_value(),
-            options: field.options(),
-        }
-    }
-
-    fn map_entry(&self) -> Option<&MessageDescriptor> {
-        let is_repeated = self.proto.label() == Label::Repeated;
-        self.kind
-            .as_message()
-            .filter(|message| is_repeated && message.is_map_entry())
-    }
-
-    fn group(&self) -> Option<&MessageDescriptor> {
-        self.kind
-            .as_message()
-            .filter(|_| self.proto.r#type() == Type::Group)
-    }
-
-    fn declares_type(&self) -> bool {
-        self.map_entry().or(self.group()).is_some()
-    }
-}
-
-/// The message types of a file or message that are not printed yet.
-#[derive(Default)]
-struct PendingTypes {
-    /// Each explicit message, after the number of implicit types that precede it.
-    messages: VecDeque<(usize, MessageDescriptor)>,
-    /// The full names of the groups.
-    groups: BTreeSet<String>,
-    implicit_printed: usize,
-}
-
-impl PendingTypes {
-    fn new<'a>(
-        types: impl Iterator<Item = MessageDescriptor>,
-        fields: impl Iterator<Item = &'a FieldDescriptorProto>,
-    ) -> Self {
-        let groups: BTreeSet<&str> = fields
-            .filter(|field| field.r#type() == Type::Group)
-            .map(|field| field.type_name().trim_start_matches('.'))
-            .collect();
-        let mut pending = Self::default();
-        for (index, message) in types.enumerate() {
-            if groups.contains(message.full_name()) {
-                pending.groups.insert(message.full_name().to_owned());
-            } else if !message.is_map_entry() {
-                pending
-                    .messages
-                    .push_back((index - pending.messages.len(), message));
+/// Returns a string literal.
+pub(super) fn quote(bytes: &[u8]) -> String {
+    let mut out = String::from('"');
+    let octal = |out: &mut String, byte: u8| write!(out, "\\{byte:03o}").unwrap_or_default();
+    for chunk in bytes.utf8_chunks() {
+        for next in chunk.valid().chars() {
+            match next {
+                '\x07'..='\r' => out.extend(['\\', b"abtnvfr"[next as usize - 7].into()]),
+                '\\' | '"' | '\'' => out.extend(['\\', next]),
+                _ if next.is_ascii_control() => octal(&mut out, next as u8),
+                _ => out.push(next),
             }
         }
-        pending
+        chunk
+            .invalid()
+            .iter()
+            .for_each(|byte| octal(&mut out, *byte));
     }
+    out + "\""
 }
 
-struct Printer<'a> {
+#[derive(Default)]
+struct Printer {
     out: String,
     depth: usize,
-    order: Order,
-    syntax: Syntax,
-    /// Names of nested packages and types. They can shadow the first part of an option's name.
-    inner_names: BTreeSet<&'a str>,
+    omits_extensions: bool,
 }
 
-impl Printer<'_> {
+impl Printer {
+    /// Appends text that has a line break at most at its end. Blank lines are indented too.
     fn push(&mut self, text: &str) {
-        if self.out.len() <= 2 * SCHEMA_BYTES_MAX {
+        if !is_cut_off(&self.out) {
+            if self.out.ends_with('\n') {
+                self.out.extend(std::iter::repeat_n("  ", self.depth));
+            }
             self.out.push_str(text);
         }
     }
 
-    fn start_line(&mut self, text: &str) {
-        self.push(&"  ".repeat(self.depth));
-        self.push(text);
-    }
-
-    fn line(&mut self, text: &str) {
-        self.start_line(text);
-        self.push("\n");
-    }
-
-    /// Starts a paragraph, unless the output is at the start of a block.
-    fn blank_line(&mut self) {
-        if !self.out.ends_with("{\n") {
-            self.push("\n");
-        }
-    }
-
-    fn open(&mut self, header: &str) {
-        self.blank_line();
-        self.line(&format!("{header} {{"));
-        self.depth += 1;
-    }
-
-    fn close(&mut self) {
-        self.depth -= 1;
-        self.line("}");
-    }
-
-    fn sort<T, K: Ord>(&self, items: &mut [T], key: impl FnMut(&T) -> K) {
-        if self.order == Order::Sorted {
-            items.sort_by_cached_key(key);
-        }
-    }
-
-    fn file(&mut self, file: &FileDescriptor) {
-        let proto = file.file_descriptor_proto();
-        let version = if self.syntax == Syntax::Proto2 { 2 } else { 3 };
-        self.line(&format!("syntax = \"proto{version}\";"));
-        if !proto.package().is_empty() {
-            self.line(&format!("package {};", proto.package()));
-        }
-        let mut imports: Vec<(i32, &String)> = (0..).zip(&proto.dependency).collect();
-        self.sort(&mut imports, |(_, name)| (*name).clone());
-        if !imports.is_empty() {
-            self.blank_line();
-        }
-        for (index, name) in imports {
-            let modifier = if proto.public_dependency.contains(&index) {
-                "public "
-            } else if proto.weak_dependency.contains(&index) {
-                "weak "
-            } else {
-                ""
-            };
-            self.line(&format!("import {modifier}{};", quote(name)));
-        }
-        let options = file.options();
-        if options.fields().next().is_some() || options.extensions().next().is_some() {
-            self.blank_line();
-        }
-        self.option_statements(&options);
-        let mut types = PendingTypes::new(file.messages(), proto.extension.iter());
-        self.declarations(
-            file.extensions().collect(),
-            file.enums().collect(),
-            &mut types,
-        );
-        for service in file.services() {
-            self.service(&service);
-        }
-    }
-
-    /// Prints what can occur in both files and messages.
-    fn declarations(
+    /// Prints a line break and then the items at `indent` further levels, unless there are none.
+    fn section<T>(
         &mut self,
-        mut extensions: Vec<ExtensionDescriptor>,
-        enums: Vec<EnumDescriptor>,
-        types: &mut PendingTypes,
+        indent: usize,
+        items: impl IntoIterator<Item = T>,
+        print: impl Fn(&mut Self, T),
     ) {
-        self.sort(&mut extensions, |extension| {
-            (
-                extension.containing_message().full_name().to_owned(),
-                extension.number(),
-            )
+        for (index, item) in items.into_iter().enumerate() {
+            if index == 0 {
+                self.push("\n");
+            }
+            self.depth += indent;
+            print(self, item);
+            self.depth -= indent;
+        }
+    }
+
+    fn file(mut self, file: &File) -> String {
+        if let Some(syntax) = file.syntax {
+            self.push(&format!("syntax = \"{syntax}\";\n"));
+        }
+        if !file.package.is_empty() {
+            self.push(&format!("package {};\n", file.package));
+        }
+        let mut imports: Vec<_> = file.imports.iter().collect();
+        imports.sort_by_key(|import| import.modifier);
+        self.section(0, imports, |printer, import| {
+            let (modifier, path) = (spaced(import.modifier), quote(import.path.as_bytes()));
+            printer.push(&format!("import {modifier}{path};\n"));
         });
-        for extension in extensions {
-            let field = Field::of_extension(&extension);
-            if field.declares_type() {
-                self.messages(types.implicit_printed, types);
-            }
-            self.open(&format!(
-                "extend .{}",
-                extension.containing_message().full_name()
-            ));
-            self.field(&field, types);
-            self.close();
+        self.option_section(0, &file.options);
+        self.types(0, &file.types);
+        self.extends(0, &file.types);
+        self.section(0, &file.services, Self::service);
+        if self.out.is_empty() {
+            self.push("syntax = \"proto2\";\n");
         }
-        self.messages(usize::MAX, types);
-        for declared in enums {
-            self.enumeration(&declared);
-        }
+        self.out
     }
 
-    /// Prints the pending messages that follow at most `implicit_types` implicit types.
-    fn messages(&mut self, implicit_types: usize, types: &mut PendingTypes) {
-        let due = types
-            .messages
-            .partition_point(|(preceding, _)| *preceding <= implicit_types);
-        for (_, message) in types.messages.drain(..due) {
-            self.open(&format!("message {}", message.name()));
-            self.message_body(&message);
-            self.close();
-        }
+    fn types(&mut self, indent: usize, types: &Types) {
+        let has_types = !types.messages.is_empty() || !types.enums.is_empty();
+        self.section(indent, has_types.then_some(types), |printer, types| {
+            for message in &types.messages {
+                printer.push(&format!("message {}", message.name));
+                printer.message_body(message);
+            }
+            types.enums.iter().for_each(|it| printer.enumeration(it));
+        });
     }
 
-    fn message_body(&mut self, message: &MessageDescriptor) {
-        let proto = message.descriptor_proto();
-        self.option_statements(&message.options());
-        let inclusive = |start: i32, end: i32| (start, end.saturating_sub(1));
-        let reserved = proto
-            .reserved_range
-            .iter()
-            .map(|r| inclusive(r.start(), r.end()));
-        self.ranges("reserved", reserved.collect(), FIELD_NUMBER_MAX);
-        self.reserved_names(&proto.reserved_name);
-        let extensible = proto
-            .extension_range
-            .iter()
-            .map(|r| inclusive(r.start(), r.end()));
-        self.ranges("extensions", extensible.collect(), FIELD_NUMBER_MAX);
-
-        let all_fields = proto.field.iter().chain(&proto.extension);
-        let mut types = PendingTypes::new(message.child_messages(), all_fields);
-        for (oneof, fields) in self.field_statements(message) {
-            if fields.iter().any(Field::declares_type) {
-                self.messages(types.implicit_printed, &mut types);
-            }
-            if let Some(oneof) = &oneof {
-                self.open(&format!("oneof {}", oneof.name()));
-                self.option_statements(&oneof.options());
-            }
-            for field in &fields {
-                self.field(field, &mut types);
-            }
-            if oneof.is_some() {
-                self.close();
-            }
-        }
-        let extensions = message.child_extensions().collect();
-        self.declarations(extensions, message.child_enums().collect(), &mut types);
-    }
-
-    /// Single fields and oneofs, each oneof at the position of its first field.
-    fn field_statements(
-        &self,
-        message: &MessageDescriptor,
-    ) -> Vec<(Option<OneofDescriptor>, Vec<Field>)> {
-        let mut fields: Vec<FieldDescriptor> = message.fields().collect();
-        fields.sort_by(|left, right| left.path().cmp(right.path()));
-        self.sort(&mut fields, FieldDescriptor::number);
-        let mut statements: Vec<(Option<OneofDescriptor>, Vec<Field>)> = Vec::new();
-        let mut positions = BTreeMap::new();
-        for field in fields {
-            let oneof = declared_oneof(&field);
-            let position = match &oneof {
-                Some(oneof) => *positions
-                    .entry(oneof.name().to_owned())
-                    .or_insert(statements.len()),
-                None => statements.len(),
-            };
-            if position == statements.len() {
-                statements.push((oneof, Vec::new()));
-            }
-            statements[position].1.push(Field::of_message(&field));
-        }
-        statements
-    }
-
-    fn field(&mut self, field: &Field, types: &mut PendingTypes) {
-        let proto = &field.proto;
-        let label = match proto.label() {
-            Label::Repeated => "repeated ",
-            Label::Required => "required ",
-            Label::Optional if proto.proto3_optional() => "optional ",
-            Label::Optional if self.syntax == Syntax::Proto2 && proto.oneof_index.is_none() => {
-                "optional "
-            }
-            Label::Optional => "",
-        };
-        let declaration = if let Some(entry) = field.map_entry() {
-            let key = type_name(&entry.map_entry_key_field().kind());
-            let value = type_name(&entry.map_entry_value_field().kind());
-            format!("map<{key}, {value}> {}", proto.name())
-        } else if let Some(group) = field.group() {
-            format!("{label}group {}", group.name())
-        } else {
-            format!("{label}{} {}", type_name(&field.kind), proto.name())
-        };
-        self.start_line(&format!("{declaration} = {}", proto.number()));
-        let mut pseudo_options = Vec::new();
-        if let Some(default) = &proto.default_value {
-            // An enum's default is printed by name, because its number can have aliases.
-            let is_enum = field.kind.as_enum().is_some();
-            let text = if is_enum {
-                default.clone()
-            } else {
-                scalar(&field.default, &field.kind)
-            };
-            pseudo_options.push(format!("default = {text}"));
-        }
-        if proto
-            .json_name
-            .as_ref()
-            .is_some_and(|name| *name != default_json_name(proto.name()))
-        {
-            pseudo_options.push(format!("json_name = {}", quote(proto.json_name())));
-        }
-        self.option_list(&pseudo_options, &field.options);
-        types.implicit_printed += usize::from(field.declares_type());
-        // A group whose type is declared elsewhere or used twice gets no body. The text then does
-        // not compile, and the schema is rejected.
-        match field
-            .group()
-            .filter(|group| types.groups.remove(group.full_name()))
-        {
-            Some(group) => {
-                self.push(" {\n");
-                self.depth += 1;
-                self.message_body(group);
-                self.close();
-            }
-            None => self.push(";\n"),
-        }
-    }
-
-    fn enumeration(&mut self, declared: &EnumDescriptor) {
-        let proto = declared.enum_descriptor_proto();
-        self.open(&format!("enum {}", declared.name()));
-        self.option_statements(&declared.options());
-        let reserved = proto
-            .reserved_range
-            .iter()
-            .map(|range| (range.start(), range.end()));
-        self.ranges("reserved", reserved.collect(), i32::MAX);
-        self.reserved_names(&proto.reserved_name);
-        let mut values: Vec<_> = declared.values().collect();
-        values.sort_by(|left, right| left.path().cmp(right.path()));
-        // The first value is the default, so it stays first.
-        if let Some((_, others)) = values.split_first_mut() {
-            self.sort(others, |value| value.number());
-        }
-        for value in values {
-            self.start_line(&format!("{} = {}", value.name(), value.number()));
-            self.option_list(&[], &value.options());
-            self.push(";\n");
-        }
-        self.close();
-    }
-
-    fn service(&mut self, service: &ServiceDescriptor) {
-        self.open(&format!("service {}", service.name()));
-        self.option_statements(&service.options());
-        let stream = |is_streaming: bool| if is_streaming { "stream " } else { "" };
-        for method in service.methods() {
-            let header = format!(
-                "rpc {} ({}.{}) returns ({}.{})",
-                method.name(),
-                stream(method.is_client_streaming()),
-                method.input().full_name(),
-                stream(method.is_server_streaming()),
-                method.output().full_name(),
-            );
-            let options = method.options();
-            if self.options(&options).is_empty() {
-                self.line(&format!("{header};"));
-            } else {
-                self.open(&header);
-                self.option_statements(&options);
-                self.close();
-            }
-        }
-        self.close();
-    }
-
-    /// `ranges` are inclusive, and `max` is the number that the keyword `max` stands for.
-    fn ranges(&mut self, keyword: &str, mut ranges: Vec<(i32, i32)>, max: i32) {
-        self.sort(&mut ranges, |range| *range);
-        for (first, last) in ranges {
-            self.line(&if first == last {
-                format!("{keyword} {first};")
-            } else if last >= max {
-                format!("{keyword} {first} to max;")
-            } else {
-                format!("{keyword} {first} to {last};")
+    fn extends(&mut self, indent: usize, types: &Types) {
+        if !self.omits_extensions {
+            self.section(indent, &types.extends, |printer, it| {
+                printer.field_block("extend", it)
             });
         }
     }
 
-    fn reserved_names(&mut self, names: &[String]) {
-        let mut names = names.to_vec();
-        self.sort(&mut names, String::clone);
-        for name in names {
-            self.line(&format!("reserved {};", quote(&name)));
-        }
-    }
-
-    /// The name, type and value of each option: standard before custom ones, then by number.
-    fn options<'m>(&self, options: &'m DynamicMessage) -> Vec<(String, Kind, &'m Value)> {
-        let standard = options
-            .fields()
-            .map(|(field, value)| (field.name().to_owned(), field.kind(), value));
-        let custom = options.extensions().map(|(extension, value)| {
-            let name = extension.full_name();
-            let first_part = name.split('.').next().unwrap_or_default();
-            let root = if self.inner_names.contains(first_part) {
-                "."
-            } else {
-                ""
-            };
-            (format!("({root}{name})"), extension.kind(), value)
+    fn message_body(&mut self, message: &Message) {
+        self.push(" {");
+        self.section(1, &message.reserved, |printer, it| {
+            printer.ranges("reserved", it, FIELD_NUMBER_MAX)
         });
-        standard.chain(custom).collect()
+        self.option_section(1, &message.options);
+        self.fields(&message.fields, &message.oneofs);
+        if !self.omits_extensions {
+            self.section(1, &message.extensions, |printer, it| {
+                printer.ranges("extensions", it, FIELD_NUMBER_MAX)
+            });
+        }
+        self.extends(1, &message.types);
+        self.types(1, &message.types);
+        self.push("}\n");
     }
 
-    fn option_statements(&mut self, options: &DynamicMessage) {
-        for (name, kind, value) in self.options(options) {
-            for element in elements(value) {
-                self.start_line(&format!("option {name} = "));
-                self.value(element, &kind);
-                self.push(";\n");
-            }
-        }
+    fn fields(&mut self, fields: &[Field], oneofs: &[FieldBlock]) {
+        let is_group = |field: &&Field| matches!(field.kind, FieldKind::Group(_));
+        self.section(1, fields.iter().filter(|it| !is_group(it)), Self::field);
+        self.section(1, oneofs, |printer, it| printer.field_block("oneof", it));
+        self.section(1, fields.iter().filter(is_group), Self::field);
     }
 
-    fn option_list(&mut self, pseudo_options: &[String], options: &DynamicMessage) {
-        let mut separator = " [";
-        for option in pseudo_options {
-            self.push(&format!("{separator}{option}"));
-            separator = ", ";
-        }
-        for (name, kind, value) in self.options(options) {
-            for element in elements(value) {
-                self.push(&format!("{separator}{name} = "));
-                self.value(element, &kind);
-                separator = ", ";
-            }
-        }
-        if separator == ", " {
-            self.push("]");
-        }
+    fn field_block(&mut self, keyword: &str, block: &FieldBlock) {
+        self.push(&format!("{keyword} {} {{", block.name));
+        self.option_section(1, &block.options);
+        self.fields(&block.fields, &[]);
+        self.push("}\n");
     }
 
-    /// Prints the value of an option, using the text format for a message.
-    fn value(&mut self, value: &Value, kind: &Kind) {
-        let Value::Message(message) = value else {
-            self.push(&scalar(value, kind));
-            return;
+    fn field(&mut self, field: &Field) {
+        let kind = match &field.kind {
+            FieldKind::Named(name) => name,
+            FieldKind::Map(key, value) => &format!("map<{key}, {value}>"),
+            FieldKind::Group(_) => "group",
         };
-        self.push("{");
-        for (field, value) in message.fields() {
-            let kind = field.kind();
-            let group = kind.as_message().filter(|_| field.is_group());
-            self.member(
-                group.map_or(field.name(), |group| group.name()),
-                value,
-                &kind,
-            );
+        self.push(&format!(
+            "{}{kind} {} = {}",
+            spaced(field.label),
+            field.name,
+            field.number
+        ));
+        self.option_list(&field.options);
+        match &field.kind {
+            FieldKind::Group(body) => self.message_body(body),
+            _ => self.push(";\n"),
         }
-        for (extension, value) in message.extensions() {
-            self.member(
-                &format!("[{}]", extension.full_name()),
-                value,
-                &extension.kind(),
-            );
-        }
-        self.push(" }");
     }
 
-    fn member(&mut self, name: &str, value: &Value, kind: &Kind) {
-        if let (Value::Map(map), Kind::Message(entry)) = (value, kind) {
-            for (key, value) in map.iter().collect::<BTreeMap<_, _>>() {
-                self.push(&format!(" {name}: {{"));
-                self.member(
-                    "key",
-                    &Value::from(key.clone()),
-                    &entry.map_entry_key_field().kind(),
-                );
-                self.member("value", value, &entry.map_entry_value_field().kind());
-                self.push(" }");
+    fn ranges(&mut self, keyword: &str, ranges: &Ranges, max: i32) {
+        let items = ranges.items.iter().map(|range| match range {
+            Range::Name(name) => quote(name.as_bytes()),
+            Range::Numbers(only, None) => only.to_string(),
+            Range::Numbers(first, Some(last)) if *last == max => format!("{first} to max"),
+            Range::Numbers(first, Some(last)) => format!("{first} to {last}"),
+        });
+        self.push(&format!(
+            "{keyword} {}",
+            items.collect::<Vec<_>>().join(", ")
+        ));
+        self.option_list(&ranges.options);
+        self.push(";\n");
+    }
+
+    fn enumeration(&mut self, declared: &Enum) {
+        self.push(&format!("enum {} {{\n", declared.name));
+        self.depth += 1;
+        for ranges in &declared.reserved {
+            self.ranges("reserved", ranges, i32::MAX);
+        }
+        for option in self.printed(&declared.options) {
+            self.option_statement(option);
+        }
+        for value in &declared.values {
+            self.push(&format!("{} = {}", value.name, value.number));
+            self.option_list(&value.options);
+            self.push(";\n");
+        }
+        self.depth -= 1;
+        self.push("}\n");
+    }
+
+    fn service(&mut self, service: &Service) {
+        self.push(&format!("service {} {{", service.name));
+        self.option_section(1, &service.options);
+        self.section(1, &service.methods, Self::method);
+        self.push("}\n");
+    }
+
+    fn method(&mut self, method: &Method) {
+        let text =
+            |it: &MethodType| format!("({}{})", if it.is_stream { "stream " } else { "" }, it.name);
+        let (request, response) = (text(&method.request), text(&method.response));
+        self.push(&format!("rpc {} {request} returns {response}", method.name));
+        if !self.printed(&method.options).is_empty() {
+            self.push(" {");
+            self.option_section(1, &method.options);
+            self.push("}");
+        }
+        self.push(";\n");
+    }
+
+    fn printed<'a>(&self, options: &'a [Setting]) -> Vec<&'a Setting> {
+        let is_printed =
+            |it: &&Setting| !self.omits_extensions || it.extension().is_none() || it.is_confluent();
+        let mut options: Vec<_> = options.iter().filter(is_printed).collect();
+        options.sort_by_key(|it| (it.path == ["json_name"], it.path == ["default"]));
+        options
+    }
+
+    fn option_section(&mut self, indent: usize, options: &[Setting]) {
+        self.section(indent, self.printed(options), Self::option_statement);
+    }
+
+    fn option_statement(&mut self, option: &Setting) {
+        self.push("option ");
+        self.option(option);
+        self.push(";\n");
+    }
+
+    fn option_list(&mut self, options: &[Setting]) {
+        let options = self.printed(options);
+        if !options.is_empty() {
+            self.push(" ");
+            self.short_list(&options, |printer, option| printer.option(option));
+        }
+    }
+
+    fn option(&mut self, option: &Setting) {
+        self.push(&format!("{} = ", option.path.join(".")));
+        match &option.value {
+            Value::List(items) => self.short_list(items, Self::value),
+            value => self.value(value),
+        }
+    }
+
+    fn value(&mut self, value: &Value) {
+        match value {
+            Value::Word(word) => self.push(word),
+            Value::Bytes(bytes) => self.push(&quote(bytes)),
+            Value::List(items) => self.lines(["[\n", "]"], items, Self::value),
+            Value::Message(members) => {
+                self.lines(["{\n", "}"], members, |printer, (key, value)| {
+                    printer.push(&format!("{key}: "));
+                    printer.value(value);
+                })
             }
-            return;
-        }
-        for element in elements(value) {
-            self.push(&format!(" {name}: "));
-            self.value(element, kind);
         }
     }
-}
 
-fn elements(value: &Value) -> &[Value] {
-    value.as_list().unwrap_or(std::slice::from_ref(value))
-}
-
-fn scalar(value: &Value, kind: &Kind) -> String {
-    match value {
-        Value::Bool(value) => value.to_string(),
-        Value::I32(value) => value.to_string(),
-        Value::I64(value) => value.to_string(),
-        Value::U32(value) => value.to_string(),
-        Value::U64(value) => value.to_string(),
-        Value::F32(value) => format!("{value:?}").to_ascii_lowercase(),
-        Value::F64(value) => format!("{value:?}").to_ascii_lowercase(),
-        Value::String(value) => quote(value),
-        Value::Bytes(value) => format!("\"{}\"", value.escape_ascii()),
-        Value::EnumNumber(number) => kind
-            .as_enum()
-            .and_then(|declared| declared.get_value(*number))
-            .map_or_else(|| number.to_string(), |value| value.name().to_owned()),
-        Value::Message(_) | Value::List(_) | Value::Map(_) => "{}".to_owned(),
+    /// Prints a list, on one line if it has one item.
+    fn short_list<T>(&mut self, items: &[T], print: fn(&mut Self, &T)) {
+        let [only] = items else {
+            return self.lines(["[\n", "]"], items, print);
+        };
+        self.push("[");
+        print(self, only);
+        self.push("]");
     }
-}
 
-fn quote(text: &str) -> String {
-    let mut quoted = String::from('"');
-    for next in text.chars() {
-        match u8::try_from(next) {
-            Ok(byte) if byte.is_ascii() && byte != b'\'' => {
-                quoted.extend(byte.escape_ascii().map(char::from));
-            }
-            _ => quoted.push(next),
+    fn lines<T>(&mut self, [open, close]: [&str; 2], items: &[T], print: fn(&mut Self, &T)) {
+        self.push(open);
+        self.depth += 1;
+        for (count, item) in (1..).zip(items) {
+            print(self, item);
+            self.push(if count < items.len() { ",\n" } else { "\n" });
         }
+        self.depth -= 1;
+        self.push(close);
     }
-    quoted.push('"');
-    quoted
 }
 
-fn default_json_name(field_name: &str) -> String {
-    let mut parts = field_name.split('_');
-    let mut name = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let mut characters = part.chars();
-        name.extend(characters.next().map(|first| first.to_ascii_uppercase()));
-        name.extend(characters);
+fn spaced(keyword: &str) -> String {
+    match keyword {
+        "" => String::new(),
+        _ => format!("{keyword} "),
     }
-    name
 }

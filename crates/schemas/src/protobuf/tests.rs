@@ -9,7 +9,7 @@ use prost_reflect::prost_types::{FileDescriptorProto, MessageOptions, Uninterpre
 use serde_json::{Value as Json, json};
 
 use super::{ProtobufSchema, builtin};
-use crate::Dependency;
+use crate::{Dependency, Equivalence, Origin};
 
 const ORDER: &str = r#"
     syntax = "proto3";
@@ -18,7 +18,7 @@ const ORDER: &str = r#"
     message Order {
       int64 order_id = 1 [(confluent.field_meta).doc = "é \"id\""];
       map<string, int32> counts = 2;
-      /* Its index is 1. */ message Line { string sku = 1; bool gift = 2; }
+      /* A comment. */ message Line { string sku = 1; bool gift = 2; }
       repeated Line lines = 3;
       optional string note = 6;
       oneof payment { string card = 4; bool cash = 5; }
@@ -32,7 +32,8 @@ const ORDER_DESCRIPTOR: &str = "\
     ABotCgtDb3VudHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAU6AjgBGiEKBExpbmUSCwoDc2t1GAEgASgJ\
     EgwKBGdpZnQYAiABKAhCCQoHcGF5bWVudEIHCgVfbm90ZWIGcHJvdG8z";
 
-const ORDER_CANONICAL: &str = r#"syntax = "proto3";
+/// [`ORDER`] as releases before `metadata.version` 9 stored it.
+const ORDER_EARLIER: &str = r#"syntax = "proto3";
 package shop;
 
 import "confluent/meta.proto";
@@ -56,7 +57,7 @@ message Order {
 "#;
 
 fn parse(text: &str) -> ProtobufSchema {
-    ProtobufSchema::parse(text, &[]).unwrap()
+    ProtobufSchema::parse(text, &[], Origin::Submitted).unwrap()
 }
 
 fn proto(version: u8, body: &str) -> String {
@@ -64,21 +65,26 @@ fn proto(version: u8, body: &str) -> String {
 }
 
 fn assert_rejected(text: &str, cause: &str) {
-    let message = ProtobufSchema::parse(text, &[]).unwrap_err().to_string();
+    let message = ProtobufSchema::parse(text, &[], Origin::Submitted)
+        .unwrap_err()
+        .to_string();
     assert!(message.contains(cause), "expected {cause:?} in {message:?}");
 }
 
 fn assert_round_trips(schema: &ProtobufSchema) {
     let canonical = schema.canonical_text();
     assert_eq!(parse(canonical).canonical_text(), canonical);
-    assert_eq!(parse(&schema.serialized_text()).canonical_text(), canonical);
+    assert_eq!(
+        parse(&schema.serialized_text().unwrap()).equivalence(schema),
+        Equivalence::Same
+    );
     let normalized = schema.normalized_text();
     assert_eq!(parse(&normalized).canonical_text(), normalized);
     assert_eq!(parse(&normalized).normalized_text(), normalized);
 }
 
 fn descriptor(schema: &ProtobufSchema) -> FileDescriptorProto {
-    let bytes = STANDARD.decode(schema.serialized_text()).unwrap();
+    let bytes = STANDARD.decode(schema.serialized_text().unwrap()).unwrap();
     FileDescriptorProto::decode(bytes.as_slice()).unwrap()
 }
 
@@ -115,11 +121,131 @@ fn violations(version: u8, writer: &str, reader: &str) -> Vec<String> {
 }
 
 #[test]
-fn source_and_descriptor_have_the_same_canonical_text() {
-    for text in [ORDER, &ORDER.replace('\n', "\r\n"), ORDER_DESCRIPTOR] {
-        assert_eq!(parse(text).canonical_text(), ORDER_CANONICAL);
-    }
-    assert_round_trips(&parse(ORDER));
+fn texts_are_those_of_confluents_registry() {
+    let schema = parse(&include_str!("testdata/harbour.proto").replace('\n', "\r\n"));
+    assert_eq!(
+        schema.canonical_text(),
+        include_str!("testdata/harbour.canonical")
+    );
+    assert_eq!(
+        schema.normalized_text(),
+        include_str!("testdata/harbour.normalized")
+    );
+    let text = schema.text_without_extensions();
+    assert!(
+        text.contains("int32 length = 1;") && !text.contains("exten"),
+        "{text}"
+    );
+}
+
+#[test]
+fn descriptor_keeps_its_map_entries_and_so_its_indexes() {
+    let (source, generated) = (parse(ORDER), parse(ORDER_DESCRIPTOR));
+    assert!(generated.canonical_text().contains("message CountsEntry"));
+    assert_eq!(generated.record_name(&[0, 1]).unwrap(), "shop.Order.Line");
+    assert_eq!(source.record_name(&[0, 0]).unwrap(), "shop.Order.Line");
+    assert_eq!(generated.equivalence(&source), Equivalence::OtherIndexes);
+    assert_eq!(generated.normalized_text(), source.normalized_text());
+    assert_round_trips(&source);
+    assert_round_trips(&generated);
+}
+
+#[test]
+fn text_of_an_earlier_release_keeps_its_indexes() {
+    let stored = |text: &str| ProtobufSchema::parse(text, &[], Origin::Stored).unwrap();
+    assert_eq!(
+        parse(ORDER_DESCRIPTOR).equivalence(&stored(ORDER_EARLIER)),
+        Equivalence::EarlierIndexes
+    );
+    assert_eq!(
+        parse(ORDER).equivalence(&stored(ORDER_EARLIER)),
+        Equivalence::Same
+    );
+    let text = ORDER_EARLIER.replace("  }\n}\n", "  }\n\n  message Tax {\n  }\n}\n");
+    let earlier = stored(&text);
+    assert_eq!(earlier.canonical_text(), text);
+    assert_eq!(earlier.record_name(&[0, 1]).unwrap(), "shop.Order.Line");
+    assert_eq!(
+        descriptor(&earlier).message_type[0].nested_type[1].name(),
+        "Line"
+    );
+    let current = stored(parse(&text).canonical_text());
+    assert_eq!(current.record_name(&[0, 1]).unwrap(), "shop.Order.Tax");
+}
+
+#[test]
+fn group_in_a_descriptor_takes_an_index() {
+    let text = proto(
+        2,
+        "message M { optional group G = 1 {} message A {} message B {} }",
+    );
+    let mut file = descriptor(&parse(&text));
+    file.message_type[0].nested_type.rotate_right(1);
+    assert_eq!(
+        parse(&STANDARD.encode(file.encode_to_vec()))
+            .record_name(&[0, 1])
+            .unwrap(),
+        "M.A"
+    );
+}
+
+#[test]
+fn similar_field_names_stay_distinct() {
+    let schema = parse(&proto(
+        3,
+        "message M { int32 id = 1; int32 _id = 2; int32 a_b = 3; int32 aB = 4; }",
+    ));
+    let payload = encode(&schema, r#"{"id":1,"_id":2,"a_b":3,"aB":4}"#);
+    assert_eq!(payload, [8, 1, 16, 2, 24, 3, 32, 4]);
+    assert_eq!(
+        decode(&schema, &payload),
+        json!({"id": 1, "Id": 2, "a_b": 3, "aB": 4})
+    );
+    assert_eq!(descriptor(&schema).message_type[0].field[0].name(), "id");
+    assert_rejected(&proto(3, "message M { int32 a = 1; int32 a = 2; }"), "M.a");
+}
+
+#[test]
+fn undeclared_options_are_kept_and_their_imports_are_optional() {
+    let schema = |value| {
+        parse(&proto(
+            3,
+            &format!(
+                "import 'acme.proto'; message M {{ string a = 1 [(acme.secret) = {value}]; }}"
+            ),
+        ))
+    };
+    assert!(
+        schema(true)
+            .canonical_text()
+            .contains("[(acme.secret) = true]")
+    );
+    assert_eq!(
+        schema(true).equivalence(&schema(false)),
+        Equivalence::Different
+    );
+    assert!(descriptor(&schema(true)).dependency.is_empty());
+}
+
+#[test]
+fn descriptor_types_are_linked_only_if_payloads_have_them() {
+    assert_eq!(parse(ORDER).file.parent_pool().files().len(), 1);
+    let body = "import 'google/protobuf/descriptor.proto'; message M { google.protobuf.FileDescriptorSet a = 1; }";
+    assert!(parse(&proto(3, body)).compiled_bytes() > 300_000);
+}
+
+#[test]
+fn messages_nest_up_to_the_limit() {
+    let nested = |depth| {
+        proto(
+            3,
+            &("message M {".repeat(depth) + "map<bool, M> m = 1;" + &"}".repeat(depth)),
+        )
+    };
+    let schema = parse(&nested(64));
+    assert_eq!(schema.record_name(&[0; 64]).unwrap().len(), 127);
+    assert_eq!(descriptor(&schema).message_type.len(), 1);
+    assert_rejected(&nested(65), "nested deeper than 64");
 }
 
 #[test]
@@ -143,38 +269,20 @@ fn proto2_features_survive_printing() {
           rpc Run (stream M) returns (M) { option (retries) = 1; option (retries) = 2; }
         }"#,
     ));
-    for expected in [
-        "import public \"google/protobuf/descriptor.proto\";",
-        "option java_package = \"p.java\";",
-        "C = 2 [deprecated = true];",
-        "reserved 10 to 12;\n  reserved \"old\";\n  extensions 100 to max;",
-        "required double ratio = 1 [default = -inf];",
-        r#"optional bytes raw = 2 [default = "\xffa"];"#,
-        "optional .p.E choice = 3 [default = C, json_name = \"pick\"];",
-        "repeated group Item = 4 {\n    optional float size = 1 [default = 0.1];\n  }",
-        "extend .p.M {\n  optional string label = 100;\n}",
-        "rpc Run (stream .p.M) returns (.p.M) {",
-        "option (p.retries) = 1;\n    option (p.retries) = 2;",
-    ] {
-        let text = schema.canonical_text();
-        assert!(text.contains(expected), "expected {expected:?} in\n{text}");
-    }
+    assert!(schema.canonical_text().contains(r#"[default = "\377a"]"#));
     assert_round_trips(&schema);
 }
 
 #[test]
-fn printing_keeps_message_indexes_around_map_entries() {
+fn indexes_count_only_message_statements() {
     let schema = parse(&proto(
         3,
         "message M { message A {} map<int32, A> x = 2; message B {} map<int32, B> y = 1; }",
     ));
     for schema in [&schema, &parse(&schema.normalized_text())] {
-        assert_eq!(schema.record_name(&[]).as_deref(), Some("M"));
-        assert_eq!(schema.record_name(&[0, 0]).as_deref(), Some("M.A"));
-        assert_eq!(schema.record_name(&[0, 2]).as_deref(), Some("M.B"));
-        // A client that does not count map entries.
-        assert_eq!(schema.record_name(&[0, 1]).as_deref(), Some("M.B"));
-        assert_eq!(schema.record_name(&[1]), None);
+        let names = [&[][..], &[0, 0], &[0, 1], &[0, 2], &[1]]
+            .map(|it| schema.record_name(it).unwrap_or_default());
+        assert_eq!(names, ["M", "M.A", "M.B", "", ""]);
     }
     assert_round_trips(&schema);
 }
@@ -198,7 +306,11 @@ fn normalization_sorts_imports_fields_and_map_options() {
     let left = schema([meta, date], "int32 a = 1; int32 b = 2;", ["x", "y"]);
     let right = schema([date, meta], "int32 b = 2; int32 a = 1;", ["y", "x"]);
     assert_ne!(left.canonical_text(), right.canonical_text());
-    assert_eq!(right.normalized_text(), left.canonical_text());
+    assert_eq!(right.equivalence(&left), Equivalence::Different);
+    assert_eq!(
+        parse(&right.normalized_text()).equivalence(&left),
+        Equivalence::Same
+    );
 }
 
 #[test]
@@ -224,7 +336,7 @@ fn confluent_options_need_no_import() {
     }"#;
     let implicit = parse(&proto(3, body));
     let explicit = parse(&proto(3, &format!("import 'confluent/meta.proto'; {body}")));
-    assert_eq!(implicit.canonical_text(), explicit.canonical_text());
+    assert_eq!(implicit.equivalence(&explicit), Equivalence::Same);
     assert!(implicit.canonical_text().contains("connect.type"));
     assert_round_trips(&implicit);
     let unrelated = parse(&proto(3, "option java_package = 'confluent.field_meta';"));
@@ -249,8 +361,11 @@ fn explicit_map_entries_of_generated_java_classes_are_maps() {
         message TagsEntry { option map_entry = true; string key = 1; int32 value = 2; }
     }";
     assert_eq!(
-        parse(&proto(3, explicit)).canonical_text(),
-        parse(&proto(3, "message M { map<string, int32> tags = 1; }")).canonical_text()
+        parse(&proto(3, explicit)).equivalence(&parse(&proto(
+            3,
+            "message M { map<string, int32> tags = 1; }"
+        ))),
+        Equivalence::Same
     );
 }
 
@@ -266,6 +381,7 @@ fn imports_resolve_only_to_references() {
                 name: "Cargo.toml",
                 text: &part,
             }],
+            Origin::Submitted,
         )
         .unwrap()
     };
@@ -292,7 +408,7 @@ fn invalid_and_hostile_source_is_rejected() {
     );
     assert_rejected(
         &proto(3, &format!("option (a){} = 1;", ".b".repeat(50_000))),
-        "parts",
+        "nested deeper",
     );
     assert_rejected(
         &proto(3, &format!("package {};", "a".repeat(600))),
@@ -452,7 +568,7 @@ fn imported_message_may_move_to_another_package() {
             name: "part",
             text: &part,
         };
-        ProtobufSchema::parse(&text, &[dependency]).unwrap()
+        ProtobufSchema::parse(&text, &[dependency], Origin::Submitted).unwrap()
     };
     let writer = schema("v1", "int32");
     assert!(schema("v2", "int64").incompatibilities(&writer).is_empty());

@@ -94,6 +94,7 @@ impl Resources {
             ("{user}", &self.name(ResourceType::User)),
             ("{subject}", &self.name(ResourceType::Subject)),
             ("{version}", "1"),
+            ("{context}", ".empty"),
             ("{id}", &self.schema_id),
             ("{guid}", &self.schema_guid),
             ("{receipt}", &self.receipt),

@@ -311,6 +311,7 @@ fn schemas() -> Vec<Row> {
     vec![
         http("GET /schemas/types"),
         http("GET /contexts"),
+        http("DELETE /contexts/{context}"),
         http("GET /v1/metadata/id"),
         registered("GET /subjects").shows("{subject}", "Describe S"),
         registered("GET /schemas").shows("{subject}", "Read S"),
@@ -324,6 +325,7 @@ fn schemas() -> Vec<Row> {
         read("GET /schemas/ids/{id}/subjects"),
         read("GET /schemas/ids/{id}/versions"),
         read("GET /schemas/guids/{guid}"),
+        read("GET /schemas/guids/{guid}/ids"),
         read("POST /subjects/{subject}").body(SCHEMA),
         read("POST /compatibility/subjects/{subject}/versions").body(SCHEMA),
         read("POST /compatibility/subjects/{subject}/versions/{version}").body(SCHEMA),

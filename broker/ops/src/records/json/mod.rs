@@ -367,7 +367,7 @@ impl<'a> ArrayWriter<'a> {
         let (Some(schemas), Some(data)) = (self.schemas.as_deref_mut(), field.read(record)) else {
             return Err(self.format_mismatch_error(field.name(), record.offset, "decodable"));
         };
-        match schemas.decode(data, self.out) {
+        match schemas.decode((self.params.topic, field), data, false, self.out) {
             Ok(_) => Ok(()),
             Err(error) if error.code == KafkaError::InvalidRecord => {
                 let form = format!("decodable ({error})");

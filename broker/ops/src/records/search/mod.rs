@@ -58,7 +58,7 @@ impl RecordOps {
     ) -> OpResult<Vec<u8>> {
         self.authorizer
             .require_on_topic(context, Operation::Read, name.as_str())?;
-        let query = Arc::new(Query::new(&request).map_err(invalid_request)?);
+        let query = Query::new(&request).map_err(invalid_request)?;
         let topic = self.topics.resolve_topic(name).await?;
         let requested = request.ranges.unwrap_or_else(|| all_ranges(topic.topic()));
         let mut partitions = BTreeSet::new();
@@ -77,7 +77,10 @@ impl RecordOps {
             ops: self,
             memory: self.memory.for_responses(&context.principal),
             leaders: Leaders::new(self, topic.topic().topic_id, query.isolation),
-            query,
+            query: Arc::new(Query {
+                decoded_topic: request.decode.then(|| topic.topic().name.clone()),
+                ..query
+            }),
             schemas: request
                 .decode
                 .then(|| SchemaScope::new(&self.schemas, context)),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use trimaran_api::replica::Isolation;
 use trimaran_api::rest::search::{SearchDirection, SearchRequest};
+use trimaran_types::TopicName;
 use trimaran_types::limits::{READ_BYTES_MAX, REQUEST_RECORDS_MAX};
 
 use super::filter::Filter;
@@ -22,6 +23,9 @@ pub(super) struct Query {
     pub(super) filters: Vec<Filter>,
     pub(super) direction: SearchDirection,
     pub(super) isolation: Isolation,
+    /// The topic, if its records are decoded. Its subjects select the context of their ids.
+    pub(super) decoded_topic: Option<TopicName>,
+    pub(super) is_readable: bool,
     /// Maximum number of records in the response.
     pub(super) limit: usize,
     /// Maximum size of the records in the response. The first record may exceed it.
@@ -63,6 +67,8 @@ impl Query {
             filters: filters.collect::<Result<_, _>>()?,
             direction: request.direction,
             isolation: request.isolation_level,
+            decoded_topic: None,
+            is_readable: request.readable,
             limit,
             response_bytes_max: READ_BYTES_MAX,
             field_bytes_max: request.max_field_bytes.map(to_usize),

@@ -288,7 +288,14 @@ impl Scanner<'_> {
         let schemas = self.schemas.as_deref_mut()?;
         let data = field.read(record).filter(FieldData::may_have_schema)?;
         let mut json = Vec::with_capacity(2 * data.bytes.len());
-        let (schema_id, schema_type) = schemas.decode(data, &mut json).ok()?;
+        let (schema_id, schema_type) = schemas
+            .decode(
+                (self.query.decoded_topic.as_ref()?, field),
+                data,
+                self.query.is_readable,
+                &mut json,
+            )
+            .ok()?;
         Some(Decoded {
             schema_id,
             schema_type,

@@ -3,8 +3,8 @@
 use axum::http::Method;
 use serde_json::{Value, json};
 use trimaran_api::rest::schemas::{
-    CompatibilityData, LevelData, MEDIA_TYPE, ModeData, SchemaBody, SchemaData, SetLevelBody,
-    SubjectVersionData,
+    CompatibilityData, ContextIdData, LevelData, MEDIA_TYPE, ModeData, SchemaBody, SchemaData,
+    SetLevelBody, SubjectVersionData,
 };
 use trimaran_types::schemas::SchemaType;
 
@@ -12,7 +12,7 @@ use super::{ApiGroup, JSON, Operation};
 
 static REGISTRY: ApiGroup = ApiGroup {
     name: "schemas",
-    description: "Confluent's Schema Registry API, for the default context.",
+    description: "Confluent's Schema Registry API. The subject `:.CONTEXT:NAME` is in a context.",
     media: &[MEDIA_TYPE, JSON],
     error_media: &[MEDIA_TYPE, JSON],
     error_statuses: &[500, 503],
@@ -20,10 +20,9 @@ static REGISTRY: ApiGroup = ApiGroup {
 
 const VERSIONS: &str = "/subjects/{subject}/versions";
 const VERSION: &str = "/subjects/{subject}/versions/{version}";
-const BY_ID: &str = "/schemas/ids/{id}";
 
 const DELETED: &str = "Whether soft-deleted versions count.";
-const PREFIX: &str = "The text with which the subjects must start.";
+const PREFIX: &str = "The text with which the subjects must start. `:*:` selects all contexts.";
 const NEEDS_READ: &str = "Needs Read on the subject.";
 const NEEDS_READ_ON_ANY: &str = "Needs Read on one of the schema's subjects.";
 
@@ -84,8 +83,20 @@ fn listing(operation: Operation) -> Operation {
 }
 
 fn formatted(operation: Operation) -> Operation {
-    let description = "`serialized` returns a Protobuf schema as a base64 `FileDescriptorProto`.";
-    operation.query("format", string(), description)
+    let formats = json!({ "type": "string", "enum": ["default", "resolved", "serialized", "ignore_extensions"] });
+    let description = "`resolved` inlines Avro's references. For Protobuf, `serialized` is a base64 \
+                       `FileDescriptorProto`, and `ignore_extensions` omits custom options.";
+    let references = json!({ "type": "string", "enum": ["default", "qualified"] });
+    operation.query("format", formats, description).query(
+        "referenceFormat",
+        references,
+        "`qualified` adds the context to references.",
+    )
+}
+
+fn by_id(suffix: &str, summary: &'static str) -> Operation {
+    let description = "A subject or a context, which selects the context of the id.";
+    get(format!("/schemas/ids/{{id}}{suffix}"), summary).query("subject", string(), description)
 }
 
 fn with_body<T: schemars::JsonSchema>(operation: Operation, example: Value) -> Operation {
@@ -112,6 +123,11 @@ fn subject_reads() -> Vec<Operation> {
             .response::<Vec<String>>(200),
         listing(get(VERSIONS, "The version numbers of a subject"))
             .text("Needs Describe on the subject.")
+            .query(
+                "deletedAsNegative",
+                boolean(),
+                "Whether to list soft-deleted versions as negative numbers.",
+            )
             .response::<Vec<i32>>(200),
         formatted(get(VERSION, "A version of a subject"))
             .text(NEEDS_READ)
@@ -121,7 +137,7 @@ fn subject_reads() -> Vec<Operation> {
             .text("Needs Read on the subject. The text of a Protobuf schema is not JSON.")
             .query("deleted", boolean(), DELETED)
             .response::<Value>(200),
-        paged(get(
+        listing(get(
             format!("{VERSION}/referencedby"),
             "The ids of the schemas that refer to a version",
         ))
@@ -203,35 +219,55 @@ fn schema_reads() -> Vec<Operation> {
                 boolean(),
                 "Whether to list one version of each subject.",
             )
+            .query("aliases", boolean(), "Whether to match and list aliases.")
+            .query(
+                "ruleType",
+                string(),
+                "Selects the versions with a rule of this type.",
+            )
             .response::<Vec<SchemaData>>(200),
-        formatted(get(BY_ID, "A schema by its id"))
+        formatted(by_id("", "A schema by its id"))
             .text(NEEDS_READ_ON_ANY)
             .query(
-                "subject",
-                string(),
-                "A subject whose version to add, if it has the schema.",
+                "fetchMaxId",
+                boolean(),
+                "Whether to add the highest id of the context.",
             )
             .response::<SchemaData>(200),
-        formatted(get(format!("{BY_ID}/schema"), "The text of a schema"))
+        formatted(by_id("/schema", "The text of a schema"))
             .text(NEEDS_READ_ON_ANY)
             .response::<Value>(200),
-        listing(get(
-            format!("{BY_ID}/subjects"),
-            "The subjects that have a schema",
-        ))
-        .text(NEEDS_READ_ON_ANY)
-        .response::<Vec<String>>(200),
-        listing(get(
-            format!("{BY_ID}/versions"),
-            "The versions that have a schema",
-        ))
-        .text(NEEDS_READ_ON_ANY)
-        .response::<Vec<SubjectVersionData>>(200),
+        listing(by_id("/subjects", "The subjects that have a schema"))
+            .text(NEEDS_READ_ON_ANY)
+            .response::<Vec<String>>(200),
+        listing(by_id("/versions", "The versions that have a schema"))
+            .text(NEEDS_READ_ON_ANY)
+            .response::<Vec<SubjectVersionData>>(200),
         formatted(get("/schemas/guids/{guid}", "A schema by its GUID"))
             .text(NEEDS_READ_ON_ANY)
             .response::<SchemaData>(200),
         get("/schemas/types", "The formats of schemas").response::<Vec<SchemaType>>(200),
-        get("/contexts", "The contexts of the registry").response::<Vec<String>>(200),
+        get(
+            "/schemas/guids/{guid}/ids",
+            "The ids of a schema in all contexts",
+        )
+        .text(NEEDS_READ_ON_ANY)
+        .response::<Vec<ContextIdData>>(200),
+        paged(get("/contexts", "The contexts of the registry"))
+            .query(
+                "contextPrefix",
+                string(),
+                "The text with which the names must start.",
+            )
+            .response::<Vec<String>>(200),
+        operation(
+            Method::DELETE,
+            "/contexts/{context}",
+            "Delete an empty context",
+        )
+        .text("A context ends with its last subject, so this changes nothing.")
+        .errors(&[422])
+        .empty_response(204),
         get("/v1/metadata/id", "The id of the registry's cluster").response::<Value>(200),
     ]
 }
@@ -250,16 +286,16 @@ fn settings(suffix: &str, to_read: &'static str, to_change: &'static str) -> Vec
             .text(to_change)
             .errors(&[422])
     };
-    let set_level = change(Method::PUT, &config, "Set the compatibility level");
+    let set_level = change(Method::PUT, &config, "Change the configuration");
     let set_mode = change(Method::PUT, &mode, "Set the mode");
     vec![
-        read(&config, "The compatibility level").response::<LevelData>(200),
+        read(&config, "The configuration").response::<LevelData>(200),
         with_body::<SetLevelBody>(set_level, json!({ "compatibility": "FULL" }))
             .response::<SetLevelBody>(200),
         change(
             Method::DELETE,
             &config,
-            "Remove the compatibility level, and return it",
+            "Remove the configuration, and return it",
         )
         .response::<LevelData>(200),
         read(&mode, "The mode").response::<ModeData>(200),
@@ -270,6 +306,12 @@ fn settings(suffix: &str, to_read: &'static str, to_change: &'static str) -> Vec
                 "Whether to enter `IMPORT` although live versions exist.",
             )
             .response::<ModeData>(200),
-        change(Method::DELETE, &mode, "Remove the mode, and return it").response::<ModeData>(200),
+        change(Method::DELETE, &mode, "Remove the mode, and return it")
+            .query(
+                "recursive",
+                boolean(),
+                "Whether to remove the modes of a context's subjects too.",
+            )
+            .response::<ModeData>(200),
     ]
 }

@@ -3,12 +3,15 @@
 
 use std::sync::Arc;
 
-use trimaran_types::schemas::{SchemaDefinition, SchemaId, SubjectName};
+use trimaran_types::schemas::{ContextName, RegistryOptions, SchemaDefinition, SubjectName};
 
-use super::{SchemasImage, Setting, StoredSchema, VersionEntry, schema_fingerprint};
+use super::{
+    NO_FINGERPRINT, SchemasImage, ScopedId, Setting, StoredSchema, VersionEntry, schema_fingerprint,
+};
+use crate::MetadataVersion;
 use crate::record::{
-    DeleteSubjectVersions, MetadataRecord, RetiredSchemaId, Schema, SchemaCompatibility,
-    SchemaMode, SubjectVersion,
+    DeleteSubjectVersions, MetadataRecord, ReservedSchemaIds, RetiredSchemaId, Schema,
+    SchemaCompatibility, SchemaMode, SchemaOptions, SubjectVersion,
 };
 use crate::replay::InvalidRecord;
 
@@ -16,6 +19,8 @@ use crate::replay::InvalidRecord;
 const ITEM_BYTES: usize = 128;
 /// The bytes that a retired id counts.
 const RETIRED_ID_BYTES: usize = 32;
+/// The bytes that the reserved ids of a context count, including its name.
+const RESERVATION_BYTES: usize = 1024;
 
 fn definition_bytes(definition: &SchemaDefinition) -> usize {
     definition.text_bytes() + ITEM_BYTES * (1 + definition.references.len())
@@ -25,7 +30,7 @@ fn subject_item_bytes(subject: &SubjectName) -> usize {
     ITEM_BYTES + subject.as_str().len()
 }
 
-impl<T: Copy> Setting<T> {
+impl<T: Clone> Setting<T> {
     /// Sets or removes a value, and adjusts the registry's size in `bytes`.
     fn set(&mut self, subject: Option<&SubjectName>, value: Option<T>, bytes: &mut usize) {
         let Some(subject) = subject else {
@@ -43,8 +48,8 @@ impl<T: Copy> Setting<T> {
 
     fn values(&self) -> impl Iterator<Item = (Option<SubjectName>, T)> {
         let subjects = self.subjects.iter();
-        let subjects = subjects.map(|(subject, value)| (Some(subject.clone()), *value));
-        let global = self.global.map(|value| (None, value));
+        let subjects = subjects.map(|(subject, value)| (Some(subject.clone()), value.clone()));
+        let global = self.global.clone().map(|value| (None, value));
         global.into_iter().chain(subjects)
     }
 }
@@ -53,32 +58,36 @@ impl SchemasImage {
     pub(crate) fn add_schema(&mut self, record: &Schema) -> Result<(), InvalidRecord> {
         let (id, guid, definition) = (record.id, record.guid, record.definition.clone());
         let fingerprint = schema_fingerprint(&definition);
-        let retired = self.retired_fingerprint(id);
-        if self.schemas.contains_key(&id) || retired.is_some_and(|other| other != fingerprint) {
+        let (context, key) = (record.context.clone(), (record.context.clone(), id));
+        let retired = self.retired_fingerprint(&context, id);
+        if self.schemas.contains_key(&key) || retired.is_some_and(|other| other != fingerprint) {
             return Err(InvalidRecord::SchemaIdTaken { id });
         }
-        if self.retired.remove(&id).is_some() {
+        if self.retired.remove(&key).is_some() {
             self.bytes -= RETIRED_ID_BYTES;
         }
         self.bytes += definition_bytes(&definition);
-        self.ids_by_guid.insert((guid, id));
-        self.ids_by_fingerprint.insert((fingerprint, id));
+        self.ids_by_guid.insert((guid, key.clone()));
+        self.ids_by_fingerprint.insert((fingerprint, key.clone()));
         for reference in &definition.references {
-            let subject = reference.subject.clone();
-            self.referrers.insert((subject, reference.version, id));
+            let subject = reference.subject.within(&context);
+            self.referrers
+                .insert((subject, reference.version, key.clone()));
         }
         let schema = StoredSchema {
+            context,
             id,
             guid,
             definition,
         };
-        self.schemas.insert(id, Arc::new(schema));
+        self.schemas.insert(key, Arc::new(schema));
         Ok(())
     }
 
     pub(crate) fn add_version(&mut self, record: &SubjectVersion) -> Result<(), InvalidRecord> {
         let (version, id) = (record.version, record.id);
-        if !self.schemas.contains_key(&id) {
+        let key = (record.subject.context(), id);
+        if !self.schemas.contains_key(&key) {
             return Err(InvalidRecord::UnknownSchema { id });
         }
         // All versions share the allocation of the subject's name.
@@ -94,7 +103,7 @@ impl SchemasImage {
             versions.live.insert(version, id);
         }
         self.bytes += subject_item_bytes(&subject);
-        self.uses.insert((id, Some((subject, version))));
+        self.uses.insert((key, Some((subject, version))));
         Ok(())
     }
 
@@ -126,50 +135,93 @@ impl SchemasImage {
             self.subjects.remove(subject);
             self.levels.set(Some(subject), None, &mut self.bytes);
             self.modes.set(Some(subject), None, &mut self.bytes);
+            self.set_options(&SchemaOptions {
+                subject: Some(subject.clone()),
+                options: RegistryOptions::default(),
+            });
         }
         for entry in &entries {
             let used = Some((subject.clone(), entry.version));
-            self.uses.remove(&(entry.id, used));
+            self.uses.remove(&((subject.context(), entry.id), used));
             self.bytes -= subject_item_bytes(subject);
         }
         for VersionEntry { id, .. } in entries {
-            if self.uses(id).next().is_none() {
-                self.retire_schema(id);
+            if self
+                .schema(&subject.context(), id)
+                .is_some_and(|it| self.uses(it).next().is_none())
+            {
+                self.retire_schema((subject.context(), id));
             }
         }
         Ok(())
     }
 
     /// Removes a schema, unless it is removed already, and keeps its id from being reused.
-    fn retire_schema(&mut self, id: SchemaId) {
+    fn retire_schema(&mut self, id: ScopedId) {
         let Some(schema) = self.schemas.remove(&id) else {
             return;
         };
         let fingerprint = schema_fingerprint(&schema.definition);
-        self.ids_by_guid.remove(&(schema.guid, id));
-        self.ids_by_fingerprint.remove(&(fingerprint, id));
+        self.ids_by_guid.remove(&(schema.guid, id.clone()));
+        self.ids_by_fingerprint.remove(&(fingerprint, id.clone()));
         for reference in &schema.definition.references {
-            let subject = reference.subject.clone();
-            self.referrers.remove(&(subject, reference.version, id));
+            let subject = reference.subject.within(&schema.context);
+            self.referrers
+                .remove(&(subject, reference.version, id.clone()));
         }
         self.retired.insert(id, fingerprint);
         self.bytes = self.bytes - definition_bytes(&schema.definition) + RETIRED_ID_BYTES;
     }
 
     pub(crate) fn add_retired_id(&mut self, record: &RetiredSchemaId) -> Result<(), InvalidRecord> {
-        let id = record.id;
+        let id = (record.context.clone(), record.id);
         if self.schemas.contains_key(&id) || self.retired.contains_key(&id) {
-            return Err(InvalidRecord::SchemaIdTaken { id });
+            return Err(InvalidRecord::SchemaIdTaken { id: record.id });
         }
         self.retired.insert(id, record.fingerprint);
         self.bytes += RETIRED_ID_BYTES;
         Ok(())
     }
 
-    /// Forgets the retired ids, which a snapshot below `metadata.version` 5 cannot hold.
-    pub(crate) fn clear_retired_ids(&mut self) {
-        self.bytes -= self.retired.len() * RETIRED_ID_BYTES;
-        self.retired.clear();
+    /// Removes what a snapshot at `level` cannot hold. The ids that were reserved in the default
+    /// context stay unassigned.
+    pub(crate) fn set_metadata_version(&mut self, level: MetadataVersion) {
+        self.has_contexts = level >= MetadataVersion::V9;
+        if self.has_contexts {
+            return;
+        }
+        self.bytes -=
+            self.retired.len() * RETIRED_ID_BYTES + self.reserved.len() * RESERVATION_BYTES;
+        let (context, reserved) = (ContextName::DEFAULT, std::mem::take(&mut self.reserved));
+        if let Some(&highest) = reserved.get(&context)
+            && highest > self.highest_id(&context)
+        {
+            self.retired.insert((context, highest), NO_FINGERPRINT);
+        }
+        let retired = std::mem::take(&mut self.retired).into_iter();
+        self.retired = retired
+            .filter(|((context, _), _)| context.is_default() && level >= MetadataVersion::V5)
+            .collect();
+        self.bytes += self.retired.len() * RETIRED_ID_BYTES;
+    }
+
+    pub(crate) fn reserve_ids(&mut self, record: &ReservedSchemaIds) {
+        if self
+            .reserved
+            .insert(record.context.clone(), record.highest)
+            .is_none()
+        {
+            self.bytes += RESERVATION_BYTES;
+        }
+    }
+
+    pub(crate) fn set_options(&mut self, record: &SchemaOptions) {
+        let subject = record.subject.as_ref();
+        let previous = self.options.get(subject.map(SubjectName::as_str));
+        self.bytes = self.bytes + record.options.text_bytes()
+            - previous.map_or(0, RegistryOptions::text_bytes);
+        let options = Some(record.options.clone()).filter(|it| !it.is_empty());
+        self.options.set(subject, options, &mut self.bytes);
     }
 
     pub(crate) fn set_level(&mut self, record: &SchemaCompatibility) {
@@ -186,13 +238,27 @@ impl SchemasImage {
     pub(crate) fn append_records(&self, records: &mut Vec<MetadataRecord>) {
         for schema in self.schemas() {
             records.push(MetadataRecord::from(Schema {
+                context: schema.context.clone(),
                 id: schema.id,
                 guid: schema.guid,
                 definition: schema.definition.clone(),
             }));
         }
-        for (&id, &fingerprint) in &self.retired {
-            records.push(RetiredSchemaId { id, fingerprint }.into());
+        for ((context, id), fingerprint) in self.retired.clone() {
+            records.push(
+                RetiredSchemaId {
+                    context,
+                    id,
+                    fingerprint,
+                }
+                .into(),
+            );
+        }
+        for (context, highest) in self.reserved.clone() {
+            records.push(ReservedSchemaIds { context, highest }.into());
+        }
+        for (subject, options) in self.options.values() {
+            records.push(SchemaOptions { subject, options }.into());
         }
         for (subject, versions) in self.subjects() {
             records.extend(versions.versions().into_iter().map(|entry| {

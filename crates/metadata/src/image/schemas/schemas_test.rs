@@ -22,6 +22,7 @@ fn definition(text: &str) -> SchemaDefinition {
 
 fn schema(id: i32, text: &str) -> MetadataRecord {
     MetadataRecord::from(Schema {
+        context: ContextName::DEFAULT,
         id: SchemaId(id),
         guid: schema_fingerprint(&definition(text)),
         definition: definition(text),
@@ -94,7 +95,10 @@ fn snapshot_keeps_the_next_id_after_a_permanent_deletion() {
     let restored = Snapshot::from_image(&emptied).image().unwrap();
     assert_eq!(restored, emptied);
     assert!(restored.schemas.is_empty());
-    assert_eq!(restored.schemas.next_id(), Some(SchemaId(8)));
+    assert_eq!(
+        restored.schemas.next_id(&ContextName::DEFAULT),
+        Some(SchemaId(8))
+    );
     assert!(ImageDelta::between(&image, &emptied).schemas);
     assert!(!ImageDelta::between(&restored, &emptied).schemas);
 }

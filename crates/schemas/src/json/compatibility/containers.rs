@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use trimaran_types::schemas::CompatibilityPolicy;
 
 use super::Checker;
 use crate::json::graph::{FALSE, Node, NodeId, TRUE};
@@ -38,7 +39,9 @@ impl<'a> Checker<'a> {
         self.compare_rest("additionalProperties", reader, writer);
         self.compare_dependencies(reader, writer);
         self.compare_keyword("propertyNames", reader, writer);
-        self.compare_keyword("unevaluatedProperties", reader, writer);
+        if self.policy == CompatibilityPolicy::Strict {
+            self.compare_keyword("unevaluatedProperties", reader, writer);
+        }
     }
 
     /// Returns the subschemas that apply to a property that `object` does not declare.

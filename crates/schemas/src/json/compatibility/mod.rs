@@ -13,6 +13,7 @@ mod tests;
 use std::collections::{HashMap, HashSet};
 
 use jsonschema::Validator;
+use trimaran_types::schemas::CompatibilityPolicy;
 
 use super::excerpt;
 use super::graph::{FALSE, Graph, Node, NodeId, TRUE, types};
@@ -24,10 +25,24 @@ const STEPS_MAX: usize = 2_000_000;
 const DEPTH_MAX: usize = 200;
 /// Maximum number of incompatibilities that one check lists.
 const REPORTS_MAX: usize = 100;
+/// The rules that the policy `LENIENT` lifts. It assumes that data has only declared properties.
+const LENIENT_RULES: [&str; 6] = [
+    "ADDITIONAL_PROPERTIES_NARROWED",
+    "ADDITIONAL_PROPERTIES_REMOVED",
+    "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+    "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+];
 
 /// Returns the reasons why `reader` rejects data that `writer` allows.
-pub(super) fn check(reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
+pub(super) fn check(
+    reader: &Graph,
+    writer: &Graph,
+    policy: CompatibilityPolicy,
+) -> Vec<Incompatibility> {
     let mut checker = Checker {
+        policy,
         reader,
         writer,
         is_reversed: false,
@@ -75,6 +90,7 @@ struct Goal {
 }
 
 struct Checker<'a> {
+    policy: CompatibilityPolicy,
     reader: &'a Graph,
     writer: &'a Graph,
     /// Whether the two graphs have changed roles, as they do under `not`.
@@ -99,6 +115,9 @@ struct Checker<'a> {
 
 impl<'a> Checker<'a> {
     fn report(&mut self, rule: &'static str, message: impl FnOnce() -> String) {
+        if self.policy == CompatibilityPolicy::Lenient && LENIENT_RULES.contains(&rule) {
+            return;
+        }
         self.failures += 1;
         if !self.is_trial && self.reports.len() < REPORTS_MAX {
             let report = Incompatibility {

@@ -2,11 +2,12 @@
 
 use serde_json::{Value, json};
 
+use crate::CompatibilityPolicy;
 use crate::json::tests::{DRAFT_2020, chain, parse};
 
 /// Returns each incompatibility as `RULE path`.
 fn findings(reader: &Value, writer: &Value) -> Vec<String> {
-    let found = parse(reader).incompatibilities(&parse(writer));
+    let found = parse(reader).incompatibilities(&parse(writer), CompatibilityPolicy::Strict);
     let lines = found.iter().map(|it| format!("{} {}", it.rule, it.path));
     lines.collect()
 }
@@ -186,7 +187,8 @@ fn property_added_to_an_open_object_explains_the_remedy() {
     let writer = json!({"type": "object"});
     assert_reads(&json!({"properties": {"email": {"title": "x"}}}), &writer);
     let reader = parse(&json!({"properties": {"email": {"type": "string"}}}));
-    let message = &reader.incompatibilities(&parse(&writer))[0].message;
+    let message =
+        &reader.incompatibilities(&parse(&writer), CompatibilityPolicy::Strict)[0].message;
     assert!(message.contains("`email`"), "{message}");
     assert!(message.contains(r#""additionalProperties": false"#));
 }
