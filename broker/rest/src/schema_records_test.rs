@@ -36,6 +36,7 @@ fn with_schema(broker: TestBroker) -> TestBroker {
         rule_set: None,
     };
     let schema = Schema {
+        context: Default::default(),
         id: SchemaId(1),
         guid: schema_fingerprint(&definition),
         definition,
@@ -161,6 +162,7 @@ async fn schema_text_with_inlined_types_selects_the_version_with_references() {
             rule_set: None,
         };
         let schema = Schema {
+            context: Default::default(),
             id: SchemaId(number),
             guid: schema_fingerprint(&definition),
             definition,

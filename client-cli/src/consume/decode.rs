@@ -205,7 +205,7 @@ mod tests {
 
     fn decode(schema: &Schema, data: &[u8], header: Option<&[u8]>) -> (SchemaKey, String) {
         let framed = Framed::split(data, header).unwrap();
-        let json = String::from_utf8(framed.to_json(schema).unwrap()).unwrap();
+        let json = String::from_utf8(framed.to_json(schema, true).unwrap()).unwrap();
         (framed.schema, json)
     }
 

@@ -259,6 +259,8 @@ mod tests {
 
     fn avro(id: i32, text: &str) -> Option<PartEncoder> {
         Some(PartEncoder {
+            is_avro_json: false,
+            utc_offset: None,
             id,
             schema: Schema::parse(SchemaType::Avro, text, &[]).unwrap(),
             message_indexes: vec![0],

@@ -511,7 +511,7 @@ fn options_take_effect_or_are_rejected() {
                 422,
             )
             .await?;
-        for query in ["findTags=PII", "format=yaml", "deleted=1"] {
+        for query in ["findTags=PII", "referenceFormat=short", "deleted=1"] {
             registry
                 .reject(&format!("GET /schemas/ids/1?{query}"), NO_BODY, 40002)
                 .await?;

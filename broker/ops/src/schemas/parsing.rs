@@ -359,9 +359,13 @@ mod tests {
             text: r#""int""#.into(),
             ..SchemaSubmission::default()
         };
-        let definition = submission.parse(&schemas).unwrap().1;
+        let definition = submission
+            .parse(&schemas, &ContextName::DEFAULT, Origin::Submitted, false)
+            .unwrap()
+            .definition;
         let stored = |id| {
             Arc::new(StoredSchema {
+                context: Default::default(),
                 id: SchemaId(id),
                 guid: SchemaGuid([0; 16]),
                 definition: definition.clone(),

@@ -207,16 +207,14 @@ fn check_parameters(query: &QueryArgs) -> Result<(), ApiError> {
         }
         _ => Ok(()),
     };
-    require(
-        "format",
-        &["default", "resolved", "serialized", "ignore_extensions"],
-    )?;
+
     require("referenceFormat", &["default", "qualified"])?;
     FLAGS
         .iter()
         .try_for_each(|name| require(name, &["true", "false"]))
 }
 
+/// As in Confluent's registry, an unknown format selects the stored text, so that newer clients work.
 pub(super) fn text_format(query: &QueryArgs) -> Option<TextFormat> {
     match query.text("format")?.to_ascii_lowercase().as_str() {
         "resolved" => Some(TextFormat::Resolved),

@@ -15,9 +15,11 @@ use crate::{Caller, HttpError, HttpResult};
 /// Lists the subjects.
 pub(super) async fn list(Caller { ops, context, .. }: Caller, query: QueryArgs) -> HttpResult {
     let page = Page::from_query(&query)?;
+    // An empty prefix selects the default context.
+    let prefixes = query.all("subjectPrefix");
     let subjects = ops.schemas.list_subjects(
         &context,
-        query.text("subjectPrefix").unwrap_or(":*:"),
+        prefixes.first().map_or(":*:", String::as_str),
         deleted_versions(&query),
     );
     json_response(&page.select(subjects.await?))

@@ -313,7 +313,14 @@ fn downgrade_from_level_5_is_rejected_while_the_registry_is_in_use() {
 fn downgrade_from_level_5_forgets_retired_schema_ids() {
     let mut cluster = TestCluster::with_brokers(1);
     let (id, fingerprint) = (SchemaId(7), SchemaGuid([1; 16]));
-    commit_record(&mut cluster, RetiredSchemaId { id, fingerprint });
+    commit_record(
+        &mut cluster,
+        RetiredSchemaId {
+            context: Default::default(),
+            id,
+            fingerprint,
+        },
+    );
     let supported = all_support_latest(&cluster);
     cluster.commit(update_features(&cluster.image, &downgrade_to(V4), &supported).unwrap());
     assert_eq!(

@@ -86,7 +86,7 @@ impl Resources {
 
     /// Replaces the placeholders in a path, a body or an expected text.
     pub(super) fn fill(&self, template: &str) -> String {
-        let values: [(&str, &str); 18] = [
+        let values: [(&str, &str); 19] = [
             ("{log_dir}", &self.log_dir),
             ("{topic}", &self.name(ResourceType::Topic)),
             ("{group}", &self.name(ResourceType::Group)),

@@ -83,11 +83,10 @@ fn listing(operation: Operation) -> Operation {
 }
 
 fn formatted(operation: Operation) -> Operation {
-    let formats = json!({ "type": "string", "enum": ["default", "resolved", "serialized", "ignore_extensions"] });
     let description = "`resolved` inlines Avro's references. For Protobuf, `serialized` is a base64 \
                        `FileDescriptorProto`, and `ignore_extensions` omits custom options.";
     let references = json!({ "type": "string", "enum": ["default", "qualified"] });
-    operation.query("format", formats, description).query(
+    operation.query("format", string(), description).query(
         "referenceFormat",
         references,
         "`qualified` adds the context to references.",

@@ -36,7 +36,7 @@ fn convert(logical: &str, cell: &str, offset: &str) -> Result<(Vec<u8>, String),
 #[test]
 fn readable_values_have_the_bytes_of_an_independent_encoder() {
     const UUID: &str = "67e55044-10b1-426f-9247-bb680e5fe0c8";
-    let decimal = |bytes: &[u8]| Value::Decimal(bytes.into());
+    let decimal = |bytes: &[u8]| Value::Decimal(apache_avro::Decimal::new(bytes).unwrap());
     #[rustfmt::skip]
     let cases = [
         ("decimal", "12.34", decimal(&[4, 0xd2]), "12.34"),
