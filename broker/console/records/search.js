@@ -133,7 +133,11 @@ class Reader {
     const limits = { limit, max_scan_ms: STEP_MS, max_field_bytes };
     for (;;) {
       try {
-        return await search(this.topic, { ...this.options, ...limits, ...changes, decode: true, readable: true }, signal);
+        return await search(
+          this.topic,
+          { ...this.options, ...limits, ...changes, decode: true, readable: true },
+          signal,
+        );
       } catch (error) {
         // The user is over a quota, or the broker is short of memory.
         if (!(error instanceof ApiError && error.status === 429)) throw error;

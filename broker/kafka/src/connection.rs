@@ -80,7 +80,7 @@ async fn handle_connection(
     {
         return;
     }
-    let mut inbox = FrameReader::default();
+    let mut inbox = FrameReader::new(context.listener.config.idle_timeout);
     let login = stop.run_until_cancelled(Session::start(&mut stream, &mut inbox, &context));
     if let Some(session) = login.await.flatten() {
         context.principal = session.principal.clone();

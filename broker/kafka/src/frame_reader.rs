@@ -10,8 +10,6 @@ use trimaran_types::limits::BATCH_BYTES_MAX;
 
 /// Largest request (Kafka's `socket.request.max.bytes`): the largest batch, and room for the other fields.
 pub(super) const REQUEST_BYTES_MAX: usize = BATCH_BYTES_MAX + 1024 * 1024;
-/// How long a connection may be idle, as in Kafka (`connections.max.idle.ms`).
-const IDLE_MAX: Duration = Duration::from_secs(600);
 /// How long to wait for more bytes of a partially received request, or for memory to hold them.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The size of the length prefix of each request.
@@ -36,7 +34,7 @@ pub(super) enum FrameError {
     #[error("the client has closed the connection")]
     Closed,
     /// The connection was idle for `IDLE_MAX`.
-    #[error("the connection was idle for {} s", IDLE_MAX.as_secs())]
+    #[error("the connection was idle for longer than connections.max.idle.ms")]
     Idle,
     /// The connection starts with a TLS handshake.
     #[error(
@@ -88,14 +86,23 @@ impl FrameError {
 }
 
 /// Buffers received bytes until they form a complete request.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct FrameReader {
+    idle_timeout: Duration,
     bytes: BytesMut,
     /// The bytes reserved in the memory share for the request that is being received.
     reserved_bytes: usize,
 }
 
 impl FrameReader {
+    pub(super) fn new(idle_timeout: Duration) -> Self {
+        Self {
+            idle_timeout,
+            bytes: BytesMut::new(),
+            reserved_bytes: 0,
+        }
+    }
+
     /// Returns the next request without its length prefix. Memory is reserved in `share` as the
     /// bytes arrive, and the call waits if none is available. A cancelled call may be repeated with
     /// the same share.
@@ -107,7 +114,7 @@ impl FrameReader {
         if self.bytes.is_empty() {
             self.bytes.reserve(INITIAL_BUFFER_BYTES);
             let read_result =
-                tokio::time::timeout(IDLE_MAX, stream.read_buf(&mut self.bytes)).await;
+                tokio::time::timeout(self.idle_timeout, stream.read_buf(&mut self.bytes)).await;
             if read_result.map_err(|_| FrameError::Idle)?? == 0 {
                 return Err(FrameError::Closed);
             }
@@ -203,6 +210,8 @@ mod tests {
 
     use super::*;
 
+    const IDLE_MAX: Duration = Duration::from_secs(600);
+
     #[tokio::test]
     async fn frames_are_reassembled_from_partial_reads() {
         let budget = ByteBudget::new(8 * 1024 * 1024);
@@ -216,7 +225,7 @@ mod tests {
             drop(client);
         };
         let receiving = async {
-            let mut inbox = FrameReader::default();
+            let mut inbox = FrameReader::new(IDLE_MAX);
             for expected in [&b"hi"[..], b"", &large] {
                 let mut share = budget.share();
                 let request = inbox.next(&mut stream, &mut share).await.unwrap();
@@ -239,7 +248,7 @@ mod tests {
             (b"\x7f\xff\xff\xff", "`socket.request.max.bytes`"),
         ] {
             let mut stream = prefix;
-            let next = FrameReader::default()
+            let next = FrameReader::new(IDLE_MAX)
                 .next(&mut stream, &mut budget.share())
                 .await;
             let error = next.unwrap_err().to_string();
@@ -253,7 +262,9 @@ mod tests {
         let (mut client, mut stream) = tokio::io::duplex(64);
         client.write_all(&[6, 0, 0, 0, 1]).await.unwrap();
         let mut share = budget.share();
-        let next = FrameReader::default().next(&mut stream, &mut share).await;
+        let next = FrameReader::new(IDLE_MAX)
+            .next(&mut stream, &mut share)
+            .await;
         assert!(matches!(next, Err(FrameError::ReadTimeout)), "{next:?}");
         assert!(budget.used_bytes() <= 2 * BUFFER_STEP_BYTES);
     }
@@ -266,7 +277,7 @@ mod tests {
         let sent = [&length[..], &large].concat();
         let transfers = [0; 3].map(|_| async {
             let (mut client, mut stream) = tokio::io::duplex(64 * 1024);
-            let (mut inbox, mut share) = (FrameReader::default(), budget.share());
+            let (mut inbox, mut share) = (FrameReader::new(IDLE_MAX), budget.share());
             let receiving = inbox.next(&mut stream, &mut share);
             let sending = async {
                 client.write_all(&sent).await.unwrap();
@@ -289,7 +300,9 @@ mod tests {
         assert!(other_share.grow(1024));
         let mut stream = &b"\0\0\0\x02hi"[..];
         let mut share = budget.share();
-        let next = FrameReader::default().next(&mut stream, &mut share).await;
+        let next = FrameReader::new(IDLE_MAX)
+            .next(&mut stream, &mut share)
+            .await;
         let error = next.unwrap_err().to_string();
         assert!(error.contains("queued.max.request.bytes"), "{error}");
     }

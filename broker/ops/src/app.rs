@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use trimaran_broker_cluster::peer::server::{LocalBroker, PeerServer};
+use trimaran_metadata::MetadataVersion;
 
 use crate::memory::MemoryBudgets;
 use crate::readiness::Readiness;
@@ -35,8 +36,8 @@ impl App {
     /// checks are rejected.
     pub fn new(readiness: Arc<Readiness>, config: &RequestsConfig, security: Security) -> Self {
         let security = Arc::new(security);
-        let memory = Arc::new(MemoryBudgets::new(config, security.mode));
-        let (state, mode) = (Arc::clone(&readiness), security.mode);
+        let memory = Arc::new(MemoryBudgets::new(config, security.mode()));
+        let (state, mode) = (Arc::clone(&readiness), security.mode());
         let peer_server = PeerServer::new(
             Arc::clone(&memory.bodies),
             Arc::clone(&memory.responses),
@@ -60,7 +61,12 @@ impl App {
     /// call takes effect.
     pub fn start(&self, parts: OpsParts) -> &Arc<Ops> {
         self.ops.get_or_init(|| {
-            if self.security.mode == AuthorizerMode::Enforce {
+            self.security.is_cluster_open.get_or_init(|| {
+                let image = parts.image.borrow();
+                image.features.level(MetadataVersion::OPTIONAL_AUTHORIZER) > 0
+                    && image.acls.is_empty()
+            });
+            if self.security.mode() == AuthorizerMode::Enforce {
                 parts.groups.enforce_acls(&self.security.policy);
             }
             let replicas = Arc::clone(parts.router.local());
@@ -98,7 +104,7 @@ impl App {
     /// Fails unless the broker accepts requests.
     pub fn ready_ops(&self) -> OpResult<&Arc<Ops>> {
         let ops = self.ops().filter(|_| self.readiness.accepts_requests());
-        ops.ok_or_else(|| not_ready_error(&self.readiness, self.security.mode))
+        ops.ok_or_else(|| not_ready_error(&self.readiness, self.security.mode()))
     }
 
     /// Returns the operations for another node's request.
@@ -107,7 +113,7 @@ impl App {
     /// Fails until the logs are open.
     pub fn started_ops(&self) -> OpResult<&Arc<Ops>> {
         self.ops()
-            .ok_or_else(|| not_ready_error(&self.readiness, self.security.mode))
+            .ok_or_else(|| not_ready_error(&self.readiness, self.security.mode()))
     }
 }
 

@@ -13,6 +13,7 @@ use trimaran_broker_coordinators::groups::GroupCoordinators;
 use trimaran_broker_coordinators::transactions::TransactionCoordinators;
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataImage;
+use trimaran_metadata::settings::ShareGroupSettings;
 use trimaran_types::{BrokerId, ClusterId};
 
 use crate::cluster::ClusterOps;
@@ -228,6 +229,7 @@ impl Ops {
             request_timeout: requests.timeout,
         });
         let queues = Arc::new(QueueOps {
+            share_defaults: ShareGroupSettings::of_broker(&file_settings),
             metadata: Arc::clone(&metadata),
             authorizer: Arc::clone(&authorizer),
             forwarder: Arc::clone(&forwarder),

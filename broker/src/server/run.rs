@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_broker_cluster::peer::routing::PartitionRouter;
 use trimaran_broker_cluster::session::{SessionIntent, SessionState};
 use trimaran_broker_coordinators::groups::GroupCoordinators;
@@ -202,6 +203,7 @@ async fn start(
     let router = PartitionRouter::new(config.broker_id, images.clone(), local, peers.clone());
     let (groups, transactions) =
         start_coordinators(config, &images, &data_plane, &router, problems, tasks);
+    report_ignored_settings(config, app);
     let ops = app.start(OpsParts {
         broker_id: config.broker_id,
         cluster_id,
@@ -240,7 +242,7 @@ async fn prepare_logins(
     tasks: &Tasks,
     stop: &CancellationToken,
 ) {
-    security::warn_if_locked_out(config, &images.borrow());
+    security::warn_if_locked_out(&app.security, &images.borrow());
     security::watch_metadata_version(config, app, images.clone());
     let Some(admin) = &config.authorization.bootstrap_admin else {
         return;
@@ -407,4 +409,21 @@ async fn stop(
     stop_membership.cancel();
     tasks.wait_for_all().await;
     tracing::info!(was_clean, "stopped");
+}
+
+fn report_ignored_settings(config: &BrokerConfig, app: &App) {
+    if config.ignored_settings.is_empty() {
+        return;
+    }
+    let problem = Problem {
+        kind: kinds::IGNORED_SETTINGS.to_owned(),
+        severity: Severity::Note,
+        summary: "some settings have no effect".to_owned(),
+        cause: config.ignored_settings.join("; "),
+        remedy: "correct or remove them, and restart the broker".to_owned(),
+        partitions: 0,
+    };
+    app.status
+        .problems
+        .add_source(move || vec![problem.clone()]);
 }

@@ -1,7 +1,7 @@
 //! Turns the security settings into running components: certificates, authenticators, the authoriser
 //! and the audit log.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -103,6 +103,8 @@ pub(super) fn open_authorizer(config: &BrokerConfig) -> Result<Security, Fatal> 
     let admin = settings.bootstrap_admin.as_ref();
     Ok(Security {
         mode: settings.mode,
+        follows_cluster: settings.follows_cluster,
+        is_cluster_open: OnceLock::new(),
         policy: settings.policy.clone(),
         bootstrap_admin: admin.map(|admin| admin.user.clone()),
         audit: audit.map_err(|cause| Fatal::AuditLog {
@@ -113,8 +115,8 @@ pub(super) fn open_authorizer(config: &BrokerConfig) -> Result<Security, Fatal> 
 }
 
 /// Warns if the broker would deny every request, because then no client can read its problems.
-pub(super) fn warn_if_locked_out(config: &BrokerConfig, image: &MetadataImage) {
-    let (mode, policy) = (config.authorization.mode, &config.authorization.policy);
+pub(super) fn warn_if_locked_out(security: &Security, image: &MetadataImage) {
+    let (mode, policy) = (security.mode(), &security.policy);
     let admits_nobody = policy.super_users.is_empty() && !policy.allow_if_no_acl;
     if mode == AuthorizerMode::Enforce && admits_nobody && image.acls.is_empty() {
         tracing::warn!(

@@ -59,6 +59,8 @@ pub struct ControllerConfig {
     /// `initial.self.healing.mode`: the `self.healing.mode` of a cluster that this controller
     /// forms. It has no effect on an existing cluster.
     pub initial_healing_mode: Option<String>,
+    /// Whether a cluster that this controller founds has Kafka's default of no authoriser.
+    pub founds_open_cluster: bool,
     /// Whether the process also runs a broker. The controller then waits instead of exiting if its
     /// disk was replaced.
     pub shares_process: bool,
@@ -113,6 +115,7 @@ impl ControllerConfig {
             broker_session_timeout: milliseconds("broker.session.timeout.ms", 9_000, 100, 600_000)?,
             leader_check_interval: leader_check_interval(&settings)?,
             initial_healing_mode: initial_healing_mode(&settings)?,
+            founds_open_cluster: false,
             shares_process: false,
             delete_topic_enabled: settings.or("delete.topic.enable", true)?,
             request_timeout: milliseconds("controller.request.timeout.ms", 30_000, 100, 600_000)?,

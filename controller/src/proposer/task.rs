@@ -12,7 +12,7 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use trimaran_metadata::record::{Config, ConfigResourceType};
+use trimaran_metadata::record::{Config, ConfigResourceType, FeatureLevel};
 use trimaran_metadata::settings::HEALING_MODE;
 use trimaran_metadata::{
     ChangeReason, MetadataEntry, MetadataImage, MetadataRecord, MetadataVersion,
@@ -58,6 +58,7 @@ pub(crate) struct ProposerTask {
     /// The metadata version to write if the log is still empty.
     initial_version: MetadataVersion,
     initial_healing_mode: Option<String>,
+    founds_open_cluster: bool,
     unclean_elections: UncleanElections,
     /// The receipts of in-flight entries, in log order. Waiters of the current phase are stored in
     /// `Pending`, and waiters of an abandoned phase are stored here.
@@ -89,6 +90,7 @@ impl ProposerTask {
             activations: 0,
             initial_version: MetadataVersion::V1,
             initial_healing_mode: None,
+            founds_open_cluster: false,
             unclean_elections: UncleanElections::default(),
             in_flight: VecDeque::new(),
         };
@@ -106,6 +108,12 @@ impl ProposerTask {
     #[must_use]
     pub(crate) fn with_initial_healing_mode(mut self, mode: Option<String>) -> Self {
         self.initial_healing_mode = mode;
+        self
+    }
+
+    /// Sets whether a new cluster has Kafka's default of no authoriser.
+    pub(crate) const fn with_open_cluster(mut self, is_open: bool) -> Self {
+        self.founds_open_cluster = is_open;
         self
     }
 
@@ -212,6 +220,17 @@ impl ProposerTask {
                             resource_name: String::new(),
                             name: HEALING_MODE.name.to_owned(),
                             value,
+                        }
+                        .into(),
+                    );
+                }
+                if self.founds_open_cluster {
+                    let name = MetadataVersion::OPTIONAL_AUTHORIZER.to_owned();
+                    records.push(
+                        FeatureLevel {
+                            name,
+                            level: 1,
+                            origin: None,
                         }
                         .into(),
                     );

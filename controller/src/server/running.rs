@@ -73,6 +73,7 @@ impl RunningNode {
         let unclean_elections = UncleanElections::default();
         let proposer_task = proposer_task
             .with_initial_version(bootstrap_status.metadata_version)
+            .with_open_cluster(config.founds_open_cluster)
             .with_initial_healing_mode(config.initial_healing_mode.clone())
             .with_unclean_elections(unclean_elections.clone());
         let sessions = BrokerSessions::new(&raft, proposer.clone(), config.broker_session_timeout);

@@ -52,6 +52,8 @@ pub mod kinds {
     pub const RECURRING_LOG_LINE: &str = "recurring-log-line";
     /// The broker is in service but did not respond to the request for its problems.
     pub const UNREACHABLE: &str = "unreachable";
+    /// The configuration has settings without an effect.
+    pub const IGNORED_SETTINGS: &str = "ignored-settings";
 }
 
 /// How much a problem affects clients.

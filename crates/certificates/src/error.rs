@@ -24,6 +24,14 @@ pub enum CertificateError {
          with 'openssl x509 -inform DER -in certificate.der -out certificate.pem'"
     )]
     Der,
+    /// The password does not open a JKS or PKCS#12 store.
+    #[error(
+        "the store's password is missing or wrong; check ssl.keystore.password or ssl.truststore.password"
+    )]
+    WrongStorePassword,
+    /// A JKS or PKCS#12 store is malformed, or uses an unsupported feature.
+    #[error("the store cannot be read: {0}")]
+    InvalidStore(String),
     /// A PEM section is truncated, or its content is not base64.
     #[error("a PEM section is incomplete or is not valid base64; copy the file again")]
     InvalidPem,

@@ -92,7 +92,21 @@ pub fn check_end_entity(der: &[u8], now: SystemTime) -> Result<CertificateInfo, 
         Err(CertificateError::Version1 { subject })
     } else if certificate.is_ca() {
         Err(CertificateError::AuthorityAsEndEntity { subject })
-    } else if now > info.not_after {
+    } else {
+        check_validity(info, now)
+    }
+}
+
+/// Returns the description of a certificate if it is valid at the time `now`.
+///
+/// # Errors
+/// Fails outside its validity period.
+pub fn check_validity(
+    info: CertificateInfo,
+    now: SystemTime,
+) -> Result<CertificateInfo, CertificateError> {
+    let subject = info.subject.clone();
+    if now > info.not_after {
         let not_after = format_utc(info.not_after);
         Err(CertificateError::Expired { subject, not_after })
     } else if now < info.not_before {

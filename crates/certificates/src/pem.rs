@@ -81,6 +81,22 @@ pub fn read_private_key(
     }
 }
 
+/// Returns the first private key with the line structure that OpenSSL requires.
+pub(crate) fn key_section(pem: &[u8]) -> Option<String> {
+    let text = to_text(pem).ok()?;
+    let Section { label, body } = sections(&text)
+        .ok()?
+        .into_iter()
+        .find(|it| it.label.ends_with("PRIVATE KEY"))?;
+    let body = match body.contains("Proc-Type:") {
+        true => body.trim().to_owned(),
+        false => body.split_whitespace().collect::<Vec<_>>().join("\n"),
+    };
+    Some(format!(
+        "{BEGIN}{label}{DASHES}\n{body}\n-----END {label}{DASHES}\n"
+    ))
+}
+
 fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, CertificateError> {
     let encrypted = EncryptedPrivateKeyInfoRef::try_from(der)
         .map_err(|_| CertificateError::UnsupportedEncryption)?;
@@ -94,7 +110,7 @@ fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, Certifi
 }
 
 /// Rejects the binary formats that users mistake for PEM.
-fn to_text(content: &[u8]) -> Result<String, CertificateError> {
+pub(crate) fn to_text(content: &[u8]) -> Result<String, CertificateError> {
     match content {
         [0xfe, 0xed, 0xfe, 0xed, ..] => Err(CertificateError::BinaryStore("JKS")),
         [0xce, 0xce, 0xce, 0xce, ..] => Err(CertificateError::BinaryStore("JCEKS")),

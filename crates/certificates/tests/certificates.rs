@@ -8,8 +8,8 @@ use rustls::RootCertStore;
 use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
 use trimaran_certificates::{
-    Authority, CertificateError, CertificateInfo, NodeName, NodeRole, crypto_provider,
-    read_certificates, read_private_key, valid_for_days,
+    Authority, CertificateError, CertificateInfo, Keystore, NodeName, NodeRole, crypto_provider,
+    read_certificates, read_private_key, read_truststore, valid_for_days,
 };
 
 const CERTIFICATE: &str = include_str!("data/sec1.pem");
@@ -151,4 +151,61 @@ fn generated_keys_use_p256() {
         let key = read_private_key(pem.as_bytes(), None).unwrap();
         assert!(key.secret_der().windows(P256.len()).any(|it| it == P256));
     }
+}
+
+/// Java 17's `keytool` wrote these stores, one of them with the algorithms of Java 8.
+#[test]
+fn stores_of_keytool_are_read() {
+    let (jks, pkcs12): (&[u8], &[u8]) = (
+        include_bytes!("data/keytool.jks"),
+        include_bytes!("data/keytool-java8.p12"),
+    );
+    let (password, wrong) = (Some("store-secret"), CertificateError::WrongStorePassword);
+    for (content, key_password) in [(jks, Some("key-secret")), (pkcs12, None)] {
+        let store = Keystore::read(content, password, key_password).unwrap();
+        assert_eq!(
+            CertificateInfo::from_der(&store.chain[0]).unwrap().subject,
+            "CN=keytool"
+        );
+        crypto_provider()
+            .key_provider
+            .load_private_key(store.key)
+            .unwrap();
+        assert_eq!(read_truststore(content, password).unwrap(), store.chain);
+        assert_eq!(
+            Keystore::read(content, Some("other"), key_password).unwrap_err(),
+            wrong
+        );
+        assert!(
+            (0..content.len()).all(|length| read_truststore(&content[..length], None).is_err())
+        );
+    }
+    assert_eq!(
+        Keystore::read(jks, password, None).unwrap_err(),
+        CertificateError::WrongPassword
+    );
+    let trusted = read_truststore(include_bytes!("data/v1.pem"), None).unwrap();
+    assert_eq!(
+        read_truststore(include_bytes!("data/trust.jks"), None).unwrap(),
+        trusted
+    );
+    assert_eq!(
+        read_truststore(include_bytes!("data/trust.p12"), password).unwrap(),
+        trusted
+    );
+}
+
+#[test]
+fn keystore_decrypts_a_3des_key_without_line_breaks() {
+    let pem = [
+        include_str!("data/encrypted-3des.key"),
+        include_str!("data/sec1.pem"),
+    ]
+    .concat()
+    .replace('\n', " ");
+    Keystore::read(pem.as_bytes(), None, Some("changeit")).unwrap();
+    assert_eq!(
+        Keystore::read(pem.as_bytes(), None, Some("other")).unwrap_err(),
+        CertificateError::WrongPassword
+    );
 }

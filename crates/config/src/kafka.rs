@@ -112,7 +112,7 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
     ("queued.max.requests", Renamed("queued.max.request.bytes")),
     (
         "schema.registry.url",
-        Alternative("there is no schema registry"),
+        Alternative("the schema registry is part of the broker"),
     ),
     ("transaction.max.timeout.ms", BrokerOnly),
     ("transaction.state.log.min.isr", BrokerOnly),
@@ -131,7 +131,7 @@ const MAPPINGS: &[(&str, KafkaMapping)] = &[
         Alternative("this setting belongs in the controller configuration"),
     ),
     ("background.threads", NoEquivalent),
-    ("connections.max.idle.ms", NoEquivalent),
+    ("connections.max.idle.ms", BrokerOnly),
     ("controlled.shutdown.enable", NoEquivalent),
     ("controller.listener.names", NoEquivalent),
     (

@@ -30,11 +30,7 @@ const ADVICE: &[(&str, &str)] = &[
     ),
     ("sasl.client.callback.handler.class", BUILT_IN_MECHANISMS),
     ("sasl.enabled.mechanisms", BROKER_ONLY),
-    (
-        "sasl.jaas.config",
-        "JAAS is not used; users are stored in the cluster, where bootstrap.admin.user creates the \
-         first and 'trimaran user' manages the others",
-    ),
+    ("sasl.jaas.config", BROKER_ONLY),
     (
         "sasl.kerberos.",
         "Kerberos (GSSAPI) is not supported; use SCRAM, OAUTHBEARER or client certificates",
@@ -62,24 +58,12 @@ const ADVICE: &[(&str, &str)] = &[
         "nodes always verify the node name in each other's certificates, instead of a host name",
     ),
     (
-        "ssl.keystore.password",
-        "keystores are PEM files, which have no password; ssl.key.password decrypts a private key. \
-         To convert a JKS keystore, run 'keytool -importkeystore -srckeystore keystore.jks \
-         -destkeystore keystore.p12 -deststoretype PKCS12' and 'openssl pkcs12 -in keystore.p12 \
-         -nodes -out keystore.pem'",
-    ),
-    (
         "ssl.keystore.reload",
         "changed certificate files are always reloaded",
     ),
     (
         "ssl.protocol",
         "ssl.enabled.protocols selects the TLS versions",
-    ),
-    (
-        "ssl.truststore.password",
-        "truststores are PEM files, which have no password. To convert a JKS truststore, run \
-         'keytool -list -rfc -keystore truststore.jks > truststore.pem'",
     ),
 ];
 
@@ -151,12 +135,10 @@ mod tests {
     #[test]
     fn unsupported_security_settings_get_advice_with_any_prefix() {
         for (key, expected) in [
-            ("sasl.jaas.config", "bootstrap.admin.user"),
-            ("listener.name.a.plain.sasl.jaas.config", "JAAS is not used"),
+            ("sasl.jaas.config", BROKER_ONLY),
             ("sasl.kerberos.service.name", "Kerberos"),
             ("sasl.mechanism.inter.broker.protocol", "certificates"),
-            ("ssl.keystore.password", "openssl pkcs12"),
-            ("listener.name.a.ssl.truststore.password", "keytool -list"),
+            ("listener.name.a.sasl.kerberos.service.name", "Kerberos"),
             (
                 "listener.name.a.oauthbearer.connections.max.reauth.ms",
                 "remove the mechanism",

@@ -10,6 +10,7 @@ mod address;
 mod directory;
 mod error;
 mod flatten;
+pub mod jaas;
 mod kafka;
 mod kafka_security;
 mod properties;

@@ -1,5 +1,7 @@
 //! [`CoordinatorSettings`]: the limits that all groups share.
 
+use trimaran_metadata::settings::ShareGroupSettings;
+
 /// The limits that all groups share. Each field names its Kafka setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CoordinatorSettings {
@@ -10,6 +12,8 @@ pub struct CoordinatorSettings {
     pub heartbeat_interval_ms: u32,
     /// `group.max.size`: the maximum number of members in a group.
     pub group_size_max: usize,
+    /// `group.share.*`: the defaults of share groups.
+    pub share_defaults: ShareGroupSettings,
     /// `group.min.session.timeout.ms`: the minimum session timeout of a classic member.
     pub classic_session_timeout_min_ms: u32,
     /// `group.max.session.timeout.ms`: the maximum session timeout of a classic member.
@@ -33,6 +37,7 @@ impl Default for CoordinatorSettings {
             session_timeout_ms: 45_000,
             heartbeat_interval_ms: 5_000,
             group_size_max: 10_000,
+            share_defaults: ShareGroupSettings::default(),
             classic_session_timeout_min_ms: 6_000,
             classic_session_timeout_max_ms: 1_800_000,
             classic_join_delay_ms: 200,

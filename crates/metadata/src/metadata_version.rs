@@ -17,6 +17,8 @@ pub struct MetadataVersion(pub u16);
 impl MetadataVersion {
     /// The feature's name.
     pub const FEATURE: &'static str = "metadata.version";
+    /// A feature that only a cluster's first entry sets: as in Kafka, ACLs are off unless they are configured.
+    pub const OPTIONAL_AUTHORIZER: &'static str = "authorizer.optional";
     /// The level of release 0.1, which does not record a level.
     pub const V1: Self = Self(1);
     /// Adds the Kafka address in broker registrations, partition reassignment with its effect on

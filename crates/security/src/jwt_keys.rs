@@ -81,7 +81,7 @@ pub enum KeySetError {
 }
 
 /// The keys with which an identity provider signs tokens.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeySet {
     keys: Vec<Key>,
 }

@@ -37,7 +37,7 @@ pub use bind::{BindError, bind};
 pub use browser::{AllowedHost, AllowedOrigin, BrowserPolicy};
 pub use connection::{Peer, WeakPeer};
 pub use connector::{Connector, ResponseBody, TransportError, Upgraded, upgrade};
-pub use document::{DocumentError, get_document};
+pub use document::{DocumentAccess, DocumentError, get_document};
 pub use limits::Limits;
 pub use listener::Listener;
 pub use resolver::lookup_ips;

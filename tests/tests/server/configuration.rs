@@ -9,6 +9,7 @@ use crate::server::support::assert_contains;
 use crate::server::support::client::{
     create_topic, expect_records, metadata, produce, wait_until_in_sync,
 };
+use crate::server::support::user::{User, server_with_logins};
 
 /// The settings of the `server.properties` that Kafka ships, on loopback.
 const STOCK_FILE: &str = "\
@@ -123,10 +124,10 @@ fn example_files_of_the_separate_programs_pass_check_config() -> Result<()> {
 }
 
 #[test]
-fn misspelt_setting_is_an_error_with_a_suggestion() -> Result<()> {
+fn misspelt_argument_is_an_error_with_a_suggestion() -> Result<()> {
     block_on(async {
         let mut server = Server::combined()?;
-        server.set("log.retention.huors", 1);
+        server.arguments = vec!["--set".into(), "log.retention.huors=1".into()];
         let output = server.run_until_exit(2).await?;
         assert_contains(&output, &["log.retention.huors", "log.retention.hours"]);
         assert!(!server.path("data").exists());
@@ -135,12 +136,43 @@ fn misspelt_setting_is_an_error_with_a_suggestion() -> Result<()> {
 }
 
 #[test]
-fn misspelt_variable_is_an_error_that_names_the_variable() -> Result<()> {
+fn misspelt_setting_and_variable_are_reported_by_health() -> Result<()> {
     block_on(async {
-        let mut server = Server::combined()?;
+        let mut server = server_with_logins()?;
+        server.set("log.retention.huors", 1);
         server.set_variable("KAFKA_NUM_PARTITONS", 3);
-        let output = server.run_until_exit(2).await?;
-        assert_contains(&output, &["KAFKA_NUM_PARTITONS", "num.partitions"]);
+        server.start().await?;
+        let parts = [
+            "log.retention.huors",
+            "'log.retention.hours'",
+            "'num.partitions'",
+        ];
+        assert_contains(&server.log(), &parts);
+        User::admin(&server)?.wait_for_health(&parts).await
+    })
+}
+
+#[test]
+fn only_a_cluster_that_was_founded_without_an_authorizer_is_open() -> Result<()> {
+    in_namespace(1, async || {
+        for founding_mode in ["", "enforce"] {
+            let mut server = Server::unconfigured()?;
+            server.set(
+                "listeners",
+                "PLAINTEXT://localhost:9092,SASL_PLAINTEXT://localhost:9094",
+            );
+            for (mode, topic) in [(founding_mode, "first"), ("", "second")] {
+                server.set_variable("KAFKA_AUTHORIZER_MODE", mode);
+                server.start().await?;
+                let created = create_topic(&server.address, topic, 1).await;
+                if founding_mode.is_empty() {
+                    created?;
+                } else {
+                    assert_contains(&format!("{created:?}"), &["error_code: 29"]);
+                }
+                server.stop().await?;
+            }
+        }
         Ok(())
     })
 }

@@ -389,8 +389,7 @@ mod tests {
     #[test]
     fn checkpoint_appends_only_new_schemas_and_survives_a_torn_append() {
         let directory = tempfile::tempdir().unwrap();
-        let open =
-            || MetadataCheckpoint::in_log_dir(Arc::new(RealDisk::default()), directory.path());
+        let open = || MetadataCheckpoint::in_log_dir(Arc::new(RealDisk), directory.path());
         let save_after_restart = |image: &MetadataImage| {
             let checkpoint = open();
             checkpoint.load(cluster(1)).unwrap();

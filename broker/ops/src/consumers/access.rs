@@ -29,7 +29,7 @@ pub(super) fn require_read<'a>(
 impl LocalConsumer<'_> {
     /// Returns the consumer's owner and topics, or `None` if this broker has no authoriser.
     pub(super) async fn scope(self) -> OpResult<Option<ConsumerScope>> {
-        if self.ops.authorizer.security.mode == AuthorizerMode::Off {
+        if self.ops.authorizer.security.mode() == AuthorizerMode::Off {
             return Ok(None);
         }
         Ok(Some(self.send(GetScope).await?))
@@ -50,7 +50,7 @@ impl LocalConsumer<'_> {
     /// Audits a request for a consumer of `owner`, and fails unless the broker only reports denials.
     pub(super) fn deny_other_user(self, owner: &Principal) -> OpResult<()> {
         let (security, context) = (&self.ops.authorizer.security, self.context);
-        let is_enforced = security.mode == AuthorizerMode::Enforce;
+        let is_enforced = security.mode() == AuthorizerMode::Enforce;
         let (principal, group) = (
             &context.principal,
             Resource::group(self.name.group.as_str()),

@@ -33,14 +33,14 @@ impl Forwarder {
     ///
     /// A relayed request carries no principal, so a broker that enforces ACLs never relays.
     pub fn needs_raw_relay(&self) -> bool {
-        self.authorizer.security.mode != AuthorizerMode::Enforce
+        self.authorizer.security.mode() != AuthorizerMode::Enforce
             && self.metadata.image().metadata_version() < MetadataVersion::V3
     }
 
     /// Fails if this broker enforces ACLs and the current request was relayed, because its caller is
     /// then unknown.
     pub(crate) fn reject_unidentified_relay(&self) -> OpResult<()> {
-        if self.authorizer.security.mode != AuthorizerMode::Enforce || !is_relayed() {
+        if self.authorizer.security.mode() != AuthorizerMode::Enforce || !is_relayed() {
             return Ok(());
         }
         let message = "the group's coordinator enforces ACLs, but the broker that relayed this request \

@@ -462,7 +462,7 @@ impl GroupOperation for ClearOffsets {
         coordinator: &CoordinatorHandle,
     ) -> OpResult<()> {
         let mut partitions = self.partitions.clone();
-        if partitions.is_none() && ops.authorizer.security.mode != AuthorizerMode::Off {
+        if partitions.is_none() && ops.authorizer.security.mode() != AuthorizerMode::Off {
             let fetch = FetchOffsets {
                 group: self.group.clone(),
                 member: None,

@@ -66,6 +66,7 @@ pub use trimaran_coordinator::{DELAY_MS_MAX, Disposition, OffsetRange, ShareMemb
 /// The operations on queues.
 #[derive(Debug, Clone)]
 pub struct QueueOps {
+    pub(crate) share_defaults: ShareGroupSettings,
     pub(crate) metadata: Arc<BrokerMetadata>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) forwarder: Arc<Forwarder>,
@@ -104,7 +105,7 @@ impl QueueOps {
 
     fn share_settings(&self, group: &GroupId) -> ShareGroupSettings {
         self.metadata
-            .with_image(|image| ShareGroupSettings::of(image, group.as_str()))
+            .with_image(|image| self.share_defaults.for_group(image, group.as_str()))
     }
 }
 

@@ -130,7 +130,7 @@ impl QueueOps {
             outcome: RedriveOutcome::default(),
             holder: Holder(rand::random()),
             trusts_headers: request.trust_headers
-                || self.authorizer.security.mode != AuthorizerMode::Enforce,
+                || self.authorizer.security.mode() != AuthorizerMode::Enforce,
             kept: BTreeSet::new(),
         };
         let records_max = request.max_records.unwrap_or(QUEUE_RECORDS_MAX).into();

@@ -2,7 +2,7 @@
 
 pub mod rollout;
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 use trimaran_api::rest::WriteOutcome;
@@ -12,6 +12,7 @@ use trimaran_types::KafkaError;
 
 use self::rollout::Blocker;
 use crate::OpError;
+use crate::security::authentication::ListenerSecurity;
 
 /// The phase of the broker's start-up or shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,6 +85,8 @@ pub struct Readiness {
     failure: OnceLock<String>,
     replicas: OnceLock<ReplicaStatusProbe>,
     dirs: OnceLock<DirStatusProbe>,
+    /// The client listeners. A rolling update waits until they can verify tokens.
+    pub(crate) listeners: OnceLock<Vec<Arc<ListenerSecurity>>>,
     /// Empty once the broker has caught up.
     rollout_blockers: watch::Sender<Vec<Blocker>>,
 }
@@ -129,6 +132,7 @@ impl Default for Readiness {
             failure: OnceLock::new(),
             replicas: OnceLock::new(),
             dirs: OnceLock::new(),
+            listeners: OnceLock::new(),
             rollout_blockers: watch::Sender::new(vec![Blocker::stale_metadata()]),
         }
     }
@@ -196,6 +200,15 @@ impl Readiness {
     /// Returns the reasons why a rolling update must wait for this broker. The list is empty from
     /// the time when the broker has caught up until it begins to stop.
     pub(crate) fn rollout_reasons(&self, with_details: bool) -> Vec<String> {
+        if self
+            .listeners
+            .get()
+            .into_iter()
+            .flatten()
+            .any(|it| it.lacks_keys())
+        {
+            return vec!["the identity provider's keys have not been fetched".to_owned()];
+        }
         let blockers = self.rollout_blockers.borrow().clone();
         if blockers.is_empty() && *self.phase.borrow() != Phase::Stopping {
             return Vec::new();

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use trimaran_logging::AuditLog;
 use trimaran_metadata::MetadataImage;
@@ -70,6 +70,20 @@ pub struct Security {
     pub bootstrap_admin: Option<String>,
     /// The audit log.
     pub audit: AuditLog,
+    /// Whether `mode` is only Trimaran's default, in a Kafka configuration that names no authoriser.
+    pub follows_cluster: bool,
+    /// Whether the cluster has Kafka's default of no ACLs. It is set once the metadata is known.
+    pub is_cluster_open: OnceLock<bool>,
+}
+
+impl Security {
+    /// Returns the mode that applies.
+    pub fn mode(&self) -> AuthorizerMode {
+        match self.follows_cluster && self.is_cluster_open.get() == Some(&true) {
+            true => AuthorizerMode::Off,
+            false => self.mode,
+        }
+    }
 }
 
 /// The permissions of one caller, according to the ACLs of one moment. An operation that waits takes a
@@ -93,7 +107,7 @@ impl Authorizer {
     /// Returns the current permissions of the caller.
     pub(crate) fn access<'a>(&'a self, context: &'a RequestContext) -> Access<'a> {
         let security = &self.security;
-        let is_exempt = security.mode == AuthorizerMode::Off
+        let is_exempt = security.mode() == AuthorizerMode::Off
             || security.policy.is_super_user(&context.principal);
         Access {
             security,
@@ -215,7 +229,7 @@ impl Access<'_> {
 
     /// Returns whether any request of the caller can be denied.
     pub(crate) fn is_restricted(&self) -> bool {
-        self.image.is_some() && self.security.mode == AuthorizerMode::Enforce
+        self.image.is_some() && self.security.mode() == AuthorizerMode::Enforce
     }
 
     /// Returns the operations that the caller may perform on `resource`, as Kafka's bit field.
@@ -248,7 +262,7 @@ impl Access<'_> {
     ) -> OpResult<()> {
         let security = self.security;
         security.audit_denial(self.context, operation, resource, decision.acl());
-        if security.mode == AuthorizerMode::Report {
+        if security.mode() == AuthorizerMode::Report {
             return Ok(());
         }
         let principal = &self.context.principal;

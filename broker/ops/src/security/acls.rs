@@ -180,7 +180,7 @@ impl SecurityOps {
         }
         let address = request.address.or_else(|| caller_address(context));
         let (security, image) = (&self.authorizer.security, self.metadata.image());
-        let decision = (security.mode != AuthorizerMode::Off).then(|| {
+        let decision = (security.mode() != AuthorizerMode::Off).then(|| {
             let (policy, requester) = (&security.policy, Requester { principal, address });
             policy.decide(&image.acls, requester, request.operation, request.resource)
         });
@@ -193,7 +193,7 @@ impl SecurityOps {
             allowed: decision.is_none_or(Decision::is_allowed),
             reason: decision.map_or(AclCheckReason::AuthorizerOff, check_reason),
             acl: decision.and_then(Decision::acl).cloned().map(Into::into),
-            mode: mode_data(security.mode),
+            mode: mode_data(security.mode()),
         })
     }
 
@@ -206,7 +206,7 @@ impl SecurityOps {
             host: host_text(caller_address(context)),
             listener: context.listener_name().to_owned(),
             super_user: security.policy.is_super_user(&context.principal),
-            mode: mode_data(security.mode),
+            mode: mode_data(security.mode()),
         }
     }
 
@@ -218,7 +218,7 @@ impl SecurityOps {
         self.authorizer
             .access(context)
             .require(operation, Resource::CLUSTER)?;
-        if self.authorizer.security.mode == AuthorizerMode::Off {
+        if self.authorizer.security.mode() == AuthorizerMode::Off {
             let message = "this broker has no access control lists, so all clients may perform all \
                            operations; set authorizer.mode to report or enforce";
             return Err(OpError::new(KafkaError::SecurityDisabled, message));

@@ -114,13 +114,38 @@ impl SettingsOps {
         result
     }
 
+    /// Kafka reloads a listener's store when its location is set to the current path. Brokers reload
+    /// changed stores by themselves, so such a request needs no action.
+    fn is_reload_request(&self, entry: &ConfigEntry) -> bool {
+        let Some((_, general)) = entry
+            .name
+            .strip_prefix("listener.name.")
+            .and_then(|it| it.split_once('.'))
+        else {
+            return false;
+        };
+        let current = self
+            .file_settings
+            .get(&entry.name)
+            .or(self.file_settings.get(general));
+        matches!(general, "ssl.keystore.location" | "ssl.truststore.location")
+            && current.is_some()
+            && current == entry.value.as_ref()
+    }
+
     async fn commit_settings(
         &self,
         context: &RequestContext,
         resource: &SettingsResource,
-        configs: Vec<ConfigEntry>,
+        mut configs: Vec<ConfigEntry>,
         validate_only: bool,
     ) -> OpResult<()> {
+        if *resource == SettingsResource::Broker(self.metadata.broker_id()) && !configs.is_empty() {
+            configs.retain(|entry| !self.is_reload_request(entry));
+            if configs.is_empty() {
+                return Ok(());
+            }
+        }
         let committed = match resource {
             SettingsResource::Topic(topic) => {
                 let path = paths::fill(paths::TOPIC_CONFIGS, &[topic]);

@@ -166,7 +166,7 @@ impl SettingsOps {
             is_inherited.then_some(SettingData { name, ..setting })
         });
         Ok(inherited
-            .chain(values::describe_group(&image, group))
+            .chain(values::describe_group(&image, group, &self.file_settings))
             .collect())
     }
 

@@ -145,7 +145,11 @@ pub(super) fn describe_cluster(image: &MetadataImage) -> Vec<SettingData> {
 }
 
 /// Describes every setting that can be set on a group, sorted by name.
-pub(super) fn describe_group(image: &MetadataImage, group: &str) -> Vec<SettingData> {
+pub(super) fn describe_group(
+    image: &MetadataImage,
+    group: &str,
+    file: &BTreeMap<String, String>,
+) -> Vec<SettingData> {
     let overrides: BTreeMap<&str, &str> = image.configs.group(group).collect();
     let described = GROUP_SETTINGS.iter().map(|setting| {
         let name = setting.name;
@@ -154,12 +158,16 @@ pub(super) fn describe_group(image: &MetadataImage, group: &str) -> Vec<SettingD
         if own.is_some() {
             synonyms.push(synonym(name, own, ConfigSource::DynamicGroupConfig));
         }
+        let key = format!("group.{name}");
+        let of_file = file.get(&key).map(String::as_str);
+        synonyms
+            .extend(of_file.map(|it| synonym(&key, Some(it), ConfigSource::StaticBrokerConfig)));
         synonyms.push(synonym(
             name,
             Some(setting.default),
             ConfigSource::DefaultConfig,
         ));
-        let value = own.unwrap_or(setting.default).to_owned();
+        let value = own.or(of_file).unwrap_or(setting.default).to_owned();
         SettingData::new(name.to_owned(), Some(value), false, synonyms)
     });
     described.collect()

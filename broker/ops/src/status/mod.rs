@@ -131,6 +131,9 @@ impl StatusOps {
 
     /// Includes the state of the security components in the problems and the metrics.
     pub fn watch_security(&self, status: SecurityStatus) {
+        self.readiness
+            .listeners
+            .get_or_init(|| status.listeners.clone());
         let status = Arc::new(status);
         self.metrics.observe_security(Arc::clone(&status));
         self.problems.add_source(move || status.problems());
@@ -151,7 +154,7 @@ impl StatusOps {
     }
 
     fn is_allowed_without_acls(&self, context: &RequestContext) -> bool {
-        self.security.mode != AuthorizerMode::Enforce
+        self.security.mode() != AuthorizerMode::Enforce
             || self.security.policy.is_super_user(&context.principal)
     }
 

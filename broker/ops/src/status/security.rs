@@ -28,7 +28,7 @@ pub struct SecurityStatus {
     security: Arc<Security>,
     /// The certificates of each TLS listener, by listener name.
     tls: Vec<(String, Tls)>,
-    listeners: Vec<Arc<ListenerSecurity>>,
+    pub(super) listeners: Vec<Arc<ListenerSecurity>>,
     audit_losses: Mutex<AuditLosses>,
 }
 
@@ -95,7 +95,14 @@ impl SecurityStatus {
                  ssl.allow.plaintext from all nodes, and restart them one by one",
             ));
         }
-        if self.security.mode == AuthorizerMode::Report {
+        if self.security.mode() != self.security.mode {
+            notes.push(note(
+                "every client that connects may do everything".to_owned(),
+                "the configuration names no authoriser, super user or administrator",
+                "set super.users to enforce ACLs, or authorizer.mode=off to remove this note",
+            ));
+        }
+        if self.security.mode() == AuthorizerMode::Report {
             notes.push(note(
                 "ACLs are not enforced".to_owned(),
                 "authorizer.mode is report",

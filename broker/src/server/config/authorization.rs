@@ -27,6 +27,8 @@ pub struct AuthorizationConfig {
     /// `authorizer.mode`: the default is `enforce` if a client listener authenticates or
     /// `authorizer.class.name` is set, and `off` otherwise.
     pub mode: AuthorizerMode,
+    /// Whether a cluster that was founded without an authoriser turns `mode` off.
+    pub follows_cluster: bool,
     /// `super.users`, with the first administrator added, and `allow.everyone.if.no.acl.found`.
     pub policy: AclPolicy,
     /// `bootstrap.admin.*`: the first administrator.
@@ -83,6 +85,7 @@ impl AuthorizationConfig {
         };
         Ok(Self {
             mode,
+            follows_cluster: false,
             policy,
             bootstrap_admin,
             audit_log: settings.or("audit.log", audit_default)?,

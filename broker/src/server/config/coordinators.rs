@@ -1,5 +1,6 @@
 //! Reads the settings of the group and transaction coordinators.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use trimaran_broker_coordinators::groups::{GroupsConfig, OFFSETS_TOPIC};
@@ -7,6 +8,7 @@ use trimaran_broker_coordinators::runtime::InternalTopicConfig;
 use trimaran_broker_coordinators::transactions::{TRANSACTIONS_TOPIC, TransactionsConfig};
 use trimaran_config::{ConfigError, Settings};
 use trimaran_coordinator::{CoordinatorSettings, TransactionSettings};
+use trimaran_metadata::settings::{ShareGroupSettings, group_setting};
 
 use super::{DAY_MS, MIB, NEVER_MS, duration_setting, replication_factor};
 
@@ -83,9 +85,10 @@ fn coordinator_settings(settings: &Settings) -> Result<CoordinatorSettings, Conf
     let defaults = CoordinatorSettings::default();
     let ms = |key, default: u32, low| settings.limit(key, default, low, HOUR_MS);
     let min_session_ms = defaults.classic_session_timeout_min_ms;
-    let min_session_ms = ms("group.min.session.timeout.ms", min_session_ms, 1)?;
+    let min_session_ms = ms("group.min.session.timeout.ms", min_session_ms, 0)?;
     let max_session_ms = defaults.classic_session_timeout_max_ms.max(min_session_ms);
     Ok(CoordinatorSettings {
+        share_defaults: share_defaults(settings)?,
         session_timeout_ms: ms(
             "group.consumer.session.timeout.ms",
             defaults.session_timeout_ms,
@@ -160,4 +163,20 @@ pub(super) fn transactions_config(
             )?,
         },
     })
+}
+
+fn share_defaults(settings: &Settings) -> Result<ShareGroupSettings, ConfigError> {
+    let mut values = BTreeMap::new();
+    for setting in ShareGroupSettings::BROKER_DEFAULTS
+        .into_iter()
+        .filter_map(group_setting)
+    {
+        let key = format!("group.{}", setting.name);
+        let text: String = settings.or(&key, setting.default.to_owned())?;
+        let value = setting
+            .normalise(&text)
+            .map_err(|error| ConfigError::invalid(&key, &text, error.to_string()))?;
+        values.insert(key, value);
+    }
+    Ok(ShareGroupSettings::of_broker(&values))
 }

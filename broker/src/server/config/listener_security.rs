@@ -10,11 +10,11 @@ use std::time::Duration;
 use trimaran_broker_ops::security::authentication::{
     AuthenticationConfig, HttpScheme, TokenConfig,
 };
-use trimaran_config::{ConfigError, LISTENER_PREFIX, Settings, listener_prefix};
+use trimaran_config::{ConfigError, LISTENER_PREFIX, Settings, jaas, listener_prefix};
 use trimaran_security::jwt::TokenRules;
 use trimaran_security::sasl::SaslMechanism;
 use trimaran_security::users::ScramMechanism;
-use trimaran_security::{PrincipalMapping, SecurityProtocol};
+use trimaran_security::{PrincipalMapping, Secret, SecurityProtocol};
 use trimaran_transport::{ClientAuth, TlsSettings};
 
 use super::listener_names::{CONTROLLER, INTER_NODE, PROTOCOL_MAP, ProtocolMap};
@@ -32,6 +32,10 @@ const FAILURE_DELAY: &str = "connection.failed.authentication.delay.ms";
 const HTTP_AUTHENTICATION: &str = "http.authentication";
 const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const JWKS_REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
+const JWKS_CA: &str = "sasl.oauthbearer.jwks.endpoint.ca.location";
+const JWKS_TOKEN: &str = "sasl.oauthbearer.jwks.endpoint.token.location";
+const JAAS: &str = "sasl.jaas.config";
+const IDLE_TIMEOUT: &str = "connections.max.idle.ms";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
 const SUBJECT_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
@@ -65,6 +69,13 @@ impl ClientSecurityConfig {
         }
         if protocol.uses_sasl() {
             config.sasl_mechanisms = reader.sasl_mechanisms(protocol)?;
+            let key = reader.key(JAAS);
+            let users = jaas::plain_users(&settings.secret(&key).unwrap_or_default())
+                .map_err(|cause| unusable(key, cause))?;
+            config.plain_users = users
+                .into_iter()
+                .map(|(name, password)| (name, Secret::new(password)))
+                .collect();
             let lifetime = reader.duration(REAUTHENTICATION, 0, 0, NEVER_MS)?;
             config.session_lifetime_max = Some(lifetime).filter(|it| !it.is_zero());
             config.sasl_frame_bytes_max =
@@ -72,6 +83,11 @@ impl ClientSecurityConfig {
         }
         if protocol.is_http() {
             config.http_schemes = reader.http_schemes(protocol)?;
+        } else {
+            // As in Kafka, a negative value disables the timeout.
+            let idle_ms: i64 = settings.or(IDLE_TIMEOUT, 600_000)?;
+            config.idle_timeout =
+                Duration::from_millis(u64::try_from(idle_ms).unwrap_or(NEVER_MS).min(NEVER_MS));
         }
         if protocol.uses_sasl() || !config.http_schemes.is_empty() {
             config.failure_delay = duration_setting(settings, FAILURE_DELAY, 100, 0, 60_000)?;
@@ -326,6 +342,8 @@ impl ListenerSettings<'_> {
         let clock_skew = self.settings.bounded(&self.key(CLOCK_SKEW), 30, 0, 3_600)?;
         Ok(TokenConfig {
             jwks_url,
+            ca_file: self.optional(JWKS_CA)?,
+            token_file: self.optional(JWKS_TOKEN)?,
             refresh_interval: self.duration(JWKS_REFRESH, 3_600_000, 1_000, 30 * DAY_MS)?,
             rules: TokenRules {
                 issuer,
@@ -342,13 +360,15 @@ impl ListenerSettings<'_> {
 /// The settings that only some listeners use, each group with a description of those listeners.
 const CONDITIONAL_SETTINGS: &[(&[&str], &str)] = &[
     (
-        &[MECHANISMS, SASL_FRAME, REAUTHENTICATION],
+        &[MECHANISMS, SASL_FRAME, REAUTHENTICATION, JAAS],
         "with the protocol SASL_SSL or SASL_PLAINTEXT",
     ),
     (
         &[
             JWKS_URL,
             JWKS_REFRESH,
+            JWKS_CA,
+            JWKS_TOKEN,
             ISSUER,
             AUDIENCE,
             SUBJECT_CLAIM,
@@ -369,9 +389,12 @@ const CONDITIONAL_SETTINGS: &[(&[&str], &str)] = &[
             "ssl.enabled.protocols",
             "ssl.key.password",
             "ssl.keystore.certificate.chain",
+            "ssl.keystore.key.location",
+            "ssl.keystore.password",
             "ssl.keystore.type",
             "ssl.truststore.certificates",
             "ssl.truststore.location",
+            "ssl.truststore.password",
             "ssl.truststore.type",
         ],
         "with TLS (the protocols SSL, SASL_SSL and HTTPS, and INTER_NODE once it has a keystore)",

@@ -88,6 +88,8 @@ pub struct BrokerConfig {
     /// The settings given explicitly in the file or on the command line, by name, with values
     /// stripped of unit suffixes. Sensitive values are replaced by a placeholder.
     pub explicit_settings: BTreeMap<String, String>,
+    /// The settings that have no effect although the operator expects one, each with the reason.
+    pub ignored_settings: Vec<String>,
     /// The default value of each setting on this machine, by name.
     pub defaults: BTreeMap<String, String>,
 }
@@ -191,6 +193,7 @@ impl BrokerConfig {
                 format: settings.or("logging.format", LogFormat::Text)?,
             },
             explicit_settings: BTreeMap::new(),
+            ignored_settings: Vec::new(),
             defaults: settings.defaults(),
         };
         config.explicit_settings = settings.finish()?;

@@ -325,7 +325,7 @@ fn settings_that_would_have_no_effect_are_rejected() {
             ),
             (
                 "listener.name.sasl_ssl.plain.sasl.jaas.config = 'x'",
-                "JAAS is not used",
+                "remove the mechanism",
             ),
             ("sasl.kerberos.service.name = 'kafka'", "Kerberos"),
             (

@@ -53,6 +53,8 @@ impl LoginFixture {
             sasl_mechanisms: SaslMechanism::ALL.to_vec(),
             http_schemes: vec![HttpScheme::Basic, HttpScheme::Bearer],
             tokens: Some(TokenConfig {
+                ca_file: None,
+                token_file: None,
                 jwks_url: url.parse().expect("the URL is valid"),
                 refresh_interval: Duration::from_secs(3600),
                 rules: TokenRules {

@@ -316,7 +316,7 @@ proptest! {
             for schema in registry.schemas() {
                 let first = definitions.entry(schema.id).or_insert_with(|| schema.definition.clone());
                 prop_assert_eq!(&*first, &schema.definition);
-                prop_assert!(registry.uses(schema.id).next().is_some());
+                prop_assert!(registry.uses(schema).next().is_some());
                 for reference in &schema.definition.references {
                     let target = registry.version(reference.subject.as_str(), reference.version);
                     prop_assert!(target.is_some(), "dangling reference after {}", command);

@@ -60,11 +60,20 @@ pub struct ShareGroups {
     pub(super) by_id: BTreeMap<GroupId, ShareGroup>,
     pub(super) storage: Storage,
     timers: Timers<Part>,
+    defaults: ShareGroupSettings,
     /// The number of delayed records in each partition that hold up no others.
     pub(super) delayed_max: u64,
 }
 
 impl ShareGroups {
+    /// Creates an empty set of groups with a broker's default settings.
+    pub fn new(defaults: ShareGroupSettings) -> Self {
+        Self {
+            defaults,
+            ..Self::default()
+        }
+    }
+
     /// Allows as many delayed records as fit into one batch of this size, in which the state of a
     /// partition must be written.
     pub fn set_batch_bytes_max(&mut self, bytes: usize) {
@@ -124,7 +133,7 @@ impl ShareGroups {
         if request.epoch == MemberEpoch::JOIN {
             self.create(id);
         }
-        let settings = ShareGroupSettings::of(context.image, id.as_str());
+        let settings = self.defaults.for_group(context.image, id.as_str());
         let members = &mut self.existing(id)?.members;
         let reply = members.heartbeat(context, &settings, request)?;
         self.mark_changed((id.clone(), None));
@@ -136,7 +145,7 @@ impl ShareGroups {
         let Some(group) = self.by_id.get_mut(id) else {
             return Vec::new();
         };
-        let settings = ShareGroupSettings::of(context.image, id.as_str());
+        let settings = self.defaults.for_group(context.image, id.as_str());
         group.acquisitions = group.acquisitions.wrapping_add(1);
         let first = group.acquisitions % request.partitions.len().max(1);
         let (later, earlier) = request.partitions.split_at(first);
@@ -167,7 +176,7 @@ impl ShareGroups {
         id: &GroupId,
         partition: TopicIdPartition,
     ) -> bool {
-        let settings = ShareGroupSettings::of(context.image, id.as_str());
+        let settings = self.defaults.for_group(context.image, id.as_str());
         let state = self.partition(id, partition);
         state.is_some_and(|it| {
             it.next_leasable(Rules::new(context, &settings, partition))
@@ -451,7 +460,7 @@ impl ShareGroups {
         change: impl FnOnce(&mut SharePartition, Rules<'_>) -> T,
     ) -> Option<T> {
         let state = self.by_id.get_mut(group)?.partitions.get_mut(&partition)?;
-        let settings = ShareGroupSettings::of(context.image, group.as_str());
+        let settings = self.defaults.for_group(context.image, group.as_str());
         let result = change(state, Rules::new(context, &settings, partition));
         self.mark_changed((group.clone(), Some(partition)));
         Some(result)

@@ -563,6 +563,9 @@ fn group_settings_require_metadata_version_6() {
 
 #[test]
 fn maintenance_records_require_metadata_version_8() {
+    for (name, record) in context_samples() {
+        assert_eq!(record.metadata_version(), MetadataVersion::V9, "{name}");
+    }
     for (name, record) in maintenance_samples() {
         assert_eq!(record.metadata_version(), MetadataVersion::V8, "{name}");
     }

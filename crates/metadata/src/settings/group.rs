@@ -1,5 +1,6 @@
 //! [`GROUP_SETTINGS`]: the settings of a group, and [`ShareGroupSettings`], their parsed values.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use trimaran_types::TopicName;
@@ -183,6 +184,34 @@ impl Default for ShareGroupSettings {
 }
 
 impl ShareGroupSettings {
+    /// The settings whose default a broker's file can set, with the prefix `group.`.
+    pub const BROKER_DEFAULTS: [&str; 5] = [
+        DELIVERY_COUNT_LIMIT,
+        HEARTBEAT_INTERVAL,
+        LEASED_RECORDS_MAX,
+        LEASE_DURATION,
+        SESSION_TIMEOUT,
+    ];
+
+    /// Returns the defaults of a broker whose file has these settings.
+    pub fn of_broker(file: &BTreeMap<String, String>) -> Self {
+        Self::from_values(
+            file.iter()
+                .filter_map(|(key, value)| Some((key.strip_prefix("group.")?, value.trim()))),
+        )
+    }
+
+    /// Returns these defaults with a group's own settings.
+    #[must_use]
+    pub fn for_group(&self, image: &MetadataImage, group: &str) -> Self {
+        let mut settings = self.clone();
+        image
+            .configs
+            .group(group)
+            .for_each(|(name, value)| settings.set(name, value));
+        settings
+    }
+
     /// Returns the settings of `group`. For a group without settings, this costs one map lookup.
     pub fn of(image: &MetadataImage, group: &str) -> Self {
         Self::from_values(image.configs.group(group))

@@ -30,14 +30,12 @@ const STRUCTURAL_OPTIONS: [&str; 3] = ["packed", "map_entry", "allow_alias"];
 
 /// Builds the options message `$type`, or `None` if it would be empty.
 macro_rules! options {
-    ($self:ident, $type:ident, $scope:expr, $options:expr $(, $flag:ident)?) => {
-        Some($type {
-            uninterpreted_option: $self.uninterpreted::<$type>($scope, $options),
-            $($flag: find($options, stringify!($flag)).map(Value::is_true),)?
-            ..$type::default()
-        })
-        .filter(|options| *options != $type::default())
-    };
+    ($self:ident, $type:ident, $scope:expr, $options:expr $(, $flag:ident)?) => {{
+        let mut options = $type::default();
+        options.uninterpreted_option.extend($self.uninterpreted::<$type>($scope, $options));
+        $(options.$flag = find($options, stringify!($flag)).map(Value::is_true);)?
+        Some(options).filter(|options| *options != $type::default())
+    }};
 }
 
 pub(super) struct Lowering<'a> {

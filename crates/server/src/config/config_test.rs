@@ -64,7 +64,12 @@ fn assert_rejected(variables: &[&str], expected: &str) {
 }
 
 fn load_file(text: &str, variables: &str, overrides: &str) -> NodeConfig {
-    let file = tempfile::NamedTempFile::new().unwrap();
+    let suffix = if text.contains(" = ") {
+        ".toml"
+    } else {
+        ".properties"
+    };
+    let file = tempfile::NamedTempFile::with_suffix(suffix).unwrap();
     std::fs::write(file.path(), text).unwrap();
     let sources = Sources {
         file: Some(file.path().to_owned()),
@@ -312,14 +317,6 @@ fn contradictions_are_rejected() {
 }
 
 #[test]
-fn every_unknown_setting_is_reported_with_its_variable() {
-    let variables = ["KAFKA_NUM_PARTITONS=3 KAFKA_LISTENRS=PLAINTEXT://:9092"];
-    let expected = "KAFKA_LISTENRS: unknown key 'listenrs'; did you mean 'listeners'?\n\
-        KAFKA_NUM_PARTITONS: unknown key 'num.partitons'; did you mean 'num.partitions'?";
-    assert_eq!(load_on(&variables, &FakeHost(&[])).unwrap_err(), expected);
-}
-
-#[test]
 fn controller_founds_a_cluster_only_if_the_bootstrap_server_is_itself() {
     let node = "KAFKA_PROCESS_ROLES=broker,controller KAFKA_NODE_ID=4
         KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093
@@ -454,7 +451,7 @@ fn container_keeps_default_listeners_local_beside_a_protected_one() {
     let config = load(&[IN_CONTAINER, "KAFKA_LISTENERS_KAFKA=SASL_PLAINTEXT://:9092"]);
     let notes = config.notes().join("\n");
     assert!(
-        notes.contains("authorizer.mode=off") && notes.contains("ACLs do not protect"),
+        notes.contains("no authoriser is configured") && notes.contains("ACLs do not protect"),
         "{notes}"
     );
     let listeners = config.broker.unwrap().listeners;
@@ -517,4 +514,98 @@ fn container_reads_bitnamis_file_and_warns_of_a_directory_without_a_volume() {
             .iter()
             .any(|it| it.starts_with("/tmp/logs is not on a volume"))
     );
+}
+
+#[test]
+fn providers_expand_variables_files_and_directories() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("site"), "row: 7\r\n").unwrap();
+    let (path, package) = (
+        directory.path().display(),
+        "org.apache.kafka.common.config.provider",
+    );
+    let classes = [("E", "EnvVar"), ("F", "File"), ("D", "Directory")]
+        .map(|(name, class)| {
+            format!("KAFKA_CONFIG_PROVIDERS_{name}_CLASS={package}.{class}ConfigProvider")
+        })
+        .join(" ");
+    let rack = format!(
+        "KAFKA_CONFIG_PROVIDERS=e,f,d KAFKA_BROKER_RACK=${{e:ZONE}}/${{f:{path}/site:row}}/${{d:{path}:site}}/${{x:y}}"
+    );
+    assert_eq!(
+        load(&[&classes, &rack, "ZONE=north"])
+            .broker
+            .unwrap()
+            .rack
+            .unwrap(),
+        "north/7/row: 7/${x:y}"
+    );
+    assert_rejected(&[&classes, &rack], "ZONE is not defined");
+}
+
+#[test]
+fn jaas_users_belong_to_their_listener_and_only_an_unnamed_authorizer_is_optional() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let section = |name: &str, module: &str| {
+        format!(
+            "{name} {{ org.apache.kafka.common.security.{module}LoginModule required user_shop=\"x\"; }};"
+        )
+    };
+    std::fs::write(
+        &file,
+        section("KafkaServer", "plain.Plain") + &section("inside.KafkaServer", "scram.Scram"),
+    )
+    .unwrap();
+    let options = format!(
+        "KAFKA_OPTS=-Djava.security.auth.login.config={}",
+        file.path().display()
+    );
+    let node = SINGLE_NODE.replace("SIDE:PLAINTEXT", "SIDE:SASL_PLAINTEXT");
+    for (extra, is_open) in [
+        ("", true),
+        ("KAFKA_SUPER_USERS=User:shop", false),
+        ("KAFKA_AUTHORIZER_MODE=enforce", false),
+    ] {
+        let config = load(&[IN_CONTAINER, &node, &options, extra]);
+        let broker = config.broker.unwrap();
+        for listener in broker.listeners.clients() {
+            assert_eq!(
+                listener
+                    .security
+                    .authentication
+                    .plain_users
+                    .contains_key("shop"),
+                listener.name == "OUTSIDE"
+            );
+        }
+        assert!(broker.authorization.is_enforced());
+        assert_eq!(
+            [
+                broker.authorization.follows_cluster,
+                config.controller.unwrap().founds_open_cluster
+            ],
+            [is_open; 2]
+        );
+    }
+}
+
+#[test]
+fn settings_without_an_effect_are_reported_and_toml_stays_strict() {
+    let variables = "KAFKA_NUM_PARTITONS=3 KAFKA_GROUP_SHARE_DELIVERY_COUNT_LIMIT=9 KAFKA_GROUP_SHARE_SESSION_TIMEOUT_MS=1";
+    let broker = load(&[variables]).broker.unwrap();
+    assert_eq!(broker.groups.groups.share_defaults.delivery_count_limit, 9);
+    let [bounded, unknown] = &broker.ignored_settings[..] else {
+        panic!("{:?}", broker.ignored_settings);
+    };
+    assert!(
+        bounded.starts_with("group.share.session.timeout.ms")
+            && unknown.ends_with("did you mean 'num.partitions'?")
+    );
+    let file = tempfile::NamedTempFile::with_suffix(".toml").unwrap();
+    std::fs::write(&file, "num.partitons = 3").unwrap();
+    let sources = Sources {
+        file: Some(file.path().into()),
+        ..Sources::default()
+    };
+    assert!(NodeConfig::load_on(&sources, &FakeHost(&[])).is_err());
 }

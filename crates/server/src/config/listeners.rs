@@ -224,6 +224,14 @@ impl Listeners {
         self.of_broker(&self.listen).any(|it| self.is_protected(it))
     }
 
+    /// Returns the names and protocols of the broker's listeners with SASL.
+    pub(super) fn sasl_listeners(&self) -> impl Iterator<Item = (&str, SecurityProtocol)> {
+        let protocols = self
+            .of_broker(&self.listen)
+            .filter_map(|it| Some((it.name.as_str(), self.protocol(&it.name)?)));
+        protocols.filter(|(_, it)| it.uses_sasl())
+    }
+
     /// Returns the name of the controller's listener.
     pub(super) fn controller_name(&self) -> &str {
         let declared = self.of_controller(&self.listen).next().map(|it| &it.name);

@@ -3,18 +3,20 @@
 //! The steps, in order:
 //!
 //! 1. `values` merges the file, the variables that `environment` translates, and the command line.
+//!    `providers` expands the placeholders in them.
 //! 2. `topology` takes the settings that describe roles, ids, voters and directories, and `listeners`
 //!    those that describe listeners. Both fill in the defaults of a single node.
 //! 3. `catalog` decides for every other setting which role reads it, or that it is skipped or rejected.
 //! 4. `roles` passes the result to the parsers of the broker and the controller, which validate it.
 //!    `security` adjusts what Kafka accepts, but their stricter rules would not.
 //!
-//! Only `host` and this file perform I/O.
+//! Only `host`, `providers` and this file perform I/O.
 
 mod catalog;
 mod environment;
 mod host;
 mod listeners;
+mod providers;
 mod roles;
 mod security;
 mod topology;
@@ -138,7 +140,13 @@ impl NodeConfig {
         }
         let original = values.clone();
         let explain = |errors: Vec<ConfigError>| InvalidConfig(original.explain(&errors));
-        roles::configure(values, platform, host, notes).map_err(explain)
+        providers::expand(&mut values, &sources.variables).map_err(|error| explain(vec![error]))?;
+        let is_toml = sources
+            .file
+            .as_deref()
+            .and_then(Path::extension)
+            .is_some_and(|it| it == "toml");
+        roles::configure(values, platform, is_toml, host, notes).map_err(explain)
     }
 
     /// Returns what the operator should know about the way in which the settings were read: the roles

@@ -9,16 +9,18 @@ use super::catalog::{Treatment, classify};
 use super::host::Host;
 use super::listeners::Listeners;
 use super::topology::{Roles, Topology};
-use super::values::{Entry, Values, unusable};
+use super::values::{Entry, Source, Values, unusable};
 use super::{NodeConfig, Platform, security};
 
 const ALLOW_INSECURE: &str = "allow_insecure";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
-/// Builds the configuration of each role. `notes` are those about the environment.
+/// Builds the configuration of each role. `notes` are those about the environment. `is_toml` selects
+/// Trimaran's strict rules instead of Kafka's.
 pub(super) fn configure(
     mut values: Values,
     platform: Platform,
+    is_toml: bool,
     host: &dyn Host,
     mut notes: Vec<String>,
 ) -> Result<NodeConfig, Vec<ConfigError>> {
@@ -35,17 +37,13 @@ pub(super) fn configure(
         notes.extend(topology.describe_volatile_directories(host));
     }
     let logging = take_logging(&mut values, &mut topology.broker).map_err(one)?;
-    let is_consent_waived = platform.is_container() && !values.has(ALLOW_INSECURE);
-    if let Some(entry) = values.take(ALLOW_INSECURE) {
-        topology.broker.insert(ALLOW_INSECURE, entry.clone());
-        topology.controller.insert(ALLOW_INSECURE, entry);
-    } else if is_consent_waived {
-        // Only published ports leave a container, and each insecure listener logs a warning.
-        topology.broker.derive(ALLOW_INSECURE, "true");
-        if listeners.permits_plaintext_controller() {
-            topology.controller.derive(ALLOW_INSECURE, "true");
-        }
-    }
+    let is_consent_waived = take_consent(&mut values, platform, &listeners, &mut topology);
+    let is_open = !is_toml && security::names_no_authorizer(&values);
+    let mut ignored = if is_toml {
+        Vec::new()
+    } else {
+        security::exempt_sasl_listeners(&mut values, &listeners)
+    };
     notes.extend(security::skip_unused(&mut values, &listeners));
     let nodes_use_tls = listeners.nodes_use_tls(roles).map_err(one)?;
     let mut distributor = Distributor {
@@ -55,16 +53,29 @@ pub(super) fn configure(
         listeners: &listeners,
         topology: &mut topology,
         notes: &mut notes,
+        ignored: &mut ignored,
+        is_toml,
     };
     distributor.distribute(values)?;
+    notes.extend(ignored.iter().map(|it| format!("warning: ignored {it}")));
     let controller = roles.has_controller().then(|| {
         listeners.configure_controller(&mut topology)?;
         ControllerConfig::from_settings(std::mem::take(&mut topology.controller).into_settings())
     });
     let controller = controller.transpose().map_err(one)?;
+    let controller = controller.map(|mut it| {
+        it.founds_open_cluster = is_open;
+        it
+    });
     let broker = roles.has_broker().then(|| {
         let implied = listeners.configure_broker(&mut topology)?;
         let mut config = BrokerConfig::from_settings(topology.broker.into_settings())?;
+        config.ignored_settings = ignored;
+        config.authorization.follows_cluster = is_open
+            && config
+                .listeners
+                .clients()
+                .all(|it| it.security.authentication.http_schemes.is_empty());
         if is_consent_waived {
             security::keep_defaults_local(&mut config.listeners);
         }
@@ -78,6 +89,27 @@ pub(super) fn configure(
         logging,
         notes,
     })
+}
+
+/// Takes `allow_insecure`, and returns whether the platform waives it.
+fn take_consent(
+    values: &mut Values,
+    platform: Platform,
+    listeners: &Listeners,
+    topology: &mut Topology,
+) -> bool {
+    let is_consent_waived = platform.is_container() && !values.has(ALLOW_INSECURE);
+    if let Some(entry) = values.take(ALLOW_INSECURE) {
+        topology.broker.insert(ALLOW_INSECURE, entry.clone());
+        topology.controller.insert(ALLOW_INSECURE, entry);
+    } else if is_consent_waived {
+        // Only published ports leave a container, and each insecure listener logs a warning.
+        topology.broker.derive(ALLOW_INSECURE, "true");
+        if listeners.permits_plaintext_controller() {
+            topology.controller.derive(ALLOW_INSECURE, "true");
+        }
+    }
+    is_consent_waived
 }
 
 /// Takes the settings of the process log. The broker gets a copy, because it reports them.
@@ -102,6 +134,9 @@ struct Distributor<'a> {
     topology: &'a mut Topology,
     is_controller_plaintext: bool,
     notes: &'a mut Vec<String>,
+    /// The settings without an effect that `health` reports.
+    ignored: &'a mut Vec<String>,
+    is_toml: bool,
 }
 
 impl Distributor<'_> {
@@ -117,8 +152,17 @@ impl Distributor<'_> {
                 Treatment::Controller => self.topology.controller.insert(&key, entry),
                 Treatment::Both => self.assign_to_both(&key, entry),
                 Treatment::Skip(reason) => self.notes.push(format!("skipped {key}: {reason}")),
+                Treatment::Report(reason) => self.ignored.push(format!("{key}: {reason}")),
+                Treatment::Unknown(advice) if !self.is_toml && entry.source != Source::Argument => {
+                    let advice = advice.map(|it| format!("; {it}")).unwrap_or_default();
+                    self.ignored
+                        .push(format!("{key}: there is no such setting{advice}"));
+                }
                 Treatment::Replace(settings) => {
-                    for (key, value) in settings.into_iter().filter(|(it, _)| !explicit.has(it)) {
+                    // As in Kafka, the JAAS entry of a mechanism replaces the section of a JAAS file.
+                    let is_replaced =
+                        |it: &str| !explicit.has(it) || it.ends_with(".sasl.jaas.config");
+                    for (key, value) in settings.into_iter().filter(|(it, _)| is_replaced(it)) {
                         values.set(&key, value, entry.source.clone());
                     }
                 }

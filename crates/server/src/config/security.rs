@@ -1,7 +1,7 @@
 //! Reconciles the security settings of a Kafka configuration with Trimaran's stricter rules.
 
 use trimaran_broker::server::config::{BrokerConfig, ListenerAddresses, ListenersConfig};
-use trimaran_config::Address;
+use trimaran_config::{Address, listener_prefix};
 
 use super::listeners::Listeners;
 use super::values::Values;
@@ -22,6 +22,9 @@ pub(super) fn skip_unused(values: &mut Values, listeners: &Listeners) -> Vec<Str
     let authenticates_http = values
         .iter()
         .any(|(key, _)| key.ends_with("http.authentication"));
+    if !has_own_keys && listeners.sasl_listeners().next().is_none() {
+        values.take("sasl.jaas.config");
+    }
     if listeners.protects_clients() || has_keystore(values) || has_own_keys || authenticates_http {
         return Vec::new();
     }
@@ -71,7 +74,11 @@ pub(super) fn describe_authorization(config: &BrokerConfig) -> Vec<String> {
     if !config.authorization.is_enforced() {
         return notes;
     }
-    if !AUTHORIZER_KEYS
+    if config.authorization.follows_cluster {
+        notes.push(
+            "no authoriser is configured, so ACLs are enforced only if the cluster has some, or was \
+             founded with an authoriser or by an earlier release".to_owned());
+    } else if !AUTHORIZER_KEYS
         .iter()
         .any(|key| config.explicit_settings.contains_key(*key))
     {
@@ -89,4 +96,33 @@ pub(super) fn describe_authorization(config: &BrokerConfig) -> Vec<String> {
         );
     }
     notes
+}
+
+/// Returns whether the configuration names no authoriser, super user or administrator.
+pub(super) fn names_no_authorizer(values: &Values) -> bool {
+    !AUTHORIZER_KEYS
+        .iter()
+        .chain(&["super.users", "bootstrap.admin.user"])
+        .any(|key| values.has(key))
+}
+
+/// Kafka ignores a general `ssl.client.auth` on SASL listeners. Returns a warning for each of them.
+pub(super) fn exempt_sasl_listeners(values: &mut Values, listeners: &Listeners) -> Vec<String> {
+    const KEY: &str = "ssl.client.auth";
+    let mut warnings = Vec::new();
+    for (name, protocol) in listeners.sasl_listeners() {
+        let own = format!("{}{KEY}", listener_prefix(name));
+        if protocol.uses_tls()
+            && values
+                .get(KEY)
+                .is_some_and(|it| it.eq_ignore_ascii_case("required"))
+            && !values.has(&own)
+        {
+            values.derive(&own, "none");
+            warnings.push(format!(
+                "{KEY}: as in Kafka, a SASL_SSL listener needs {own}"
+            ));
+        }
+    }
+    warnings
 }

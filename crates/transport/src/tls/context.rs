@@ -33,7 +33,7 @@ struct Shared {
 pub struct TlsStatus {
     /// The listener's own certificate.
     pub certificate: CertificateInfo,
-    /// The certificates in the truststore.
+    /// The certificates in the truststore, followed by the issuers in the keystore's chain.
     pub authorities: Vec<CertificateInfo>,
     /// Why the current files are not in use, if they are not.
     pub reload_error: Option<String>,

@@ -76,8 +76,8 @@ async fn invalid_client_certificates_are_rejected_with_their_cause() {
             Some(Pki::new().client_keystore(days(-1, 1))),
             "not issued by a CA in the truststore",
         ),
-        (Some(V1_KEYSTORE.to_owned()), "is X.509 v1"),
-        (Some(authority), "is a CA certificate"),
+        (Some(V1_KEYSTORE.to_owned()), "self-signed"),
+        (Some(authority), "purpose"),
     ] {
         for version in [&TLS12, &TLS13] {
             let connecting = pki.connect(server.address, keystore.as_deref(), version);
@@ -259,4 +259,23 @@ async fn listeners_share_the_limit_of_an_address() {
     let mut rejected = TcpStream::connect(second.address).await.unwrap();
     let read = timeout(LONG, rejected.read(&mut [0])).await;
     assert_eq!(read.unwrap().unwrap(), 0);
+}
+
+#[tokio::test]
+async fn trusted_version_1_certificate_is_accepted_only_with_its_key() {
+    let pki = Pki::new();
+    let certificate = &V1_KEYSTORE[V1_KEYSTORE.find("-----BEGIN CERT").unwrap()..];
+    let mut settings = crate::TlsSettings::from_pem(
+        &pki.node_keystore("broker-1", days(-1, 1)),
+        Some(certificate),
+    );
+    settings.client_auth = ClientAuth::Required;
+    let server = Server::http(Some(Tls::load(&settings).unwrap())).await;
+    for version in [&TLS12, &TLS13] {
+        let request = async |keystore: &str| {
+            get(pki.connect(server.address, Some(keystore), version).await?).await
+        };
+        assert!(request(V1_KEYSTORE).await.unwrap().ends_with("CN=old"));
+        request(&(pki.0.key_pem() + certificate)).await.unwrap_err();
+    }
 }

@@ -6,12 +6,13 @@ use std::str::FromStr;
 
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
-use trimaran_certificates::{KEYSTORE_CONVERSION, TRUSTSTORE_CONVERSION};
+
 use trimaran_config::{ConfigError, Settings, listener_prefix};
 
 const KEYSTORE_LOCATION: &str = "ssl.keystore.location";
 const KEYSTORE_KEY: &str = "ssl.keystore.key";
 const KEYSTORE_CHAIN: &str = "ssl.keystore.certificate.chain";
+const KEY_LOCATION: &str = "ssl.keystore.key.location";
 const KEY_PASSWORD: &str = "ssl.key.password";
 const TRUSTSTORE_LOCATION: &str = "ssl.truststore.location";
 const TRUSTSTORE_CERTIFICATES: &str = "ssl.truststore.certificates";
@@ -54,7 +55,7 @@ impl fmt::Debug for Hidden {
     }
 }
 
-/// Where the PEM text of a keystore or a truststore comes from.
+/// Where the content of a keystore or a truststore comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Source {
     File(PathBuf),
@@ -90,6 +91,10 @@ pub struct TlsSettings {
     pub allow_plaintext: bool,
     pub(super) keystore: Source,
     pub(super) key_password: Option<Hidden>,
+    /// A PEM file with the key, if the keystore has only the certificates.
+    pub(super) key_file: Option<Source>,
+    pub(super) keystore_password: Option<Hidden>,
+    pub(super) truststore_password: Option<Hidden>,
     pub(super) truststore: Option<Source>,
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
 }
@@ -99,12 +104,13 @@ impl TlsSettings {
     /// over `<key>`. Returns `None` if no keystore is configured. No file is read.
     ///
     /// # Errors
-    /// Fails if a value is invalid, settings contradict each other, or a store is not PEM.
+    /// Fails if a value is invalid, settings contradict each other, or a store has an unknown type.
     pub fn from_settings(settings: &Settings, listener: &str) -> Result<Option<Self>, ConfigError> {
         let prefix = listener_prefix(listener);
         let keys = ListenerKeys { settings, prefix };
-        keys.require_pem("ssl.keystore", KEYSTORE_CONVERSION)?;
-        keys.require_pem("ssl.truststore", TRUSTSTORE_CONVERSION)?;
+        let keystore_password = keys.store_password("ssl.keystore")?;
+        let truststore_password = keys.store_password("ssl.truststore")?;
+        let key_file = keys.key_file()?;
         settings.record_default(CLIENT_AUTH, &"none");
         settings.record_default(ALLOW_PLAINTEXT, &false);
         settings.record_default(PROTOCOLS, &"TLSv1.2,TLSv1.3");
@@ -119,6 +125,9 @@ impl TlsSettings {
             allow_plaintext,
             keystore,
             key_password,
+            key_file,
+            keystore_password,
+            truststore_password,
             truststore,
             versions: versions.unwrap_or_else(|| vec![&TLS13, &TLS12]),
         }))
@@ -131,6 +140,9 @@ impl TlsSettings {
             allow_plaintext: false,
             keystore: Source::inline(KEYSTORE_KEY, keystore_pem),
             key_password: None,
+            key_file: None,
+            keystore_password: None,
+            truststore_password: None,
             truststore: truststore_pem.map(|pem| Source::inline(TRUSTSTORE_CERTIFICATES, pem)),
             versions: vec![&TLS13, &TLS12],
         }
@@ -179,23 +191,35 @@ impl ListenerKeys<'_> {
         }
     }
 
-    /// Rejects the settings of a JKS or PKCS#12 store. `store` is their common prefix.
-    fn require_pem(&self, store: &str, conversion: &str) -> Result<(), ConfigError> {
+    /// Checks the type of a store, and returns its password. `store` is the prefix of both settings.
+    fn store_password(&self, store: &str) -> Result<Option<Hidden>, ConfigError> {
         let type_key = format!("{store}.type");
         self.settings.record_default(&type_key, &"PEM");
         if let Some(entry) = self.text(&type_key)?
-            && !entry.value.eq_ignore_ascii_case("PEM")
+            && !["PEM", "JKS", "PKCS12"]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(&entry.value))
         {
-            return Err(entry.invalid(format!("only PEM is supported; {conversion}")));
+            return Err(entry.invalid("expected PEM, JKS or PKCS12"));
         }
-        if let Some(Entry { key, .. }) = self.text(&format!("{store}.password"))? {
-            let cause = format!(
-                "only PEM is supported, which has no store password ({KEY_PASSWORD} decrypts an \
-                 encrypted key); remove the setting, and {conversion}"
-            );
-            return Err(ConfigError::Unusable { key, cause });
-        }
-        Ok(())
+        Ok(self
+            .text(&format!("{store}.password"))?
+            .map(|entry| Hidden(entry.value)))
+    }
+
+    /// A listener with its own keystore does not inherit the general key.
+    fn key_file(&self) -> Result<Option<Source>, ConfigError> {
+        let has_own_store = self
+            .store_under(
+                &self.prefix,
+                KEYSTORE_LOCATION,
+                &[KEYSTORE_KEY, KEYSTORE_CHAIN],
+            )?
+            .is_some();
+        let entry = self
+            .text(KEY_LOCATION)?
+            .filter(|it| !has_own_store || it.key != KEY_LOCATION);
+        Ok(entry.map(|it| Source::File(it.value.into())))
     }
 
     /// Returns the store that is given either as a file or by all `inline_keys`. A store of the
@@ -242,13 +266,20 @@ impl ListenerKeys<'_> {
 }
 
 fn parse_versions(entry: Entry) -> Result<Vec<&'static SupportedProtocolVersion>, ConfigError> {
-    let versions = entry.value.split(',').map(|name| match name.trim() {
+    // Java disables the obsolete versions too, although many configurations list them.
+    let names = entry
+        .value
+        .split(',')
+        .filter(|it| !matches!(it.trim(), "TLSv1" | "TLSv1.1"));
+    let versions = names.map(|name| match name.trim() {
         "TLSv1.2" => Some(&TLS12),
         "TLSv1.3" => Some(&TLS13),
         _ => None,
     });
     let versions: Option<Vec<_>> = versions.collect();
-    versions.ok_or_else(|| entry.invalid("only TLSv1.2 and TLSv1.3 are supported"))
+    versions
+        .filter(|it| !it.is_empty())
+        .ok_or_else(|| entry.invalid("only TLSv1.2 and TLSv1.3 are supported"))
 }
 
 #[cfg(test)]
@@ -288,9 +319,7 @@ mod tests {
     #[test]
     fn errors_name_the_remedy_and_no_secret() {
         for (text, expected) in [
-            ("ssl.keystore.type=JKS", "keytool -importkeystore"),
-            ("ssl.keystore.password=sesame", "openssl pkcs12"),
-            ("ssl.truststore.password=sesame", "keytool -list -rfc"),
+            ("ssl.keystore.type=BCFKS", "expected PEM, JKS or PKCS12"),
             ("ssl.keystore.key=sesame", "certificate.chain' is missing"),
             (
                 "ssl.keystore.key=sesame\nssl.keystore.location=/a",

@@ -16,12 +16,12 @@ use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVeri
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
 use trimaran_certificates::{
-    CertificateError, CertificateInfo, NodeName, check_end_entity, crypto_provider,
-    read_certificates, read_private_key,
+    CertificateError, CertificateInfo, ClientVerifier, Keystore, NodeName, check_end_entity,
+    check_validity, crypto_provider, read_truststore,
 };
 
 use super::failure::describe_certificate_error;
-use super::settings::Source;
+use super::settings::{Hidden, Source};
 use super::{ClientAuth, TlsSettings};
 
 /// Why the keystore or the truststore of a listener cannot be used.
@@ -79,7 +79,11 @@ impl StoreContents {
             Source::Inline { pem, .. } => Ok(pem.0.clone().into_bytes()),
         };
         let source = &settings.keystore;
-        let keystore = read(source).map_err(|error| TlsError::keystore(source, error))?;
+        let mut keystore = read(source).map_err(|error| TlsError::keystore(source, error))?;
+        if let Some(source) = &settings.key_file {
+            keystore.push(b'\n');
+            keystore.extend(read(source).map_err(|error| TlsError::keystore(source, error))?);
+        }
         let truststore = match &settings.truststore {
             Some(source) => read(source).map_err(|error| TlsError::truststore(source, error))?,
             None => Vec::new(),
@@ -109,14 +113,36 @@ impl LoadedStores {
     ) -> Result<Self, TlsError> {
         let provider = crypto_provider();
         let keystore_error = |cause: &dyn Display| TlsError::keystore(&settings.keystore, cause);
-        let (key, certificate) = load_keystore(settings, &contents.keystore, &provider)
-            .map_err(|error| keystore_error(&error))?;
-        let (roots, authorities) = match &settings.truststore {
-            Some(source) => load_truststore(&contents.truststore)
-                .map_err(|error| TlsError::truststore(source, error))?,
-            None => (Arc::new(RootCertStore::empty()), Vec::new()),
+        let (key, certificate) =
+            load_keystore(settings, own.is_some(), &contents.keystore, &provider)
+                .map_err(|error| keystore_error(&error))?;
+        let truststore_error = |error| {
+            TlsError::truststore(
+                settings.truststore.as_ref().unwrap_or(&settings.keystore),
+                error,
+            )
         };
-        let clients = client_verifier(settings.client_auth, own, &roots, &provider)?;
+        let trusted = settings.truststore.as_ref().map(|_| {
+            read_truststore(
+                &contents.truststore,
+                exposed(settings.truststore_password.as_ref()),
+            )
+        });
+        let trusted = trusted
+            .transpose()
+            .map_err(truststore_error)?
+            .unwrap_or_default();
+        let (roots, mut authorities) = load_truststore(&trusted).map_err(truststore_error)?;
+        // Clients reject the chain as soon as one of its issuers has expired.
+        authorities.extend(
+            key.cert[1..]
+                .iter()
+                .flat_map(|it| CertificateInfo::from_der(it)),
+        );
+        let mut clients = client_verifier(settings.client_auth, own, &roots, &provider)?;
+        if own.is_none() {
+            clients = Arc::new(ClientVerifier::new(clients, &trusted).map_err(truststore_error)?);
+        }
         let algorithms = provider.signature_verification_algorithms;
         let servers = NodeVerifier { roots, algorithms };
         if let Some(own) = own {
@@ -150,35 +176,40 @@ impl LoadedStores {
     }
 }
 
+fn exposed(password: Option<&Hidden>) -> Option<&str> {
+    password.map(|it| it.0.as_str())
+}
+
 fn load_keystore(
     settings: &TlsSettings,
-    pem: &[u8],
+    is_node: bool,
+    content: &[u8],
     provider: &CryptoProvider,
 ) -> Result<(CertifiedKey, CertificateInfo), CertificateError> {
-    let chain = read_certificates(pem)?;
-    let first = chain.first().ok_or(CertificateError::NoCertificate)?;
-    let certificate = check_end_entity(first, SystemTime::now())?;
-    let password = settings.key_password.as_ref();
-    let key = read_private_key(pem, password.map(|password| password.0.as_str()))?;
-    match CertifiedKey::from_der(chain, key, provider) {
-        Ok(key) => Ok((key, certificate)),
-        Err(rustls::Error::InconsistentKeys(_)) => Err(CertificateError::KeyMismatch {
-            subject: certificate.subject,
-        }),
-        Err(rustls::Error::InvalidCertificate(error)) => {
-            Err(CertificateError::Malformed(error.to_string()))
-        }
-        Err(_) => Err(CertificateError::UnsupportedKey),
-    }
+    let Keystore { chain, key } = Keystore::read(
+        content,
+        exposed(settings.keystore_password.as_ref()),
+        exposed(settings.key_password.as_ref()),
+    )?;
+    // Clients apply their own rules to the form of a certificate.
+    let certificate = match is_node {
+        true => check_end_entity(&chain[0], SystemTime::now())?,
+        false => check_validity(CertificateInfo::from_der(&chain[0])?, SystemTime::now())?,
+    };
+    let key = provider
+        .key_provider
+        .load_private_key(key)
+        .map_err(|_| CertificateError::UnsupportedKey)?;
+    Ok((CertifiedKey::new(chain, key), certificate))
 }
 
 fn load_truststore(
-    pem: &[u8],
+    trusted: &[CertificateDer<'_>],
 ) -> Result<(Arc<RootCertStore>, Vec<CertificateInfo>), CertificateError> {
     let (mut roots, mut authorities) = (RootCertStore::empty(), Vec::new());
-    for der in read_certificates(pem)? {
-        authorities.push(CertificateInfo::from_der(&der)?);
-        let added = roots.add(der);
+    for der in trusted {
+        authorities.push(CertificateInfo::from_der(der)?);
+        let added = roots.add(der.clone());
         added.map_err(|error| CertificateError::Malformed(error.to_string()))?;
     }
     Ok((Arc::new(roots), authorities))

@@ -33,8 +33,8 @@ fn keystore_errors_name_the_file_and_the_cause() {
     let node = |name, validity| pki.node_keystore(name, validity).into_bytes();
     let pkcs12 = include_bytes!("../../../certificates/tests/data/keystore.p12");
     let cases: [(Vec<u8>, &str); 11] = [
-        (vec![0xfe, 0xed, 0xfe, 0xed, 0], "keytool -importkeystore"),
-        (pkcs12.to_vec(), "PKCS#12 format"),
+        (vec![0xfe, 0xed, 0xfe, 0xed, 0], "the JKS file is truncated"),
+        (pkcs12.to_vec(), "password is missing or wrong"),
         (issued.certificate_pem.clone().into(), "no private key"),
         (issued.key_pem.clone().into(), "no certificate"),
         (
@@ -144,4 +144,20 @@ async fn changed_file_is_noticed_without_a_signal() {
         }
     };
     tokio::time::timeout(LONG, reloaded).await.unwrap();
+}
+
+#[test]
+fn key_may_have_its_own_file_and_the_status_covers_the_chain() {
+    let (pki, directory) = (Pki::new(), tempfile::tempdir().unwrap());
+    let pem = pki.node_keystore("broker-1", days(-1, 1));
+    let (key, certificate) = pem.split_at(pem.find("-----BEGIN CERT").unwrap());
+    let path = directory.path().join("tls.key");
+    std::fs::write(&path, key).unwrap();
+    let mut settings =
+        TlsSettings::from_pem(&[certificate, pki.0.certificate_pem()].concat(), None);
+    settings.key_file = Some(Source::File(path));
+    assert_eq!(
+        Tls::load(&settings).unwrap().status().authorities[0].subject,
+        "CN=test CA"
+    );
 }

@@ -242,7 +242,7 @@ fn node_with_an_unusable_keystore_exits_and_names_the_cause() -> Result<()> {
         let invalid = invalid.iter().map(|(pem, cause)| (pem.as_bytes(), *cause));
         for (keystore, cause) in invalid.chain([
             (other_keystore.as_bytes(), other_cause.as_str()),
-            (&JKS[..], "keytool -importkeystore"),
+            (&JKS[..], "the JKS file is truncated"),
         ]) {
             let file = cluster.keystore_file(name);
             std::fs::write(&file, keystore)?;

@@ -42,9 +42,9 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    pub(super) fn new(task_queue: Arc<TaskQueue>) -> Self {
+    pub(super) fn new(groups: ShareGroups, task_queue: Arc<TaskQueue>) -> Self {
         Self {
-            groups: ShareGroups::default(),
+            groups,
             waiters: Waiters::default(),
             tasks: RunningTasks::new(task_queue),
         }

@@ -1,13 +1,14 @@
 //! [`AuthenticationConfig`]: the settings that determine how the clients of one listener log in.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 use http::Uri;
-use trimaran_security::PrincipalMapping;
 use trimaran_security::jwt::TokenRules;
 use trimaran_security::sasl::SaslMechanism;
+use trimaran_security::{PrincipalMapping, Secret};
 
 /// How the clients of one listener log in. The default demands no login.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +31,10 @@ pub struct AuthenticationConfig {
     /// `ssl.allow.plaintext`: whether a connection without TLS to a TLS listener is anonymous,
     /// without a login.
     pub allows_plaintext: bool,
+    /// `sasl.jaas.config`: the passwords of the users that are not stored in the cluster.
+    pub plain_users: BTreeMap<String, Secret>,
+    /// `connections.max.idle.ms`: how long a Kafka client may send nothing; default 10 minutes.
+    pub idle_timeout: Duration,
 }
 
 impl Default for AuthenticationConfig {
@@ -43,6 +48,8 @@ impl Default for AuthenticationConfig {
             failure_delay: Duration::from_millis(100),
             sasl_frame_bytes_max: 512 * 1024,
             allows_plaintext: false,
+            plain_users: BTreeMap::new(),
+            idle_timeout: Duration::from_secs(600),
         }
     }
 }
@@ -87,6 +94,10 @@ impl FromStr for HttpScheme {
 pub struct TokenConfig {
     /// `sasl.oauthbearer.jwks.endpoint.url`: where the identity provider publishes its keys.
     pub jwks_url: JwksUrl,
+    /// `sasl.oauthbearer.jwks.endpoint.ca.location`: a PEM file with the authorities of that server.
+    pub ca_file: Option<String>,
+    /// `sasl.oauthbearer.jwks.endpoint.token.location`: a file with a bearer token for that server.
+    pub token_file: Option<String>,
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`: the interval between fetches of the keys.
     pub refresh_interval: Duration,
     /// What a token must claim.

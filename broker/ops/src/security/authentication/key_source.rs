@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-use trimaran_security::jwt::{KeySet, TokenRules};
-use trimaran_transport::get_document;
+use trimaran_security::jwt::{KeySet, KeySetError, TokenRules};
+use trimaran_transport::{DocumentAccess, get_document};
 use trimaran_types::Backoff;
 
 use super::{JwksUrl, TokenConfig};
@@ -21,8 +21,8 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const DOCUMENT_BYTES_MAX: usize = 1024 * 1024;
 /// The shortest interval between fetches that tokens cause. Any client can invent key ids.
 const REQUEST_INTERVAL_MIN: Duration = Duration::from_secs(10);
-/// How long a login waits for a running fetch.
-const LOGIN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a login waits for a running fetch. Kafka's clients do not retry a failed login.
+const LOGIN_WAIT_MAX: Duration = Duration::from_secs(8);
 /// The delays between attempts after a failed fetch.
 const RETRY_BACKOFF: Backoff = Backoff::from_millis(500, 30_000);
 
@@ -41,6 +41,8 @@ pub struct JwksProblem {
 #[derive(Debug)]
 pub(super) struct KeySource {
     url: JwksUrl,
+    ca_file: Option<String>,
+    token_file: Option<String>,
     refresh_interval: Duration,
     rules: Arc<TokenRules>,
     state: watch::Sender<State>,
@@ -62,6 +64,8 @@ impl KeySource {
     pub(super) fn new(config: TokenConfig) -> Self {
         Self {
             url: config.jwks_url,
+            ca_file: config.ca_file,
+            token_file: config.token_file,
             refresh_interval: config.refresh_interval,
             rules: Arc::new(config.rules),
             state: watch::Sender::new(State {
@@ -87,7 +91,10 @@ impl KeySource {
         Some(JwksProblem {
             cause: state.error.clone()?,
             url: self.url.to_string(),
-            has_keys: state.keys.is_some(),
+            has_keys: state
+                .keys
+                .as_deref()
+                .is_some_and(|it| *it != KeySet::default()),
         })
     }
 
@@ -109,6 +116,35 @@ impl KeySource {
         self.keys()
     }
 
+    /// Reads the files each time, because Kubernetes replaces a service account's token.
+    async fn fetch(&self) -> Result<Vec<u8>, String> {
+        if let Some(path) = self.url.file_path() {
+            return read_file(path).await.map_err(|error| error.to_string());
+        }
+        let mut access = DocumentAccess::default();
+        if let Some(path) = &self.ca_file {
+            access.authorities = Some(
+                read_file(path)
+                    .await
+                    .map_err(|error| format!("cannot read {path}: {error}"))?,
+            );
+        }
+        if let Some(path) = &self.token_file {
+            let token = read_file(path)
+                .await
+                .map_err(|error| format!("cannot read the token's file: {error}"))?;
+            access.token = Some(String::from_utf8_lossy(&token).trim().to_owned());
+        }
+        let document = get_document(
+            self.url.as_str(),
+            &access,
+            FETCH_TIMEOUT,
+            DOCUMENT_BYTES_MAX,
+        )
+        .await;
+        document.map(Vec::from).map_err(|error| error.to_string())
+    }
+
     /// Fetches the keys whenever that is due. Never returns.
     pub(super) async fn refresh_forever(&self) {
         let url = &self.url;
@@ -122,7 +158,10 @@ impl KeySource {
         let (mut states, mut backoff) = (self.state.subscribe(), RETRY_BACKOFF);
         loop {
             self.state.send_modify(|state| state.is_fetching = true);
-            let fetched = fetch(url).await;
+            let fetched = self.fetch().await.map(|it| KeySet::parse(&it));
+            // The provider has withdrawn all keys that could verify a token.
+            let is_withdrawn = fetched == Ok(Err(KeySetError::NoUsableKey));
+            let fetched = fetched.and_then(|it| it.map_err(|error| error.to_string()));
             let delay = match &fetched {
                 Ok(_) => {
                     backoff.reset();
@@ -133,7 +172,12 @@ impl KeySource {
                     backoff.next_delay().min(self.refresh_interval)
                 }
             };
-            self.state.send_modify(|state| state.finish_fetch(fetched));
+            self.state.send_modify(|state| {
+                if is_withdrawn {
+                    state.keys = Some(Arc::default());
+                }
+                state.finish_fetch(fetched);
+            });
             drop(timeout(delay, states.wait_for(|state| state.is_fetching)).await);
         }
     }
@@ -149,17 +193,6 @@ impl State {
             Err(cause) => self.error = Some(cause),
         }
     }
-}
-
-async fn fetch(url: &JwksUrl) -> Result<KeySet, String> {
-    let document = match url.file_path() {
-        Some(path) => read_file(path).await.map_err(|error| error.to_string())?,
-        None => {
-            let document = get_document(url.as_str(), FETCH_TIMEOUT, DOCUMENT_BYTES_MAX).await;
-            document.map_err(|error| error.to_string())?.into()
-        }
-    };
-    KeySet::parse(&document).map_err(|error| error.to_string())
 }
 
 async fn read_file(path: &str) -> std::io::Result<Vec<u8>> {

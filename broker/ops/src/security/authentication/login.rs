@@ -30,6 +30,8 @@ enum Evidence {
     Password(ScramMechanism, ScramCredential),
     Token(VerifiedToken, Arc<KeySet>),
     Certificate,
+    /// A password in the listener's configuration, which only a restart changes.
+    ConfiguredPassword,
 }
 
 impl Login {
@@ -55,6 +57,13 @@ impl Login {
         Self {
             principal,
             evidence: Evidence::Certificate,
+        }
+    }
+
+    pub(super) fn with_configured_password(user: &str) -> Self {
+        Self {
+            principal: Principal::user(user),
+            evidence: Evidence::ConfiguredPassword,
         }
     }
 

@@ -152,6 +152,11 @@ impl ListenerSecurity {
         self.keys.as_ref()?.problem()
     }
 
+    /// Returns whether the listener accepts tokens, but has never received the provider's key set.
+    pub(crate) fn lacks_keys(&self) -> bool {
+        self.keys.as_ref().is_some_and(|it| it.keys().is_none())
+    }
+
     /// Verifies a password against the user's SCRAM credentials.
     pub async fn verify_password(
         &self,
@@ -165,6 +170,15 @@ impl ListenerSecurity {
             .ok_or_else(|| not_ready(logins))?
             .images();
         let key = self.passwords.cache_key(user, &password);
+        // The hashes have a secret key, so the time that their comparison takes reveals nothing.
+        if self
+            .config
+            .plain_users
+            .get(user)
+            .is_some_and(|it| self.passwords.cache_key(user, it) == key)
+        {
+            return Ok(Arc::new(Login::with_configured_password(user)));
+        }
         let current_images = images.clone();
         let is_current =
             move |login: &Login| login.has_credential_in(&current_images.borrow().users);

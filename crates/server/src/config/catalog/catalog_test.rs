@@ -34,7 +34,7 @@ fn parse_errors(key: &str, value: &str) -> Vec<ConfigError> {
         Treatment::Broker => vec![parse_broker(key, value)],
         Treatment::Controller => vec![parse_controller(key, value)],
         Treatment::Both => vec![parse_broker(key, value), parse_controller(key, value)],
-        Treatment::Skip(_) => Vec::new(),
+        Treatment::Skip(_) | Treatment::Report(_) => Vec::new(),
         Treatment::Replace(settings) => {
             let errors = settings.iter().map(|(key, value)| parse_errors(key, value));
             return errors.flatten().collect();
@@ -107,15 +107,16 @@ fn settings_go_to_exactly_the_roles_that_read_them() {
     let mut keys = keys_in_parser_sources();
     assert!(keys.contains("log.journal.bytes") && keys.contains("metadata.feed.cache.bytes"));
     keys.extend(names().map(str::to_owned));
-    // The parsers read the passwords of stores only to reject them.
-    keys.retain(|key| !is_server_setting(key) && !key.ends_with("store.password"));
+    keys.retain(|key| !is_server_setting(key));
     let is_read = |result| !matches!(result, Err(ConfigError::UnknownKeys { .. }));
     let mut mismatches = Vec::new();
     for key in &keys {
         let by_broker = is_read(parse_broker(key, "1"));
         // A controller reads `ssl.client.auth` only to reject `none`.
         let by_controller = is_read(parse_controller(key, "1")) && key != "ssl.client.auth";
-        let treatment = classify(key, "1");
+        // A share group's default reaches the broker only if it is within its bounds.
+        let default = kafka_defaults().find(|(it, _)| it == key && it.starts_with("group.share."));
+        let treatment = classify(key, default.map_or("1", |(_, value)| value));
         let to_broker = matches!(treatment, Treatment::Broker | Treatment::Both);
         let to_controller = matches!(treatment, Treatment::Controller | Treatment::Both);
         if (by_broker, by_controller) != (to_broker, to_controller) {
@@ -156,13 +157,10 @@ fn tuning_and_settings_of_absent_features_are_skipped() {
 
 #[test]
 fn unsupported_behaviour_is_rejected_with_a_remedy_and_without_the_value() {
-    let plain_users = "org.apache.kafka.common.security.plain.PlainLoginModule required \
-                       user_alice=\"hunter2\";";
     for (key, value, remedy) in [
         ("zookeeper.connect", "zk:2181", "controller.quorum.voters"),
         ("advertised.host.name", "kafka", "advertised.listeners="),
         ("port", "29092", "set it to '9092'"),
-        ("connections.max.idle.ms", "-1", "set it to '600000'"),
         ("remote.log.storage.system.enable", "true", "'false'"),
         ("confluent.tier.enable", "true", "'false'"),
         (
@@ -179,16 +177,7 @@ fn unsupported_behaviour_is_rejected_with_a_remedy_and_without_the_value() {
             "a.Handler",
             "built in",
         ),
-        (
-            "listener.name.a.plain.sasl.jaas.config",
-            plain_users,
-            "trimaran user",
-        ),
-        (
-            "listener.name.a.ssl.keystore.password",
-            "hunter2",
-            "keytool",
-        ),
+        ("listener.name.a.ssl.cipher.suites", "hunter2", "remove"),
     ] {
         let Treatment::Reject(advice) = classify(key, value) else {
             panic!("{key}={value} is not rejected");

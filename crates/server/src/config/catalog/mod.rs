@@ -1,11 +1,12 @@
 //! Decides how the server treats each setting of Kafka, Confluent Platform and Trimaran.
 //!
 //! A setting that only tunes Kafka's implementation is skipped. One that affects safety or
-//! behaviour is honoured, accepted only with the values that describe Trimaran, or rejected.
+//! behaviour is honoured, accepted only with the values that describe Trimaran, reported, or rejected.
 
 mod table;
 
 use trimaran_config::{general_setting, nearest_key, security_advice, without_unit};
+use trimaran_metadata::settings::group_setting;
 
 use table::TABLE;
 
@@ -20,6 +21,8 @@ pub(crate) enum Treatment {
     Both,
     /// The setting has no effect, for this reason.
     Skip(&'static str),
+    /// The setting has no effect although it has one in Kafka, so `health` reports this reason.
+    Report(&'static str),
     /// The setting stands for these others, unless they are set explicitly. The list is empty if
     /// the value selects what Trimaran does anyway.
     Replace(Vec<(String, String)>),
@@ -39,6 +42,8 @@ enum Rule {
     Both,
     /// Every value is skipped for this reason.
     Skip(&'static str),
+    /// Every value is ignored and reported with this reason.
+    Report(&'static str),
     /// These values describe what Trimaran does. The text explains why others are rejected.
     Only(&'static [&'static str], &'static str),
     /// Every value is rejected with this cause and remedy.
@@ -74,6 +79,7 @@ pub(crate) fn classify(key: &str, value: &str) -> Treatment {
         Rule::Controller => Treatment::Controller,
         Rule::Server | Rule::Both => Treatment::Both,
         Rule::Skip(reason) => Treatment::Skip(reason),
+        Rule::Report(reason) => Treatment::Report(reason),
         Rule::Only(values, _) if values.iter().any(|it| is_same_value(it, value)) => {
             Treatment::Replace(Vec::new())
         }
@@ -127,6 +133,9 @@ fn rule(setting: &str) -> Option<Rule> {
 
 /// Returns the setting that the unknown key `setting` probably stands for.
 fn suggestion(setting: &str) -> Option<&'static str> {
+    if setting == "max.message.bytes" {
+        return Some("message.max.bytes");
+    }
     // A topic's setting often has the name of its default without `log.`.
     let completions = [format!("log.{setting}"), format!("{setting}.enable")];
     let completed = names().find(|name| completions.iter().any(|it| it == name));
@@ -189,12 +198,32 @@ fn rebalance_protocols(_key: &str, value: &str) -> Treatment {
 
 /// Kafka requires a JAAS entry for every mechanism. Those for SCRAM and OAUTHBEARER define no users.
 fn jaas_config(key: &str, value: &str) -> Treatment {
+    if let Some(listener) = key
+        .strip_suffix(".plain.sasl.jaas.config")
+        .filter(|it| *it != "listener.name")
+    {
+        return replace_with(&[&format!("{listener}.sasl.jaas.config")], value);
+    }
     let module = value.split([' ', '\t', '\n']).next().unwrap_or_default();
     match module.strip_prefix("org.apache.kafka.common.security.") {
-        Some("scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule") => {
+        Some("scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule")
+            if !value.contains("PlainLoginModule") =>
+        {
             Treatment::Skip("SCRAM and OAUTHBEARER are built in and need no login module")
         }
-        _ => Treatment::Reject(security_advice(key).unwrap_or_default()),
+        _ => Treatment::Broker,
+    }
+}
+
+/// A value beyond Trimaran's bounds must not keep the node from starting.
+fn share_default(key: &str, value: &str) -> Treatment {
+    match key
+        .strip_prefix("group.")
+        .and_then(group_setting)
+        .map(|it| it.normalise(value))
+    {
+        Some(Ok(_)) => Treatment::Broker,
+        _ => Treatment::Report("the value is outside the bounds of the group's setting"),
     }
 }
 

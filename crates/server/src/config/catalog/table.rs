@@ -1,7 +1,8 @@
 //! The rule for every known setting.
 
 use super::Rule::{
-    self, Both, Broker, Controller, Convert, Only, Reject, RejectWithSecurityAdvice, Server, Skip,
+    self, Both, Broker, Controller, Convert, Only, Reject, RejectWithSecurityAdvice, Report,
+    Server, Skip,
 };
 
 const FALSE: &[&str] = &["false"];
@@ -16,12 +17,14 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "advertised.listeners allow_insecure broker.id cluster.id controller.listener.names
         controller.quorum.bootstrap.servers controller.quorum.voters inter.broker.listener.name
         listener.security.protocol.map listeners log.dir log.dirs logging.format logging.level
-        metadata.log.dir node.id process.roles security.inter.broker.protocol"),
+        metadata.log.dir node.id process.roles security.inter.broker.protocol
+        config.providers config.providers."),
     (Both,
         "audit.log broker.session.timeout.ms delete.topic.enable http.allowed.hosts
         ssl.allow.plaintext ssl.enabled.protocols ssl.key.password ssl.keystore.certificate.chain
         ssl.keystore.key ssl.keystore.location ssl.keystore.type ssl.principal.mapping.rules
-        ssl.truststore.certificates ssl.truststore.location ssl.truststore.type super.users"),
+        ssl.truststore.certificates ssl.truststore.location ssl.truststore.type super.users
+        ssl.keystore.key.location ssl.keystore.password ssl.truststore.password"),
     (Controller,
         "auto.leader.rebalance.enable controller.quorum.election.timeout.ms
         controller.quorum.heartbeat.interval.ms controller.request.timeout.ms initial.self.healing.mode
@@ -34,7 +37,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         listeners.client listeners.inter_node
         listeners.kafka max.connections max.connections.per.ip max.connections.per.ip.overrides
         num.network.threads queued.append.max.bytes queued.max.request.bytes
-        queued.max.response.bytes request.timeout.ms rest.compat"),
+        queued.max.response.bytes request.timeout.ms rest.compat
+        connections.max.idle.ms"),
     // Membership, replication and logs.
     (Broker,
         "auto.create.topics.enable broker.heartbeat.interval.ms broker.rack
@@ -79,7 +83,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         sasl.enabled.mechanisms sasl.oauthbearer.clock.skew.seconds
         sasl.oauthbearer.expected.audience sasl.oauthbearer.expected.issuer
         sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.jwks.endpoint.url
-        sasl.oauthbearer.sub.claim.name sasl.server.max.receive.size ssl.client.auth"),
+        sasl.oauthbearer.sub.claim.name sasl.server.max.receive.size ssl.client.auth
+        sasl.oauthbearer.jwks.endpoint.ca.location sasl.oauthbearer.jwks.endpoint.token.location"),
 
     // Settings whose treatment depends on the value.
     (Convert(super::controlled_shutdown), "controlled.shutdown.enable"),
@@ -95,7 +100,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         group.coordinator.background.threads group.coordinator.threads num.io.threads
         num.replica.alter.log.dirs.threads num.replica.fetchers"),
     (Skip("it sizes a buffer, queue or cache of Kafka; Trimaran has its own memory limits"),
-        "delete.records.purgatory.purge.interval.requests fetch.max.bytes
+        "delete.records.purgatory.purge.interval.requests
         fetch.purgatory.purge.interval.requests group.coordinator.cached.buffer.max.bytes
         log.cleaner.io.buffer.load.factor max.incremental.fetch.session.cache.slots
         max.request.partition.size.limit offsets.load.buffer.size
@@ -177,28 +182,28 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Skip("delegation tokens are not supported"),
         "delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
         delegation.token.max.lifetime.ms"),
-    (Skip("it limits the settings of individual consumer groups, which cannot be changed"),
+    (Report("it limits the settings of individual consumer groups, which cannot be changed"),
         "group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms
         group.consumer.max.session.timeout.ms group.consumer.min.assignment.interval.ms
         group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms"),
-    (Skip("it is ignored; set it on the group, without the prefix 'group.'"),
+    (Convert(super::share_default),
         "group.share.delivery.count.limit group.share.heartbeat.interval.ms
         group.share.partition.max.record.locks group.share.record.lock.duration.ms
         group.share.session.timeout.ms"),
-    (Skip("it is ignored; set the value on the group, within Trimaran's fixed bounds"),
+    (Report("set the value on the group, within Trimaran's fixed bounds"),
         "group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
         group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms
         group.share.max.session.timeout.ms group.share.min.delivery.count.limit
         group.share.min.heartbeat.interval.ms group.share.min.partition.max.record.locks
         group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms"),
-    (Skip("it is ignored; create the dead-letter topic under any name, and set it on the group"),
+    (Report("create the dead-letter topic under any name, and set it on the group"),
         "errors.deadletterqueue.auto.create.topics.enable
         errors.deadletterqueue.topic.name.prefix"),
     (Skip("it tunes Kafka's implementation of share groups"),
         "group.share.assignment.interval.ms group.share.assignor.offload.enable
         group.share.assignors group.share.dlq.manager.class.name
         group.share.initialize.retry.interval.ms group.share.max.assignment.interval.ms
-        group.share.max.share.sessions group.share.max.size group.share.min.assignment.interval.ms
+        group.share.max.share.sessions group.share.min.assignment.interval.ms
         group.share.persister.class.name share.coordinator.append.linger.ms
         share.coordinator.cached.buffer.max.bytes
         share.coordinator.cold.partition.snapshot.interval.ms share.coordinator.load.buffer.size
@@ -208,6 +213,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes
         share.coordinator.threads share.coordinator.write.timeout.ms
         share.fetch.purgatory.purge.interval.requests"),
+    (Report("Trimaran has its own fixed limit"), "fetch.max.bytes group.share.max.size"),
     (Skip("share groups are always available"), "group.share.enable"),
     (Skip("the streams group protocol is not supported; Kafka Streams uses the classic protocol"),
         "group.streams.acceptable.recovery.lag group.streams.assignment.interval.ms
@@ -261,8 +267,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         session.timeout.ms"),
 
     // Settings for which Trimaran has one behaviour.
-    (Only(&["600000"], "idle connections are always closed after 10 minutes"),
-        "connections.max.idle.ms"),
     (Only(INT_MAX, "the rate of all new connections cannot be limited"),
         "max.connection.creation.rate"),
     (Only(INT_MAX, "group.max.size limits the groups of both protocols"),
@@ -304,23 +308,18 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
 
     // Settings that cannot be honoured.
     (Reject("there is no ZooKeeper; remove this key. A single node then runs its own controller. \
-             For several nodes, set process.roles=broker,controller, \
-             controller.listener.names=CONTROLLER and controller.quorum.voters=1@host1:9093,…, and \
-             add CONTROLLER://:9093 to listeners"),
+             For several nodes, add CONTROLLER://:9093 to listeners, and these lines:\n  \
+             process.roles=broker,controller\n  controller.listener.names=CONTROLLER\n  \
+             controller.quorum.voters=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093"),
         "zookeeper.connect"),
     (Reject("Kafka 3 has removed this setting; set advertised.listeners=PLAINTEXT://HOST:9092 and \
              listeners=PLAINTEXT://:9092 instead"),
         "advertised.host.name host.name"),
     (Reject("Kafka 4 has removed this setting; remove it, and its listener from listeners"),
         "control.plane.listener.name"),
-    (Reject("this is the name of a topic's setting; set message.max.bytes instead"),
-        "max.message.bytes"),
     (Reject("Java classes cannot be loaded; remove this key"),
         "alter.config.policy.class.name client.quota.callback.class create.topic.policy.class.name
         security.providers ssl.engine.factory.class ssl.provider"),
-    (Reject("configuration providers are not supported; remove this key, and pass the values in \
-             KAFKA_* variables"),
-        "config.providers config.providers."),
     (Reject("this state is stored in the cluster; remove this key and run 'trimaran broker drain'"),
         "cordoned.log.dirs"),
     (Reject("this setting is stored in the cluster; remove this key and use 'trimaran config set'"),
@@ -330,5 +329,5 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Reject("this feature of Confluent Platform is not supported; remove this key"), "confluent."),
     (RejectWithSecurityAdvice,
         "delegation.token.master.key delegation.token.secret.key sasl.kerberos.service.name
-        ssl.cipher.suites ssl.keystore.password ssl.truststore.password"),
+        ssl.cipher.suites"),
 ];

@@ -183,8 +183,8 @@ fn settings_and_misspellings_are_not_mistaken_for_other_variables() {
 fn variables_that_cannot_be_honoured_are_rejected_without_their_values() {
     for (pair, remedy) in [
         (
-            "KAFKA_OPTS=-Xss1m -Djava.security.auth.login.config=/hunter2",
-            "ADMIN_USER",
+            "KAFKA_OPTS=-Xss1m -Djava.security.auth.login.config=/missing",
+            "cannot use the JAAS file",
         ),
         (
             "KAFKA_OPTS=-Djavax.net.ssl.keyStorePassword=hunter2",

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use trimaran_config::{ConfigError, LISTENER_PREFIX, is_sensitive};
+use trimaran_config::{ConfigError, LISTENER_PREFIX, is_sensitive, jaas, listener_prefix};
 
 use super::catalog;
 
@@ -115,10 +115,11 @@ const SECURITY_PROPERTIES: &[&str] = &[
     "-Djdk.tls.",
 ];
 
+const JAAS_PROPERTY: &str = "-Djava.security.auth.login.config=";
+
 const SECURITY_OPTIONS: Rule = Reject(
-    "it configures JAAS, Kerberos or TLS for the JVM, which Trimaran cannot apply; remove these \
-     options. KAFKA_BOOTSTRAP_ADMIN_USER and KAFKA_BOOTSTRAP_ADMIN_PASSWORD create the first user, \
-     'trimaran user' manages the others, and KAFKA_SSL_* variables configure TLS",
+    "it configures logins or TLS for the JVM, which Trimaran cannot apply; remove these options. \
+     Only KAFKA_OPTS can name a JAAS file, and KAFKA_SSL_* variables configure TLS",
 );
 
 /// Translates the variables that begin with `KAFKA_`, and `CLUSTER_ID`. `read_file` reads the
@@ -146,6 +147,7 @@ pub(crate) fn read(
         };
         let secret_path = || format!("{SECRETS_DIRECTORY}/{}", text.trim());
         let (key, value) = match rule {
+            Some(Skip(_)) if suffix == "OPTS" && text.contains(JAAS_PROPERTY) => continue,
             Some(Skip(reason)) => {
                 environment.skipped.push((name.clone(), reason));
                 continue;
@@ -168,10 +170,48 @@ pub(crate) fn read(
         };
         environment.add(name, key, &value)?;
     }
+    environment.add_jaas_file(variables, read_file)?;
     Ok(environment)
 }
 
 impl Environment {
+    /// Converts the sections `KafkaServer` and `LISTENER.KafkaServer` into `sasl.jaas.config`.
+    fn add_jaas_file(
+        &mut self,
+        variables: &BTreeMap<String, String>,
+        read_file: &dyn Fn(&Path) -> io::Result<String>,
+    ) -> Result<(), ConfigError> {
+        const NAME: &str = "KAFKA_OPTS";
+        let Some((_, rest)) = variables
+            .get(NAME)
+            .and_then(|it| it.rsplit_once(JAAS_PROPERTY))
+        else {
+            return Ok(());
+        };
+        let path = rest
+            .split_whitespace()
+            .next()
+            .unwrap_or_default()
+            .trim_matches(['=', '"', '\''])
+            .trim_start_matches("file:");
+        let invalid =
+            |cause: &str| unusable(NAME, format!("cannot use the JAAS file {path}: {cause}"));
+        let text = read_file(Path::new(path)).map_err(|error| invalid(&error.to_string()))?;
+        for (section, entries) in jaas::sections(&text).map_err(invalid)? {
+            let prefix = match section.strip_suffix(".KafkaServer") {
+                Some(listener) => listener_prefix(listener),
+                None if section == "KafkaServer" => String::new(),
+                None => continue,
+            };
+            let key = format!("{prefix}sasl.jaas.config");
+            // Kafka ignores a `sasl.jaas.config` that names no mechanism.
+            self.settings.retain(|it| it.key != key);
+            // The comment keeps a listener's section without PLAIN users from being skipped, and so inheriting some.
+            self.add(NAME, key, &format!("/* {section} */ {entries}"))?;
+        }
+        Ok(())
+    }
+
     fn add(&mut self, name: &str, key: String, value: &str) -> Result<(), ConfigError> {
         // Files written on Windows end their values with CR. A password may contain spaces.
         let value = match is_sensitive(&key) {
@@ -203,7 +243,12 @@ fn unusable(name: &str, cause: String) -> ConfigError {
 
 /// Returns the rule for the variable `KAFKA_<suffix>`, or `None` if the general mapping applies.
 fn rule(suffix: &str, value: &str, variables: &BTreeMap<String, String>) -> Option<Rule> {
-    if suffix.ends_with("OPTS") && SECURITY_PROPERTIES.iter().any(|it| value.contains(it)) {
+    if suffix.ends_with("OPTS")
+        && value.split_whitespace().any(|option| {
+            !(suffix == "OPTS" && option.contains(JAAS_PROPERTY))
+                && SECURITY_PROPERTIES.iter().any(|it| option.contains(it))
+        })
+    {
         // The options of JMX secure only JMX.
         return Some(if suffix == "JMX_OPTS" {
             JVM

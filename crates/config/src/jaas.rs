@@ -1,0 +1,160 @@
+//! Reads the PLAIN users of Java's JAAS configuration. No error repeats the text, which has passwords.
+
+use std::collections::BTreeMap;
+
+const MODULE_PACKAGE: &str = "org.apache.kafka.common.security.";
+
+/// Returns the text between the braces of each section of a JAAS file, by the section's name.
+///
+/// # Errors
+/// Fails if the file is malformed.
+pub fn sections(text: &str) -> Result<BTreeMap<String, &str>, &'static str> {
+    let (mut input, mut sections) = (text.trim_start_matches('\u{feff}'), BTreeMap::new());
+    loop {
+        let name = match (token(&mut input)?, token(&mut input)?) {
+            (Token::End, _) => return Ok(sections),
+            (Token::Text(name), Token::Symbol('{')) => name,
+            _ => return Err("expected a section such as KafkaServer { … };"),
+        };
+        let body = input;
+        while !matches!(token(&mut input)?, Token::Symbol('}') | Token::End) {}
+        let body = body[..body.len() - input.len()].strip_suffix('}');
+        let is_closed = token(&mut input)? == Token::Symbol(';');
+        sections.insert(
+            name,
+            body.filter(|_| is_closed)
+                .ok_or("a section does not end with '};'")?,
+        );
+    }
+}
+
+/// Returns the passwords that the options `user_NAME` of `PlainLoginModule` define.
+///
+/// # Errors
+/// Fails if the entries are malformed, or name a login module that is not built in.
+pub fn plain_users(mut input: &str) -> Result<BTreeMap<String, String>, &'static str> {
+    const MALFORMED: &str = "expected entries such as MODULE required user_alice=\"password\";";
+    let mut users = BTreeMap::new();
+    loop {
+        let module = match (token(&mut input)?, token(&mut input)?) {
+            (Token::End, _) => return Ok(users),
+            (Token::Text(module), Token::Text(_flag)) => module,
+            _ => return Err(MALFORMED),
+        };
+        let is_plain = match module.strip_prefix(MODULE_PACKAGE) {
+            Some("plain.PlainLoginModule") => true,
+            Some("scram.ScramLoginModule" | "oauthbearer.OAuthBearerLoginModule") => false,
+            _ => {
+                return Err(
+                    "Java classes cannot be loaded; only Kafka's login modules for PLAIN, SCRAM and OAUTHBEARER are built in",
+                );
+            }
+        };
+        loop {
+            let option = match token(&mut input)? {
+                Token::Symbol(';') => break,
+                Token::Text(option) => option,
+                _ => return Err(MALFORMED),
+            };
+            let (Token::Symbol('='), Token::Text(value)) = (token(&mut input)?, token(&mut input)?)
+            else {
+                return Err(MALFORMED);
+            };
+            if is_plain && let Some(user) = option.strip_prefix("user_") {
+                // The name of a property must not become the password.
+                if value.starts_with("${") && value.ends_with('}') {
+                    return Err("a password refers to a system property or an undeclared provider");
+                }
+                users.insert(user.to_owned(), value);
+            }
+        }
+    }
+}
+
+#[derive(PartialEq, Eq)]
+enum Token {
+    Text(String),
+    Symbol(char),
+    End,
+}
+
+fn token(input: &mut &str) -> Result<Token, &'static str> {
+    const SYMBOLS: &str = "{};=";
+    loop {
+        *input = input.trim_start();
+        let end = match input.get(..2) {
+            Some("//") => "\n",
+            Some("/*") => "*/",
+            _ => break,
+        };
+        *input = input[2..].split_once(end).map_or("", |(_, rest)| rest);
+    }
+    let mut characters = input.chars();
+    let token = match characters.next() {
+        None => Token::End,
+        Some(symbol) if SYMBOLS.contains(symbol) => Token::Symbol(symbol),
+        Some(quote @ ('"' | '\'')) => {
+            Token::Text(quoted(&mut characters, quote).ok_or("a string is not closed")?)
+        }
+        Some(_) => {
+            let end = input.find(|it: char| it.is_whitespace() || SYMBOLS.contains(it));
+            let (word, rest) = input.split_at(end.unwrap_or(input.len()));
+            characters = rest.chars();
+            Token::Text(word.to_owned())
+        }
+    };
+    *input = characters.as_str();
+    Ok(token)
+}
+
+fn quoted(characters: &mut std::str::Chars<'_>, quote: char) -> Option<String> {
+    let mut text = String::new();
+    loop {
+        text.push(match characters.next()? {
+            '\\' => match characters.next()? {
+                'n' => '\n',
+                't' => '\t',
+                other => other,
+            },
+            next if next == quote => return Some(text),
+            next => next,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_come_only_from_the_plain_module_of_their_section() {
+        let file = format!(
+            "\u{feff}/* {{ */ KafkaServer {{\r\n {MODULE_PACKAGE}plain.PlainLoginModule required // user_old=\"x\"\r\n\
+             password=\"node\" user_a = \"}};//\\\"\" user_b-c=word;\n\
+             {MODULE_PACKAGE}scram.ScramLoginModule required user_d='x'; }};\nClient {{ Other required; }};"
+        );
+        let sections = sections(&file).unwrap();
+        let users = [("a", "};//\""), ("b-c", "word")]
+            .map(|(name, password)| (name.into(), password.into()));
+        assert_eq!(plain_users(sections["KafkaServer"]), Ok(users.into()));
+        assert!(plain_users(sections["Client"]).is_err());
+    }
+
+    #[test]
+    fn truncated_text_and_placeholders_are_rejected() {
+        assert!(sections("KafkaServer { a required;").is_err());
+        for options in [
+            "user_a=\"x\"",
+            "user_a=\"x;",
+            "user_a;",
+            "user_a=\"${secret}\";",
+        ] {
+            assert!(
+                plain_users(&format!(
+                    "{MODULE_PACKAGE}plain.PlainLoginModule required {options}"
+                ))
+                .is_err()
+            );
+        }
+    }
+}
