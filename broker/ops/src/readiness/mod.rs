@@ -2,7 +2,7 @@
 
 pub mod rollout;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use tokio::sync::watch;
 use trimaran_api::rest::WriteOutcome;
@@ -12,7 +12,6 @@ use trimaran_types::KafkaError;
 
 use self::rollout::Blocker;
 use crate::OpError;
-use crate::security::authentication::ListenerSecurity;
 
 /// The phase of the broker's start-up or shutdown.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,8 +84,7 @@ pub struct Readiness {
     failure: OnceLock<String>,
     replicas: OnceLock<ReplicaStatusProbe>,
     dirs: OnceLock<DirStatusProbe>,
-    /// The client listeners. A rolling update waits until they can verify tokens.
-    pub(crate) listeners: OnceLock<Vec<Arc<ListenerSecurity>>>,
+    pub(crate) missing_keys: OnceLock<MissingKeysProbe>,
     /// Empty once the broker has caught up.
     rollout_blockers: watch::Sender<Vec<Blocker>>,
 }
@@ -115,6 +113,15 @@ impl std::fmt::Debug for ReplicaStatusProbe {
     }
 }
 
+/// A callback that returns whether a listener cannot verify tokens yet.
+pub(crate) struct MissingKeysProbe(pub(crate) Box<dyn Fn() -> bool + Send + Sync>);
+
+impl std::fmt::Debug for MissingKeysProbe {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("MissingKeysProbe")
+    }
+}
+
 /// A callback that returns the status of the log directories.
 struct DirStatusProbe(Box<dyn Fn() -> Vec<DataDirStatus> + Send + Sync>);
 
@@ -132,7 +139,7 @@ impl Default for Readiness {
             failure: OnceLock::new(),
             replicas: OnceLock::new(),
             dirs: OnceLock::new(),
-            listeners: OnceLock::new(),
+            missing_keys: OnceLock::new(),
             rollout_blockers: watch::Sender::new(vec![Blocker::stale_metadata()]),
         }
     }
@@ -200,13 +207,7 @@ impl Readiness {
     /// Returns the reasons why a rolling update must wait for this broker. The list is empty from
     /// the time when the broker has caught up until it begins to stop.
     pub(crate) fn rollout_reasons(&self, with_details: bool) -> Vec<String> {
-        if self
-            .listeners
-            .get()
-            .into_iter()
-            .flatten()
-            .any(|it| it.lacks_keys())
-        {
+        if self.missing_keys.get().is_some_and(|probe| probe.0()) {
             return vec!["the identity provider's keys have not been fetched".to_owned()];
         }
         let blockers = self.rollout_blockers.borrow().clone();

@@ -48,6 +48,7 @@ pub use records::Field;
 pub(super) use records::{FieldData, RecordSchemas, SchemaScope};
 pub use register::ImportedIdentity;
 pub use settings::ConfigChange;
+pub use trimaran_schemas::{TextFormat, contract};
 pub(super) use validation::Validator;
 
 use controllers::ReadBarrier;

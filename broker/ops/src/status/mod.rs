@@ -20,7 +20,7 @@ use self::security::SecurityStatus;
 use crate::groups::GroupOps;
 use crate::memory::MemoryBudgets;
 use crate::queues::QueueOps;
-use crate::readiness::{OutOfService, Readiness, ReadinessReport};
+use crate::readiness::{MissingKeysProbe, OutOfService, Readiness, ReadinessReport};
 use crate::security::{Authorizer, AuthorizerMode, Security, SecurityOps};
 use crate::transactions::TransactionOps;
 use crate::{OpError, OpResult, RequestContext};
@@ -131,9 +131,11 @@ impl StatusOps {
 
     /// Includes the state of the security components in the problems and the metrics.
     pub fn watch_security(&self, status: SecurityStatus) {
+        let listeners = status.listeners.clone();
+        let lacks_keys = move || listeners.iter().any(|it| it.lacks_keys());
         self.readiness
-            .listeners
-            .get_or_init(|| status.listeners.clone());
+            .missing_keys
+            .get_or_init(|| MissingKeysProbe(Box::new(lacks_keys)));
         let status = Arc::new(status);
         self.metrics.observe_security(Arc::clone(&status));
         self.problems.add_source(move || status.problems());

@@ -9,7 +9,7 @@ use trimaran_api::ApiError;
 use trimaran_api::controller::RegistryConfig;
 use trimaran_api::rest::schemas::{LevelData, OptionsData, SetLevelBody, error_codes};
 use trimaran_broker_ops::schemas::ConfigChange;
-use trimaran_schemas::contract::{ContractPart, Metadata, RuleSet};
+use trimaran_broker_ops::schemas::contract::{ContractPart, Metadata, RuleSet};
 use trimaran_security::LiteralJson;
 use trimaran_types::schemas::{InvalidSchemaValue, RegistryOptions};
 

@@ -10,13 +10,13 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use trimaran_api::ApiError;
 use trimaran_api::rest::schemas::{MEDIA_TYPE, ReferenceData, SchemaBody, error_codes};
+use trimaran_broker_ops::schemas::TextFormat;
+use trimaran_broker_ops::schemas::contract::{Contract, ContractPart};
 use trimaran_broker_ops::schemas::{
     DeletedVersions, SchemaSubmission, SubmittedReference, VersionSelector,
 };
 use trimaran_broker_ops::{App, Ops};
 use trimaran_rest_body::json_error;
-use trimaran_schemas::TextFormat;
-use trimaran_schemas::contract::{Contract, ContractPart};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::schemas::{SchemaVersion, SubjectName};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use axum::extract::Request;
-use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
 use serde::Serialize;
@@ -26,7 +26,9 @@ pub(super) async fn set_media_type(request: Request, next: Next) -> Response {
     let prefers_json = accepted.first().is_some_and(|media| media == JSON);
     let media_type = HeaderValue::from_static(if prefers_json { JSON } else { MEDIA_TYPE });
     let mut response = next.run(request).await;
-    response.headers_mut().insert(CONTENT_TYPE, media_type);
+    if response.status() != StatusCode::NO_CONTENT {
+        response.headers_mut().insert(CONTENT_TYPE, media_type);
+    }
     response
 }
 

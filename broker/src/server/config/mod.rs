@@ -33,6 +33,7 @@ pub use authorization::AuthorizationConfig;
 pub use listener_names::INTER_NODE;
 pub use listener_security::{ClientSecurityConfig, NodeSecurityConfig};
 pub use logs::LogsConfig;
+pub use trimaran_metadata::settings::group_setting;
 
 use trimaran_broker_cluster::session::SessionConfig;
 use trimaran_broker_coordinators::groups::GroupsConfig;

@@ -48,12 +48,29 @@ impl Table {
     fn add_document(&mut self, text: &str) -> Result<NodeId, SchemaError> {
         let text = blank_comments(text);
         let root = self.add_type(&OrderedJson::parse_schema(&text, AVRO_DEPTH_MAX)?, "")?;
-        match self.undefined.first() {
-            None => Ok(root),
-            Some(id) => Err(invalid(format!(
-                "unknown type `{}`; define it, or add a reference to the schema that defines it",
-                excerpt(self.nodes[*id].label())
-            ))),
+        let Some(&id) = self.undefined.first() else {
+            return Ok(root);
+        };
+        let error = invalid(format!(
+            "unknown type `{}`; define it, or add a reference to the schema that defines it",
+            excerpt(self.nodes[id].label())
+        ));
+        let field = self.nodes.iter().find_map(|node| match &node.kind {
+            Kind::Record(record) => record.fields.iter().find(|it| self.mentions(it.node, id)),
+            _ => None,
+        });
+        Err(match field {
+            Some(field) => within("field", &field.name, error),
+            None => error,
+        })
+    }
+
+    /// Returns whether `outer` is `inner`, or contains it through arrays, maps and unions.
+    fn mentions(&self, outer: NodeId, inner: NodeId) -> bool {
+        match &self.nodes[outer].kind {
+            Kind::Array(item) | Kind::Map(item) => self.mentions(*item, inner),
+            Kind::Union(branches) => branches.iter().any(|it| self.mentions(*it, inner)),
+            _ => outer == inner,
         }
     }
 

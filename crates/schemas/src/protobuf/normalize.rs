@@ -180,14 +180,23 @@ impl Normalizer<'_> {
         let mut declared: BTreeMap<String, Vec<Setting>> = BTreeMap::new();
         for option in take(options) {
             match self.extensions.resolve_option(scope, &option) {
-                Some(name) => declared.entry(name).or_default().push(option),
+                Some(name) => declared
+                    .entry(format!("({name})"))
+                    .or_default()
+                    .push(option),
+                None if self.form == Form::Comparable && option.path[0] == "features" => {
+                    declared
+                        .entry(option.path[0].clone())
+                        .or_default()
+                        .push(option);
+                }
                 None => options.push(option),
             }
         }
         for (name, statements) in declared {
             for value in merged(statements, 1).items() {
                 options.push(Setting {
-                    path: vec![format!("({name})")],
+                    path: vec![name.clone()],
                     value: value.clone(),
                 });
             }
@@ -201,6 +210,9 @@ impl Normalizer<'_> {
     fn value(&self, scope: &str, value: &mut Value) {
         match value {
             Value::Bytes(_) => {}
+            Value::Word(word) if self.form == Form::Comparable && word == "-nan" => {
+                "nan".clone_into(word)
+            }
             Value::Word(word) => {
                 let float = || word.parse::<f64>().ok().filter(|it| it.is_finite());
                 let number = integer(word).map(|it| it.to_string());

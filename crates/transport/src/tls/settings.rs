@@ -329,7 +329,7 @@ mod tests {
                 "ssl.keystore.location='-----BEGIN A----- sesame -----END A-----'",
                 "expected a path",
             ),
-            ("ssl.enabled.protocols=TLSv1.1,TLSv1.2", "only TLSv1.2 and"),
+            ("ssl.enabled.protocols=TLSv1,TLSv1.1", "only TLSv1.2 and"),
             ("ssl.client.auth=always", "none, requested or required"),
         ] {
             let error = read(text).unwrap_err().to_string();

@@ -5,8 +5,8 @@
 
 mod table;
 
+use trimaran_broker::server::config::group_setting;
 use trimaran_config::{general_setting, nearest_key, security_advice, without_unit};
-use trimaran_metadata::settings::group_setting;
 
 use table::TABLE;
 
