@@ -140,7 +140,7 @@ pub(super) async fn start_with_invalid_settings(cluster: &Cluster, run: &mut Run
         format!("ssl.key.password = [\"{secret}\"]"),
         format!("ssl.key.password = \"{secret}\"\nssl.key.password = \"{secret}\""),
         format!("ssl.key.pasword = \"{secret}\""),
-        format!("ssl.keystore.password = [\"{secret}\"]"),
+        format!("ssl.keystore.password = \"{secret}"),
         format!("listener.name.unknown.ssl.key.password = \"{secret}\""),
         format!("bootstrap.admin.password = {{ value = \"{secret}\" }}"),
         format!("sasl.jaas.config = 'PlainLoginModule required password=\"{secret};'"),
