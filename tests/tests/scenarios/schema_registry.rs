@@ -143,7 +143,9 @@ async fn registration_and_lookup(registry: &Registry<'_>) -> Result<()> {
     }
     let mut annotated = order("long");
     annotated["metadata"] = json!({ "properties": { "owner": "billing" } });
-    annotated["ruleSet"] = json!({ "domainRules": [{ "name": "positive" }] });
+    annotated["ruleSet"] = json!({ "domainRules": [
+        { "name": "positive", "kind": "CONDITION", "mode": "WRITE", "type": "CEL", "disabled": false },
+    ] });
     registry.register("annotated", &annotated, 3, 1).await?;
     let stored = registry.succeed("GET /schemas/ids/3", NO_BODY).await?;
     ensure!(
@@ -354,7 +356,7 @@ fn raw_value_key_of_serde_json_is_an_ordinary_key_in_metadata() {
         let mut body = order("int");
         body["metadata"] = json!({});
         registry.register("a", &body, 1, 1).await?;
-        body["metadata"] = json!({ "$serde_json::private::RawValue": "{}" });
+        body["metadata"] = json!({ "properties": { "$serde_json::private::RawValue": "{}" } });
         registry.register("a", &body, 2, 2).await.map(drop)
     });
 }

@@ -138,6 +138,14 @@ pub(super) fn submission(
                        supported; put the tags into the schema or into `metadata.tags`";
         return Err(unprocessable(message.to_owned()));
     }
+    // A misspelt `schema` must not succeed as a copy of the latest version.
+    if body.schema.trim().is_empty() && body.metadata.is_none() && body.rule_set.is_none() {
+        let message = "invalid request body: `schema` is missing or empty";
+        return Err(ApiError::new(
+            error_codes::INVALID_SCHEMA,
+            message.to_owned(),
+        ));
+    }
     let references = body.references.into_iter().flatten().map(reference);
     Ok(SchemaSubmission {
         schema_type: body.schema_type.unwrap_or_default(),

@@ -177,8 +177,15 @@ async fn invalid_client_certificates(cluster: &Cluster, others: &OtherListeners)
     }
     for (keystore, cause) in invalid_keystores(cluster.authority(), None)? {
         let login = Login::Certificate(keystore);
-        expect_rejection(broker, use_kafka(&login), "", cause).await?;
-        for (node, address) in http_listeners {
+        // As in Kafka, clients may have X.509 v1 certificates. Nodes may not.
+        let is_valid_for_clients = cause == "is X.509 v1";
+        if is_valid_for_clients {
+            use_kafka(&login).await?;
+            ensure!(exchange(cluster, broker.address(), &login, REQUEST).await? == "HTTP/1.1 200");
+        } else {
+            expect_rejection(broker, use_kafka(&login), "", cause).await?;
+        }
+        for (node, address) in http_listeners.into_iter().skip(is_valid_for_clients.into()) {
             let attempt = exchange(cluster, address, &login, REQUEST);
             expect_rejection(node, attempt, "alert", cause).await?;
         }
