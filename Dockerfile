@@ -33,12 +33,13 @@ COPY programs /programs
 FROM ${PREBUILT:+prebuilt-}programs AS selected-programs
 
 # Adds root certificates, which verify an OAuth provider, and `nc`, which many Compose files use as a health check.
-# Removes what a container does not use: OpenSSL, the tools for disks and hardware, character set converters, vector maths and caches.
+# Removes what a container does not use: OpenSSL's program, the tools for disks and hardware, character set converters, vector maths and caches.
 FROM ${BASE} AS system
 RUN export DEBIAN_FRONTEND=noninteractive certificates=/etc/ssl/certs/ca-certificates.crt \
     && if ! command -v nc >/dev/null || [ ! -e "$certificates" ]; then \
         apt-get update && apt-get install -y --no-install-recommends ca-certificates netcat-openbsd; \
     fi \
+    && apt-mark manual '?installed ?name(^libssl3)' \
     && mv "$certificates" /tmp/certificates \
     && apt-get purge -y --auto-remove --allow-remove-essential ca-certificates openssl \
         '?installed ?name("^(e2fsprogs|libext2fs.*|libss2|logsave|mount)$")' \
