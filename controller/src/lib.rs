@@ -31,7 +31,9 @@ mod server;
 mod sessions;
 
 pub use bootstrap::{DirectoryError, Storage};
-pub use config::{ControllerConfig, InvalidVoterAddress, SecurityConfig, VoterAddress};
+pub use config::{
+    ControllerConfig, DynamicQuorum, InvalidVoterAddress, SecurityConfig, VoterAddress,
+};
 pub use recovery::{RecoverArguments, RecoveryError, recover};
 pub use server::{
     Controller, EXIT_NEEDS_OPERATOR, Environment, Fatal, ReadinessProbe, ServeError, StartError,

@@ -196,7 +196,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "transport",
-        internal: &["runtime", "certificates", "config"],
+        internal: &["runtime", "security", "certificates", "config"],
         external: ExternalCrates::AnyExcept(QUORUM_ONLY),
     },
     Rule {

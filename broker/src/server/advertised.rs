@@ -72,19 +72,9 @@ async fn lookup_error(host: &str) -> Option<String> {
 }
 
 /// Returns the host of `host:port`, without the brackets of an IPv6 address.
-fn host_of(address: &str) -> &str {
+pub(super) fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_matches(['[', ']'])
-}
-
-/// Returns whether a certificate for `hosts` is valid for the address `host:port`.
-pub(super) fn is_certified(address: &str, hosts: &[String]) -> bool {
-    let host = host_of(address);
-    let wildcard = host
-        .split_once('.')
-        .map(|(_, domain)| format!("*.{domain}"));
-    let is_certified = |name: &str| hosts.iter().any(|it| it.eq_ignore_ascii_case(name));
-    is_certified(host) || wildcard.is_some_and(|wildcard| is_certified(&wildcard))
 }
 
 /// Returns the advertised address that follows from the configuration, or `None` for a wildcard
@@ -214,7 +204,13 @@ mod tests {
 
     #[test]
     fn certificate_must_name_the_advertised_host() {
-        let hosts = ["::1", "Broker", "*.example.com"].map(str::to_owned);
+        let certificate = trimaran_transport::CertificateInfo {
+            subject: "CN=127.0.0.1".to_owned(),
+            nodes: Vec::new(),
+            hosts: ["::1", "Broker", "*.example.com"].map(str::to_owned).into(),
+            not_before: std::time::UNIX_EPOCH,
+            not_after: std::time::UNIX_EPOCH,
+        };
         for (address, expected) in [
             ("[::1]:9092", true),
             ("broker:9092", true),
@@ -222,7 +218,11 @@ mod tests {
             ("b1.eu.example.com:9092", false),
             ("127.0.0.1:9092", false),
         ] {
-            assert_eq!(is_certified(address, &hosts), expected, "{address}");
+            assert_eq!(
+                certificate.names_host(host_of(address)),
+                expected,
+                "{address}"
+            );
         }
     }
 

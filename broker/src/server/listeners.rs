@@ -15,7 +15,8 @@ use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::LoginAttempt;
-use trimaran_broker_rest::{client_router, inter_node};
+use trimaran_broker_rest::client_router;
+use trimaran_broker_rest::inter_node::{self, NodeLinks};
 use trimaran_metadata::ListenerEndpoint;
 use trimaran_transport::{
     AddressLimits, AllowedHost, BindError, BrowserPolicy, CertificateInfo, Limits, Listener,
@@ -23,7 +24,7 @@ use trimaran_transport::{
 };
 
 use super::Fatal;
-use super::advertised::{advertised_address, is_certified};
+use super::advertised::{advertised_address, host_of};
 use super::security::ListenerGuards;
 use super::tasks::Tasks;
 use crate::server::config::{
@@ -94,9 +95,9 @@ pub(super) async fn open(
             run("Kafka listener", serving.boxed());
         }
     }
-    let mut limits = limits(config, app, INTER_NODE, guards.node_tls.as_ref());
+    let mut limits = inter_node_limits(config, app, &guards.nodes);
     limits.browser_policy = Arc::new(inter_node_browser_policy(config, &inter_node));
-    let routes = restrict_to_nodes(inter_node_routes, config, app);
+    let routes = restrict_to_nodes(inter_node_routes, config, &guards.nodes, app);
     run(
         "inter-node listener",
         serve(inter_node.listener, routes, limits, stop.clone()).boxed(),
@@ -215,12 +216,12 @@ async fn bind_or_move(
 fn log_client_listener(client: &ClientListenerConfig, tls: Option<&Tls>, advertised: &str) {
     let listener = client.name.as_str();
     tracing::info!(listener, protocol = %client.protocol, advertised, "opened a client listener");
-    let hosts = tls.map(|tls| tls.status().certificate.hosts);
-    if let Some(hosts) = hosts.filter(|hosts| !is_certified(advertised, hosts)) {
+    let certificate = tls.map(|tls| tls.status().certificate);
+    if let Some(certificate) = certificate.filter(|it| !it.names_host(host_of(advertised))) {
         tracing::warn!(
             listener,
             advertised,
-            ?hosts,
+            hosts = ?certificate.hosts,
             "the certificate does not name the advertised host, so clients that verify host names \
              will reject it; change advertised.listeners, or add the host with 'trimaran certs \
              create-node --host'"
@@ -230,24 +231,35 @@ fn log_client_listener(client: &ClientListenerConfig, tls: Option<&Tls>, adverti
 
 /// Returns the limits that all kinds of listener share. Failed TLS handshakes count as failed logins.
 fn limits(config: &ListenersConfig, app: &App, name: &str, tls: Option<&Tls>) -> Limits {
-    let (security, name) = (Arc::clone(&app.security), name.to_owned());
-    let audit = move |address, cause: &str| {
-        let attempt = LoginAttempt {
-            listener: &name,
-            address: Some(address),
-            mechanism: "tls",
-            user: None,
-            client_id: None,
-        };
-        security.audit_login(attempt, Err(cause));
-    };
     Limits {
         connections_max: config.connections_max,
         linger: LINGER,
         tls: tls.cloned(),
-        on_rejected: tls.map(|_| RejectionObserver::new(audit)),
+        on_rejected: tls.map(|_| audit_rejections(app, name, "tls")),
         ..Limits::default()
     }
+}
+
+fn inter_node_limits(config: &ListenersConfig, app: &App, links: &NodeLinks) -> Limits {
+    links.brokers.protect(Limits {
+        accepts_plaintext: links.controllers.tls.is_none(),
+        on_login_rejected: Some(audit_rejections(app, INTER_NODE, "SCRAM-SHA-256")),
+        ..limits(config, app, INTER_NODE, links.brokers.tls.as_ref())
+    })
+}
+
+fn audit_rejections(app: &App, listener: &str, mechanism: &'static str) -> RejectionObserver {
+    let (security, listener) = (Arc::clone(&app.security), listener.to_owned());
+    RejectionObserver::new(move |address, cause: &str| {
+        let attempt = LoginAttempt {
+            listener: &listener,
+            address: Some(address),
+            mechanism,
+            user: None,
+            client_id: None,
+        };
+        security.audit_login(attempt, Err(cause));
+    })
 }
 
 /// Resolves the host names among the overrides. As in Kafka, this happens once.
@@ -263,9 +275,14 @@ async fn resolve_address_limits(config: &AddressLimitsConfig) -> Result<AddressL
     Ok(AddressLimits::new(config.default, overrides))
 }
 
-/// Admits only other nodes and super users to the inter-node routes, if the listener has TLS.
-fn restrict_to_nodes(routes: Router, config: &ListenersConfig, app: &App) -> Router {
-    if config.node_security.tls.is_none() {
+/// Admits only other nodes and super users to the inter-node routes, if the listener is protected.
+fn restrict_to_nodes(
+    routes: Router,
+    config: &ListenersConfig,
+    links: &NodeLinks,
+    app: &App,
+) -> Router {
+    if !config.node_security.authenticates() {
         return routes;
     }
     let mapping = config.node_security.principal_mapping.clone();
@@ -274,7 +291,12 @@ fn restrict_to_nodes(routes: Router, config: &ListenersConfig, app: &App) -> Rou
         let principal = mapping.principal(&certificate.subject);
         principal.is_some_and(|it| !it.is_anonymous() && security.policy.is_super_user(&it))
     };
-    inter_node::require_node(routes, is_super_user, app.security.audit.clone())
+    inter_node::require_node(
+        routes,
+        links.clone(),
+        is_super_user,
+        app.security.audit.clone(),
+    )
 }
 
 fn client_browser_policy(

@@ -16,10 +16,11 @@ use trimaran_broker_cluster::session::{
     register,
 };
 use trimaran_broker_ops::readiness::{Phase, Readiness};
+use trimaran_broker_rest::inter_node::NodeLinks;
 use trimaran_commit_log::{Disk, LogDir, TAILS_BYTES_DEFAULT};
 use trimaran_config::ConfigError;
 use trimaran_metadata::MetadataImage;
-use trimaran_transport::{NodeRole, Tls};
+use trimaran_transport::NodeRole;
 use trimaran_types::{BrokerEpoch, ClusterId, DirectoryId, IncarnationId};
 use uuid::Uuid;
 
@@ -57,12 +58,12 @@ pub(super) async fn join(
     config: &BrokerConfig,
     disk: &Arc<dyn Disk>,
     addresses: Addresses,
-    tls: Option<&Tls>,
+    links: &NodeLinks,
     readiness: &Arc<Readiness>,
     tasks: &Tasks,
     stop: &CancellationToken,
 ) -> Result<RegisteredBroker, Fatal> {
-    let shared = connector(tls, NodeRole::Controller);
+    let shared = connector(links, NodeRole::Controller);
     let controller_client = || ControllerClient::new(shared.clone(), config.controllers.clone());
     let feed_client = Arc::new(controller_client().following_active());
     let log_dirs = &config.logs.dirs;
@@ -102,7 +103,7 @@ pub(super) async fn join(
     let (damage, damage_reported) = watch::channel(Arc::default());
     let controllers = Arc::new(controller_client());
     let session = Session::new(SessionStart {
-        controllers: session_client(&controllers, tls),
+        controllers: session_client(&controllers, links),
         identity,
         cluster_id,
         state: SessionState::registered(registered.broker_epoch),
@@ -118,7 +119,7 @@ pub(super) async fn join(
     tasks.run("session", stop, session.run_on_own_thread());
     Ok(RegisteredBroker {
         cluster_id,
-        peers: PeerClient::new(connector(tls, NodeRole::Broker), cluster_id),
+        peers: PeerClient::new(connector(links, NodeRole::Broker), cluster_id),
         controllers,
         locked_dirs,
         image,
@@ -167,16 +168,20 @@ fn check_cluster_id(
 }
 
 /// Creates a connector that, with TLS, accepts only nodes of `role` at the other end.
-fn connector(tls: Option<&Tls>, role: NodeRole) -> Connector {
-    Connector::new(CONNECT_TIMEOUT).with_tls(tls.cloned(), role)
+fn connector(links: &NodeLinks, role: NodeRole) -> Connector {
+    let security = match role {
+        NodeRole::Broker => &links.brokers,
+        NodeRole::Controller => &links.controllers,
+    };
+    Connector::new(CONNECT_TIMEOUT).secured(security, role)
 }
 
 /// Creates the session's controller client. It has its own connector, because a shared connection hangs if
 /// the thread that opened it is blocked. Heartbeats discover a new active controller first, so the client
 /// shares that address with `controllers`.
-fn session_client(controllers: &Arc<ControllerClient>, tls: Option<&Tls>) -> Arc<ControllerClient> {
+fn session_client(controllers: &Arc<ControllerClient>, links: &NodeLinks) -> Arc<ControllerClient> {
     let addresses = controllers.addresses().to_vec();
-    let client = ControllerClient::new(connector(tls, NodeRole::Controller), addresses);
+    let client = ControllerClient::new(connector(links, NodeRole::Controller), addresses);
     Arc::new(
         client
             .following_active()

@@ -23,7 +23,6 @@ use trimaran_broker_rest::inter_node;
 use trimaran_commit_log::{Disk, RealDisk};
 use trimaran_data_plane::codec_work::CodecWork;
 use trimaran_metadata::MetadataImage;
-use trimaran_transport::Tls;
 
 use super::data_plane::{self, DataPlane};
 use super::listeners::{self, Addresses};
@@ -43,7 +42,7 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The results of opening the listeners that the rest of the start-up needs.
 struct Network {
     addresses: Addresses,
-    node_tls: Option<Tls>,
+    links: inter_node::NodeLinks,
 }
 
 /// A broker that has started and is serving.
@@ -123,7 +122,7 @@ async fn serve(
     let routes = inter_node::router(&app);
     let network = Network {
         addresses: listeners::open(&config, &app, &guards, routes, &tasks, &stop_listening).await?,
-        node_tls: guards.node_tls,
+        links: guards.nodes,
     };
     let starting = start(&config, &host.disk, network, &app, &tasks, &stop_membership);
     let running = tokio::select! {
@@ -173,9 +172,9 @@ async fn start(
     stop: &CancellationToken,
 ) -> Result<Running, Fatal> {
     let readiness = &app.readiness;
-    let (addresses, tls) = (network.addresses, network.node_tls.as_ref());
+    let (addresses, links) = (network.addresses, &network.links);
     let client_address = addresses.client.clone();
-    let member = membership::join(config, disk, addresses, tls, readiness, tasks, stop).await?;
+    let member = membership::join(config, disk, addresses, links, readiness, tasks, stop).await?;
     membership::wait_for_own_registration(config, &member.image, &member.state).await?;
     topic_defaults::apply(config, disk, &member, tasks, stop).await?;
     let image = Arc::clone(&member.image.borrow());

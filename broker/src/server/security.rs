@@ -9,9 +9,11 @@ use trimaran_api::problems::{Problem, Severity, kinds};
 use trimaran_broker_ops::App;
 use trimaran_broker_ops::security::{AuthorizerMode, ListenerSecurity, Security};
 use trimaran_broker_ops::status::security::SecurityStatus;
+use trimaran_broker_rest::inter_node::NodeLinks;
 use trimaran_logging::AuditLog;
 use trimaran_metadata::{MetadataImage, MetadataVersion};
-use trimaran_transport::{NodeName, Tls, TlsSettings};
+use trimaran_security::SecurityProtocol;
+use trimaran_transport::{NodeName, NodeSecurity, Tls};
 
 use super::Fatal;
 use super::config::{BrokerConfig, ClientListenerConfig, INTER_NODE};
@@ -22,8 +24,8 @@ use super::tasks::Tasks;
 pub(super) struct ListenerGuards {
     /// One element for each client listener, in the order of `ListenersConfig::clients`.
     pub(super) clients: Vec<ClientGuard>,
-    /// The certificates for the connections to and from other nodes.
-    pub(super) node_tls: Option<Tls>,
+    /// The credentials for the connections to and from other nodes.
+    pub(super) nodes: NodeLinks,
 }
 
 /// The certificates and the authenticator of one client listener.
@@ -56,12 +58,24 @@ impl ListenerGuards {
                 security: ListenerSecurity::new(name, listener.protocol, authentication),
             })
         };
-        let load_node = |settings: &TlsSettings| Tls::load_for_node(settings, node_name(config));
         let clients = config.listeners.clients().map(load_client);
-        let node_tls = config.listeners.node_security.tls.as_ref().map(load_node);
+        let clients = clients.collect::<Result<_, Fatal>>()?;
+        let nodes = &config.listeners.node_security;
+        let brokers =
+            NodeSecurity::load(nodes.tls.as_ref(), nodes.trust.as_ref(), node_name(config));
+        let brokers = brokers.map_err(Fatal::NodeTls)?;
+        let protocol = nodes.controller_protocol;
+        let controllers = NodeSecurity {
+            tls: (brokers.tls.clone()).filter(|_| protocol.is_none_or(SecurityProtocol::uses_tls)),
+            login: (brokers.login.clone())
+                .filter(|_| protocol.is_none_or(SecurityProtocol::uses_sasl)),
+        };
         Ok(Self {
-            clients: clients.collect::<Result<_, Fatal>>()?,
-            node_tls: node_tls.transpose().map_err(Fatal::NodeTls)?,
+            clients,
+            nodes: NodeLinks {
+                brokers,
+                controllers,
+            },
         })
     }
 
@@ -69,7 +83,7 @@ impl ListenerGuards {
     /// their state.
     pub(super) fn maintain(&self, app: &App, tasks: &Tasks, stop: &CancellationToken) {
         let clients = self.clients.iter().map(|it| (&*it.security.name, &it.tls));
-        let all = clients.chain([(INTER_NODE, &self.node_tls)]);
+        let all = clients.chain([(INTER_NODE, &self.nodes.brokers.tls)]);
         let tls: Vec<(String, Tls)> = all
             .filter_map(|(name, tls)| Some((name.to_owned(), tls.clone()?)))
             .collect();

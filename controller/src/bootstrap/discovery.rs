@@ -1,5 +1,6 @@
 //! [`bootstrap_cluster`]: discovers the cluster, or creates it, for an empty directory.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,13 +13,14 @@ use trimaran_metadata::MetadataVersion;
 use trimaran_types::ClusterId;
 use uuid::Uuid;
 
+use super::dynamic_quorum::find_controllers;
 use super::state::{AdoptError, BootstrapState};
 use crate::config::{ControllerConfig, VoterAddress, controller_name, pinning_headers};
 
 /// Interval between rounds of status requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout for a request to one voter.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The reason why this controller cannot join the cluster.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +60,12 @@ pub(crate) async fn bootstrap_cluster(
         if own.cluster_id.is_some() {
             return Ok(own);
         }
+        let (mut config, mut obstacle) = (Cow::Borrowed(config), None);
+        if let Some(quorum) = &config.dynamic_quorum {
+            let found = find_controllers(&config, quorum, &own, connector).await;
+            (config.to_mut().voters, obstacle) = (found.voters, found.waiting_for);
+        }
+        let config = &*config;
         let responses = fetch_bootstrap_statuses(config, connector).await;
         if let Some(record) = existing_bootstrap_record(&responses)? {
             if is_new_member(
@@ -78,14 +86,16 @@ pub(crate) async fn bootstrap_cluster(
             continue;
         }
         let missing = missing_voters(&responses);
-        if missing.is_empty() && has_lowest_id(config) {
+        if obstacle.is_none() && missing.is_empty() && has_lowest_id(config) {
             let record = new_bootstrap_record(config, &own, &responses);
             tracing::info!(cluster_id = %record.cluster_id, "bootstrapping a new cluster");
             bootstrap.adopt(record.clone()).await?;
             broadcast_bootstrap_record(config, connector, &record).await;
             continue;
         }
-        let waiting_for = if missing.is_empty() {
+        let waiting_for = if let Some(obstacle) = obstacle {
+            obstacle
+        } else if missing.is_empty() {
             "the voter with the lowest id to bootstrap the cluster".to_owned()
         } else {
             format!("controllers {} to respond", missing.join(", "))

@@ -10,10 +10,12 @@
 
 mod directory;
 mod discovery;
+mod dynamic_quorum;
 mod meta_properties;
 mod state;
 
 pub(crate) use directory::MetadataDirectory;
 pub use directory::{DirectoryError, Storage};
 pub(crate) use discovery::{BootstrapError, bootstrap_cluster};
+pub(crate) use dynamic_quorum::join_quorum;
 pub(crate) use state::{AdoptError, BootstrapState};

@@ -83,7 +83,8 @@ impl From<AdoptError> for ApiError {
 struct ConfiguredIdentity {
     controller_id: ControllerId,
     cluster: Option<ClusterId>,
-    voters: BTreeSet<u64>,
+    /// `None` with a dynamic quorum.
+    voters: Option<BTreeSet<u64>>,
 }
 
 /// The directory's identity, and the step that start-up is waiting for.
@@ -100,15 +101,12 @@ impl BootstrapState {
     /// Creates the state for an open directory.
     pub(crate) fn new(config: &ControllerConfig, directory: MetadataDirectory) -> Self {
         let status = watch::Sender::new(directory_status(&directory));
+        let voters = config.voters.iter().map(|voter| voter.controller_id.0);
         Self {
             configured: ConfiguredIdentity {
                 controller_id: config.node_id,
                 cluster: config.cluster_id,
-                voters: config
-                    .voters
-                    .iter()
-                    .map(|voter| voter.controller_id.0)
-                    .collect(),
+                voters: config.dynamic_quorum.is_none().then(|| voters.collect()),
             },
             directory: Arc::new(Mutex::new(directory)),
             status,
@@ -124,6 +122,16 @@ impl BootstrapState {
     /// Returns the directory's identity and its bootstrap record, if any.
     pub(crate) fn status(&self) -> BootstrapStatus {
         self.status.borrow().clone()
+    }
+
+    /// Returns whether this controller is about to found a cluster alone.
+    pub(crate) fn is_founding_alone(&self) -> bool {
+        let is_sole_voter = self
+            .configured
+            .voters
+            .as_ref()
+            .is_some_and(|it| it.len() == 1);
+        is_sole_voter && self.status.borrow().cluster_id.is_none()
     }
 
     /// Subscribes to changes of [`Self::status`].
@@ -260,11 +268,11 @@ impl ConfiguredIdentity {
             .iter()
             .map(|voter| voter.controller_id.0)
             .collect();
-        if initial_voters != self.voters {
+        if let Some(configured) = self.voters.as_ref().filter(|it| **it != initial_voters) {
             return Err(AdoptError::OtherVoters {
                 cluster,
                 initial_voters: initial_voters.into_iter().collect(),
-                configured: self.voters.iter().copied().collect(),
+                configured: configured.iter().copied().collect(),
             });
         }
         Ok(())

@@ -5,11 +5,23 @@ use std::time::Duration;
 
 use trimaran_config::{Address, ConfigError, Resources, Settings, split_scheme};
 use trimaran_metadata::settings::HEALING_MODE;
+use trimaran_security::users::UserSet;
 use trimaran_transport::AllowedHost;
 use trimaran_types::{ClusterId, ControllerId};
 
 use super::security::SecurityConfig;
 use super::voter_address::{PORT_DEFAULT, VoterAddress};
+
+/// The settings of a controller that knows the other controllers only by their addresses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DynamicQuorum {
+    /// `controller.quorum.bootstrap.servers`, as `host:port`.
+    pub servers: Vec<String>,
+    /// Whether the servers found a cluster together if none of them has one.
+    pub may_found: bool,
+    /// `controller.quorum.auto.join.enable`: whether the controller adds itself to an existing quorum.
+    pub joins_automatically: bool,
+}
 
 /// The settings of one controller. A setting that has Kafka's meaning uses Kafka's key.
 #[derive(Debug, Clone)]
@@ -18,6 +30,8 @@ pub struct ControllerConfig {
     pub node_id: ControllerId,
     /// `controller.quorum.voters`: `id@host:port` of every initial voter, including this one.
     pub voters: Vec<VoterAddress>,
+    /// How to find the other voters, if `voters` has only this controller for that reason.
+    pub dynamic_quorum: Option<DynamicQuorum>,
     /// `metadata.log.dir`: the directory of the metadata log; created if missing.
     pub metadata_directory: PathBuf,
     /// `listeners`: `host:port` to listen on; default: this voter's own address.
@@ -61,6 +75,8 @@ pub struct ControllerConfig {
     pub initial_healing_mode: Option<String>,
     /// Whether a cluster that this controller founds has Kafka's default of no authoriser.
     pub founds_open_cluster: bool,
+    /// The SCRAM users of a cluster that this controller founds.
+    pub initial_users: UserSet,
     /// Whether the process also runs a broker. The controller then waits instead of exiting if its
     /// disk was replaced.
     pub shares_process: bool,
@@ -96,6 +112,7 @@ impl ControllerConfig {
         let config = Self {
             node_id,
             voters,
+            dynamic_quorum: None,
             metadata_directory: PathBuf::from(directory),
             listen_address,
             cluster_id: settings
@@ -116,6 +133,7 @@ impl ControllerConfig {
             leader_check_interval: leader_check_interval(&settings)?,
             initial_healing_mode: initial_healing_mode(&settings)?,
             founds_open_cluster: false,
+            initial_users: UserSet::default(),
             shares_process: false,
             delete_topic_enabled: settings.or("delete.topic.enable", true)?,
             request_timeout: milliseconds("controller.request.timeout.ms", 30_000, 100, 600_000)?,

@@ -3,7 +3,7 @@
 
 use trimaran_config::{ConfigError, Settings, split_scheme};
 use trimaran_logging::AuditDestination;
-use trimaran_security::{Principal, PrincipalMapping, SecurityProtocol};
+use trimaran_security::{NodeTrust, Principal, PrincipalMapping, SecurityProtocol};
 use trimaran_transport::TlsSettings;
 use trimaran_types::ControllerId;
 
@@ -20,6 +20,8 @@ pub struct SecurityConfig {
     /// The `ssl.*` settings of the listener and of connections to other nodes. `None` without a
     /// keystore.
     pub tls: Option<TlsSettings>,
+    /// The rules for credentials that name no node, which only a configuration for Kafka has.
+    pub trust: Option<NodeTrust>,
     /// `super.users`: the operators whose certificates give access to views and administrative
     /// changes.
     pub super_users: Vec<Principal>,
@@ -69,6 +71,7 @@ impl SecurityConfig {
         };
         Ok(Self {
             tls,
+            trust: None,
             super_users,
             principal_mapping: mapping.unwrap_or_default(),
             audit_log: settings.or("audit.log", audit_default)?,
@@ -145,7 +148,8 @@ impl DeclaredListener {
             return Ok(());
         };
         let remedy = if protocol.uses_sasl() {
-            "nodes authenticate with certificates, not with SASL; use SSL"
+            "this program authenticates nodes with certificates, not with SASL; use SSL, or run \
+             trimaran-server with Kafka's configuration"
         } else if protocol.uses_tls() && !has_keystore {
             "there is no keystore; set ssl.keystore.location and ssl.truststore.location"
         } else if !protocol.uses_tls() && has_keystore {

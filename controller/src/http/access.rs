@@ -1,8 +1,7 @@
-//! [`AccessControl`]: decides from the caller's certificate whether a request may reach its handler.
+//! [`AccessControl`]: decides from the caller's credentials whether a request may reach its handler.
 //!
 //! Every route has a [`Rule`]. Controllers evaluate no ACLs: a broker authorises its client before it
-//! sends the client's change here, and operators who connect directly must be super users. A
-//! plaintext caller is trusted, because it can connect only without TLS or during a migration.
+//! sends the client's change here, and operators who connect directly must be super users.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use serde_json::json;
 use trimaran_api::{ApiError, headers};
 use trimaran_logging::AuditLog;
 use trimaran_security::{Principal, PrincipalMapping};
-use trimaran_transport::{CertificateInfo, NodeName, NodeRole, Peer, Tls};
+use trimaran_transport::{Caller, CertificateInfo, NodeName, NodeRole, NodeSecurity, Peer, Tls};
 use trimaran_types::{BrokerId, KafkaError};
 
 use super::app::App;
@@ -37,7 +36,7 @@ pub(super) type SenderInBody = fn(&HeaderMap, &[u8]) -> Result<NodeName, HttpErr
 pub(super) enum Rule {
     /// Any caller, even without a certificate.
     Open,
-    /// Any caller with a trusted certificate.
+    /// Any caller with a trusted certificate, or any caller at all if the listener has no TLS.
     AnyCertificate,
     /// Nodes and super users.
     View,
@@ -55,31 +54,20 @@ pub(super) enum Rule {
     RaftPeer,
 }
 
-/// What a connection proves about its client.
-#[derive(Debug, Clone, Copy)]
-enum Caller<'a> {
-    /// The connection has no TLS, and the listener accepts that.
-    Plaintext,
-    /// The caller has presented no certificate.
-    Anonymous,
-    /// The caller has presented this trusted certificate.
-    Certified(&'a CertificateInfo),
-}
-
-/// The TLS state of the listener, and the settings that identify operators.
+/// The credentials of the listener, and the settings that identify operators.
 #[derive(Debug)]
 pub(crate) struct AccessControl {
-    tls: Option<Tls>,
+    nodes: NodeSecurity,
     super_users: Vec<Principal>,
     principal_mapping: PrincipalMapping,
     audit_log: AuditLog,
 }
 
 impl AccessControl {
-    /// Creates the access control of a listener that uses `tls`.
-    pub(crate) fn new(config: &SecurityConfig, tls: Option<Tls>, audit_log: AuditLog) -> Self {
+    /// Creates the access control of a listener that `nodes` protects.
+    pub(crate) fn new(config: &SecurityConfig, nodes: NodeSecurity, audit_log: AuditLog) -> Self {
         Self {
-            tls,
+            nodes,
             super_users: config.super_users.clone(),
             principal_mapping: config.principal_mapping.clone(),
             audit_log,
@@ -88,7 +76,12 @@ impl AccessControl {
 
     /// Returns the listener's certificates, if it uses TLS.
     pub(crate) const fn tls(&self) -> Option<&Tls> {
-        self.tls.as_ref()
+        self.nodes.tls.as_ref()
+    }
+
+    /// Returns the credentials of the connections to and from other nodes.
+    pub(crate) const fn nodes(&self) -> &NodeSecurity {
+        &self.nodes
     }
 
     /// Returns the audit log, which records nothing if it is off.
@@ -96,35 +89,26 @@ impl AccessControl {
         &self.audit_log
     }
 
-    /// Records a failed TLS handshake in the audit log.
-    pub(crate) fn audit_failed_handshake(&self, address: SocketAddr, cause: &str) {
+    /// Records a failed TLS handshake or login in the audit log.
+    pub(crate) fn audit_failed_login(&self, mechanism: &str, address: SocketAddr, cause: &str) {
         let fields = json!({
             "cause": cause,
-            "mechanism": "TLS",
+            "mechanism": mechanism,
             "listener": LISTENER_NAME,
             "address": address,
         });
         self.audit_log.record("login_failed", fields);
     }
 
-    fn caller<'a>(&self, peer: &'a Peer) -> Caller<'a> {
-        let accepts_plaintext = self.tls.as_ref().is_none_or(Tls::allows_plaintext);
-        match peer.certificate() {
-            Some(certificate) => Caller::Certified(certificate),
-            None if accepts_plaintext && !peer.is_tls() => Caller::Plaintext,
-            None => Caller::Anonymous,
-        }
-    }
-
     /// Returns whether the caller has presented a trusted certificate, or needs none.
     pub(super) fn is_authenticated(&self, peer: &Peer) -> bool {
-        !matches!(self.caller(peer), Caller::Anonymous)
+        !matches!(self.nodes.caller(peer), Caller::Anonymous)
     }
 
     /// Returns whether the caller is a node, or is trusted like one.
     pub(super) fn is_node(&self, peer: &Peer) -> bool {
-        match self.caller(peer) {
-            Caller::Plaintext => true,
+        match self.nodes.caller(peer) {
+            Caller::AnyNode => true,
             Caller::Anonymous => false,
             Caller::Certified(certificate) => !certificate.nodes.is_empty(),
         }
@@ -132,6 +116,9 @@ impl AccessControl {
 
     /// Returns the caller's principal, or `None` if no mapping rule matches its certificate.
     pub(super) fn principal(&self, peer: &Peer) -> Option<Principal> {
+        if let Some(user) = peer.node_user() {
+            return Some(Principal::user(user));
+        }
         match peer.certificate() {
             Some(certificate) => self.principal_mapping.principal(&certificate.subject),
             None => Some(Principal::anonymous()),
@@ -198,13 +185,17 @@ impl AccessControl {
         is_allowed: impl FnOnce(&CertificateInfo) -> bool,
         requirement: impl FnOnce() -> String,
     ) -> Result<(), HttpError> {
-        let certificate = match self.caller(peer) {
-            Caller::Plaintext => return Ok(()),
+        let certificate = match self.nodes.caller(peer) {
+            Caller::AnyNode => return Ok(()),
             Caller::Certified(certificate) if is_allowed(certificate) => return Ok(()),
             Caller::Certified(certificate) => Some(certificate),
             Caller::Anonymous => None,
         };
-        let (path, requirement) = (truncated(path), requirement());
+        let path = truncated(path);
+        let requirement = match self.nodes.login {
+            Some(_) => "the login of a node".to_owned(),
+            None => requirement(),
+        };
         let (code, found) = match certificate {
             Some(certificate) => (
                 KafkaError::ClusterAuthorizationFailed,
@@ -248,7 +239,7 @@ impl AccessControl {
         role: NodeRole,
         sender: SenderInBody,
     ) -> Result<Request, HttpError> {
-        if matches!(self.caller(peer), Caller::Plaintext) {
+        if matches!(self.nodes.caller(peer), Caller::AnyNode) {
             return Ok(request);
         }
         let (parts, body) = request.into_parts();
@@ -269,6 +260,7 @@ pub(super) async fn enforce(
     let (access, path) = (app.access(), request.uri().path());
     match rule {
         Rule::Open => {}
+        Rule::AnyCertificate if access.tls().is_none() => {}
         Rule::AnyCertificate => {
             access.require(&peer, path, |_| true, || "a trusted certificate".to_owned())?;
         }

@@ -26,6 +26,11 @@ pub(super) async fn bootstrap_status(
     State(app): State<Arc<App>>,
     headers: HeaderMap,
 ) -> HandlerResult {
+    // The controllers of a dynamic quorum would take an empty directory for one of their founders.
+    if app.bootstrap().is_founding_alone() {
+        let message = "this controller is founding a cluster";
+        return Err(ApiError::kafka(KafkaError::NotController, message).into());
+    }
     encode_response(&headers, &app.bootstrap().status())
 }
 

@@ -12,8 +12,6 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use trimaran_metadata::record::{Config, ConfigResourceType, FeatureLevel};
-use trimaran_metadata::settings::HEALING_MODE;
 use trimaran_metadata::{
     ChangeReason, MetadataEntry, MetadataImage, MetadataRecord, MetadataVersion,
 };
@@ -57,8 +55,7 @@ pub(crate) struct ProposerTask {
     activations: u64,
     /// The metadata version to write if the log is still empty.
     initial_version: MetadataVersion,
-    initial_healing_mode: Option<String>,
-    founds_open_cluster: bool,
+    initial_records: Vec<MetadataRecord>,
     unclean_elections: UncleanElections,
     /// The receipts of in-flight entries, in log order. Waiters of the current phase are stored in
     /// `Pending`, and waiters of an abandoned phase are stored here.
@@ -89,8 +86,7 @@ impl ProposerTask {
             phase: Phase::NotLeader,
             activations: 0,
             initial_version: MetadataVersion::V1,
-            initial_healing_mode: None,
-            founds_open_cluster: false,
+            initial_records: Vec::new(),
             unclean_elections: UncleanElections::default(),
             in_flight: VecDeque::new(),
         };
@@ -104,16 +100,10 @@ impl ProposerTask {
         self
     }
 
-    /// Sets the `self.healing.mode` that is written to an empty log.
+    /// Sets the records that follow the metadata version in an empty log.
     #[must_use]
-    pub(crate) fn with_initial_healing_mode(mut self, mode: Option<String>) -> Self {
-        self.initial_healing_mode = mode;
-        self
-    }
-
-    /// Sets whether a new cluster has Kafka's default of no authoriser.
-    pub(crate) const fn with_open_cluster(mut self, is_open: bool) -> Self {
-        self.founds_open_cluster = is_open;
+    pub(crate) fn with_initial_records(mut self, records: Vec<MetadataRecord>) -> Self {
+        self.initial_records = records;
         self
     }
 
@@ -213,28 +203,7 @@ impl ProposerTask {
             {
                 let no_op: Waiter = Box::new(|_| {});
                 let mut records = vec![self.initial_version.record().into()];
-                if let value @ Some(_) = self.initial_healing_mode.clone() {
-                    records.push(
-                        Config {
-                            resource_type: ConfigResourceType::Broker,
-                            resource_name: String::new(),
-                            name: HEALING_MODE.name.to_owned(),
-                            value,
-                        }
-                        .into(),
-                    );
-                }
-                if self.founds_open_cluster {
-                    let name = MetadataVersion::OPTIONAL_AUTHORIZER.to_owned();
-                    records.push(
-                        FeatureLevel {
-                            name,
-                            level: 1,
-                            origin: None,
-                        }
-                        .into(),
-                    );
-                }
+                records.extend_from_slice(&self.initial_records);
                 pending.enqueue(records, no_op);
             }
             self.phase = Phase::Active(Box::new(pending));

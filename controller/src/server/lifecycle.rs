@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 use trimaran_api::rpc::Connector;
 use trimaran_logging::AuditLog;
 use trimaran_transport::{
-    AllowedHost, BindError, BrowserPolicy, Limits, Listener, NodeRole, RejectionObserver, Tls,
+    AllowedHost, BindError, BrowserPolicy, Limits, Listener, NodeRole, NodeSecurity,
+    RejectionObserver,
 };
 
 use super::error::{Fatal, StartError};
@@ -131,10 +132,14 @@ impl Controller {
             cause: cause.to_string(),
         })?;
         if !address.ip().to_canonical().is_loopback() && !config.security.requires_tls() {
-            tracing::warn!(%address, "INSECURE: listening beyond loopback without TLS or authentication");
+            let lacking = match access.nodes().login {
+                Some(_) => "TLS",
+                None => "TLS or authentication",
+            };
+            tracing::warn!(%address, "INSECURE: listening beyond loopback without {lacking}");
         }
-        let connector = Connector::new(config.election_timeout)
-            .with_tls(access.tls().cloned(), NodeRole::Controller);
+        let connector =
+            Connector::new(config.election_timeout).secured(access.nodes(), NodeRole::Controller);
         let bootstrap = Arc::new(BootstrapState::new(&config, directory));
         let app = Arc::new(App::new(Arc::clone(&bootstrap), access));
         let probe = ReadinessProbe(Arc::downgrade(&app));
@@ -211,7 +216,7 @@ pub fn check_directory(config: &ControllerConfig) -> Result<(), StartError> {
 /// # Errors
 /// Fails if a store cannot be read, or if the certificate does not suit this controller.
 pub fn check_certificates(config: &ControllerConfig) -> Result<(), StartError> {
-    load_tls(config).map(drop)
+    load_node_security(config).map(drop)
 }
 
 async fn bind_listener(config: &ControllerConfig) -> Result<Listener, StartError> {
@@ -220,15 +225,16 @@ async fn bind_listener(config: &ControllerConfig) -> Result<Listener, StartError
     Ok(trimaran_transport::bind(&address, allow_open).await?)
 }
 
-fn load_tls(config: &ControllerConfig) -> Result<Option<Tls>, StartError> {
-    let load = |settings| Tls::load_for_node(settings, controller_name(config.node_id.0));
-    Ok(config.security.tls.as_ref().map(load).transpose()?)
+fn load_node_security(config: &ControllerConfig) -> Result<NodeSecurity, StartError> {
+    let (tls, trust) = (&config.security.tls, &config.security.trust);
+    let own = controller_name(config.node_id.0);
+    Ok(NodeSecurity::load(tls.as_ref(), trust.as_ref(), own)?)
 }
 
 /// Loads the certificates and opens the audit log.
 fn open_access_control(config: &ControllerConfig) -> Result<AccessControl, StartError> {
     let security = &config.security;
-    let tls = load_tls(config)?;
+    let nodes = load_node_security(config)?;
     let audit_log = AuditLog::open(
         &security.audit_log,
         &format!("controller-{}", config.node_id),
@@ -237,7 +243,7 @@ fn open_access_control(config: &ControllerConfig) -> Result<AccessControl, Start
         destination: security.audit_log.to_string(),
         cause,
     })?;
-    Ok(AccessControl::new(security, tls, audit_log))
+    Ok(AccessControl::new(security, nodes, audit_log))
 }
 
 /// Serves the listener and reloads its certificates until `stop` is cancelled, and then flushes the
@@ -267,16 +273,18 @@ fn listener_limits(config: &ControllerConfig, app: &Arc<App>) -> Limits {
         // Opening and closing a broker's session connection affects its fencing.
         get_changes_state: |path| path.ends_with("/session"),
     };
-    let observer = Arc::clone(app);
-    let on_rejected = RejectionObserver::new(move |address: SocketAddr, cause: &str| {
-        observer.access().audit_failed_handshake(address, cause);
-    });
-    Limits {
+    let audit = |mechanism| {
+        let app = Arc::clone(app);
+        Some(RejectionObserver::new(move |address, cause: &str| {
+            app.access().audit_failed_login(mechanism, address, cause);
+        }))
+    };
+    app.access().nodes().protect(Limits {
         browser_policy: Arc::new(policy),
-        tls: app.access().tls().cloned(),
-        on_rejected: Some(on_rejected),
+        on_rejected: audit("TLS"),
+        on_login_rejected: audit("SCRAM-SHA-256"),
         ..Limits::default()
-    }
+    })
 }
 
 /// Runs the controller from bootstrap to shutdown on an open listener.

@@ -12,9 +12,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use trimaran_api::controller::BootstrapStatus;
 use trimaran_api::rpc::Connector;
+use trimaran_metadata::record::{Config, ConfigResourceType, FeatureLevel, UserScramCredential};
+use trimaran_metadata::settings::HEALING_MODE;
+use trimaran_metadata::{MetadataRecord, MetadataVersion};
 
 use super::error::Fatal;
-use crate::bootstrap::{BootstrapState, DirectoryError, Storage};
+use crate::bootstrap::{BootstrapState, DirectoryError, Storage, join_quorum};
 use crate::config::ControllerConfig;
 use crate::http::Node;
 use crate::proposer::{ProposerTask, UncleanElections};
@@ -73,8 +76,7 @@ impl RunningNode {
         let unclean_elections = UncleanElections::default();
         let proposer_task = proposer_task
             .with_initial_version(bootstrap_status.metadata_version)
-            .with_open_cluster(config.founds_open_cluster)
-            .with_initial_healing_mode(config.initial_healing_mode.clone())
+            .with_initial_records(initial_records(&config))
             .with_unclean_elections(unclean_elections.clone());
         let sessions = BrokerSessions::new(&raft, proposer.clone(), config.broker_session_timeout);
         let node = Arc::new(Node {
@@ -125,6 +127,11 @@ impl RunningNode {
         ));
         tasks.spawn(super::maintenance::maintain(Arc::clone(&self.node)));
         tasks.spawn(watch_leader(Arc::clone(raft), self.stop.clone()));
+        let node = self.node();
+        tasks.spawn(self.stop.clone().run_until_cancelled_owned(async move {
+            let is_voter = || !node.raft.is_non_voter();
+            join_quorum(&node.config, &node.connector, is_voter).await;
+        }));
         let (raft, stop) = (Arc::clone(raft), self.stop.clone());
         tasks.spawn(async move {
             tokio::select! {
@@ -194,6 +201,39 @@ impl RunningNode {
     pub(super) fn abandon(self) {
         self.stop.cancel();
     }
+}
+
+/// Returns the records with which `config` starts a new cluster, after its metadata version.
+fn initial_records(config: &ControllerConfig) -> Vec<MetadataRecord> {
+    let mut records = Vec::new();
+    if let value @ Some(_) = config.initial_healing_mode.clone() {
+        let mode = Config {
+            resource_type: ConfigResourceType::Broker,
+            resource_name: String::new(),
+            name: HEALING_MODE.name.to_owned(),
+            value,
+        };
+        records.push(mode.into());
+    }
+    if config.founds_open_cluster {
+        let feature = FeatureLevel {
+            name: MetadataVersion::OPTIONAL_AUTHORIZER.to_owned(),
+            level: 1,
+            origin: None,
+        };
+        records.push(feature.into());
+    }
+    for (name, credentials) in config.initial_users.iter() {
+        for (mechanism, credential) in credentials {
+            let user = UserScramCredential {
+                name: name.to_owned(),
+                mechanism: *mechanism,
+                credential: credential.clone(),
+            };
+            records.push(user.into());
+        }
+    }
+    records
 }
 
 /// Waits until one of `tasks` exits, which is a failure unless shutdown was requested.

@@ -40,13 +40,33 @@ impl ClientVerifier {
         strict: Arc<dyn ClientCertVerifier>,
         trusted: &[CertificateDer<'_>],
     ) -> Result<Self, CertificateError> {
+        Self::with_purpose(strict, trusted, X509PurposeId::SSL_CLIENT)
+    }
+
+    /// Extends `strict` for the certificates of Kafka's nodes. They are used at both ends of a connection,
+    /// although many are marked for servers only.
+    ///
+    /// # Errors
+    /// Fails if OpenSSL cannot read a trusted certificate.
+    pub fn for_nodes(
+        strict: Arc<dyn ClientCertVerifier>,
+        trusted: &[CertificateDer<'_>],
+    ) -> Result<Self, CertificateError> {
+        Self::with_purpose(strict, trusted, X509PurposeId::ANY)
+    }
+
+    fn with_purpose(
+        strict: Arc<dyn ClientCertVerifier>,
+        trusted: &[CertificateDer<'_>],
+        purpose: X509PurposeId,
+    ) -> Result<Self, CertificateError> {
         let build = || {
             let (mut store, mut rules) = (X509StoreBuilder::new()?, X509VerifyParam::new()?);
             for certificate in trusted {
                 store.add_cert(X509::from_der(certificate)?)?;
             }
             rules.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
-            rules.set_purpose(X509PurposeId::SSL_CLIENT)?;
+            rules.set_purpose(purpose)?;
             rules.set_auth_level(SECURITY_LEVEL);
             store.set_param(&rules)?;
             Ok(store.build())

@@ -49,6 +49,23 @@ impl CertificateInfo {
         self.nodes.iter().any(|node| node.role == role)
     }
 
+    /// Returns whether the certificate is valid for `host`. As in Java, the common name counts if there
+    /// are no alternative names.
+    pub fn names_host(&self, host: &str) -> bool {
+        let host = host.trim_matches(['[', ']']);
+        let common_name = self
+            .subject
+            .split(',')
+            .find_map(|it| it.strip_prefix("CN="));
+        let names = self.hosts.iter().map(String::as_str);
+        let mut names = names.chain(common_name.filter(|_| self.hosts.is_empty()));
+        let domain = host.split_once('.').map(|(_, domain)| domain);
+        names.any(|name| match name.strip_prefix("*.") {
+            Some(name) => domain.is_some_and(|it| it.eq_ignore_ascii_case(name)),
+            None => name.eq_ignore_ascii_case(host),
+        })
+    }
+
     /// Describes the holder for a message: the nodes, or else the subject.
     pub fn holder(&self) -> String {
         if self.nodes.is_empty() {

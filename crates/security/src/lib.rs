@@ -5,6 +5,7 @@
 //! - [`Principal`] identifies a caller, and [`users`] holds the credentials of those with a password.
 //! - [`sasl`], [`scram`] and [`jwt`] verify what a client sends to log in, and [`PrincipalMapping`] names
 //!   the owner of a certificate.
+//! - [`scram_login`] is the client's side of SCRAM, and [`NodeTrust`] says which users are nodes.
 //! - [`acl`] decides what a principal may do, with Kafka's semantics.
 //! - [`quota`] finds the limits of a client, and measures its rates against them.
 //! - [`LiteralJson`] deserialises untrusted JSON of any shape.
@@ -13,16 +14,19 @@ pub mod acl;
 pub mod jwt;
 mod jwt_keys;
 mod literal_json;
+mod node_trust;
 mod principal;
 mod principal_mapping;
 mod protocol;
 pub mod quota;
 pub mod sasl;
 pub mod scram;
+pub mod scram_login;
 mod secret;
 pub mod users;
 
 pub use literal_json::LiteralJson;
+pub use node_trust::{NodeLogin, NodeTrust};
 pub use principal::{InvalidPrincipal, Principal};
 pub use principal_mapping::{MappingError, PrincipalMapping};
 pub use protocol::SecurityProtocol;

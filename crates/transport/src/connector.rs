@@ -21,7 +21,7 @@ use trimaran_certificates::{NodeName, NodeRole};
 use crate::dial::{Dialer, io_error_kind, node_uri, root_cause};
 use crate::stream::OpenedAt;
 use crate::tls::outbound::NodeTls;
-use crate::{Stream, Tls};
+use crate::{NodeSecurity, Stream, Tls};
 
 /// How long an unused connection stays in the pool. A node that was killed and restarted leaves dead
 /// connections there, and this timeout and the caller's retries keep them from hiding the new process.
@@ -80,8 +80,15 @@ impl Connector {
     /// must be the node that a request names, or else any node of `role`.
     #[must_use]
     pub fn with_tls(self, tls: Option<Tls>, role: NodeRole) -> Self {
+        self.secured(&NodeSecurity { tls, login: None }, role)
+    }
+
+    /// Returns a connector as [`Self::with_tls`] does, which also logs in if `security` has passwords.
+    #[must_use]
+    pub fn secured(self, security: &NodeSecurity, role: NodeRole) -> Self {
         let mut dialer = self.dialer;
-        dialer.tls = tls.map(|tls| NodeTls { tls, role });
+        dialer.tls = security.tls.clone().map(|tls| NodeTls { tls, role });
+        dialer.login.clone_from(&security.login);
         Self::from_dialer(dialer)
     }
 

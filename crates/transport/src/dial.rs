@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use tokio::net::TcpStream;
 use tower::Service;
 use trimaran_certificates::NodeName;
 
+use crate::login::Login;
 use crate::resolver::Resolver;
 use crate::simulated;
 use crate::stream::Stream;
@@ -39,6 +41,7 @@ pub(crate) struct Dialer {
     tcp: HttpConnector<Resolver>,
     timeout: Duration,
     pub(crate) tls: Option<NodeTls>,
+    pub(crate) login: Option<Arc<Login>>,
 }
 
 impl Dialer {
@@ -52,13 +55,32 @@ impl Dialer {
         tcp.set_keepalive_retries(Some(KEEPALIVE_PROBE_COUNT));
         #[cfg(target_os = "linux")]
         tcp.set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT));
-        let tls = None;
-        Self { tcp, timeout, tls }
+        Self {
+            tcp,
+            timeout,
+            tls: None,
+            login: None,
+        }
     }
 
-    /// Connects to the node at `uri`, which [`node_uri`] built. The TLS handshake has a timeout of
-    /// its own, of the same length.
+    /// Connects to the node at `uri`, which [`node_uri`] built. The TLS handshake and the login each
+    /// have a timeout of their own, of the same length.
     async fn dial(&self, uri: &Uri) -> io::Result<Stream> {
+        let mut stream = self.open(uri).await?;
+        let Some(login) = &self.login else {
+            return Ok(stream);
+        };
+        let address = uri.authority().map_or("", |authority| authority.as_str());
+        let exchange = Box::pin(login.log_in(&mut stream, address));
+        let result = tokio::time::timeout(self.timeout, exchange).await;
+        if let Err(cause) = result.unwrap_or_else(|_| Err(timeout_error())) {
+            tracing::warn!(address, %cause, "cannot log in to another node");
+            return Err(cause);
+        }
+        Ok(stream)
+    }
+
+    async fn open(&self, uri: &Uri) -> io::Result<Stream> {
         let authority = uri.authority().map_or("", |authority| authority.as_str());
         let Some(tls) = &self.tls else {
             return self.connect_plaintext(authority).await;

@@ -6,6 +6,7 @@
 //! caller's router handles the requests.
 //!
 //! The [`Connector`] sends requests to other nodes. Both use TLS if they are given a [`Tls`].
+//! [`NodeSecurity`] holds the credentials with which nodes recognise each other.
 //!
 //! Sockets are created in two places only: `Listener::accept` and `Dialer::connect_tcp`. A
 //! simulation replaces them, and all name lookups, with a [`SimulatedNetwork`].
@@ -23,6 +24,8 @@ mod host;
 mod keepalive;
 mod limits;
 mod listener;
+mod login;
+mod node_security;
 mod resolver;
 mod serve;
 mod simulated;
@@ -40,6 +43,8 @@ pub use connector::{Connector, ResponseBody, TransportError, Upgraded, upgrade};
 pub use document::{DocumentAccess, DocumentError, get_document};
 pub use limits::Limits;
 pub use listener::Listener;
+pub use login::Login;
+pub use node_security::{Caller, NodeSecurity};
 pub use resolver::lookup_ips;
 pub use serve::{Routes, serve};
 pub use simulated::{SimulatedListener, SimulatedNetwork, SimulatedStream, install_network};

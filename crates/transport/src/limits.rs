@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{AddressLimits, BrowserPolicy, RejectionObserver, Tls};
+use crate::{AddressLimits, BrowserPolicy, Login, RejectionObserver, Tls};
 
 /// The size limits, timeouts and TLS of one listener.
 #[derive(Debug, Clone)]
@@ -37,10 +37,17 @@ pub struct Limits {
     pub per_address: Option<Arc<AddressLimits>>,
     /// The certificates of a TLS listener.
     pub tls: Option<Tls>,
+    /// Whether a TLS listener also serves plaintext, whatever `ssl.allow.plaintext` says. Its routes
+    /// must then restrict such callers.
+    pub accepts_plaintext: bool,
+    /// The passwords with which other nodes log in to an HTTP listener.
+    pub login: Option<Arc<Login>>,
     /// Timeout for the first byte of a TLS handshake, and again for the rest of it.
     pub handshake_timeout: Duration,
     /// Observes failed TLS handshakes, which the listener also logs.
     pub on_rejected: Option<RejectionObserver>,
+    /// Observes failed logins of nodes, which the listener also logs.
+    pub on_login_rejected: Option<RejectionObserver>,
 }
 
 impl Default for Limits {
@@ -61,8 +68,11 @@ impl Default for Limits {
             browser_policy: Arc::default(),
             per_address: None,
             tls: None,
+            accepts_plaintext: false,
+            login: None,
             handshake_timeout: Duration::from_secs(10),
             on_rejected: None,
+            on_login_rejected: None,
         }
     }
 }

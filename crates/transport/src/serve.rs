@@ -19,9 +19,10 @@ use crate::accept::{ConnectionHandlers, accept};
 use crate::browser::Admission;
 use crate::connection::Connection;
 use crate::host;
+use crate::login::LOGIN_PATH;
 use crate::tls::inbound;
 use crate::write_timeout::WriteTimeout;
-use crate::{BrowserPolicy, Limits, Listener};
+use crate::{BrowserPolicy, Limits, Listener, Login, Peer, RejectionObserver};
 
 /// The complete response sent to connections that exceed the limit.
 const OVERLOADED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\n\
@@ -65,6 +66,8 @@ pub async fn serve(
     let handler = Arc::new(RequestHandler {
         routes,
         browser_policy: Arc::clone(&limits.browser_policy),
+        login: limits.login.clone(),
+        on_login_rejected: limits.on_login_rejected.clone(),
         stopping: stop.clone(),
     });
     let handlers = ConnectionHandlers {
@@ -94,11 +97,20 @@ fn close_connection_if(is_last: bool, mut response: Response) -> Response {
 struct RequestHandler<R> {
     routes: R,
     browser_policy: Arc<BrowserPolicy>,
+    login: Option<Arc<Login>>,
+    on_login_rejected: Option<RejectionObserver>,
     stopping: CancellationToken,
 }
 
 impl<R: Routes> RequestHandler<R> {
     async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Result<Response, Infallible> {
+        if let Some(login) = &self.login
+            && request.uri().path() == LOGIN_PATH
+            && let Some(peer) = request.extensions().get::<Peer>()
+        {
+            let observer = self.on_login_rejected.as_ref();
+            return Ok(Box::pin(login.respond(peer, request.headers(), observer)).await);
+        }
         let admission = match host::validation_error(request.version(), request.headers()) {
             None => self.browser_policy.admit(&request),
             Some(message) => Admission::Respond(Box::new(host::bad_request(message))),

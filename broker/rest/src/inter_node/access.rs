@@ -1,7 +1,8 @@
-//! [`require_node`]: decides by its certificate which routes a caller of the inter-node listener may use.
+//! [`require_node`]: decides by its credentials which routes a caller of the inter-node listener may use.
 //!
-//! Brokers are trusted with all data, and to state the principal of a forwarded request. A plaintext
-//! connection exists only without TLS or during a migration, and is trusted like a broker.
+//! Brokers are trusted with all data, and to state the principal of a forwarded request. If the brokers'
+//! connections are better protected than the controllers', the routes that controllers call need only the
+//! protection of the controllers' own port.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use serde_json::json;
 use trimaran_api::rest::WriteOutcome;
 use trimaran_api::{ApiError, paths, with_outcome};
 use trimaran_logging::AuditLog;
-use trimaran_transport::{CertificateInfo, NodeRole, Peer};
+use trimaran_transport::{Caller, CertificateInfo, NodeRole, NodeSecurity, Peer};
 use trimaran_types::KafkaError;
 
 /// The number of characters of a path that a denial repeats.
@@ -53,15 +54,29 @@ impl Audience {
     }
 }
 
+/// The protection of a broker's connections to each kind of node.
+#[derive(Debug, Clone, Default)]
+pub struct NodeLinks {
+    /// The connections between brokers, and the inter-node listener.
+    pub brokers: NodeSecurity,
+    /// The connections to and from controllers. It has no credential that `brokers` lacks.
+    pub controllers: NodeSecurity,
+}
+
 struct NodeAccess {
+    links: NodeLinks,
     is_super_user: Box<dyn Fn(&CertificateInfo) -> bool + Send + Sync>,
     audit: AuditLog,
 }
 
 impl NodeAccess {
     fn admits(&self, audience: Audience, peer: &Peer) -> bool {
-        let Some(certificate) = peer.certificate() else {
-            return !peer.is_tls() || audience == Audience::Anyone;
+        let is_controller = || self.links.controllers.caller(peer) == Caller::AnyNode;
+        let certificate = match self.links.brokers.caller(peer) {
+            Caller::AnyNode => return true,
+            _ if audience != Audience::Brokers && is_controller() => return true,
+            Caller::Anonymous => return audience == Audience::Anyone,
+            Caller::Certified(certificate) => certificate,
         };
         let is_node = !certificate.nodes.is_empty();
         match audience {
@@ -82,7 +97,10 @@ impl NodeAccess {
             ),
             None => (KafkaError::SaslAuthenticationFailed, "none".to_owned()),
         };
-        let requirement = audience.requirement();
+        let requirement = match self.links.brokers.login {
+            Some(_) => "the login of a node",
+            None => audience.requirement(),
+        };
         let cause = format!(
             "{path:?} on the inter-node listener requires {requirement}, but the caller presented \
              {presented}"
@@ -101,17 +119,19 @@ impl NodeAccess {
     }
 }
 
-/// Wraps the complete router of an inter-node listener that has TLS. A caller without a certificate
-/// is rejected with 401, and one with the wrong certificate with 403.
+/// Wraps the complete router of an inter-node listener that is protected. A caller without
+/// credentials is rejected with 401, and one with the wrong certificate with 403.
 ///
 /// Each admitted request gets `audit` as an extension, so that a handler can record a caller that
-/// claims to be another broker.
+/// claims to be another broker. A caller that may claim that also gets [`Caller::AnyNode`].
 pub fn require_node(
     router: Router,
+    links: NodeLinks,
     is_super_user: impl Fn(&CertificateInfo) -> bool + Send + Sync + 'static,
     audit: AuditLog,
 ) -> Router {
     let access = Arc::new(NodeAccess {
+        links,
         is_super_user: Box::new(is_super_user),
         audit,
     });
@@ -128,6 +148,9 @@ async fn check_caller(
     let audience = Audience::of(path);
     if access.admits(audience, &peer) {
         request.extensions_mut().insert(access.audit.clone());
+        if access.links.brokers.caller(&peer) == Caller::AnyNode {
+            request.extensions_mut().insert(Caller::AnyNode);
+        }
         next.run(request).await
     } else if path == paths::READYZ {
         readiness_without_details(next.run(request).await.status())
@@ -173,7 +196,15 @@ mod tests {
     /// Serves `secret` at every path, to the callers that are admitted, and returns the address.
     async fn start(tls: Tls, audit: AuditLog) -> String {
         let router = Router::new().fallback(async || "secret");
-        let router = require_node(router, |it| it.subject == "CN=operator", audit);
+        let security = NodeSecurity {
+            tls: Some(tls.clone()),
+            login: None,
+        };
+        let links = NodeLinks {
+            brokers: security.clone(),
+            controllers: security,
+        };
+        let router = require_node(router, links, |it| it.subject == "CN=operator", audit);
         let listener = bind("127.0.0.1:0", false).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let limits = Limits {

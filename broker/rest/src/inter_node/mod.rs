@@ -24,7 +24,7 @@ use trimaran_api::{ApiError, body, headers, paths};
 use trimaran_broker_ops::{App, Ops};
 
 use crate::{common_routes, group_forwarding};
-pub use access::require_node;
+pub use access::{NodeLinks, require_node};
 
 /// Builds the router of the inter-node listener. No route for other nodes is reachable through the
 /// client listener.

@@ -5,6 +5,7 @@ use trimaran_config::{Address, ConfigError, InvalidAddress, Settings, split_sche
 use trimaran_security::SecurityProtocol;
 use trimaran_transport::{AllowedHost, AllowedOrigin};
 
+use super::UnusedSettings;
 use super::listener_names::{
     HTTP_KEYS, INTER_NODE_KEYS, KAFKA_KEYS, NamedListener, NamedListeners, ProtocolMap, is_plain,
 };
@@ -85,7 +86,10 @@ pub struct AddressLimitsConfig {
 }
 
 impl ListenersConfig {
-    pub(super) fn from_settings(settings: &mut Settings) -> Result<Self, ConfigError> {
+    pub(super) fn from_settings(
+        settings: &mut Settings,
+        unused: &mut UnusedSettings,
+    ) -> Result<Self, ConfigError> {
         let map = ProtocolMap::from_settings(settings)?;
         let named = NamedListeners::resolve(settings, &map)?;
         let settings = &*settings;
@@ -130,7 +134,7 @@ impl ListenersConfig {
             allowed_origins: settings.list("http.allowed.origins")?,
             allowed_hosts: settings.list("http.allowed.hosts")?,
         };
-        listener_security::reject_unused(settings, &listeners)?;
+        listener_security::find_unused(settings, &listeners, unused)?;
         listeners.check_exposure()?;
         listeners.check_ports()?;
         Ok(listeners)

@@ -9,7 +9,7 @@ use trimaran_logging::AuditDestination;
 use trimaran_security::acl::AclPolicy;
 use trimaran_security::{Principal, Secret};
 
-use super::ListenersConfig;
+use super::{ListenersConfig, UnusedSettings};
 
 const MODE: &str = "authorizer.mode";
 const CLASS: &str = "authorizer.class.name";
@@ -47,6 +47,7 @@ impl AuthorizationConfig {
     pub(super) fn from_settings(
         settings: &Settings,
         listeners: &ListenersConfig,
+        unused: &mut UnusedSettings,
     ) -> Result<Self, ConfigError> {
         let authenticates_clients = listeners.clients().any(|it| it.security.authenticates());
         let authenticates_nodes = listeners.node_security.tls.is_some();
@@ -58,18 +59,17 @@ impl AuthorizationConfig {
         if mode == AuthorizerMode::Off && settings.peek(MODE).is_none() {
             // The inter-node listener admits the certificates of super users in every mode.
             let has_unused_super_users = !policy.super_users.is_empty() && !authenticates_nodes;
-            let unused = [
+            let keys = [
                 (SUPER_USERS, has_unused_super_users),
                 (ALLOW_EVERYONE, policy.allow_if_no_acl),
             ];
-            if let Some((key, _)) = unused.into_iter().find(|(_, is_unused)| *is_unused) {
-                return Err(ConfigError::Unusable {
-                    key: key.to_owned(),
-                    cause: format!(
-                        "ACLs are off, because no listener authenticates clients; add such a \
-                         listener, set {MODE}, or remove this key"
-                    ),
-                });
+            for (key, _) in keys.into_iter().filter(|(_, is_unused)| *is_unused) {
+                let cause = format!(
+                    "ACLs are off, because no listener authenticates clients; add such a \
+                     listener, set {MODE}, or remove this key"
+                );
+                let key = key.to_owned();
+                unused.add(settings, ConfigError::Unusable { key, cause })?;
             }
         }
         let bootstrap_admin = bootstrap_admin(settings)?;

@@ -298,7 +298,7 @@ fn only_the_default_budgets_follow_the_memory_limit() {
             memory_bytes: Some(memory_mib << 20),
             ..Resources::default()
         };
-        let config = BrokerConfig::for_resources(settings, resources).unwrap();
+        let config = BrokerConfig::parse(settings, resources, UnusedSettings::Reject).unwrap();
         let budgets = [
             config.requests.body_bytes_max,
             config.requests.response_bytes_max,

@@ -1,6 +1,6 @@
 //! The TLS and authentication settings of each listener.
 //!
-//! A listener reads only the settings that apply to its protocol. [`reject_unused`] then explains why
+//! A listener reads only the settings that apply to its protocol. [`find_unused`] then explains why
 //! any remaining security setting has no effect.
 
 use std::fmt::Display;
@@ -14,11 +14,13 @@ use trimaran_config::{ConfigError, LISTENER_PREFIX, Settings, jaas, listener_pre
 use trimaran_security::jwt::TokenRules;
 use trimaran_security::sasl::SaslMechanism;
 use trimaran_security::users::ScramMechanism;
-use trimaran_security::{PrincipalMapping, Secret, SecurityProtocol};
+use trimaran_security::{NodeTrust, PrincipalMapping, Secret, SecurityProtocol};
 use trimaran_transport::{ClientAuth, TlsSettings};
 
 use super::listener_names::{CONTROLLER, INTER_NODE, PROTOCOL_MAP, ProtocolMap};
-use super::{ClientListenerConfig, DAY_MS, ListenersConfig, MIB, NEVER_MS, duration_setting};
+use super::{
+    ClientListenerConfig, DAY_MS, ListenersConfig, MIB, NEVER_MS, UnusedSettings, duration_setting,
+};
 
 const KEYSTORE: &str = "ssl.keystore.location";
 const INLINE_KEY: &str = "ssl.keystore.key";
@@ -146,6 +148,10 @@ pub struct NodeSecurityConfig {
     pub tls: Option<TlsSettings>,
     /// `ssl.principal.mapping.rules`: the principals of operators' certificates.
     pub principal_mapping: PrincipalMapping,
+    /// The rules for credentials that name no node, which only a configuration for Kafka has.
+    pub trust: Option<NodeTrust>,
+    /// The controllers' protocol, if it lacks the TLS or the login that brokers use between each other.
+    pub controller_protocol: Option<SecurityProtocol>,
 }
 
 impl NodeSecurityConfig {
@@ -193,13 +199,24 @@ impl NodeSecurityConfig {
         Ok(Self {
             tls: Some(tls),
             principal_mapping: reader.principal_mapping()?,
+            ..Self::default()
         })
+    }
+
+    /// Returns whether other brokers must prove that they are nodes.
+    pub fn authenticates(&self) -> bool {
+        self.tls.is_some() || self.logs_in()
+    }
+
+    fn logs_in(&self) -> bool {
+        self.trust.as_ref().is_some_and(|it| it.login.is_some())
     }
 
     /// Returns why the inter-node listener is not safe beyond loopback, with the remedy, or `None` if
     /// it is safe.
     pub fn weakness(&self) -> Option<String> {
         let weakness = match &self.tls {
+            None if self.logs_in() => "is not encrypted; use SASL_SSL between nodes",
             None => {
                 "is neither encrypted nor authenticated; give every node a certificate from \
                  'trimaran certs create-node' in ssl.keystore.location"
@@ -401,10 +418,11 @@ const CONDITIONAL_SETTINGS: &[(&[&str], &str)] = &[
     ),
 ];
 
-/// Rejects the security settings that no listener uses, and the prefixes that name no listener.
-pub(super) fn reject_unused(
+/// Passes the security settings that no listener uses, and the prefixes that name no listener, to `unused`.
+pub(super) fn find_unused(
     settings: &Settings,
     config: &ListenersConfig,
+    unused: &mut UnusedSettings,
 ) -> Result<(), ConfigError> {
     let node_protocol = match config.node_security.tls {
         Some(_) => SecurityProtocol::Ssl,
@@ -424,7 +442,8 @@ pub(super) fn reject_unused(
                 "no listener has this name, which the key must have in lower case; the listeners \
                  are {described}"
             );
-            return Err(unusable(key, &cause));
+            unused.add(settings, unusable(key, &cause))?;
+            continue;
         }
         let setting = for_listener.unwrap_or(&key);
         let mut groups = CONDITIONAL_SETTINGS.iter();
@@ -438,7 +457,7 @@ pub(super) fn reject_unused(
                      change 'listeners', or remove this key"
                 ),
             };
-            return Err(unusable(key, &cause));
+            unused.add(settings, unusable(key, &cause))?;
         }
     }
     let is_requested = settings
@@ -449,7 +468,10 @@ pub(super) fn reject_unused(
     if is_requested && !config.clients().any(can_request) {
         let cause = "it applies only to SSL and HTTPS listeners; for a SASL_SSL listener, prefix the \
                      key with listener.name.<name>.";
-        return Err(ConfigError::invalid(CLIENT_AUTH, "requested", cause));
+        unused.add(
+            settings,
+            ConfigError::invalid(CLIENT_AUTH, "requested", cause),
+        )?;
     }
     Ok(())
 }

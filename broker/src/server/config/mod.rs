@@ -149,14 +149,28 @@ impl BrokerConfig {
     /// # Errors
     /// Returns the first invalid setting or unknown key.
     pub fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
-        Self::for_resources(settings, Resources::detect())
+        Self::parse(settings, Resources::detect(), UnusedSettings::Reject)
     }
 
-    fn for_resources(mut settings: Settings, resources: Resources) -> Result<Self, ConfigError> {
+    /// Parses settings that were written for Kafka, which ignores the security settings that no listener
+    /// uses. They are listed in `ignored_settings`.
+    ///
+    /// # Errors
+    /// Returns the first invalid setting or unknown key.
+    pub fn from_kafka_settings(settings: Settings) -> Result<Self, ConfigError> {
+        let unused = UnusedSettings::Report(Vec::new());
+        Self::parse(settings, Resources::detect(), unused)
+    }
+
+    fn parse(
+        mut settings: Settings,
+        resources: Resources,
+        mut unused: UnusedSettings,
+    ) -> Result<Self, ConfigError> {
         kafka::translate(&mut settings)?;
         let lists = [listener_names::LISTENERS, listener_names::ADVERTISED]
             .map(|key| Some((key.to_owned(), settings.peek(key)?.to_owned())));
-        let listeners = ListenersConfig::from_settings(&mut settings)?;
+        let listeners = ListenersConfig::from_settings(&mut settings, &mut unused)?;
         let request_timeout =
             duration_setting(&settings, "request.timeout.ms", 30_000, 100, 600_000)?;
         let cluster_id: Option<String> = settings.optional("cluster.id")?;
@@ -166,7 +180,7 @@ impl BrokerConfig {
             rack: settings.optional("broker.rack")?,
             logs: LogsConfig::from_settings(&settings)?,
             controllers: addresses::controllers(&settings)?,
-            authorization: AuthorizationConfig::from_settings(&settings, &listeners)?,
+            authorization: AuthorizationConfig::from_settings(&settings, &listeners, &mut unused)?,
             listeners,
             session: session_config(&settings)?,
             replication: replication_config(&settings, resources)?,
@@ -194,7 +208,7 @@ impl BrokerConfig {
                 format: settings.or("logging.format", LogFormat::Text)?,
             },
             explicit_settings: BTreeMap::new(),
-            ignored_settings: Vec::new(),
+            ignored_settings: unused.into_reported(),
             defaults: settings.defaults(),
         };
         config.explicit_settings = settings.finish()?;
@@ -206,6 +220,36 @@ impl BrokerConfig {
         let topic_defaults = config.logs.topic_defaults.clone();
         config.explicit_settings.extend(topic_defaults);
         Ok(config)
+    }
+}
+
+/// The treatment of valid security settings that have no effect.
+enum UnusedSettings {
+    Reject,
+    Report(Vec<String>),
+}
+
+impl UnusedSettings {
+    /// Returns `error`, or records it and counts its setting as read.
+    fn add(&mut self, settings: &Settings, error: ConfigError) -> Result<(), ConfigError> {
+        match (self, error) {
+            (
+                Self::Report(lines),
+                ConfigError::Unusable { key, cause } | ConfigError::Value { key, cause, .. },
+            ) => {
+                settings.secret(&key);
+                lines.push(format!("{key}: {cause}"));
+                Ok(())
+            }
+            (_, error) => Err(error),
+        }
+    }
+
+    fn into_reported(self) -> Vec<String> {
+        match self {
+            Self::Reject => Vec::new(),
+            Self::Report(lines) => lines,
+        }
     }
 }
 

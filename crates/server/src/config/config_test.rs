@@ -19,6 +19,10 @@ impl Host for FakeHost {
     fn is_own_name(&self, name: &str) -> bool {
         name == "broker"
     }
+
+    fn name(&self) -> String {
+        "machine".to_owned()
+    }
 }
 
 const IN_CONTAINER: &str = "TRIMARAN_CONTAINER=true";

@@ -17,6 +17,8 @@ pub(super) trait Host {
 
     /// Returns whether `name` resolves to an address of this machine other than loopback.
     fn is_own_name(&self, name: &str) -> bool;
+    /// Returns the machine's host name.
+    fn name(&self) -> String;
 }
 
 /// The real file system and network interfaces.
@@ -31,6 +33,11 @@ impl Host for ThisMachine {
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
         let mut points = mounts.lines().filter_map(|line| line.split(' ').nth(4));
         points.any(|point| point != "/" && path.starts_with(point.replace("\\040", " ")))
+    }
+
+    fn name(&self) -> String {
+        let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
+        name.map_or_else(|_| "localhost".to_owned(), |it| it.trim().to_owned())
     }
 
     fn is_own_name(&self, name: &str) -> bool {

@@ -10,12 +10,13 @@ use trimaran_config::{Address, ConfigError, listener_prefix, split_scheme};
 use trimaran_security::SecurityProtocol;
 
 use super::host::Host;
+use super::nodes::NodeProtection;
 use super::topology::{Roles, Topology};
 use super::values::{Source, Values, elements, unusable};
 
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
-const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+pub(super) const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const CONTROLLER_NAMES: &str = "controller.listener.names";
 const INTER_BROKER_NAME: &str = "inter.broker.listener.name";
 const INTER_BROKER_PROTOCOL: &str = "security.inter.broker.protocol";
@@ -187,6 +188,21 @@ impl Listeners {
         address.filter(|it| !it.is_wildcard())
     }
 
+    /// Returns whether other machines can reach the controller's listener.
+    pub(super) fn is_controller_exposed(&self) -> bool {
+        self.controller_listen_address()
+            .is_some_and(|it| !is_loopback(&it))
+    }
+
+    /// Returns an advertised host of the broker that is a name of this machine.
+    pub(super) fn own_advertised_host(&self, host: &dyn Host) -> Option<String> {
+        let addresses = self
+            .of_broker(&self.advertised)
+            .filter_map(|it| it.address(0));
+        let mut names = addresses.map(|it| it.host().to_owned());
+        names.find(|it| host.is_own_name(it))
+    }
+
     fn is_port_declared(&self, port: u16) -> bool {
         let mut addresses = self.listen.listeners.iter().filter_map(|it| it.address(0));
         addresses.any(|it| it.port() == port)
@@ -252,24 +268,52 @@ impl Listeners {
         self.protocol(name).or(self.inter_broker_protocol)
     }
 
-    /// Returns whether the nodes use TLS between each other, or `None` if the keystore decides. Kafka
-    /// has one protocol for controllers and one for brokers; Trimaran has one for both.
-    pub(super) fn nodes_use_tls(&self, roles: Roles) -> Result<Option<bool>, ConfigError> {
-        let name = self.controller_name();
-        match self.protocol(name) {
-            Some(protocol) if protocol.uses_sasl() => Err(unusable(
-                PROTOCOL_MAP,
-                format!(
-                    "nodes authenticate each other with certificates, not with SASL; use \
-                     {name}:SSL, with certificates from 'trimaran certs create-node'"
-                ),
-            )),
-            Some(protocol) => Ok(Some(protocol.uses_tls())),
-            None if roles == Roles::Controller => Ok(None),
-            None => Ok(self
-                .declared_inter_broker_protocol()
-                .map(|it| it.uses_tls())),
+    /// Returns the declared protocol of the controller's listener.
+    pub(super) fn controller_protocol(&self) -> Option<SecurityProtocol> {
+        self.protocol(self.controller_name())
+    }
+
+    /// Returns whether all nodes use TLS between each other, or `None` if the keystore decides.
+    pub(super) fn nodes_use_tls(&self, roles: Roles) -> Option<bool> {
+        let inter_broker = self.declared_inter_broker_protocol();
+        let protocol = self
+            .controller_protocol()
+            .or(inter_broker.filter(|_| roles.has_broker()));
+        protocol.map(SecurityProtocol::uses_tls)
+    }
+
+    fn declares_inter_node(&self, settings: &Values) -> bool {
+        settings.has(INTER_NODE_KEY) || self.listen.find(INTER_NODE).is_some()
+    }
+
+    /// Returns the name and the protocol of the inter-broker listener, if the inter-node listener needs
+    /// its protection. One that the operator declared needs only its TLS.
+    fn wanted_protection(
+        &self,
+        settings: &Values,
+    ) -> Result<Option<(&str, SecurityProtocol)>, ConfigError> {
+        let name = self.inter_broker_listener()?.map(|it| it.name.as_str());
+        let own = name.and_then(|it| self.protocol(it));
+        let own = own
+            .filter(|it| (it.uses_tls() || it.uses_sasl()) && !self.declares_inter_node(settings));
+        let protocol = own.or(self
+            .declared_inter_broker_protocol()
+            .filter(|it| it.uses_tls()));
+        Ok(protocol.map(|it| (name.unwrap_or(INTER_NODE), it)))
+    }
+
+    /// Returns the name and the protocol of the inter-broker listener, if it is protected and other
+    /// machines can reach it.
+    pub(super) fn protected_inter_broker(
+        &self,
+        settings: &Values,
+    ) -> Result<Option<(&str, SecurityProtocol)>, ConfigError> {
+        if !self.has_broker_listener() {
+            return Ok(None);
         }
+        let is_exposed = |it: &Listener| it.address(KAFKA_PORT).is_some_and(|it| !is_loopback(&it));
+        let is_exposed = self.inter_broker_listener()?.is_none_or(is_exposed);
+        Ok(self.wanted_protection(settings)?.filter(|_| is_exposed))
     }
 
     /// Writes the controller's listener into its settings.
@@ -295,13 +339,27 @@ impl Listeners {
         if own.iter().all(|it| self.is_controller_name(&it.name)) {
             settings.derive(CONTROLLER_NAMES, self.controller_name());
         }
-        let map = self.protocols.iter().map(|(_, text)| text.as_str());
-        settings.derive(PROTOCOL_MAP, map.collect::<Vec<_>>().join(","));
+        let name = self.controller_name();
+        let mut map: Vec<String> = self.protocols.iter().map(|(_, it)| it.clone()).collect();
+        // The controller's parser knows only TLS. The login is added to its result.
+        if let Some(protocol) = self.controller_protocol().filter(|it| it.uses_sasl()) {
+            let transport = if protocol.uses_tls() {
+                "SSL"
+            } else {
+                "PLAINTEXT"
+            };
+            map = vec![format!("{name}:{transport}")];
+        }
+        settings.derive(PROTOCOL_MAP, map.join(","));
         Ok(())
     }
 
     /// Writes the broker's listeners into its settings, which already hold all other settings.
-    pub(super) fn configure_broker(&self, topology: &mut Topology) -> Result<Implied, ConfigError> {
+    pub(super) fn configure_broker(
+        &self,
+        topology: &mut Topology,
+        nodes: &NodeProtection,
+    ) -> Result<Implied, ConfigError> {
         if topology.roles == Roles::Broker && self.has_controller_listener() {
             let cause = format!(
                 "{} is a controller's listener; remove it, or add controller to process.roles",
@@ -324,7 +382,7 @@ impl Listeners {
         if !map.is_empty() {
             settings.derive(PROTOCOL_MAP, map.join(","));
         }
-        let declared_tls = self.nodes_use_tls(topology.roles)?;
+        let declared_tls = nodes.brokers_use_tls;
         if let Some(uses_tls) = declared_tls {
             settings.derive(
                 INTER_BROKER_PROTOCOL,
@@ -337,7 +395,7 @@ impl Listeners {
             ..Implied::default()
         };
         self.place_http(settings, &mut implied);
-        self.place_inter_node(topology, uses_tls, &mut implied)?;
+        self.place_inter_node(topology, uses_tls, nodes.brokers_log_in(), &mut implied)?;
         Ok(implied)
     }
 
@@ -365,9 +423,7 @@ impl Listeners {
             return;
         }
         // Without consent, the error about a declared listener is the one that the operator can act on.
-        let is_open = settings
-            .get("allow_insecure")
-            .is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        let is_open = settings.is_true("allow_insecure");
         let is_wildcard =
             |it: &&Listener| it.address(KAFKA_PORT).is_some_and(|it| it.is_wildcard());
         let widest = self
@@ -400,23 +456,21 @@ impl Listeners {
         &self,
         topology: &mut Topology,
         uses_tls: bool,
+        logs_in: bool,
         implied: &mut Implied,
     ) -> Result<(), ConfigError> {
         let listener = self.inter_broker_listener()?;
         let settings = &mut topology.broker;
-        let is_declared = settings.has(INTER_NODE_KEY) || self.listen.find(INTER_NODE).is_some();
+        let is_declared = self.declares_inter_node(settings);
         let is_exposed = |it: &Listener| it.address(KAFKA_PORT).is_some_and(|it| !is_loopback(&it));
-        let wants_tls = self
-            .declared_inter_broker_protocol()
-            .is_some_and(|it| it.uses_tls());
-        let wants_protection = !is_declared && listener.is_some_and(|it| self.is_protected(it));
-        let is_weaker = !uses_tls && (wants_tls || wants_protection);
+        let wanted = self.wanted_protection(settings)?;
+        let is_weaker = !uses_tls && wanted.is_some_and(|(_, it)| it.uses_tls() || !logs_in);
         // A single node needs no other broker to reach it.
         let stays_local = topology.is_single_node && !is_declared;
         if is_weaker && !stays_local && listener.is_none_or(is_exposed) {
             let cause = format!(
                 "the brokers' listener is protected, but they would replicate in plaintext, because \
-                 Trimaran uses the controllers' protocol between all nodes; set {}:SSL, with \
+                 the controllers' listener has no TLS; set {}:SSL, with \
                  certificates from 'trimaran certs create-node'",
                 self.controller_name()
             );

@@ -3,20 +3,24 @@
 //! The steps, in order:
 //!
 //! 1. `values` merges the file, the variables that `environment` translates, and the command line.
-//!    `providers` expands the placeholders in them.
-//! 2. `topology` takes the settings that describe roles, ids, voters and directories, and `listeners`
-//!    those that describe listeners. Both fill in the defaults of a single node.
+//!    `providers` expands the placeholders in them, and `bootstrap` adds what `kafka-storage` has written.
+//! 2. `topology` takes the settings that describe roles, ids, voters (`quorum`) and directories, and
+//!    `listeners` those that describe listeners. Both fill in the defaults of a single node. `nodes` takes
+//!    the credentials of the connections between nodes.
 //! 3. `catalog` decides for every other setting which role reads it, or that it is skipped or rejected.
 //! 4. `roles` passes the result to the parsers of the broker and the controller, which validate it.
 //!    `security` adjusts what Kafka accepts, but their stricter rules would not.
 //!
-//! Only `host`, `providers` and this file perform I/O.
+//! Only `bootstrap`, `host`, `providers`, `roles` and this file perform I/O.
 
+mod bootstrap;
 mod catalog;
 mod environment;
 mod host;
 mod listeners;
+mod nodes;
 mod providers;
+mod quorum;
 mod roles;
 mod security;
 mod topology;
@@ -141,6 +145,7 @@ impl NodeConfig {
         let original = values.clone();
         let explain = |errors: Vec<ConfigError>| InvalidConfig(original.explain(&errors));
         providers::expand(&mut values, &sources.variables).map_err(|error| explain(vec![error]))?;
+        bootstrap::read_file(&mut values, platform, host)?;
         let is_toml = sources
             .file
             .as_deref()

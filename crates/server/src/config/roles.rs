@@ -1,13 +1,18 @@
 //! Distributes the settings to the roles, and has each role's parser validate its share.
 
-use trimaran_broker::server::config::{BrokerConfig, INTER_NODE, LogFormat, LoggingConfig};
+use trimaran_broker::server::check_certificates;
+use trimaran_broker::server::config::{
+    BrokerConfig, ClientListenerConfig, INTER_NODE, LogFormat, LoggingConfig,
+};
 use trimaran_broker::server::logging::check_level;
 use trimaran_config::{ConfigError, LISTENER_PREFIX, UnknownKey, listener_prefix};
 use trimaran_controller::ControllerConfig;
 
+use super::bootstrap::InitialUsers;
 use super::catalog::{Treatment, classify};
 use super::host::Host;
 use super::listeners::Listeners;
+use super::nodes::NodeProtection;
 use super::topology::{Roles, Topology};
 use super::values::{Entry, Source, Values, unusable};
 use super::{NodeConfig, Platform, security};
@@ -36,59 +41,140 @@ pub(super) fn configure(
     if platform.is_container() {
         notes.extend(topology.describe_volatile_directories(host));
     }
-    let logging = take_logging(&mut values, &mut topology.broker).map_err(one)?;
-    let is_consent_waived = take_consent(&mut values, platform, &listeners, &mut topology);
-    let is_open = !is_toml && security::names_no_authorizer(&values);
-    let mut ignored = if is_toml {
-        Vec::new()
-    } else {
-        security::exempt_sasl_listeners(&mut values, &listeners)
-    };
-    notes.extend(security::skip_unused(&mut values, &listeners));
-    let nodes_use_tls = listeners.nodes_use_tls(roles).map_err(one)?;
-    let mut distributor = Distributor {
-        // While a cluster migrates to TLS, its controllers accept both protocols.
-        is_controller_plaintext: !nodes_use_tls.unwrap_or_else(|| security::has_keystore(&values))
-            && !values.has("ssl.allow.plaintext"),
-        listeners: &listeners,
-        topology: &mut topology,
-        notes: &mut notes,
-        ignored: &mut ignored,
+    let node = Node {
+        logging: take_logging(&mut values, &mut topology.broker).map_err(one)?,
+        is_consent_waived: take_consent(&mut values, platform, &listeners, &mut topology),
+        users: InitialUsers::take(&mut values).map_err(one)?,
+        listeners,
         is_toml,
+        host,
     };
-    distributor.distribute(values)?;
-    notes.extend(ignored.iter().map(|it| format!("warning: ignored {it}")));
-    let controller = roles.has_controller().then(|| {
-        listeners.configure_controller(&mut topology)?;
-        ControllerConfig::from_settings(std::mem::take(&mut topology.controller).into_settings())
-    });
-    let controller = controller.transpose().map_err(one)?;
-    let controller = controller.map(|mut it| {
-        it.founds_open_cluster = is_open;
-        it
-    });
-    let broker = roles.has_broker().then(|| {
-        let implied = listeners.configure_broker(&mut topology)?;
-        let mut config = BrokerConfig::from_settings(topology.broker.into_settings())?;
-        config.ignored_settings = ignored;
-        config.authorization.follows_cluster = is_open
-            && config
-                .listeners
-                .clients()
-                .all(|it| it.security.authentication.http_schemes.is_empty());
-        if is_consent_waived {
+    if !topology.is_single_node {
+        return node.configure(values, topology, notes, true);
+    }
+    // Further brokers may join the only controller. If this node's credentials do not allow for that,
+    // it still runs alone.
+    if node.listeners.is_controller_exposed()
+        && let Ok(config) = node.configure(values.clone(), topology.clone(), notes.clone(), true)
+    {
+        let adds_protection =
+            |it: &&BrokerConfig| it.listeners.node_security.controller_protocol.is_some();
+        match config
+            .broker
+            .as_ref()
+            .filter(adds_protection)
+            .map(check_certificates)
+        {
+            Some(Err(error)) => notes.push(format!("other brokers cannot join this one: {error}")),
+            _ => return Ok(config),
+        }
+    }
+    node.configure(values, topology, notes, false)
+}
+
+/// The decisions that precede the parsers of the roles.
+struct Node<'a> {
+    listeners: Listeners,
+    logging: LoggingConfig,
+    users: InitialUsers,
+    is_consent_waived: bool,
+    is_toml: bool,
+    host: &'a dyn Host,
+}
+
+impl Node<'_> {
+    /// Distributes and parses the remaining settings. Without `serves_brokers`, an inter-node listener that
+    /// would need more protection than the controller's stays on loopback.
+    fn configure(
+        &self,
+        mut values: Values,
+        mut topology: Topology,
+        mut notes: Vec<String>,
+        serves_brokers: bool,
+    ) -> Result<NodeConfig, Vec<ConfigError>> {
+        let (one, listeners, roles) = (|error| vec![error], &self.listeners, topology.roles);
+        let is_open = !self.is_toml && security::names_no_authorizer(&values);
+        let (mut ignored, passwords) = (Vec::new(), &self.users.passwords);
+        let nodes = if self.is_toml {
+            NodeProtection::named(listeners, &topology)
+        } else {
+            ignored.extend(security::exempt_sasl_listeners(&mut values, listeners));
+            ignored.extend(security::drop_unavailable_mechanisms(&mut values));
+            NodeProtection::take(&mut values, listeners, &topology, passwords, serves_brokers)
+        };
+        let nodes = nodes.map_err(one)?;
+        notes.extend(security::skip_unused(&mut values, listeners));
+        let uses_tls = nodes.controllers_use_tls;
+        let mut distributor = Distributor {
+            // While a cluster migrates to TLS, its controllers accept both protocols.
+            is_controller_plaintext: !uses_tls.unwrap_or_else(|| security::has_keystore(&values))
+                && !values.has("ssl.allow.plaintext"),
+            listeners,
+            topology: &mut topology,
+            notes: &mut notes,
+            ignored: &mut ignored,
+            is_toml: self.is_toml,
+        };
+        distributor.distribute(values)?;
+        let controller = roles.has_controller();
+        let controller = controller.then(|| self.controller(&mut topology, &nodes, is_open));
+        let controller = controller.transpose().map_err(one)?;
+        let broker = roles.has_broker();
+        let broker = broker.then(|| self.broker(topology, &nodes, is_open, &mut notes));
+        let mut broker = broker.transpose().map_err(one)?;
+        if let Some(broker) = &mut broker {
+            ignored.append(&mut broker.ignored_settings);
+            broker.ignored_settings.clone_from(&ignored);
+        }
+        notes.extend(ignored.iter().map(|it| format!("warning: ignored {it}")));
+        Ok(NodeConfig {
+            controller,
+            broker,
+            logging: self.logging.clone(),
+            notes,
+        })
+    }
+
+    fn controller(
+        &self,
+        topology: &mut Topology,
+        nodes: &NodeProtection,
+        is_open: bool,
+    ) -> Result<ControllerConfig, ConfigError> {
+        self.listeners.configure_controller(topology)?;
+        let settings = std::mem::take(&mut topology.controller).into_settings();
+        let mut config = ControllerConfig::from_settings(settings)?;
+        config.founds_open_cluster = is_open;
+        config.initial_users = self.users.credentials.clone();
+        config.dynamic_quorum = topology.dynamic_quorum.take();
+        config.security.trust = nodes.controller_trust();
+        Ok(config)
+    }
+
+    fn broker(
+        &self,
+        mut topology: Topology,
+        nodes: &NodeProtection,
+        is_open: bool,
+        notes: &mut Vec<String>,
+    ) -> Result<BrokerConfig, ConfigError> {
+        let implied = self.listeners.configure_broker(&mut topology, nodes)?;
+        let mut config = match self.is_toml {
+            true => BrokerConfig::from_settings(topology.broker.into_settings())?,
+            false => BrokerConfig::from_kafka_settings(topology.broker.into_settings())?,
+        };
+        nodes.apply(&mut config.listeners.node_security);
+        let has_http_logins =
+            |it: &ClientListenerConfig| !it.security.authentication.http_schemes.is_empty();
+        config.authorization.follows_cluster =
+            is_open && !config.listeners.clients().any(has_http_logins);
+        if self.is_consent_waived {
             security::keep_defaults_local(&mut config.listeners);
         }
-        notes.extend(implied.complete(&mut config.listeners, host));
+        notes.extend(implied.complete(&mut config.listeners, self.host));
         notes.extend(security::describe_authorization(&config));
         Ok(config)
-    });
-    Ok(NodeConfig {
-        controller,
-        broker: broker.transpose().map_err(one)?,
-        logging,
-        notes,
-    })
+    }
 }
 
 /// Takes `allow_insecure`, and returns whether the platform waives it.

@@ -4,7 +4,7 @@ use trimaran_broker::server::config::{BrokerConfig, ListenerAddresses, Listeners
 use trimaran_config::{Address, listener_prefix};
 
 use super::listeners::Listeners;
-use super::values::Values;
+use super::values::{Values, elements};
 
 const AUTHORIZER_KEYS: [&str; 2] = ["authorizer.class.name", "authorizer.mode"];
 const KEYSTORE_KEYS: [&str; 2] = ["ssl.keystore.location", "ssl.keystore.key"];
@@ -65,7 +65,10 @@ pub(super) fn keep_defaults_local(config: &mut ListenersConfig) {
         let is_insecure = client.weakness().is_some();
         keep_local(&mut client.addresses, is_insecure);
     }
-    keep_local(&mut config.inter_node, config.node_security.tls.is_none());
+    keep_local(
+        &mut config.inter_node,
+        !config.node_security.authenticates(),
+    );
 }
 
 /// Returns notes on the ways in which ACLs apply differently than in Kafka.
@@ -88,10 +91,17 @@ pub(super) fn describe_authorization(config: &BrokerConfig) -> Vec<String> {
                 .to_owned(),
         );
     }
-    if config.listeners.node_security.tls.is_none() {
+    let nodes = &config.listeners.node_security;
+    if !nodes.authenticates() {
         notes.push(
             "ACLs do not protect the controller's port and the inter-node port, because the nodes \
              have no certificates; let only other nodes reach those ports"
+                .to_owned(),
+        );
+    } else if nodes.controller_protocol.is_some_and(|it| !it.uses_sasl()) {
+        notes.push(
+            "ACLs do not protect the controller's port, because it is PLAINTEXT; let only other \
+             nodes reach it"
                 .to_owned(),
         );
     }
@@ -122,6 +132,36 @@ pub(super) fn exempt_sasl_listeners(values: &mut Values, listeners: &Listeners) 
             warnings.push(format!(
                 "{KEY}: as in Kafka, a SASL_SSL listener needs {own}"
             ));
+        }
+    }
+    warnings
+}
+
+/// Removes the mechanisms that no client could use from the lists that also have others. Returns a
+/// warning for each.
+pub(super) fn drop_unavailable_mechanisms(values: &mut Values) -> Vec<String> {
+    let keys: Vec<String> = values.iter().map(|(key, _)| key.to_owned()).collect();
+    let has_key_source = keys.iter().any(|it| it.ends_with("jwks.endpoint.url"));
+    let obstacle = |mechanism: &str| match &*mechanism.to_ascii_uppercase() {
+        "GSSAPI" => Some("GSSAPI is off, because Kerberos is not supported"),
+        "OAUTHBEARER" if !has_key_source => Some(
+            "OAUTHBEARER is off, because unsigned tokens are not accepted; set \
+             sasl.oauthbearer.jwks.endpoint.url",
+        ),
+        _ => None,
+    };
+    let mut warnings = Vec::new();
+    for key in keys
+        .iter()
+        .filter(|it| it.ends_with("sasl.enabled.mechanisms"))
+    {
+        let text = values.get(key).unwrap_or_default().to_owned();
+        let (usable, dropped): (Vec<_>, Vec<_>) =
+            elements(&text).partition(|it| obstacle(it).is_none());
+        if !usable.is_empty() && !dropped.is_empty() {
+            values.derive(key, usable.join(","));
+            let causes = dropped.into_iter().filter_map(obstacle);
+            warnings.extend(causes.map(|cause| format!("{key}: {cause}")));
         }
     }
     warnings

@@ -2,17 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use trimaran_config::{Address, ConfigError};
-use trimaran_controller::VoterAddress;
+use trimaran_config::ConfigError;
+use trimaran_controller::DynamicQuorum;
 
 use super::Platform;
 use super::host::Host;
-use super::listeners::{CONTROLLER_PORT, Listeners, is_loopback};
-use super::values::{Values, elements, unusable};
+use super::listeners::Listeners;
+use super::quorum::{
+    AUTO_JOIN, BOOTSTRAP_SERVERS, INITIAL_CONTROLLERS, Quorum, VOTERS, local_address, without_ids,
+};
+use super::values::{Values, elements};
 
 const ROLES: &str = "process.roles";
-const VOTERS: &str = "controller.quorum.voters";
-const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
 const METADATA_DIRECTORY: &str = "metadata.log.dir";
 
 /// The subdirectory of a log directory in which a combined node keeps its metadata log.
@@ -76,10 +77,12 @@ impl Roles {
 }
 
 /// The place of a node in its cluster, as settings of each role.
+#[derive(Clone)]
 pub(super) struct Topology {
     pub(super) roles: Roles,
     /// Whether the node has both roles and is the only voter.
     pub(super) is_single_node: bool,
+    pub(super) dynamic_quorum: Option<DynamicQuorum>,
     pub(super) broker: Values,
     pub(super) controller: Values,
 }
@@ -96,6 +99,7 @@ impl Topology {
         let mut topology = Self {
             roles,
             is_single_node: false,
+            dynamic_quorum: None,
             broker: Values::default(),
             controller: Values::default(),
         };
@@ -106,7 +110,7 @@ impl Topology {
         let node_id = take_node_id(values, roles)?;
         topology.broker.derive("node.id", node_id.to_string());
         topology.controller.derive("node.id", node_id.to_string());
-        topology.take_controllers(values, node_id, listeners)?;
+        topology.take_controllers(values, node_id, listeners, host)?;
         topology.take_directories(values, platform, host)?;
         Ok(topology)
     }
@@ -116,32 +120,26 @@ impl Topology {
         values: &mut Values,
         node_id: u32,
         listeners: &Listeners,
+        host: &dyn Host,
     ) -> Result<(), ConfigError> {
         if self.roles == Roles::Broker {
+            values.take(INITIAL_CONTROLLERS);
+            values.take(AUTO_JOIN);
             if let Some(mut entry) = values.take_either(VOTERS, BOOTSTRAP_SERVERS) {
                 entry.value = without_ids(&entry.value);
                 self.broker.insert(BOOTSTRAP_SERVERS, entry);
             }
             return Ok(());
         }
-        let servers = values.take(BOOTSTRAP_SERVERS).map(|entry| entry.value);
-        let voters = match values.take(VOTERS) {
-            Some(entry) => entry.value,
-            None => format!("{node_id}@{}", sole_voter(servers.as_deref(), listeners)?),
-        };
-        let parse = |it: &str| {
-            it.parse()
-                .map_err(|cause| ConfigError::invalid(VOTERS, it, cause))
-        };
-        let parsed: Vec<VoterAddress> = elements(&voters).map(parse).collect::<Result<_, _>>()?;
-        self.is_single_node = self.roles == Roles::Combined && parsed.len() == 1;
+        let quorum = Quorum::take(values, node_id, listeners, host)?;
+        self.is_single_node = self.roles == Roles::Combined && quorum.servers.is_none();
         // A single node does not depend on its name, which may not resolve inside a container.
-        let local = listeners
-            .controller_listen_address()
-            .filter(|_| self.is_single_node);
-        let servers = local.map_or_else(|| without_ids(&voters), |it| local_address(&it));
+        let local = listeners.controller_listen_address();
+        let servers = quorum.servers.or(local.map(|it| local_address(&it)));
+        let servers = servers.unwrap_or_else(|| without_ids(&quorum.voters));
         self.broker.derive(BOOTSTRAP_SERVERS, servers);
-        self.controller.derive(VOTERS, voters);
+        self.controller.derive(VOTERS, quorum.voters);
+        self.dynamic_quorum = quorum.dynamic;
         Ok(())
     }
 
@@ -238,15 +236,23 @@ impl Topology {
 /// with a volume. The image declares a volume for Apache's directory, so only one for Bitnami's shows
 /// the user's choice.
 fn default_directory(platform: Platform, host: &dyn Host) -> &'static str {
-    let candidates = match platform {
-        Platform::Machine => return DATA_DIRECTORY,
-        Platform::Container => [CONTAINER_DATA_DIRECTORY, BITNAMI_DATA_DIRECTORY],
-        Platform::BitnamiContainer => [BITNAMI_DATA_DIRECTORY, CONTAINER_DATA_DIRECTORY],
-    };
-    match candidates.into_iter().find(|it| has_data(host, it)) {
+    let candidates = default_directories(platform);
+    if let [only] = candidates {
+        return only;
+    }
+    match candidates.iter().find(|it| has_data(host, it)) {
         Some(directory) => directory,
         None if host.is_on_volume(Path::new(BITNAMI_DATA_DIRECTORY)) => BITNAMI_DATA_DIRECTORY,
         None => CONTAINER_DATA_DIRECTORY,
+    }
+}
+
+/// Returns the directories from which the default of `log.dirs` is chosen.
+pub(super) const fn default_directories(platform: Platform) -> &'static [&'static str] {
+    match platform {
+        Platform::Machine => &[DATA_DIRECTORY],
+        Platform::Container => &[CONTAINER_DATA_DIRECTORY, BITNAMI_DATA_DIRECTORY],
+        Platform::BitnamiContainer => &[BITNAMI_DATA_DIRECTORY, CONTAINER_DATA_DIRECTORY],
     }
 }
 
@@ -305,57 +311,4 @@ fn take_node_id(values: &mut Values, roles: Roles) -> Result<u32, ConfigError> {
             key: "node.id".to_owned(),
             purpose: "set it to this node's unique id".to_owned(),
         })
-}
-
-/// Returns the address of a controller that has no list of voters, and so founds a cluster alone.
-///
-/// Kafka's `controller.quorum.bootstrap.servers` does not say whether the controller founds a cluster
-/// or joins one, so it is accepted only if it names this controller and no other.
-fn sole_voter(servers: Option<&str>, listeners: &Listeners) -> Result<String, ConfigError> {
-    let listen = listeners.controller_listen_address();
-    let advertised = listeners.controller_advertised_address();
-    let own = match (advertised, &listen) {
-        (Some(advertised), _) => advertised.to_string(),
-        (None, Some(listen)) => local_address(listen),
-        (None, None) => format!("localhost:{}", listeners.unused_port(CONTROLLER_PORT)),
-    };
-    let Some(servers) = servers else {
-        // Nodes that expect each other would otherwise each found a cluster of their own.
-        return match listen.is_none_or(|it| is_loopback(&it)) {
-            true => Ok(own),
-            false => Err(ConfigError::Missing {
-                key: VOTERS.to_owned(),
-                purpose: format!(
-                    "set it to id@host:port of every controller; for a single node, to its id and {own}"
-                ),
-            }),
-        };
-    };
-    let port = listen.map_or(CONTROLLER_PORT, |it| it.port());
-    let is_own = |it: Address| it.to_string() == own || (is_loopback(&it) && it.port() == port);
-    match Address::parse_connect(servers, CONTROLLER_PORT).is_ok_and(is_own) {
-        true => Ok(own),
-        false => Err(unusable(
-            BOOTSTRAP_SERVERS,
-            format!(
-                "a controller needs the ids of the voters too; set {VOTERS} to id@host:port of \
-                 every controller, such as 1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093"
-            ),
-        )),
-    }
-}
-
-/// Returns an address at which this machine reaches a listener that is bound to `listen`.
-fn local_address(listen: &Address) -> String {
-    match listen.is_wildcard() {
-        true => format!("localhost:{}", listen.port()),
-        false => listen.to_string(),
-    }
-}
-
-/// Converts a list of `id@host:port` to a list of `host:port`.
-fn without_ids(voters: &str) -> String {
-    let addresses =
-        elements(voters).map(|it| it.split_once('@').map_or(it, |(_, address)| address));
-    addresses.collect::<Vec<_>>().join(",")
 }

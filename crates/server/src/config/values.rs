@@ -63,6 +63,11 @@ impl Values {
         self.get(key).is_some()
     }
 
+    pub(super) fn is_true(&self, key: &str) -> bool {
+        self.get(key)
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    }
+
     /// Returns the precedence of the source of `key`, if it is set.
     pub(super) fn precedence(&self, key: &str) -> Option<u8> {
         self.0.get(key).map(|entry| entry.source.precedence())

@@ -8,8 +8,9 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rustls::{ClientConfig, ServerConfig};
 use trimaran_certificates::{CertificateInfo, NodeName, format_utc};
+use trimaran_security::NodeTrust;
 
-use super::stores::{LoadedStores, StoreContents};
+use super::stores::{Holder, LoadedStores, StoreContents};
 use super::{TlsError, TlsSettings};
 
 /// Interval between reads of the stores. Their content is compared, because Kubernetes updates a
@@ -22,8 +23,7 @@ pub struct Tls(Arc<Shared>);
 
 struct Shared {
     settings: TlsSettings,
-    /// The node that the certificate must name, if the listener is for other nodes.
-    own: Option<NodeName>,
+    holder: Holder,
     stores: ArcSwap<LoadedStores>,
     reload_error: Mutex<Option<TlsError>>,
 }
@@ -45,7 +45,7 @@ impl Tls {
     /// # Errors
     /// Fails if a store is unreadable or invalid, or client certificates need a truststore.
     pub fn load(settings: &TlsSettings) -> Result<Self, TlsError> {
-        Self::new(settings, None)
+        Self::new(settings, Holder::ClientListener)
     }
 
     /// Reads the stores with which the node `own` accepts and opens connections to other nodes. This
@@ -55,14 +55,28 @@ impl Tls {
     /// Fails as [`Tls::load`] does, or if the certificate does not name `own` or is not trusted by
     /// the truststore.
     pub fn load_for_node(settings: &TlsSettings, own: NodeName) -> Result<Self, TlsError> {
-        Self::new(settings, Some(own))
+        Self::new(settings, Holder::NamedNode(own))
     }
 
-    fn new(settings: &TlsSettings, own: Option<NodeName>) -> Result<Self, TlsError> {
-        let stores = LoadedStores::build(settings, own, StoreContents::read(settings)?)?;
+    /// Reads the stores as [`Tls::load_for_node`] does if the certificate names a node. Otherwise `trust`
+    /// decides which certificates belong to nodes. A later change of the files does not alter that choice.
+    pub(crate) fn load_with_trust(
+        settings: &TlsSettings,
+        own: NodeName,
+        trust: &NodeTrust,
+    ) -> Result<Self, TlsError> {
+        let certificate = StoreContents::read(settings)?.certificate(settings)?;
+        match certificate.nodes.is_empty() {
+            true => Self::new(settings, Holder::AnyNode(trust.clone())),
+            false => Self::load_for_node(settings, own),
+        }
+    }
+
+    fn new(settings: &TlsSettings, holder: Holder) -> Result<Self, TlsError> {
+        let stores = LoadedStores::build(settings, &holder, StoreContents::read(settings)?)?;
         Ok(Self(Arc::new(Shared {
             settings: settings.clone(),
-            own,
+            holder,
             stores: ArcSwap::from_pointee(stores),
             reload_error: Mutex::default(),
         })))
@@ -95,7 +109,11 @@ impl Tls {
         if contents == shared.stores.load().contents {
             return Ok(());
         }
-        let stores = Arc::new(LoadedStores::build(&shared.settings, shared.own, contents)?);
+        let stores = Arc::new(LoadedStores::build(
+            &shared.settings,
+            &shared.holder,
+            contents,
+        )?);
         shared.stores.store(Arc::clone(&stores));
         tracing::info!(
             keystore = %shared.settings.keystore,
@@ -120,6 +138,25 @@ impl Tls {
     /// Returns whether connections without TLS are accepted too (`ssl.allow.plaintext`).
     pub fn allows_plaintext(&self) -> bool {
         self.0.settings.allow_plaintext
+    }
+
+    /// Returns the rules for other nodes, if this node's certificate names none.
+    pub(super) fn trust(&self) -> Option<&NodeTrust> {
+        match &self.0.holder {
+            Holder::AnyNode(trust) => Some(trust),
+            Holder::ClientListener | Holder::NamedNode(_) => None,
+        }
+    }
+
+    pub(super) fn has_subject(&self, subject: &str) -> bool {
+        self.0.stores.load().certificate.subject == subject
+    }
+
+    /// Returns whether the holder of a trusted certificate may act as any node.
+    pub(crate) fn admits_as_any_node(&self, certificate: &CertificateInfo) -> bool {
+        let subject = &certificate.subject;
+        self.trust()
+            .is_some_and(|trust| self.has_subject(subject) || trust.admits_subject(subject))
     }
 
     pub(super) fn server_config(&self) -> Arc<ServerConfig> {

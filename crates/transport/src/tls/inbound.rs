@@ -23,7 +23,7 @@ use crate::{Limits, Peer};
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: u64 = 1024 * 1024;
 
-/// A callback that receives the client's address and the cause of each failed handshake.
+/// A callback that receives the client's address and the cause of each failed handshake or login.
 #[derive(Clone)]
 pub struct RejectionObserver(Arc<RejectionCallback>);
 
@@ -33,6 +33,10 @@ impl RejectionObserver {
     /// Wraps `observe`, which runs on a serving thread and must not block.
     pub fn new(observe: impl Fn(SocketAddr, &str) + Send + Sync + 'static) -> Self {
         Self(Arc::new(observe))
+    }
+
+    pub(crate) fn notify(&self, address: SocketAddr, cause: &str) {
+        (self.0)(address, cause);
     }
 }
 
@@ -68,8 +72,9 @@ async fn negotiate(
     limits: &Limits,
     plaintext_response: &[u8],
 ) -> Option<Connection> {
+    let allows_plaintext = tls.allows_plaintext() || limits.accepts_plaintext;
     // A plaintext client may open a connection long before its first request.
-    let idle_timeout = if tls.allows_plaintext() {
+    let idle_timeout = if allows_plaintext {
         limits.header_timeout
     } else {
         limits.handshake_timeout
@@ -86,7 +91,7 @@ async fn negotiate(
         };
         report(&connection.peer(), limits, &error.to_string());
         respond_and_drain(connection, &[]).await;
-    } else if tls.allows_plaintext() {
+    } else if allows_plaintext {
         return Some(connection);
     } else {
         let cause = "the client sent plaintext to a TLS listener; enable TLS in the client \
@@ -147,6 +152,6 @@ pub(crate) fn report(peer: &Peer, limits: &Limits, cause: &str) {
         "TLS handshake failed"
     );
     if let Some(observer) = &limits.on_rejected {
-        (observer.0)(address, cause);
+        observer.notify(address, cause);
     }
 }

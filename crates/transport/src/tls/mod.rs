@@ -2,6 +2,7 @@
 //!
 //! - `settings` parses Kafka's `ssl.*` keys.
 //! - `stores` reads the keystore and the truststore, and builds the rustls configurations.
+//! - `node_verifier` verifies the certificate of the node that a connection has reached.
 //! - `context` holds the current configurations, and replaces them when a file changes.
 //! - `session` encrypts one connection.
 //! - `inbound` and `outbound` run the two sides of a handshake, and `failure` explains a failed one.
@@ -9,6 +10,7 @@
 mod context;
 mod failure;
 pub(crate) mod inbound;
+mod node_verifier;
 pub(crate) mod outbound;
 mod session;
 mod settings;

@@ -44,7 +44,7 @@ impl NodeTls {
                  certificate yet, give it one, or set ssl.allow.plaintext = true on this node",
             ));
         };
-        if let Err(cause) = self.check_identity(session.peer_certificate()?, target) {
+        if let Err(cause) = self.check_identity(session.peer_certificate()?, host, target) {
             session.close(socket);
             return Err(io::Error::new(ErrorKind::PermissionDenied, cause));
         }
@@ -54,9 +54,23 @@ impl NodeTls {
     fn check_identity(
         &self,
         certificate: Option<CertificateInfo>,
+        host: &str,
         target: Option<NodeName>,
     ) -> Result<(), String> {
         let certificate = certificate.ok_or("the peer presented no certificate")?;
+        if let Some(trust) = self.tls.trust() {
+            let subject = &certificate.subject;
+            // Brokers replicate through an address of their own, which a shared certificate may not name.
+            let is_node = self.tls.has_subject(subject) || trust.is_super_user(subject);
+            if is_node || trust.skips_host_check || certificate.names_host(host) {
+                return Ok(());
+            }
+            return Err(format!(
+                "the peer's certificate, for {subject:?}, does not name {host}; add that host to it, \
+                 add its principal to super.users, or set ssl.endpoint.identification.algorithm to \
+                 the empty value"
+            ));
+        }
         let expected = match target {
             Some(target) if certificate.nodes.contains(&target) => return Ok(()),
             None if certificate.has_role(self.role) => return Ok(()),

@@ -4,23 +4,26 @@
 //! current truststore and the current time.
 
 use std::fmt::Display;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use rustls::client::Resumption;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use trimaran_certificates::{
     CertificateError, CertificateInfo, ClientVerifier, Keystore, NodeName, check_end_entity,
     check_validity, crypto_provider, read_truststore,
 };
+use trimaran_security::NodeTrust;
 
 use super::failure::describe_certificate_error;
+use super::node_verifier::{AnyNodeVerifier, NodeVerifier};
 use super::settings::{Hidden, Source};
 use super::{ClientAuth, TlsSettings};
 
@@ -63,6 +66,15 @@ impl TlsError {
     }
 }
 
+/// The owner of a keystore, which determines the checks of its own and of other certificates.
+pub(super) enum Holder {
+    ClientListener,
+    /// A node whose certificate must name it.
+    NamedNode(NodeName),
+    /// A node with an ordinary certificate.
+    AnyNode(NodeTrust),
+}
+
 /// The bytes of both stores at one time.
 #[derive(PartialEq, Eq)]
 pub(super) struct StoreContents {
@@ -93,6 +105,14 @@ impl StoreContents {
             truststore,
         })
     }
+
+    /// Describes the first certificate of the keystore.
+    pub(super) fn certificate(&self, settings: &TlsSettings) -> Result<CertificateInfo, TlsError> {
+        match load_keystore(settings, false, &self.keystore, &crypto_provider()) {
+            Ok((_, certificate)) => Ok(certificate),
+            Err(error) => Err(TlsError::keystore(&settings.keystore, error)),
+        }
+    }
 }
 
 /// The configurations that were built from one version of the stores.
@@ -105,17 +125,17 @@ pub(super) struct LoadedStores {
 }
 
 impl LoadedStores {
-    /// Checks the stores and builds the configurations, for the node `own` or for a client listener.
+    /// Checks the stores and builds the configurations.
     pub(super) fn build(
         settings: &TlsSettings,
-        own: Option<NodeName>,
+        holder: &Holder,
         contents: StoreContents,
     ) -> Result<Self, TlsError> {
         let provider = crypto_provider();
         let keystore_error = |cause: &dyn Display| TlsError::keystore(&settings.keystore, cause);
-        let (key, certificate) =
-            load_keystore(settings, own.is_some(), &contents.keystore, &provider)
-                .map_err(|error| keystore_error(&error))?;
+        let is_named = matches!(holder, Holder::NamedNode(_));
+        let (key, certificate) = load_keystore(settings, is_named, &contents.keystore, &provider)
+            .map_err(|error| keystore_error(&error))?;
         let truststore_error = |error| {
             TlsError::truststore(
                 settings.truststore.as_ref().unwrap_or(&settings.keystore),
@@ -139,16 +159,14 @@ impl LoadedStores {
                 .iter()
                 .flat_map(|it| CertificateInfo::from_der(it)),
         );
-        let mut clients = client_verifier(settings.client_auth, own, &roots, &provider)?;
-        if own.is_none() {
-            clients = Arc::new(ClientVerifier::new(clients, &trusted).map_err(truststore_error)?);
+        let strict = client_verifier(settings.client_auth, holder, &roots, &provider)?;
+        let (clients, servers) =
+            verifiers(holder, strict, roots, &trusted).map_err(truststore_error)?;
+        if let Holder::NamedNode(own) = holder {
+            check_node_name(&certificate, *own).map_err(|cause| keystore_error(&cause))?;
         }
-        let algorithms = provider.signature_verification_algorithms;
-        let servers = NodeVerifier { roots, algorithms };
-        if let Some(own) = own {
-            check_node_name(&certificate, own)
-                .and_then(|()| check_node_chain(&key.cert, &servers, &*clients))
-                .map_err(|cause| keystore_error(&cause))?;
+        if !matches!(holder, Holder::ClientListener) {
+            check_node_chain(&key.cert, &*servers, &*clients).map_err(|it| keystore_error(&it))?;
         }
         let key = Arc::new(SingleCertAndKey::from(key));
         let versions_supported = "the provider supports TLS 1.2 and 1.3";
@@ -163,7 +181,7 @@ impl LoadedStores {
             .with_protocol_versions(&settings.versions)
             .expect(versions_supported)
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(servers))
+            .with_custom_certificate_verifier(servers)
             .with_client_cert_resolver(key);
         client.resumption = Resumption::disabled();
         Ok(Self {
@@ -217,22 +235,48 @@ fn load_truststore(
 
 fn client_verifier(
     client_auth: ClientAuth,
-    own: Option<NodeName>,
+    holder: &Holder,
     roots: &Arc<RootCertStore>,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
     let builder =
         WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
-    let (builder, holders) = match (own, client_auth) {
+    let (builder, holders) = match (holder, client_auth) {
+        (Holder::ClientListener, ClientAuth::None) => {
+            return Ok(WebPkiClientVerifier::no_client_auth());
+        }
+        (Holder::ClientListener, ClientAuth::Requested) => {
+            (builder.allow_unauthenticated(), "clients")
+        }
+        (Holder::ClientListener, ClientAuth::Required) => (builder, "clients"),
         // Health checks have no certificate, so the routes of a node decide which callers need one.
-        (Some(_), _) => (builder.allow_unauthenticated(), "other nodes"),
-        (None, ClientAuth::None) => return Ok(WebPkiClientVerifier::no_client_auth()),
-        (None, ClientAuth::Requested) => (builder.allow_unauthenticated(), "clients"),
-        (None, ClientAuth::Required) => (builder, "clients"),
+        _ => (builder.allow_unauthenticated(), "other nodes"),
     };
     // Without revocation lists, the only possible error is an empty truststore.
     let verifier = builder.build();
     verifier.map_err(|_| TlsError::TruststoreMissing(holders))
+}
+
+type Verifiers = (Arc<dyn ClientCertVerifier>, Arc<dyn ServerCertVerifier>);
+
+/// Returns the verifiers of clients and of servers. Only the certificates that name nodes must satisfy
+/// `strict`; all others may be in any form that Java accepts.
+fn verifiers(
+    holder: &Holder,
+    strict: Arc<dyn ClientCertVerifier>,
+    roots: Arc<RootCertStore>,
+    trusted: &[CertificateDer<'_>],
+) -> Result<Verifiers, CertificateError> {
+    let algorithms = crypto_provider().signature_verification_algorithms;
+    let servers = Arc::new(NodeVerifier { roots, algorithms });
+    Ok(match holder {
+        Holder::NamedNode(_) => (strict, servers),
+        Holder::ClientListener => (Arc::new(ClientVerifier::new(strict, trusted)?), servers),
+        Holder::AnyNode(_) => {
+            let nodes = Arc::new(ClientVerifier::for_nodes(strict, trusted)?);
+            (Arc::clone(&nodes) as _, Arc::new(AnyNodeVerifier(nodes)))
+        }
+    })
 }
 
 fn check_node_name(certificate: &CertificateInfo, own: NodeName) -> Result<(), String> {
@@ -250,79 +294,19 @@ fn check_node_name(certificate: &CertificateInfo, own: NodeName) -> Result<(), S
 /// Checks that a node with the same truststore accepts `chain` at both ends of a connection.
 fn check_node_chain(
     chain: &[CertificateDer<'static>],
-    servers: &NodeVerifier,
+    servers: &dyn ServerCertVerifier,
     clients: &dyn ClientCertVerifier,
 ) -> Result<(), String> {
     let (first, intermediates) = chain.split_first().ok_or("the chain is empty")?;
     let now = UnixTime::now();
-    let verified = servers.verify_chain(first, intermediates, now);
-    match verified.and_then(|()| clients.verify_client_cert(first, intermediates, now)) {
+    let any_host = ServerName::from(Ipv4Addr::LOCALHOST);
+    let verified = servers.verify_server_cert(first, intermediates, &any_host, &[], now);
+    match verified.and_then(|_| clients.verify_client_cert(first, intermediates, now)) {
         Ok(_) => Ok(()),
         Err(rustls::Error::InvalidCertificate(error)) => Err(format!(
             "other nodes would reject the certificate, because it {}",
             describe_certificate_error(&error)
         )),
         Err(error) => Err(error.to_string()),
-    }
-}
-
-/// Verifies the chain of another node, but not its host name. The dialer checks the node's name
-/// after the handshake instead, before it sends any data.
-#[derive(Debug)]
-struct NodeVerifier {
-    roots: Arc<RootCertStore>,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl NodeVerifier {
-    fn verify_chain(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<(), rustls::Error> {
-        rustls::client::verify_server_cert_signed_by_trust_anchor(
-            &ParsedCertificate::try_from(end_entity)?,
-            &self.roots,
-            intermediates,
-            now,
-            self.algorithms.all,
-        )
-    }
-}
-
-impl ServerCertVerifier for NodeVerifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _host: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        self.verify_chain(end_entity, intermediates, now)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        rustls::crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        rustls::crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
     }
 }

@@ -10,13 +10,15 @@ use axum::http::request::Parts;
 use serde_json::json;
 use trimaran_api::ApiError;
 use trimaran_logging::AuditLog;
-use trimaran_transport::{CertificateInfo, NodeName, Peer};
+use trimaran_transport::{Caller, CertificateInfo, NodeName, Peer};
 use trimaran_types::{BrokerId, KafkaError};
 
 /// The sender of a request or of the frames on a stream.
 #[derive(Debug)]
 pub(super) struct CallingBroker {
     peer: Peer,
+    /// Whether the listener has admitted the caller as [`Caller::AnyNode`].
+    is_any_node: bool,
     audit: AuditLog,
 }
 
@@ -26,6 +28,7 @@ impl<S: Sync> FromRequestParts<S> for CallingBroker {
     async fn from_request_parts(request: &mut Parts, _: &S) -> Result<Self, Infallible> {
         Ok(Self {
             peer: request.extensions.get().cloned().unwrap_or_default(),
+            is_any_node: request.extensions.get() == Some(&Caller::AnyNode),
             audit: request.extensions.get().cloned().unwrap_or_default(),
         })
     }
@@ -33,7 +36,7 @@ impl<S: Sync> FromRequestParts<S> for CallingBroker {
 
 impl CallingBroker {
     /// Checks that the caller's certificate is that of the broker `claimed`. A plaintext connection is
-    /// trusted. `path` identifies the route in the audit log.
+    /// trusted, and so are credentials that name no node. `path` identifies the route in the audit log.
     ///
     /// # Errors
     /// Returns an error with status 403, after logging and auditing it.
@@ -43,7 +46,7 @@ impl CallingBroker {
             let id = i32::try_from(claimed.0);
             id.is_ok_and(|id| certificate.nodes.contains(&NodeName::broker(id)))
         };
-        if !self.peer.is_tls() || certificate.is_some_and(proves_claim) {
+        if self.is_any_node || !self.peer.is_tls() || certificate.is_some_and(proves_claim) {
             return Ok(());
         }
         let holder = certificate.map_or("no node".to_owned(), CertificateInfo::holder);

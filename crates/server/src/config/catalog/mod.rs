@@ -44,6 +44,8 @@ enum Rule {
     Skip(&'static str),
     /// Every value is ignored and reported with this reason.
     Report(&'static str),
+    /// Kafka ignores the key, so it counts as unknown, with this advice.
+    Foreign(&'static str),
     /// These values describe what Trimaran does. The text explains why others are rejected.
     Only(&'static [&'static str], &'static str),
     /// Every value is rejected with this cause and remedy.
@@ -80,6 +82,7 @@ pub(crate) fn classify(key: &str, value: &str) -> Treatment {
         Rule::Server | Rule::Both => Treatment::Both,
         Rule::Skip(reason) => Treatment::Skip(reason),
         Rule::Report(reason) => Treatment::Report(reason),
+        Rule::Foreign(advice) => Treatment::Unknown(Some(advice.to_owned())),
         Rule::Only(values, _) if values.iter().any(|it| is_same_value(it, value)) => {
             Treatment::Replace(Vec::new())
         }
@@ -182,6 +185,14 @@ fn timestamp_difference(_key: &str, value: &str) -> Treatment {
         "log.message.timestamp.before.max.ms",
     ];
     replace_with(&keys, value)
+}
+
+/// Without the verification, Kafka accepts late writes that leave a transaction hanging.
+fn partition_verification(_key: &str, value: &str) -> Treatment {
+    match value.eq_ignore_ascii_case("true") {
+        true => Treatment::Replace(Vec::new()),
+        false => Treatment::Report("a partition is always verified to be part of the transaction"),
+    }
 }
 
 fn rebalance_protocols(_key: &str, value: &str) -> Treatment {

@@ -1,8 +1,8 @@
 //! The rule for every known setting.
 
 use super::Rule::{
-    self, Both, Broker, Controller, Convert, Only, Reject, RejectWithSecurityAdvice, Report,
-    Server, Skip,
+    self, Both, Broker, Controller, Convert, Foreign, Only, Reject, RejectWithSecurityAdvice,
+    Report, Server, Skip,
 };
 
 const FALSE: &[&str] = &["false"];
@@ -18,7 +18,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         controller.quorum.bootstrap.servers controller.quorum.voters inter.broker.listener.name
         listener.security.protocol.map listeners log.dir log.dirs logging.format logging.level
         metadata.log.dir node.id process.roles security.inter.broker.protocol
-        config.providers config.providers."),
+        config.providers config.providers. controller.quorum.auto.join.enable initial.controllers
+        bootstrap.scram."),
     (Both,
         "audit.log broker.session.timeout.ms delete.topic.enable http.allowed.hosts
         ssl.allow.plaintext ssl.enabled.protocols ssl.key.password ssl.keystore.certificate.chain
@@ -155,11 +156,11 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "ssl.keymanager.algorithm ssl.secure.random.implementation ssl.trustmanager.algorithm"),
     (Skip("it restricts dynamic updates of keystores; Trimaran reloads changed certificate files"),
         "ssl.allow.dn.changes ssl.allow.san.changes"),
-    (Skip("nodes always verify the node name in each other's certificates"),
+    (Skip("only its empty value has an effect, between nodes whose certificates name no node"),
         "ssl.endpoint.identification.algorithm"),
 
     // Settings that cannot matter, because Trimaran lacks their feature.
-    (Skip("it configures SASL between nodes, which authenticate each other with certificates"),
+    (Skip("nodes identify themselves with a certificate, or with the password in their JAAS entry"),
         "sasl.client.callback.handler.class sasl.login.callback.handler.class sasl.login.class
         sasl.login.connect.timeout.ms sasl.login.read.timeout.ms sasl.login.refresh.buffer.seconds
         sasl.login.refresh.min.period.seconds sasl.login.refresh.window.factor
@@ -177,8 +178,8 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Skip("the scopes of a token do not affect access"), "sasl.oauthbearer.scope.claim.name"),
     (Skip("Kerberos is not supported"),
         "sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin
-        sasl.kerberos.principal.to.local.rules sasl.kerberos.ticket.renew.jitter
-        sasl.kerberos.ticket.renew.window.factor"),
+        sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
+        sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor"),
     (Skip("delegation tokens are not supported"),
         "delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
         delegation.token.max.lifetime.ms"),
@@ -277,7 +278,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "group.consumer.migration.policy"),
     (Only(&["-1"], "committed offsets are always written to all in-sync replicas"),
         "offsets.commit.required.acks"),
-    (Only(&["true"], "a partition is always verified to be part of the transaction"),
+    (Convert(super::partition_verification),
         "transaction.partition.verification.enable"),
     (Only(&["9223372036854775807"], "only initial.broker.registration.timeout.ms limits the start"),
         "server.max.startup.time.ms"),
@@ -287,8 +288,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Only(FALSE, "replicas move only when they are reassigned"), "confluent.balancer.enable"),
     (Only(FALSE, "audit.log selects where security events are logged"),
         "confluent.security.event.logger.enable"),
-    (Only(FALSE, "controllers join the quorum only through 'trimaran quorum add'"),
-        "controller.quorum.auto.join.enable"),
     (Only(FALSE, "metadata cannot be migrated from ZooKeeper"),
         "zookeeper.metadata.migration.enable"),
     (Only(FALSE, "the audience and the issuer of a token are always verified"),
@@ -303,8 +302,16 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
           "Java classes cannot be loaded, so ssl.principal.mapping.rules and \
            sasl.oauthbearer.sub.claim.name determine a client's principal"),
         "principal.builder.class"),
-    (Only(&["9092"], "Kafka 3 has replaced this setting with listeners and advertised.listeners"),
-        "advertised.port port"),
+
+    // Settings that Apache Kafka 4 ignores.
+    (Foreign("Kafka 3 has replaced it with listeners=PLAINTEXT://:9092 and \
+              advertised.listeners=PLAINTEXT://HOST:9092"),
+        "advertised.host.name advertised.port host.name port"),
+    (Foreign("Kafka 4 has removed it, and its listener serves clients"), "control.plane.listener.name"),
+    (Foreign("quotas are stored in the cluster; use 'trimaran quota set'"),
+        "quota.consumer.default quota.producer.default"),
+    (Foreign("run 'trimaran topic create', or let clients create the topics"), "create.topics"),
+    (Foreign("this feature of Confluent Platform is not supported"), "confluent."),
 
     // Settings that cannot be honoured.
     (Reject("there is no ZooKeeper; remove this key. A single node then runs its own controller. \
@@ -312,11 +319,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
              process.roles=broker,controller\n  controller.listener.names=CONTROLLER\n  \
              controller.quorum.voters=1@HOST1:9093,2@HOST2:9093,3@HOST3:9093"),
         "zookeeper.connect"),
-    (Reject("Kafka 3 has removed this setting; set advertised.listeners=PLAINTEXT://HOST:9092 and \
-             listeners=PLAINTEXT://:9092 instead"),
-        "advertised.host.name host.name"),
-    (Reject("Kafka 4 has removed this setting; remove it, and its listener from listeners"),
-        "control.plane.listener.name"),
     (Reject("Java classes cannot be loaded; remove this key"),
         "alter.config.policy.class.name client.quota.callback.class create.topic.policy.class.name
         security.providers ssl.engine.factory.class ssl.provider"),
@@ -324,10 +326,6 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "cordoned.log.dirs"),
     (Reject("this setting is stored in the cluster; remove this key and use 'trimaran config set'"),
         "follower.replication.throttled.rate leader.replication.throttled.rate"),
-    (Reject("quotas are stored in the cluster; remove this key and use 'trimaran quota set'"),
-        "quota.consumer.default quota.producer.default"),
-    (Reject("this feature of Confluent Platform is not supported; remove this key"), "confluent."),
     (RejectWithSecurityAdvice,
-        "delegation.token.master.key delegation.token.secret.key sasl.kerberos.service.name
-        ssl.cipher.suites"),
+        "delegation.token.master.key delegation.token.secret.key ssl.cipher.suites"),
 ];

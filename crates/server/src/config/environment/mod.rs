@@ -4,6 +4,8 @@
 //! The prefix `KAFKA_` or `KAFKA_CFG_` is dropped and the rest is written in lower case, with `-`
 //! for `___`, `_` for `__` and `.` for `_`.
 
+mod bitnami;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -11,6 +13,7 @@ use std::path::Path;
 use trimaran_config::{ConfigError, LISTENER_PREFIX, is_sensitive, jaas, listener_prefix};
 
 use super::catalog;
+use bitnami::Bitnami;
 
 const PREFIX: &str = "KAFKA_";
 
@@ -45,13 +48,15 @@ enum Rule {
     SecretPath(&'static str),
     /// The variable names a file in [`SECRETS_DIRECTORY`], whose content is the value of this key.
     SecretContent(&'static str),
+    /// [`Bitnami`] reads the variable.
+    Image,
     /// The variable has no effect, for this reason.
     Skip(&'static str),
     /// The variable is rejected with this cause and remedy.
     Reject(&'static str),
 }
 
-use Rule::{Alias, Reject, SecretContent, SecretPath, Skip};
+use Rule::{Alias, Image, Reject, SecretContent, SecretPath, Skip};
 
 const JVM: Rule = Skip("it configures the JVM or Kafka's scripts");
 const REST_PROXY: Rule = Skip("the REST API is part of the broker and needs no proxy");
@@ -74,8 +79,10 @@ const RULES: &[(Rule, &str)] = &[
     (Skip("it configures Log4j; KAFKA_LOGGING_LEVEL sets the log level"), "LOG4J_ TOOLS_LOG4J_"),
     (Skip("there is no ZooKeeper, and new log directories need no formatting"),
         "ENABLE_KRAFT KRAFT_MODE SKIP_KRAFT_STORAGE_INIT ZOOKEEPER_"),
-    (Skip("it configures SASL between nodes, which authenticate each other with certificates"),
-        "CONTROLLER_PASSWORD CONTROLLER_USER INTER_BROKER_PASSWORD INTER_BROKER_USER"),
+    (Image,
+        "CERTIFICATE_PASSWORD CERTIFICATE_PASSWORD_FILE CLIENT_PASSWORDS CLIENT_PASSWORDS_FILE
+        CLIENT_USERS CLIENT_USERS_FILE CONTROLLER_PASSWORD CONTROLLER_PASSWORD_FILE CONTROLLER_USER
+        INTER_BROKER_PASSWORD INTER_BROKER_PASSWORD_FILE INTER_BROKER_USER TLS_"),
     (Skip("every listener serves clients"), "CLIENT_LISTENER_NAME"),
     (REST_PROXY,
         "REST_ADVERTISED_LISTENERS REST_BOOTSTRAP_SERVERS REST_HOST_NAME REST_LOG4J_
@@ -88,20 +95,6 @@ const RULES: &[(Rule, &str)] = &[
     (Reject("the REST API is part of the broker; remove this variable, and configure an HTTP or \
              HTTPS listener in KAFKA_LISTENERS"),
         "REST_"),
-    (Reject("topics are not created at start-up; remove this variable, and run 'trimaran topic \
-             create' or let clients create the topics"),
-        "CREATE_TOPICS CREATE_TOPICS_"),
-    (Reject("users are stored in the cluster; remove this variable, create the first user with \
-             KAFKA_BOOTSTRAP_ADMIN_USER and KAFKA_BOOTSTRAP_ADMIN_PASSWORD, and the others with \
-             'trimaran user'"),
-        "CLIENT_PASSWORDS CLIENT_PASSWORDS_FILE CLIENT_USERS CLIENT_USERS_FILE"),
-    (Reject("certificates are not found by their file names; remove this variable, name PEM files \
-             in KAFKA_SSL_KEYSTORE_LOCATION and KAFKA_SSL_TRUSTSTORE_LOCATION, and give an \
-             encrypted key's password in KAFKA_SSL_KEY_PASSWORD"),
-        "CERTIFICATE_PASSWORD CERTIFICATE_PASSWORD_FILE TLS_"),
-    (Reject("remove this variable, and list the initial controllers as id@host:port in \
-             KAFKA_CONTROLLER_QUORUM_VOTERS"),
-        "INITIAL_CONTROLLERS"),
     (Reject("remove this variable, and name the data directory in KAFKA_LOG_DIRS"),
         "DATA_DIR VOLUME_DIR"),
 ];
@@ -109,13 +102,14 @@ const RULES: &[(Rule, &str)] = &[
 /// The beginnings of the JVM's system properties that configure authentication or TLS.
 const SECURITY_PROPERTIES: &[&str] = &[
     "-Djava.security.auth.",
-    "-Djava.security.krb5.",
     "-Djava.security.properties",
     "-Djavax.net.ssl.",
     "-Djdk.tls.",
 ];
 
 const JAAS_PROPERTY: &str = "-Djava.security.auth.login.config=";
+
+const BITNAMI_JAAS_FILE: &str = "/opt/bitnami/kafka/config/kafka_jaas.conf";
 
 const SECURITY_OPTIONS: Rule = Reject(
     "it configures logins or TLS for the JVM, which Trimaran cannot apply; remove these options. \
@@ -142,11 +136,16 @@ pub(crate) fn read(
         };
         let rule = if is_service_link(name, variables) {
             Some(Skip("Kubernetes or Docker set it to describe a service"))
+        } else if is_outvoted(suffix, variables) {
+            Some(Skip(
+                "it is for another image, and the variable for this one has another value",
+            ))
         } else {
             rule(suffix, text.trim(), variables)
         };
         let secret_path = || format!("{SECRETS_DIRECTORY}/{}", text.trim());
         let (key, value) = match rule {
+            Some(Image) => continue,
             Some(Skip(_)) if suffix == "OPTS" && text.contains(JAAS_PROPERTY) => continue,
             Some(Skip(reason)) => {
                 environment.skipped.push((name.clone(), reason));
@@ -171,6 +170,11 @@ pub(crate) fn read(
         environment.add(name, key, &value)?;
     }
     environment.add_jaas_file(variables, read_file)?;
+    Bitnami {
+        variables,
+        read_file,
+    }
+    .add_settings(&mut environment)?;
     Ok(environment)
 }
 
@@ -196,7 +200,13 @@ impl Environment {
             .trim_start_matches("file:");
         let invalid =
             |cause: &str| unusable(NAME, format!("cannot use the JAAS file {path}: {cause}"));
-        let text = read_file(Path::new(path)).map_err(|error| invalid(&error.to_string()))?;
+        let text = match read_file(Path::new(path)) {
+            // Bitnami's image once generated this file from its variables.
+            Err(error) if error.kind() == io::ErrorKind::NotFound && path == BITNAMI_JAAS_FILE => {
+                return Ok(());
+            }
+            result => result.map_err(|error| invalid(&error.to_string()))?,
+        };
         for (section, entries) in jaas::sections(&text).map_err(invalid)? {
             let prefix = match section.strip_suffix(".KafkaServer") {
                 Some(listener) => listener_prefix(listener),
@@ -219,7 +229,8 @@ impl Environment {
             false => value.trim(),
         };
         // Compose turns an undefined `${NAME}` into an empty value, which must not erase the file's.
-        if value.is_empty() {
+        // For one setting, the empty value is the only way to turn it off.
+        if value.is_empty() && !key.ends_with("ssl.endpoint.identification.algorithm") {
             return Ok(());
         }
         let (name, value) = (name.to_owned(), value.to_owned());
@@ -270,6 +281,27 @@ fn rule(suffix: &str, value: &str, variables: &BTreeMap<String, String>) -> Opti
     let mut rules = RULES.iter();
     let (rule, _) = rules.find(|(_, names)| names.split_whitespace().any(covers))?;
     Some(*rule)
+}
+
+/// Returns whether `KAFKA_<suffix>` contradicts its counterpart with or without `CFG_`, whose form most
+/// other variables have. Each image reads only one of the two forms.
+fn is_outvoted(suffix: &str, variables: &BTreeMap<String, String>) -> bool {
+    let (is_bitnamis, counterpart) = match suffix.strip_prefix("CFG_") {
+        Some(plain) => (true, format!("{PREFIX}{plain}")),
+        None => (false, format!("{PREFIX}CFG_{suffix}")),
+    };
+    let own = variables
+        .get(&format!("{PREFIX}{suffix}"))
+        .map(|it| it.trim());
+    let other = variables.get(&counterpart).map(|it| it.trim());
+    if other.is_none_or(str::is_empty) || other == own {
+        return false;
+    }
+    let suffixes = variables.keys().filter_map(|it| it.strip_prefix(PREFIX));
+    let settings = suffixes.filter(|it| catalog::is_setting(&key_of(it, variables)));
+    let (same, others): (Vec<_>, Vec<_>) =
+        settings.partition(|it| it.starts_with("CFG_") == is_bitnamis);
+    2 * same.len() < others.len()
 }
 
 /// Returns the key that the variable `KAFKA_<suffix>` sets.
