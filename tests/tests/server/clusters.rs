@@ -13,12 +13,17 @@ use crate::server::support::client::{
 };
 
 // The ports are below the ephemeral range, so no other socket takes one while its node is down.
-const VOTERS: &str = "1@localhost:11093,2@localhost:12093,3@localhost:13093";
-const SERVERS: &str = "localhost:11092,localhost:12092,localhost:13092";
+pub(super) const VOTERS: &str = "1@localhost:11093,2@localhost:12093,3@localhost:13093";
+pub(super) const SERVERS: &str = "localhost:11092,localhost:12092,localhost:13092";
 
 /// Returns a node with only the settings that Kafka needs, so the default ports of Trimaran's other
 /// listeners conflict between the nodes.
-fn kafka_style_node(id: u32, roles: &str, listeners: &str, voters: &str) -> Result<Server> {
+pub(super) fn kafka_style_node(
+    id: u32,
+    roles: &str,
+    listeners: &str,
+    voters: &str,
+) -> Result<Server> {
     let mut server = Server::unconfigured()?;
     server.set("process.roles", roles);
     server.set("node.id", id);
@@ -30,12 +35,20 @@ fn kafka_style_node(id: u32, roles: &str, listeners: &str, voters: &str) -> Resu
     Ok(server)
 }
 
-async fn start_all(servers: &mut [Server]) -> Result<()> {
+pub(super) async fn start_all(servers: &mut [Server]) -> Result<()> {
     servers.iter_mut().try_for_each(Server::spawn)?;
     for server in servers {
         server.wait_until_ready().await?;
     }
     Ok(())
+}
+
+/// Runs `trimaran` against the server's HTTP listener, and returns its output.
+pub(super) fn trimaran(server: &Server, arguments: &str) -> Result<String> {
+    let line = format!("trimaran --server {} {arguments}", server.http_address()?);
+    let output = shell_in(&server.path(""), &line)?;
+    ensure!(output.status.success(), "{output:?}");
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 async fn start_three_combined_nodes() -> Result<Vec<Server>> {

@@ -8,9 +8,11 @@
 mod clusters;
 mod configuration;
 mod directories;
+mod dynamic_quorum;
 mod file_defaults;
 mod lost_controller;
 mod memory;
+mod node_credentials;
 mod single_node;
 mod support;
 mod tenants;

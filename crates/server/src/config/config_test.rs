@@ -247,14 +247,24 @@ fn undeclared_listeners_are_never_more_exposed_than_the_declared_ones() {
         listeners(&map("SSL", "SASL_SSL"), THREE_VOTERS),
         exposed(true)
     );
+    // The stores do not exist, and there are no passwords, so a single node cannot serve other brokers.
     for inside in ["SSL", "SASL_SSL", "SASL_PLAINTEXT"] {
         let map = map("PLAINTEXT", inside);
         assert_eq!(listeners(&map, ""), ("localhost:8083".to_owned(), false));
-        let cluster = [IN_CONTAINER, SINGLE_NODE, STORES, &map, THREE_VOTERS];
-        assert_rejected(&cluster, "would replicate in plaintext");
     }
-    let sasl = map("SASL_SSL", "SASL_SSL");
-    assert_rejected(&[IN_CONTAINER, SINGLE_NODE, STORES, &sasl], "not with SASL");
+    for (controller, inside) in [
+        ("PLAINTEXT", "SASL_SSL"),
+        ("PLAINTEXT", "SASL_PLAINTEXT"),
+        ("SASL_SSL", "SSL"),
+    ] {
+        let map = map(controller, inside);
+        let cluster = [IN_CONTAINER, SINGLE_NODE, STORES, &map, THREE_VOTERS];
+        assert_rejected(&cluster, "needs a username and a password");
+    }
+    let map = map("PLAINTEXT", "SSL");
+    let config = load(&[IN_CONTAINER, SINGLE_NODE, STORES, &map, THREE_VOTERS]);
+    assert!(config.broker.unwrap().listeners.node_security.tls.is_some());
+    assert!(config.controller.unwrap().security.tls.is_none());
 }
 
 #[test]
@@ -307,21 +317,19 @@ fn contradictions_are_rejected() {
             "KAFKA_INTER_BROKER_LISTENER_NAME=OTHER",
             "no Kafka listener",
         ),
-        (
-            "KAFKA_CONTROLLER_QUORUM_VOTERS=",
-            "'controller.quorum.voters' is missing",
-        ),
         ("KAFKA_NODE_ID=2", "not among the voters"),
         ("KAFKA_BROKER_ID=2", "keep one of them"),
     ] {
         assert_rejected(&[IN_CONTAINER, SINGLE_NODE, variables], expected);
     }
+    let without_voters = [SINGLE_NODE, "KAFKA_CONTROLLER_QUORUM_VOTERS="];
+    assert_rejected(&without_voters, "'controller.quorum.voters' is missing");
     let anonymous = "KAFKA_PROCESS_ROLES=broker,controller";
     assert_rejected(&[anonymous, THREE_VOTERS], "'node.id' is missing");
 }
 
 #[test]
-fn controller_founds_a_cluster_only_if_the_bootstrap_server_is_itself() {
+fn controller_founds_a_cluster_alone_only_if_it_names_no_other() {
     let node = "KAFKA_PROCESS_ROLES=broker,controller KAFKA_NODE_ID=4
         KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093
         KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://broker:9092,CONTROLLER://broker:9093";
@@ -332,11 +340,24 @@ fn controller_founds_a_cluster_only_if_the_bootstrap_server_is_itself() {
             .unwrap();
         assert_eq!(controller.voters[0].to_string(), "4@broker:9093");
     }
-    for other in ["other:9093", "localhost:19093", "broker:9093,other:9093"] {
-        assert_rejected(
-            &[IN_CONTAINER, node, &servers(other)],
-            "set controller.quorum.voters",
-        );
+    let both = "broker:9093,other:9093";
+    for (list, initial, voters, may_found) in [
+        ("", "", "4@broker:9093", None),
+        ("other:9093", "", "4@broker:9093", Some(false)),
+        ("localhost:19093", "", "4@broker:9093", Some(false)),
+        (both, "", "4@broker:9093", Some(true)),
+        (both, "none", "4@broker:9093", Some(false)),
+        (both, "standalone", "4@broker:9093", None),
+        (both, "5@other:9093:Ab", "4@broker:9093", Some(false)),
+        (both, "4@a:1:Ab,5@b:1:Cd", "4@a:1 5@b:1", None),
+    ] {
+        let initial = format!("KAFKA_INITIAL_CONTROLLERS={initial}");
+        let config = load(&[IN_CONTAINER, node, &servers(list), &initial]);
+        let config = config.controller.unwrap();
+        let found: Vec<_> = config.voters.iter().map(ToString::to_string).collect();
+        assert_eq!(found.join(" "), voters, "{list} {initial}");
+        let dynamic = config.dynamic_quorum.map(|it| it.may_found);
+        assert_eq!(dynamic, may_found, "{list} {initial}");
     }
 }
 
@@ -419,7 +440,10 @@ fn container_uses_the_mounted_volume_unless_the_data_is_elsewhere() {
     for variable in ["KAFKA_CFG_NODE_ID=0", "KAFKA_NODE_ID=0"] {
         assert_eq!(directory(variable, &[]), apache);
         assert_eq!(directory(variable, &["/bitnami"]), bitnami);
+        assert_eq!(directory(variable, &["/tmp"]), apache);
     }
+    let temporary = directory("KAFKA_NODE_ID=0", &["/tmp/kafka-logs"]);
+    assert_eq!(temporary, "/tmp/kafka-logs/controller");
     assert_eq!(
         directory("KAFKA_NODE_ID=0", &["/bitnami/kafka/data/meta.properties"]),
         bitnami
@@ -486,10 +510,8 @@ fn security_settings_without_effect_are_skipped() {
         .iter()
         .filter(|it| it.starts_with("skipped "));
     assert_eq!(skipped.count(), 4);
-    assert_rejected(
-        &["KAFKA_SSL_CLIENT_AUTH=required"],
-        "only to listeners with TLS",
-    );
+    let broker = load(&["KAFKA_SSL_CLIENT_AUTH=required"]).broker.unwrap();
+    assert!(broker.ignored_settings[0].contains("only to listeners with TLS"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use trimaran_config::{Address, ConfigError};
 use trimaran_controller::DynamicQuorum;
 
+use super::Platform;
 use super::host::Host;
 use super::listeners::{CONTROLLER_PORT, Listeners, is_loopback};
 use super::values::{Values, elements};
@@ -28,6 +29,7 @@ impl Quorum {
         values: &mut Values,
         node_id: u32,
         listeners: &Listeners,
+        platform: Platform,
         host: &dyn Host,
     ) -> Result<Self, ConfigError> {
         let joins_automatically = values.is_true(AUTO_JOIN);
@@ -58,7 +60,13 @@ impl Quorum {
                 let cause = "expected standalone, none, or id@host:port of each controller";
                 return Err(ConfigError::invalid(INITIAL_CONTROLLERS, text, cause));
             }
-            _ if servers.is_empty() => check_unreachable(listeners, &own).map(|()| true)?,
+            Some(_) if servers.is_empty() => {
+                let cause = format!("{BOOTSTRAP_SERVERS} must name the cluster to join");
+                return Err(ConfigError::invalid(INITIAL_CONTROLLERS, "none", cause));
+            }
+            // Kafka's images format such a node as a standalone controller.
+            None if servers.is_empty() && platform.is_container() => true,
+            None if servers.is_empty() => check_unreachable(listeners, &own).map(|()| true)?,
             other => other.is_none() && !has_others,
         };
         let servers: Vec<String> = servers.iter().map(Address::to_string).collect();

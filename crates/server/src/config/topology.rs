@@ -22,6 +22,8 @@ const DATA_DIRECTORY: &str = "trimaran-data";
 const CONTAINER_DATA_DIRECTORY: &str = "/var/lib/kafka/data";
 /// Compose files for Bitnami's image mount their volume at the parent of this directory.
 const BITNAMI_DATA_DIRECTORY: &str = "/bitnami/kafka/data";
+/// The defaults of Apache's image, with variables and without.
+const TEMPORARY_DIRECTORIES: [&str; 2] = ["/tmp/kafka-logs", "/tmp/kraft-combined-logs"];
 
 /// `process.roles`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,7 +112,7 @@ impl Topology {
         let node_id = take_node_id(values, roles)?;
         topology.broker.derive("node.id", node_id.to_string());
         topology.controller.derive("node.id", node_id.to_string());
-        topology.take_controllers(values, node_id, listeners, host)?;
+        topology.take_controllers(values, node_id, listeners, platform, host)?;
         topology.take_directories(values, platform, host)?;
         Ok(topology)
     }
@@ -120,6 +122,7 @@ impl Topology {
         values: &mut Values,
         node_id: u32,
         listeners: &Listeners,
+        platform: Platform,
         host: &dyn Host,
     ) -> Result<(), ConfigError> {
         if self.roles == Roles::Broker {
@@ -131,7 +134,7 @@ impl Topology {
             }
             return Ok(());
         }
-        let quorum = Quorum::take(values, node_id, listeners, host)?;
+        let quorum = Quorum::take(values, node_id, listeners, platform, host)?;
         self.is_single_node = self.roles == Roles::Combined && quorum.servers.is_none();
         // A single node does not depend on its name, which may not resolve inside a container.
         let local = listeners.controller_listen_address();
@@ -233,25 +236,33 @@ impl Topology {
 }
 
 /// Returns the default of `log.dirs`. In a container, it is the directory that has data, or else the one
-/// with a volume. The image declares a volume for Apache's directory, so only one for Bitnami's shows
+/// with a volume. The image declares a volume for Apache's directory, so only one for another shows
 /// the user's choice.
 fn default_directory(platform: Platform, host: &dyn Host) -> &'static str {
     let candidates = default_directories(platform);
     if let [only] = candidates {
         return only;
     }
-    match candidates.iter().find(|it| has_data(host, it)) {
-        Some(directory) => directory,
-        None if host.is_on_volume(Path::new(BITNAMI_DATA_DIRECTORY)) => BITNAMI_DATA_DIRECTORY,
-        None => CONTAINER_DATA_DIRECTORY,
-    }
+    // A container with a read-only root has a tmpfs at /tmp.
+    let is_chosen = |it: &&&str| {
+        let is_temporary = it.starts_with("/tmp/") && host.is_on_volume(Path::new("/tmp"));
+        **it != CONTAINER_DATA_DIRECTORY && !is_temporary && host.is_on_volume(Path::new(it))
+    };
+    let with_data = candidates.iter().find(|it| has_data(host, it));
+    let chosen = with_data.or_else(|| candidates.iter().find(is_chosen));
+    chosen.map_or(CONTAINER_DATA_DIRECTORY, |it| it)
 }
 
 /// Returns the directories from which the default of `log.dirs` is chosen.
 pub(super) const fn default_directories(platform: Platform) -> &'static [&'static str] {
     match platform {
         Platform::Machine => &[DATA_DIRECTORY],
-        Platform::Container => &[CONTAINER_DATA_DIRECTORY, BITNAMI_DATA_DIRECTORY],
+        Platform::Container => &[
+            CONTAINER_DATA_DIRECTORY,
+            BITNAMI_DATA_DIRECTORY,
+            TEMPORARY_DIRECTORIES[0],
+            TEMPORARY_DIRECTORIES[1],
+        ],
         Platform::BitnamiContainer => &[BITNAMI_DATA_DIRECTORY, CONTAINER_DATA_DIRECTORY],
     }
 }

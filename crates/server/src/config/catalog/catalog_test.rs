@@ -159,15 +159,8 @@ fn tuning_and_settings_of_absent_features_are_skipped() {
 fn unsupported_behaviour_is_rejected_with_a_remedy_and_without_the_value() {
     for (key, value, remedy) in [
         ("zookeeper.connect", "zk:2181", "controller.quorum.voters"),
-        ("advertised.host.name", "kafka", "advertised.listeners="),
-        ("port", "29092", "set it to '9092'"),
         ("remote.log.storage.system.enable", "true", "'false'"),
         ("confluent.tier.enable", "true", "'false'"),
-        (
-            "confluent.authorizer.access.rule.providers",
-            "ZK_ACL",
-            "remove",
-        ),
         ("create.topic.policy.class.name", "a.Policy", "remove"),
         ("group.coordinator.rebalance.protocols", "classic", "remove"),
         ("controlled.shutdown.enable", "maybe", "'true' or 'false'"),
@@ -184,6 +177,30 @@ fn unsupported_behaviour_is_rejected_with_a_remedy_and_without_the_value() {
         };
         assert!(advice.contains(remedy), "{key}: {advice}");
         assert!(!advice.contains("hunter2"), "{key}: {advice}");
+    }
+}
+
+#[test]
+fn keys_that_kafka_ignores_and_limits_that_it_applies_are_reported() {
+    for (key, remedy) in [
+        ("advertised.host.name", "advertised.listeners="),
+        ("port", "listeners="),
+        ("create.topics", "trimaran topic create"),
+        ("confluent.metadata.server.listeners", "not supported"),
+    ] {
+        let treatment = classify(key, "1");
+        let has_remedy = matches!(&treatment, Treatment::Unknown(Some(it)) if it.contains(remedy));
+        assert!(has_remedy, "{key}: {treatment:?}");
+    }
+    for (key, value) in [
+        ("socket.request.max.bytes", "1024"),
+        ("group.share.enable", "false"),
+        ("transaction.partition.verification.enable", "false"),
+    ] {
+        assert!(
+            matches!(classify(key, value), Treatment::Report(_)),
+            "{key}"
+        );
     }
 }
 

@@ -44,6 +44,8 @@ enum Rule {
     Skip(&'static str),
     /// Every value is ignored and reported with this reason.
     Report(&'static str),
+    /// This default of Kafka is skipped, and any other value is reported, both with this reason.
+    ReportUnless(&'static str, &'static str),
     /// Kafka ignores the key, so it counts as unknown, with this advice.
     Foreign(&'static str),
     /// These values describe what Trimaran does. The text explains why others are rejected.
@@ -81,7 +83,10 @@ pub(crate) fn classify(key: &str, value: &str) -> Treatment {
         Rule::Controller => Treatment::Controller,
         Rule::Server | Rule::Both => Treatment::Both,
         Rule::Skip(reason) => Treatment::Skip(reason),
-        Rule::Report(reason) => Treatment::Report(reason),
+        Rule::ReportUnless(default, reason) if is_same_value(default, value) => {
+            Treatment::Skip(reason)
+        }
+        Rule::Report(reason) | Rule::ReportUnless(_, reason) => Treatment::Report(reason),
         Rule::Foreign(advice) => Treatment::Unknown(Some(advice.to_owned())),
         Rule::Only(values, _) if values.iter().any(|it| is_same_value(it, value)) => {
             Treatment::Replace(Vec::new())
@@ -185,14 +190,6 @@ fn timestamp_difference(_key: &str, value: &str) -> Treatment {
         "log.message.timestamp.before.max.ms",
     ];
     replace_with(&keys, value)
-}
-
-/// Without the verification, Kafka accepts late writes that leave a transaction hanging.
-fn partition_verification(_key: &str, value: &str) -> Treatment {
-    match value.eq_ignore_ascii_case("true") {
-        true => Treatment::Replace(Vec::new()),
-        false => Treatment::Report("a partition is always verified to be part of the transaction"),
-    }
 }
 
 fn rebalance_protocols(_key: &str, value: &str) -> Treatment {

@@ -2,7 +2,7 @@
 
 use super::Rule::{
     self, Both, Broker, Controller, Convert, Foreign, Only, Reject, RejectWithSecurityAdvice,
-    Report, Server, Skip,
+    Report, ReportUnless, Server, Skip,
 };
 
 const FALSE: &[&str] = &["false"];
@@ -104,11 +104,12 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "delete.records.purgatory.purge.interval.requests
         fetch.purgatory.purge.interval.requests group.coordinator.cached.buffer.max.bytes
         log.cleaner.io.buffer.load.factor max.incremental.fetch.session.cache.slots
-        max.request.partition.size.limit offsets.load.buffer.size
+        offsets.load.buffer.size
         producer.purgatory.purge.interval.requests queued.max.requests socket.listen.backlog.size
         socket.receive.buffer.bytes socket.send.buffer.bytes
         transaction.state.log.load.buffer.size"),
-    (Skip("requests of up to 129 MiB are accepted, and queued.max.request.bytes limits their memory"),
+    (ReportUnless("104857600",
+        "requests of up to 129 MiB are accepted, and queued.max.request.bytes limits their memory"),
         "socket.request.max.bytes"),
     (Skip("it tunes Kafka's replica fetchers; Trimaran replicates with its own protocol"),
         "replica.fetch.backoff.ms replica.fetch.max.bytes replica.fetch.min.bytes
@@ -204,7 +205,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "group.share.assignment.interval.ms group.share.assignor.offload.enable
         group.share.assignors group.share.dlq.manager.class.name
         group.share.initialize.retry.interval.ms group.share.max.assignment.interval.ms
-        group.share.max.share.sessions group.share.min.assignment.interval.ms
+        group.share.min.assignment.interval.ms
         group.share.persister.class.name share.coordinator.append.linger.ms
         share.coordinator.cached.buffer.max.bytes
         share.coordinator.cold.partition.snapshot.interval.ms share.coordinator.load.buffer.size
@@ -215,7 +216,9 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         share.coordinator.threads share.coordinator.write.timeout.ms
         share.fetch.purgatory.purge.interval.requests"),
     (Report("Trimaran has its own fixed limit"), "fetch.max.bytes group.share.max.size"),
-    (Skip("share groups are always available"), "group.share.enable"),
+    (ReportUnless("2000", "Trimaran has its own fixed limit"),
+        "group.share.max.share.sessions max.request.partition.size.limit"),
+    (ReportUnless("true", "share groups are always available"), "group.share.enable"),
     (Skip("the streams group protocol is not supported; Kafka Streams uses the classic protocol"),
         "group.streams.acceptable.recovery.lag group.streams.assignment.interval.ms
         group.streams.assignor.offload.enable group.streams.assignors
@@ -278,7 +281,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "group.consumer.migration.policy"),
     (Only(&["-1"], "committed offsets are always written to all in-sync replicas"),
         "offsets.commit.required.acks"),
-    (Convert(super::partition_verification),
+    (ReportUnless("true", "a partition is always verified to be part of the transaction"),
         "transaction.partition.verification.enable"),
     (Only(&["9223372036854775807"], "only initial.broker.registration.timeout.ms limits the start"),
         "server.max.startup.time.ms"),

@@ -190,11 +190,10 @@ fn variables_that_cannot_be_honoured_are_rejected_without_their_values() {
             "KAFKA_OPTS=-Djavax.net.ssl.keyStorePassword=hunter2",
             "KAFKA_SSL_",
         ),
-        ("KAFKA_CREATE_TOPICS=orders:1:1", "trimaran topic create"),
-        ("KAFKA_CLIENT_PASSWORDS=hunter2", "trimaran user"),
+        ("KAFKA_CLIENT_USERS=hunter2", "one password for each user"),
         (
-            "KAFKA_CERTIFICATE_PASSWORD=hunter2",
-            "KAFKA_SSL_KEY_PASSWORD",
+            "KAFKA_CERTIFICATE_PASSWORD_FILE=hunter2",
+            "cannot read the file",
         ),
         (
             "KAFKA_REST_LISTENERS=https://0.0.0.0:8082",
@@ -266,6 +265,50 @@ fn two_variables_for_one_key_must_agree() {
         "'KAFKA_KRAFT_CLUSTER_ID' cannot be used: CLUSTER_ID gives cluster.id a different value; \
          keep one of them"
     );
+}
+
+#[test]
+fn variable_for_another_image_is_skipped_if_it_contradicts_the_prevailing_form() {
+    let pairs = [
+        "KAFKA_CFG_NUM_PARTITIONS=3",
+        "KAFKA_LOG_DIRS=/data",
+        "KAFKA_NODE_ID=1",
+        "KAFKA_NUM_PARTITIONS=1",
+    ];
+    assert_eq!(
+        settings(&pairs),
+        ["log.dirs=/data", "node.id=1", "num.partitions=1"]
+    );
+    assert!(error(&[pairs[0], pairs[3]]).contains("keep one of them"));
+}
+
+#[test]
+fn backslash_continues_a_line() {
+    let pairs = ["KAFKA_LISTENERS=A://:1,\\\n  B://:2\n"];
+    assert_eq!(settings(&pairs), ["listeners=A://:1,B://:2"]);
+}
+
+#[test]
+fn bitnamis_users_become_plain_and_scram_users() {
+    let environment = read_pairs(&[
+        "KAFKA_CLIENT_USERS=a;b",
+        "KAFKA_CLIENT_PASSWORDS=x\"y,z",
+        "KAFKA_CFG_CONTROLLER_LISTENER_NAMES=QUORUM",
+        "KAFKA_CONTROLLER_PASSWORD=c",
+    ]);
+    let settings = environment.unwrap().settings;
+    let value = |key: &str| &*settings.iter().find(|it| it.key == key).unwrap().value;
+    let users = [("a", "x\"y"), ("b", "z")].map(|(name, it)| (name.to_owned(), it.to_owned()));
+    assert_eq!(
+        jaas::plain_users(value("sasl.jaas.config")),
+        Ok(users.into())
+    );
+    assert_eq!(
+        value("bootstrap.scram.client.1.512"),
+        "SCRAM-SHA-512=[name=b,password=z]"
+    );
+    let own = jaas::own_credentials(value("listener.name.quorum.sasl.jaas.config"));
+    assert_eq!(own, Ok(Some(("controller_user".into(), "c".into()))));
 }
 
 #[test]

@@ -223,6 +223,11 @@ impl Environment {
     }
 
     fn add(&mut self, name: &str, key: String, value: &str) -> Result<(), ConfigError> {
+        // The images write each variable into a properties file, where a backslash continues a line.
+        let lines = value.split("\\\n").enumerate();
+        let value: String = lines
+            .map(|(index, it)| if index == 0 { it } else { it.trim_start() })
+            .collect();
         // Files written on Windows end their values with CR. A password may contain spaces.
         let value = match is_sensitive(&key) {
             true => value.trim_end_matches(['\r', '\n']),
