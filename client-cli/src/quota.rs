@@ -99,6 +99,9 @@ struct Limits {
     /// New connections per second from an IP address (connection_creation_rate).
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     connection_rate: Option<u32>,
+    /// Created and deleted partitions per second (controller_mutation_rate).
+    #[arg(long, value_name = "COUNT", value_parser = parse_positive)]
+    mutation_rate: Option<f64>,
 }
 
 #[derive(Debug, Args)]
@@ -115,6 +118,9 @@ struct LimitNames {
     /// Remove the limit on new connections.
     #[arg(long)]
     connection_rate: bool,
+    /// Remove the limit on created and deleted partitions.
+    #[arg(long)]
+    mutation_rate: bool,
 }
 
 impl QuotaArguments {
@@ -181,6 +187,7 @@ impl Limits {
                 QuotaKind::ConnectionCreationRate,
                 self.connection_rate.map(f64::from),
             ),
+            (QuotaKind::ControllerMutationRate, self.mutation_rate),
         ];
         let values = values.into_iter();
         values
@@ -200,6 +207,7 @@ fn removal(
         (QuotaKind::ConsumerByteRate, limits.fetch),
         (QuotaKind::RequestPercentage, limits.request_percentage),
         (QuotaKind::ConnectionCreationRate, limits.connection_rate),
+        (QuotaKind::ControllerMutationRate, limits.mutation_rate),
     ];
     let selected: Vec<&str> = selection
         .iter()
@@ -248,6 +256,7 @@ fn format_quotas(quotas: &[QuotaData]) -> String {
             value(QuotaKind::ConsumerByteRate).map(format_byte_rate),
             value(QuotaKind::RequestPercentage).map(|percent| format!("{percent}%")),
             value(QuotaKind::ConnectionCreationRate).map(|rate| format!("{rate}/s")),
+            value(QuotaKind::ControllerMutationRate).map(|rate| format!("{rate}/s")),
         ];
         let cells = names.into_iter().chain(limits);
         cells
@@ -262,6 +271,7 @@ fn format_quotas(quotas: &[QuotaData]) -> String {
         "FETCH",
         "REQUEST-TIME",
         "CONNECTIONS",
+        "PARTITIONS",
     ];
     table(&header, quotas.iter().map(row).collect())
 }
@@ -294,8 +304,12 @@ fn parse_byte_rate(text: &str) -> Result<f64, &'static str> {
 }
 
 fn parse_percentage(text: &str) -> Result<f64, &'static str> {
-    let percent = text.strip_suffix('%').unwrap_or(text).parse::<f64>().ok();
-    percent
+    parse_positive(text.strip_suffix('%').unwrap_or(text))
+}
+
+fn parse_positive(text: &str) -> Result<f64, &'static str> {
+    text.parse::<f64>()
+        .ok()
         .filter(|it| it.is_finite() && *it > 0.0)
         .ok_or("expected a positive number")
 }
@@ -338,6 +352,7 @@ mod tests {
                 fetch,
                 request_percentage: false,
                 connection_rate: false,
+                mutation_rate: false,
             };
             removal(list.quotas[0].entity.clone(), &limits, &list).map(|body| body.remove)
         };

@@ -21,6 +21,7 @@ const LIMITS = [
   { name: "producer_byte_rate", label: "Produce", unit: "bytes per second", format: (value) => `${bytes(value)}/s` },
   { name: "consumer_byte_rate", label: "Consume", unit: "bytes per second", format: (value) => `${bytes(value)}/s` },
   { name: "request_percentage", label: "Request time", unit: "percent of one thread", format: (value) => `${value} %` },
+  { name: "controller_mutation_rate", label: "Partition changes", unit: "per second", format: (value) => `${value}/s` },
   {
     name: "connection_creation_rate",
     label: "New connections",

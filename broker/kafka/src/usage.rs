@@ -45,6 +45,10 @@ impl Usage {
                 ApiKey::Produce => allowance(QuotaKind::ProducerByteRate, request_bytes),
                 // The operation counts the records that it returns.
                 ApiKey::Fetch | ApiKey::ShareFetch => allowance(QuotaKind::ConsumerByteRate, 0),
+                // The operations count the partitions.
+                ApiKey::CreateTopics | ApiKey::CreatePartitions | ApiKey::DeleteTopics => {
+                    allowance(QuotaKind::ControllerMutationRate, 0)
+                }
                 _ => None,
             };
         }

@@ -35,8 +35,8 @@ pub struct RequestsConfig {
 /// Defaults of new topics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicDefaults {
-    /// `num.partitions`: default 1.
-    pub partitions: i64,
+    /// `num.partitions`: if unset, the controllers use their own, or 1.
+    pub partitions: Option<i64>,
     /// `default.replication.factor`: if unset, the controllers use 3, or fewer if there are fewer
     /// brokers.
     pub replication_factor: Option<i64>,

@@ -36,6 +36,9 @@ pub struct RequestContext {
     pub deadline: Instant,
     /// The connection that waits for the result. Long polls end when it closes.
     pub connection: Peer,
+    /// Whether the caller understands a rejection by `controller_mutation_rate`. Older Kafka clients are
+    /// served, and wait afterwards.
+    pub is_quota_strict: bool,
 }
 
 impl RequestContext {
@@ -49,6 +52,7 @@ impl RequestContext {
             listener_name: None,
             deadline: Instant::now() + timeout,
             connection,
+            is_quota_strict: true,
         }
     }
 
@@ -112,6 +116,7 @@ impl ForwardedContext {
             listener_name: self.listener_name,
             deadline: Instant::now() + Duration::from_millis(self.remaining_ms.into()),
             connection,
+            is_quota_strict: true,
         }
     }
 }

@@ -155,6 +155,7 @@ impl Ops {
             controllers: Arc::clone(&controllers),
             leaders: Arc::clone(&leaders),
             authorizer: Arc::clone(&authorizer),
+            throttles: Arc::clone(&security.throttles),
             topic_defaults: parts.topic_defaults,
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
         });

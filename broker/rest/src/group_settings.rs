@@ -7,7 +7,7 @@ use trimaran_api::rest::SettingData;
 use trimaran_api::rest::queue_settings::{QueueSetting, QueueSettings, QueueSettingsUpdate};
 use trimaran_broker_ops::settings::SettingsResource;
 use trimaran_broker_ops::{Ops, RequestContext};
-use trimaran_metadata::settings::{descriptions, group_setting};
+use trimaran_metadata::settings::{descriptions, group_setting, is_consumer_setting};
 use trimaran_security::acl::{Operation, Resource};
 use trimaran_types::KafkaError;
 
@@ -55,7 +55,7 @@ fn describe(ops: &Ops, context: &RequestContext, group: &str) -> HttpResult {
 
 /// Returns `None` for the settings of consumer groups, which do not apply to queues.
 fn to_queue_setting(setting: SettingData) -> Option<QueueSetting> {
-    let definition = group_setting(&setting.name)?;
+    let definition = group_setting(&setting.name).filter(|it| !is_consumer_setting(it.name))?;
     let description = descriptions::description(definition.name).unwrap_or_default();
     Some(QueueSetting {
         name: setting.name,

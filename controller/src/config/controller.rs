@@ -75,6 +75,10 @@ pub struct ControllerConfig {
     pub initial_healing_mode: Option<String>,
     /// Whether a cluster that this controller founds has Kafka's default of no authoriser.
     pub founds_open_cluster: bool,
+    /// `num.partitions`, for a new topic if neither the request, its broker nor the cluster has a value.
+    pub default_partitions: Option<i64>,
+    /// `default.replication.factor`, under the same condition.
+    pub default_replication_factor: Option<i64>,
     /// The SCRAM users of a cluster that this controller founds.
     pub initial_users: UserSet,
     /// Whether the process also runs a broker. The controller then waits instead of exiting if its
@@ -133,6 +137,8 @@ impl ControllerConfig {
             leader_check_interval: leader_check_interval(&settings)?,
             initial_healing_mode: initial_healing_mode(&settings)?,
             founds_open_cluster: false,
+            default_partitions: None,
+            default_replication_factor: None,
             initial_users: UserSet::default(),
             shares_process: false,
             delete_topic_enabled: settings.or("delete.topic.enable", true)?,

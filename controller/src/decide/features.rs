@@ -8,9 +8,11 @@ use std::collections::BTreeMap;
 
 use trimaran_api::controller::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use trimaran_metadata::record::{RegisterBroker, RemoveTopic};
+use trimaran_metadata::settings::is_consumer_setting;
 use trimaran_metadata::settings::{CORDONED, DELETION_PROTECTION, SchemaValidation};
 use trimaran_metadata::{BrokerRegistration, MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_security::acl::ResourceType;
+use trimaran_security::quota::QuotaKind;
 use trimaran_types::{BrokerEpoch, BrokerId, ControllerId, KafkaError};
 
 use super::{Decision, DecisionError};
@@ -162,6 +164,9 @@ fn downgrade_records(
              than compatibility levels; delete them permanently before the downgrade"
         )));
     }
+    if to < MetadataVersion::V9 {
+        check_no_client_limits(view, to)?;
+    }
     if to < MetadataVersion::V8 {
         check_no_protection(view, to)?;
     }
@@ -230,6 +235,29 @@ fn check_no_group_settings(view: &MetadataImage, to: MetadataVersion) -> Result<
         "metadata.version {to} cannot store the settings of group '{group:.64}'; unset the \
          settings of all groups before the downgrade"
     )))
+}
+
+/// Rejects the downgrade while a quota on partition changes or a setting of a consumer group exists.
+fn check_no_client_limits(view: &MetadataImage, to: MetadataVersion) -> Result<(), DecisionError> {
+    let kind = QuotaKind::ControllerMutationRate;
+    let quota = view
+        .quotas
+        .iter()
+        .find(|(_, values)| values.contains_key(&kind));
+    let quota = quota.map(|(entity, _)| format!("the {kind} of {entity}"));
+    let setting = view.configs.group_ids().find_map(|group| {
+        let (name, _) = view
+            .configs
+            .group(group)
+            .find(|(name, _)| is_consumer_setting(name))?;
+        Some(format!("{name} of group '{group:.64}'"))
+    });
+    match quota.or(setting) {
+        Some(item) => Err(update_failed(format!(
+            "metadata.version {to} cannot store {item}; unset it before the downgrade"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Rejects the downgrade while schemas, ACLs on subjects or settings for schema validation exist.

@@ -12,6 +12,7 @@ use trimaran_metadata::record::{
 };
 use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_security::acl::{Acl, AclFilter, PatternFilter, ResourceType};
+use trimaran_security::quota::QuotaKind;
 use trimaran_security::users::{ITERATIONS, ScramCredential, ScramMechanism};
 use trimaran_types::KafkaError;
 
@@ -61,6 +62,10 @@ fn change_security_within(
     limits: SecurityLimits,
 ) -> Result<Decision<Vec<Vec<Acl>>>, DecisionError> {
     require_level(view, MetadataVersion::V4, "ACLs, users and quotas")?;
+    let mut quotas = changes.quotas.iter().flat_map(|it| &it.values);
+    if quotas.any(|(kind, value)| *kind == QuotaKind::ControllerMutationRate && value.is_some()) {
+        require_level(view, MetadataVersion::V9, "quotas on partition changes")?;
+    }
     let acl_items = changes.create_acls.len() + changes.delete_acls.len();
     if acl_items.max(changes.users.len()).max(changes.quotas.len()) > REQUEST_ITEMS_MAX {
         return Err(too_large());

@@ -32,12 +32,37 @@ pub(super) async fn create(State(app): State<Arc<App>>, request: Request) -> Han
         let request: CreateTopicRequest = call.message()?;
         let topic_id = TopicId::from_uuid(Uuid::new_v4());
         let seed: u64 = rand::random();
+        let config = &call.node.config;
+        let defaults = (config.default_partitions, config.default_replication_factor);
         let proposal = call.propose(Confirm::Quorum, move |view| {
-            create_topic(view, &request, topic_id, seed)
+            create_topic(
+                view,
+                &with_defaults(view, &request, defaults),
+                topic_id,
+                seed,
+            )
         });
         call.respond(&proposal.await?)
     })
     .await
+}
+
+/// Completes a request with this controller's default partition count and replication factor. The
+/// cluster's settings take precedence, and internal topics have settings of their own.
+fn with_defaults(
+    view: &MetadataImage,
+    request: &CreateTopicRequest,
+    (partitions, replicas): (Option<i64>, Option<i64>),
+) -> CreateTopicRequest {
+    let mut request = request.clone();
+    if request.assignments.is_none() && !request.name.starts_with("__") {
+        let is_unset = |key| view.configs.cluster().all(|(name, _)| name != key);
+        let partitions = partitions.filter(|_| is_unset("num.partitions"));
+        let replicas = replicas.filter(|_| is_unset("default.replication.factor"));
+        request.partitions = request.partitions.or(partitions);
+        request.replication_factor = request.replication_factor.or(replicas);
+    }
+    request
 }
 
 /// Runs `handle` on the active controller for the topic in the path.

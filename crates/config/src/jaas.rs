@@ -59,6 +59,15 @@ pub fn own_credentials(input: &str) -> Result<Option<(String, String)>, &'static
     Ok(None)
 }
 
+/// Returns the options of the first entry, with which a client logs in.
+///
+/// # Errors
+/// Fails as [`plain_users`] does, or if there is no entry.
+pub fn client_options(input: &str) -> Result<BTreeMap<String, String>, &'static str> {
+    let first = entries(input)?.into_iter().next();
+    first.map(|it| it.options).ok_or("there is no login module")
+}
+
 /// The name of a property must not become the password.
 fn check_password(value: String) -> Result<String, &'static str> {
     match value.starts_with("${") && value.ends_with('}') {

@@ -1,6 +1,7 @@
 //! [`CoordinatorSettings`]: the limits that all groups share.
 
-use trimaran_metadata::settings::ShareGroupSettings;
+use trimaran_metadata::MetadataImage;
+use trimaran_metadata::settings::{ConsumerTiming, ShareGroupSettings};
 
 /// The limits that all groups share. Each field names its Kafka setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +28,17 @@ pub struct CoordinatorSettings {
     pub offsets_retention_ms: u64,
     /// `offsets.retention.check.interval.ms`: the interval between checks for expired offsets.
     pub offsets_check_interval_ms: u64,
+}
+
+impl CoordinatorSettings {
+    /// Returns the timing of the members of `group` that use the consumer protocol.
+    pub(crate) fn consumer_timing(&self, image: &MetadataImage, group: &str) -> ConsumerTiming {
+        let defaults = ConsumerTiming {
+            session_timeout_ms: self.session_timeout_ms,
+            heartbeat_interval_ms: self.heartbeat_interval_ms,
+        };
+        defaults.for_group(image, group)
+    }
 }
 
 impl Default for CoordinatorSettings {

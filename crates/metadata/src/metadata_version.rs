@@ -37,7 +37,8 @@ impl MetadataVersion {
     pub const V7: Self = Self(7);
     /// Adds the restoring of deleted topics, self-healing, and moves between log directories.
     pub const V8: Self = Self(8);
-    /// Adds the schema registry's contexts, options and reserved ids, and incremental checkpoints.
+    /// Adds the schema registry's contexts, options and reserved ids, incremental checkpoints, the
+    /// settings of consumer groups, and the quota on partition changes.
     pub const V9: Self = Self(9);
     /// The newest level that this release supports.
     pub const LATEST: Self = Self::V9;

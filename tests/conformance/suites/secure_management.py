@@ -254,11 +254,12 @@ def quota_filters(s: Session) -> None:
 def deliberate_differences(s: Session) -> None:
     user = [("user", s.name("alice"))]
     for label, entry in {
-        "controller_mutation_rate": quota(user, ("controller_mutation_rate", 10)),
         "host name": quota([("ip", "localhost")], (CONNECTIONS, 10)),
         "address in brackets": quota([("ip", "[2001:db8::1]")], (CONNECTIONS, 10)),
     }.items():
         s.send("AlterClientQuotas", label=f"rejected quota: {label}", Entries=[entry], ValidateOnly=True)
+    mutations = quota(user, ("controller_mutation_rate", 0.5))
+    s.send("AlterClientQuotas", label="partition changes", Entries=[mutations], ValidateOnly=True)
     s.send("AlterClientQuotas", Entries=[quota(user, (PRODUCE, 1e9)), quota(user, (FETCH, 1e9))])
     wait_for_broker(s)
     s.send("DescribeClientQuotas", label="repeated entity", Components=[{"EntityType": "user", "Match": s.name("alice")}])

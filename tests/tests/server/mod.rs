@@ -5,6 +5,7 @@
 //! that they are skipped if the system forbids those. With `TRIMARAN_REQUIRE_FAULTS=1`, they fail
 //! instead.
 
+mod client_limits;
 mod clusters;
 mod configuration;
 mod directories;

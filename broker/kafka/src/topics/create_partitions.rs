@@ -17,10 +17,14 @@ use crate::{Context, Request, ResponseError};
 /// The most partitions that one request may add, over all of its topics. Kafka has the same limit.
 const NEW_PARTITIONS_MAX: usize = 10_000;
 
+/// The first version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
+const THROTTLING_ERROR_FROM: i16 = 3;
+
 pub(super) async fn handle(
     context: &Context,
-    request: Request<CreatePartitionsRequest>,
+    mut request: Request<CreatePartitionsRequest>,
 ) -> CreatePartitionsResponse {
+    request.context.is_quota_strict = request.version >= THROTTLING_ERROR_FROM;
     let (ops, body, caller) = (&*context.ops, &request.body, &request.context);
     let distinct = distinct_topics(&body.topics, |topic| &topic.name);
     let unique = distinct.iter().filter(|(_, is_repeated)| !is_repeated);

@@ -25,10 +25,14 @@ const USE_DEFAULT: i64 = -1;
 
 type Assignments = BTreeMap<PartitionIndex, Vec<BrokerId>>;
 
+/// The first version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
+const THROTTLING_ERROR_FROM: i16 = 6;
+
 pub(super) async fn handle(
     context: &Context,
-    request: Request<CreateTopicsRequest>,
+    mut request: Request<CreateTopicsRequest>,
 ) -> CreateTopicsResponse {
+    request.context.is_quota_strict = request.version >= THROTTLING_ERROR_FROM;
     let (ops, body, caller) = (&*context.ops, &request.body, &request.context);
     let distinct = distinct_topics(&body.topics, |topic| &topic.name);
     let admit = |(topic, is_repeated): (&RequestTopic, bool)| -> Result<(), ResponseError> {

@@ -14,10 +14,14 @@ use crate::{Context, Request, ResponseError};
 /// The first version whose clients know `TOPIC_DELETION_DISABLED`.
 const DELETION_DISABLED_FROM: i16 = 3;
 
+/// The first version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
+const THROTTLING_ERROR_FROM: i16 = 5;
+
 pub(super) async fn handle(
     context: &Context,
-    request: Request<DeleteTopicsRequest>,
+    mut request: Request<DeleteTopicsRequest>,
 ) -> DeleteTopicsResponse {
+    request.context.is_quota_strict = request.version >= THROTTLING_ERROR_FROM;
     let (version, topics) = (request.version, requested_topics(request.body));
     let results = match context
         .ops

@@ -20,6 +20,7 @@ use trimaran_security::quota::{QuotaKind, Rate};
 
 use super::SecurityOps;
 use crate::RequestContext;
+use crate::metadata::BrokerMetadata;
 
 /// The most budgets that are tracked. Clients choose their ids, so beyond this number new ones share a
 /// budget.
@@ -88,6 +89,26 @@ impl Throttles {
         }
     }
 
+    /// Returns the caller's budget of this kind, if a quota applies.
+    pub(crate) fn of_caller(
+        self: &Arc<Self>,
+        metadata: &BrokerMetadata,
+        context: &RequestContext,
+        kind: QuotaKind,
+    ) -> Option<Allowance> {
+        let user = context.principal.name();
+        let client_id = context.client_id.as_deref().unwrap_or_default();
+        let budget = metadata.with_image(|image| match image.quotas.is_empty() {
+            true => None,
+            false => image.quotas.budget(kind, user, client_id),
+        })?;
+        let names = (
+            budget.is_per_user.then_some(user),
+            budget.is_per_client_id.then_some(client_id),
+        );
+        Some(self.allowance(kind, budget.limit.get(), names))
+    }
+
     /// Adds the counters to a metrics page.
     pub(crate) fn register_metrics(&self, registry: &mut Registry) {
         for kind in QuotaKind::ALL {
@@ -136,7 +157,7 @@ impl Allowance {
             .saturating_sub(self.throttles.started_at.elapsed())
     }
 
-    /// Counts bytes, and returns how long the client must wait now.
+    /// Counts bytes, or partitions for their quota, and returns how long the client must wait now.
     pub fn spend_bytes(&self, bytes: usize) -> Duration {
         if bytes > 0 {
             self.spend(bytes as f64, WAIT_MAX);
@@ -192,19 +213,7 @@ impl SecurityOps {
 
     /// Returns the caller's budget of this kind, if a quota applies. A missing client id is empty.
     pub fn allowance(&self, context: &RequestContext, kind: QuotaKind) -> Option<Allowance> {
-        let user = context.principal.name();
-        let client_id = context.client_id.as_deref().unwrap_or_default();
-        let budget = self
-            .metadata
-            .with_image(|image| match image.quotas.is_empty() {
-                true => None,
-                false => image.quotas.budget(kind, user, client_id),
-            })?;
-        let names = (
-            budget.is_per_user.then_some(user),
-            budget.is_per_client_id.then_some(client_id),
-        );
-        Some(self.throttles.allowance(kind, budget.limit.get(), names))
+        self.throttles.of_caller(&self.metadata, context, kind)
     }
 
     /// Counts a new connection from `address`, and returns whether it may stay open. As in Kafka, a

@@ -15,12 +15,6 @@ use super::values::{self, TopicInheritance};
 use super::{SettingsOps, SettingsResource, check_group_id, unknown_broker};
 use crate::{OpResult, RequestContext};
 
-/// The settings that a group inherits from the broker. Their broker names have the prefix `group.`.
-const INHERITED_GROUP_SETTINGS: [&str; 2] = [
-    "consumer.heartbeat.interval.ms",
-    "consumer.session.timeout.ms",
-];
-
 /// Whose dynamic defaults a topic's description includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InheritedFrom {
@@ -158,16 +152,7 @@ impl SettingsOps {
         self.require_describe_configs(context, Resource::group(group))?;
         check_group_id(group)?;
         let image = self.metadata.image();
-        let (file, defaults) = (&self.file_settings, &self.default_settings);
-        let of_broker = values::describe_broker(&image, self.metadata.broker_id(), file, defaults);
-        let inherited = of_broker.into_iter().filter_map(|setting| {
-            let name = setting.name.strip_prefix("group.")?.to_owned();
-            let is_inherited = INHERITED_GROUP_SETTINGS.contains(&name.as_str());
-            is_inherited.then_some(SettingData { name, ..setting })
-        });
-        Ok(inherited
-            .chain(values::describe_group(&image, group, &self.file_settings))
-            .collect())
+        Ok(values::describe_group(&image, group, &self.file_settings))
     }
 
     /// Returns the settings from this broker's configuration file and command line, by name. They are

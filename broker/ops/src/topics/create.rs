@@ -44,6 +44,7 @@ impl TopicOps {
         request: CreateTopicRequest,
     ) -> OpResult<TopicStatus> {
         self.require_creation(context, &request.name)?;
+        self.check_mutation_quota(context)?;
         self.commit_topic(context, request).await
     }
 
@@ -75,6 +76,7 @@ impl TopicOps {
         self.authorizer
             .audit_change(context, "create_topic", resource, details, &result);
         let topic = result?;
+        self.count_mutations(context, topic.partitions.len());
         let partitions = 0..topic.partitions.len();
         self.wait_for_leaders(topic.topic_id, partitions).await;
         Ok(topic)
@@ -149,7 +151,7 @@ impl TopicOps {
         let image = self.metadata.image();
         let dynamic = image.broker_config(self.metadata.broker_id(), "num.partitions");
         let dynamic = dynamic.and_then(|count| count.parse().ok());
-        dynamic.unwrap_or(self.topic_defaults.partitions)
+        dynamic.or(self.topic_defaults.partitions).unwrap_or(1)
     }
 
     /// Adds partitions to a topic.
@@ -165,6 +167,7 @@ impl TopicOps {
     ) -> OpResult<TopicStatus> {
         self.authorizer
             .require_on_topic(context, Operation::Alter, name.as_str())?;
+        self.check_mutation_quota(context)?;
         let result = self.commit_partitions(context, name, request).await;
         if !request.validate_only {
             let resource = Resource::topic(name.as_str());
@@ -200,6 +203,7 @@ impl TopicOps {
             .await?;
         if !request.validate_only {
             let new_partitions = current_count..topic.partitions.len();
+            self.count_mutations(context, new_partitions.len());
             self.wait_for_leaders(topic.topic_id, new_partitions).await;
         }
         Ok(topic)
@@ -246,7 +250,7 @@ impl TopicOps {
         let (image, defaults) = (self.metadata.image(), &self.topic_defaults);
         let is_set = |key| image.configs.cluster().any(|(name, _)| name == key);
         NewTopicCounts {
-            partitions: (!is_set("num.partitions")).then_some(defaults.partitions),
+            partitions: defaults.partitions.filter(|_| !is_set("num.partitions")),
             replication_factor: defaults
                 .replication_factor
                 .filter(|_| !is_set("default.replication.factor")),

@@ -68,6 +68,13 @@ impl TopicOps {
         expected_id: Option<TopicId>,
         purge: bool,
     ) -> OpResult<TopicId> {
+        self.check_mutation_quota(context)?;
+        let partitions = self.metadata.with_image(|image| {
+            image
+                .topics
+                .by_name(name)
+                .map_or(0, |it| it.partition_count())
+        });
         let query = expected_id.map(|id| format!("&topic_id={id}"));
         let path = paths::fill(paths::TOPIC, &[name])
             + &format!("?purge={purge}{}", query.unwrap_or_default());
@@ -85,6 +92,7 @@ impl TopicOps {
             &result,
         );
         let topic_id = result?;
+        self.count_mutations(context, partitions);
         let is_deleted = |image: &MetadataImage| image.topics.get(topic_id).is_none();
         self.metadata.wait_until(is_deleted).await;
         Ok(topic_id)

@@ -4,6 +4,7 @@ mod create;
 mod delete;
 mod describe;
 mod lookup;
+mod mutation_quota;
 mod permissions;
 mod topic_ref;
 mod undelete;
@@ -17,6 +18,7 @@ use crate::controllers::Controllers;
 use crate::leaders::Leaders;
 use crate::metadata::BrokerMetadata;
 use crate::security::Authorizer;
+use crate::security::Throttles;
 
 pub use delete::TopicIdentifier;
 pub use describe::{MetadataQuery, PageCursor, PageRequest, Replica, TopicPage, is_internal_topic};
@@ -30,6 +32,7 @@ pub struct TopicOps {
     pub(crate) controllers: Arc<Controllers>,
     pub(crate) leaders: Arc<Leaders>,
     pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) throttles: Arc<Throttles>,
     pub(crate) topic_defaults: TopicDefaults,
     /// One permit for each controller lookup of an unknown topic.
     pub(crate) lookups: Arc<Semaphore>,

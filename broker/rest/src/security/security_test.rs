@@ -323,7 +323,7 @@ async fn quota_change_returns_all_resulting_quotas_of_the_entity() {
     );
     assert_eq!(controller.last_changes().quotas[0].entity, stored);
     for invalid in [
-        json!({ "entity": entity, "set": { "controller_mutation_rate": 1 } }),
+        json!({ "entity": entity, "set": { "unknown_rate": 1 } }),
         json!({ "entity": entity, "remove": ["producer_rate"] }),
         json!({ "entity": [entity[0], entity[0]] }),
     ] {

@@ -193,7 +193,8 @@ impl BrokerConfig {
                 NETWORK_THREADS_MAX,
             )?,
             topics: TopicDefaults {
-                partitions: settings.bounded("num.partitions", 1, 1, 10_000)?,
+                partitions: Some(settings.bounded("num.partitions", 1, 1, 10_000)?)
+                    .filter(|_| settings.peek("num.partitions").is_some()),
                 replication_factor: replication_factor(&settings, "default.replication.factor")?,
                 auto_create: settings.or("auto.create.topics.enable", true)?,
                 delete_enabled: settings.or("delete.topic.enable", true)?,

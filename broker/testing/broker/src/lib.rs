@@ -57,7 +57,7 @@ const REQUESTS: RequestsConfig = RequestsConfig {
 };
 
 const TOPIC_DEFAULTS: TopicDefaults = TopicDefaults {
-    partitions: 1,
+    partitions: Some(1),
     replication_factor: None,
     auto_create: true,
     delete_enabled: true,

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use trimaran_api::controller::{AlterGroupConfigsRequest, GroupConfigs};
 use trimaran_metadata::record::{Config, ConfigResourceType};
-use trimaran_metadata::settings::validate_group_id;
-use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion, ShareGroupSettings};
+use trimaran_metadata::settings::{group_setting, is_consumer_setting, validate_group_id};
+use trimaran_metadata::{MetadataImage, MetadataRecord, MetadataVersion};
 use trimaran_types::KafkaError;
 
 use super::check::{invalid, validate_group_configs};
@@ -36,6 +36,9 @@ pub(crate) fn alter_group_configs(
     let had_settings = !configs.is_empty();
     let mut records = Vec::new();
     for change in validate_group_configs(&request.configs)? {
+        if is_consumer_setting(&change.name) && change.value.is_some() {
+            require_level(view, MetadataVersion::V9, "settings of consumer groups")?;
+        }
         let previous = match &change.value {
             Some(value) => configs.insert(change.name.clone(), value.clone()),
             None => configs.remove(&change.name),
@@ -49,7 +52,8 @@ pub(crate) fn alter_group_configs(
             }));
         }
     }
-    check_session_timeout(&configs)?;
+    check_session_timeout(&configs, "consumer")?;
+    check_session_timeout(&configs, "share")?;
     if !had_settings && !configs.is_empty() {
         check_group_count(view)?;
     }
@@ -57,16 +61,24 @@ pub(crate) fn alter_group_configs(
     Ok(Decision { records, response })
 }
 
-fn check_session_timeout(configs: &BTreeMap<String, String>) -> Result<(), DecisionError> {
-    let values = configs.iter();
-    let values = values.map(|(name, value)| (name.as_str(), value.as_str()));
-    let settings = ShareGroupSettings::from_values(values);
-    let (timeout, interval) = (settings.session_timeout_ms, settings.heartbeat_interval_ms);
+/// Checks the two settings of the protocol `kind`.
+fn check_session_timeout(
+    configs: &BTreeMap<String, String>,
+    kind: &str,
+) -> Result<(), DecisionError> {
+    let [timeout, interval] = ["session.timeout.ms", "heartbeat.interval.ms"].map(|suffix| {
+        let name = format!("{kind}.{suffix}");
+        let default = group_setting(&name).map(|it| it.default);
+        let value = configs.get(&name).map(String::as_str).or(default);
+        value
+            .and_then(|it| it.parse::<u32>().ok())
+            .unwrap_or_default()
+    });
     if timeout > interval {
         return Ok(());
     }
     Err(invalid(format!(
-        "share.session.timeout.ms ({timeout}) must be greater than share.heartbeat.interval.ms \
+        "{kind}.session.timeout.ms ({timeout}) must be greater than {kind}.heartbeat.interval.ms \
          ({interval})"
     )))
 }
@@ -136,7 +148,12 @@ mod tests {
             (HEARTBEAT, "45000", "must be greater than"),
             ("share.delivery.limit", "3", LIMIT),
             ("group.share.delivery.count.limit", "3", LIMIT),
-            ("consumer.session.timeout.ms", "50000", "not supported"),
+            (
+                "consumer.session.timeout.ms",
+                "5000",
+                "must be greater than",
+            ),
+            ("consumer.assignment.interval.ms", "1", "not supported"),
             ("streams.num.standby.replicas", "1", "not supported"),
         ] {
             let change = request("g", &[(name, Some(value))]);

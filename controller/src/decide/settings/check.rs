@@ -200,8 +200,8 @@ fn unknown_broker_setting(name: &str) -> DecisionError {
 
 /// Returns the error for a group setting that is unknown, or that only Kafka implements.
 fn unknown_group_setting(name: &str) -> DecisionError {
-    let reason = if name.starts_with("consumer.") {
-        "all consumer groups use the brokers' group.consumer.* settings"
+    let reason = if name.starts_with("consumer.assign") {
+        "the assignment of consumer groups cannot be configured"
     } else if name.starts_with("streams.") {
         "Kafka Streams uses the classic group protocol"
     } else if name.starts_with("share.assign") {

@@ -102,7 +102,9 @@ fn reconcile_member(
         });
     }
     let settled = current.is_settled(target.epoch);
-    let interval_ms = settings.heartbeat_interval_ms;
+    let interval_ms = settings
+        .consumer_timing(context.image, id.as_str())
+        .heartbeat_interval_ms;
     let reply = HeartbeatReply {
         epoch: current.epoch,
         heartbeat_interval_ms: if settled {

@@ -28,8 +28,8 @@ impl Coordinator {
         }
         let reply = consumer::heartbeat(&mut changes, context, &self.settings, request, None)?;
         let mut decision = changes.into_decision(reply);
-        decision.completions = self.remove_classic_state(context.now, group);
-        self.renew_session(context.now, group, member);
+        decision.completions = self.remove_classic_state(context, group);
+        self.renew_session(context, group, member);
         self.update_revocation_timer(context.now, group, member, previous.as_ref());
         Ok(decision)
     }

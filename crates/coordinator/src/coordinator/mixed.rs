@@ -4,8 +4,6 @@
 //! when the last one leaves. In between, classic members receive their assignment as soon as they
 //! join, and a heartbeat error makes them rejoin when it changes.
 
-use trimaran_types::MonotonicTime;
-
 use super::Coordinator;
 use crate::classic::{self, to_topic_partitions};
 use crate::consumer::{self, ConsumerGroup, CurrentAssignment, MemberState};
@@ -68,7 +66,7 @@ impl Coordinator {
     /// members rejoin.
     pub(super) fn remove_classic_state(
         &mut self,
-        now: MonotonicTime,
+        context: Context<'_>,
         id: &GroupId,
     ) -> Vec<Completion> {
         let Some(mut group) = self.classic.remove(id) else {
@@ -91,7 +89,7 @@ impl Coordinator {
                 waiter,
                 result: Err(error.clone()),
             }));
-            self.renew_session(now, id, member);
+            self.renew_session(context, id, member);
         }
         completions
     }
@@ -169,7 +167,7 @@ impl Coordinator {
         let settings = &self.settings;
         let reply = consumer::heartbeat(&mut changes, context, settings, &heartbeat, protocols)?;
         let mut decision = changes.into_decision(());
-        self.renew_session(context.now, id, &member);
+        self.renew_session(context, id, &member);
         self.update_revocation_timer(context.now, id, &member, previous.as_ref());
         let joined = Join {
             member,
@@ -215,7 +213,7 @@ impl Coordinator {
                 group: group.clone(),
             });
         }
-        self.renew_session(context.now, group, member);
+        self.renew_session(context, group, member);
         let synced = Sync {
             protocol_type: request.protocol_type.clone().unwrap_or_default(),
             protocol: request.protocol.clone().unwrap_or_default(),
@@ -241,7 +239,7 @@ impl Coordinator {
     ) -> Result<Decision<()>, GroupError> {
         self.check_sender(sender)?;
         let ClassicSender { group, member, .. } = sender;
-        self.renew_session(context.now, group, member);
+        self.renew_session(context, group, member);
         let consumer_state = self.consumer_group(group);
         if !consumer_state.is_some_and(|consumer_state| consumer_state.can_reconcile(member)) {
             return Ok(Decision::empty());

@@ -18,7 +18,6 @@ mod mixed_test;
 use std::collections::BTreeMap;
 
 use trimaran_metadata::ImageDelta;
-use trimaran_types::MonotonicTime;
 
 use crate::classic::ClassicGroup;
 use crate::consumer;
@@ -76,7 +75,7 @@ impl Coordinator {
             })
             .collect();
         for (group, member) in members {
-            self.renew_session(context.now, &group, &member);
+            self.renew_session(context, &group, &member);
             self.update_revocation_timer(context.now, &group, &member, None);
         }
         self.load_classic(context.now);
@@ -131,15 +130,16 @@ impl Coordinator {
         changes.into_decision(())
     }
 
-    fn renew_session(&mut self, now: MonotonicTime, group: &GroupId, member: &MemberId) {
+    fn renew_session(&mut self, context: Context<'_>, group: &GroupId, member: &MemberId) {
         let member_timeout = self
             .groups
             .get(group)
             .and_then(|group| group.consumer.members.get(member)?.session_timeout_ms);
-        let timeout = member_timeout.unwrap_or(self.settings.session_timeout_ms);
+        let timing = self.settings.consumer_timing(context.image, group.as_str());
+        let timeout = member_timeout.unwrap_or(timing.session_timeout_ms);
         self.timers.set(
             Timer::Session(group.clone(), member.clone()),
-            now.plus_ms(timeout.into()),
+            context.now.plus_ms(timeout.into()),
         );
     }
 }

@@ -8,6 +8,7 @@ use std::fmt;
 use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use trimaran_security::acl::ResourceType;
+use trimaran_security::quota::QuotaKind;
 use trimaran_types::schemas::SubjectName;
 
 use super::{
@@ -19,6 +20,7 @@ use super::{
     UnregisterBroker, UserScramCredential,
 };
 use crate::metadata_version::MetadataVersion;
+use crate::settings::is_consumer_setting;
 
 /// Maximum number of characters of an unknown type name to include in an error.
 const UNKNOWN_TYPE_CHARACTERS_MAX: usize = 64;
@@ -203,6 +205,18 @@ impl MetadataRecord {
             && matches!(acl.resource_type, ResourceType::Subject)
         {
             return MetadataVersion::V5;
+        }
+        match self {
+            Self::ClientQuota(quota) if quota.kind == QuotaKind::ControllerMutationRate => {
+                return MetadataVersion::V9;
+            }
+            Self::Config(config)
+                if config.resource_type == ConfigResourceType::Group
+                    && is_consumer_setting(&config.name) =>
+            {
+                return MetadataVersion::V9;
+            }
+            _ => {}
         }
         match (self.record_type(), self.version()) {
             (RecordType::RegisterBroker, 1) => MetadataVersion::V2,

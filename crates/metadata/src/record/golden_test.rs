@@ -586,7 +586,7 @@ fn stored_names_of_acl_elements_and_quota_kinds_do_not_change() {
          [DENY,ALLOW],[ALL,READ,WRITE,CREATE,DELETE,ALTER,DESCRIBE,CLUSTER_ACTION,\
          DESCRIBE_CONFIGS,ALTER_CONFIGS,IDEMPOTENT_WRITE,CREATE_TOKENS,DESCRIBE_TOKENS,\
          TWO_PHASE_COMMIT],[producer_byte_rate,consumer_byte_rate,request_percentage,\
-         connection_creation_rate]]"
+         connection_creation_rate,controller_mutation_rate]]"
     );
 }
 

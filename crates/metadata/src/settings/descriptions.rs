@@ -187,6 +187,8 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("ssl.truststore.type", "The format of the truststore, which must be PEM."),
     ("super.users", "The principals that may do everything, regardless of ACLs."),
     // Group settings.
+    ("consumer.heartbeat.interval.ms", "Heartbeat interval for the group's members that use the consumer protocol."),
+    ("consumer.session.timeout.ms", "Time without a heartbeat after which a member that uses the consumer protocol is removed."),
     ("errors.deadletterqueue.copy.record.enable", "Whether a dead letter contains the original record, or only headers that identify it."),
     ("errors.deadletterqueue.topic.name", "The topic that receives rejected records and those at the delivery limit; empty for none."),
     ("share.auto.offset.reset", "Where the group starts in a partition: earliest, latest or by_duration:PT1H. If it is unset, a partition that an HTTP worker reads first starts at earliest."),

@@ -14,6 +14,8 @@ pub const GROUP_ID_BYTES_MAX: usize = 16 * 1024;
 /// The name of the group setting that selects the topic for dead letters.
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
+const CONSUMER_HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
+const CONSUMER_SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
 const COPY_DEAD_LETTERS: &str = "errors.deadletterqueue.copy.record.enable";
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 const DELIVERY_COUNT_LIMIT: &str = "share.delivery.count.limit";
@@ -66,6 +68,8 @@ const ISOLATION_LEVELS: GroupValues = GroupValues::General(AllowedValues::OneOf(
 /// Every setting of a group, sorted by name. The names are Kafka's (`GroupConfig`), except for
 /// those of the retry backoff, which Kafka lacks.
 pub const GROUP_SETTINGS: &[GroupSetting] = &[
+    define(CONSUMER_HEARTBEAT_INTERVAL, int(100, 600_000), "5000"),
+    define(CONSUMER_SESSION_TIMEOUT, int(2_000, 3_600_000), "45000"),
     define(COPY_DEAD_LETTERS, BOOLEAN, "true"),
     define(DEAD_LETTER_TOPIC, GroupValues::Topic, ""),
     define(OFFSET_RESET, GroupValues::OffsetReset, "latest"),
@@ -83,6 +87,39 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
 /// Returns the group setting of this name.
 pub fn group_setting(name: &str) -> Option<&'static GroupSetting> {
     GROUP_SETTINGS.iter().find(|setting| setting.name == name)
+}
+
+/// Returns whether the group setting `name` applies to consumer groups instead of share groups.
+pub fn is_consumer_setting(name: &str) -> bool {
+    name.starts_with("consumer.")
+}
+
+/// The timing of the members that use the consumer protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ConsumerTiming {
+    /// `consumer.session.timeout.ms`.
+    pub session_timeout_ms: u32,
+    /// `consumer.heartbeat.interval.ms`.
+    pub heartbeat_interval_ms: u32,
+}
+
+impl ConsumerTiming {
+    /// Applies a group's own settings to these defaults of a broker. If only one of the two is set, and
+    /// members would time out between their heartbeats, the interval is shortened.
+    #[must_use]
+    pub fn for_group(mut self, image: &MetadataImage, group: &str) -> Self {
+        for (name, value) in image.configs.group(group) {
+            match name {
+                CONSUMER_HEARTBEAT_INTERVAL => parse_into(&mut self.heartbeat_interval_ms, value),
+                CONSUMER_SESSION_TIMEOUT => parse_into(&mut self.session_timeout_ms, value),
+                _ => {}
+            }
+        }
+        if self.heartbeat_interval_ms >= self.session_timeout_ms {
+            self.heartbeat_interval_ms = self.session_timeout_ms / 2;
+        }
+        self
+    }
 }
 
 /// Checks that `group` can have settings. The group need not exist.
@@ -321,6 +358,29 @@ mod tests {
             copies_dead_letters: false,
         };
         assert_eq!(settings, expected);
+    }
+
+    #[test]
+    fn consumer_timing_overrides_the_brokers_and_keeps_heartbeats_within_the_session() {
+        let timing = |session_timeout_ms, heartbeat_interval_ms| ConsumerTiming {
+            session_timeout_ms,
+            heartbeat_interval_ms,
+        };
+        let set = [
+            record("a", CONSUMER_SESSION_TIMEOUT, Some("6000")),
+            record("b", CONSUMER_HEARTBEAT_INTERVAL, Some("700")),
+        ];
+        assert_eq!(set[0].metadata_version(), crate::MetadataVersion::V9);
+        let image = MetadataImage::default().replay_pending(&set).unwrap();
+        let found = ["a", "b", "c"].map(|group| timing(30_000, 8_000).for_group(&image, group));
+        assert_eq!(
+            found,
+            [
+                timing(6_000, 3_000),
+                timing(30_000, 700),
+                timing(30_000, 8_000)
+            ]
+        );
     }
 
     #[test]

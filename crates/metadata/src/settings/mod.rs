@@ -23,8 +23,8 @@ pub use broker::{
     STATIC_BROKER_SETTINGS, broker_setting, broker_settings,
 };
 pub use group::{
-    DEAD_LETTER_TOPIC, GROUP_ID_BYTES_MAX, GROUP_SETTINGS, GroupSetting, ShareGroupSettings,
-    group_setting, validate_group_id,
+    ConsumerTiming, DEAD_LETTER_TOPIC, GROUP_ID_BYTES_MAX, GROUP_SETTINGS, GroupSetting,
+    ShareGroupSettings, group_setting, is_consumer_setting, validate_group_id,
 };
 pub use maintenance::{
     DELETION_PROTECTION, HEALING_MODE, HealingMode, MAINTENANCE_SETTINGS, MaintenanceSettings,

@@ -96,7 +96,7 @@ impl QuotaEntity {
             return Err(InvalidQuota::KindForEntity(kind));
         }
         let max = match kind {
-            QuotaKind::RequestPercentage => return Ok(()),
+            QuotaKind::RequestPercentage | QuotaKind::ControllerMutationRate => return Ok(()),
             QuotaKind::ConnectionCreationRate => i32::MAX.into(),
             QuotaKind::ProducerByteRate | QuotaKind::ConsumerByteRate => i64::MAX,
         };
@@ -137,15 +137,18 @@ pub enum QuotaKind {
     RequestPercentage,
     /// New connections per second from one IP address.
     ConnectionCreationRate,
+    /// Partitions that are created or deleted per second.
+    ControllerMutationRate,
 }
 
 impl QuotaKind {
     /// All kinds.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::ProducerByteRate,
         Self::ConsumerByteRate,
         Self::RequestPercentage,
         Self::ConnectionCreationRate,
+        Self::ControllerMutationRate,
     ];
 
     /// Returns Kafka's name of the quota.
@@ -155,6 +158,7 @@ impl QuotaKind {
             Self::ConsumerByteRate => "consumer_byte_rate",
             Self::RequestPercentage => "request_percentage",
             Self::ConnectionCreationRate => "connection_creation_rate",
+            Self::ControllerMutationRate => "controller_mutation_rate",
         }
     }
 }

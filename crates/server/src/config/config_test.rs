@@ -297,7 +297,7 @@ fn each_role_ignores_the_settings_of_the_other() {
     let config = load(&[IN_CONTAINER, SINGLE_NODE, shared, broker]);
     assert!(config.controller.is_none());
     let broker = config.broker.unwrap();
-    assert_eq!(broker.topics.partitions, 3);
+    assert_eq!(broker.topics.partitions, Some(3));
     assert_eq!(broker.controllers, ["broker:29093"]);
 }
 
@@ -391,7 +391,7 @@ fn command_line_overrides_variables_which_override_the_file() {
     let config = load_file(file, variables, "broker.rack=c log.dir=/argument");
     assert!(config.notes()[1].starts_with("skipped num.io.threads: "));
     let broker = config.broker.as_ref().unwrap();
-    assert_eq!((broker.broker_id.0, broker.topics.partitions), (8, 3));
+    assert_eq!((broker.broker_id.0, broker.topics.partitions), (8, Some(3)));
     assert_eq!(broker.rack.as_deref(), Some("c"));
     // `log.dirs` wins over `log.dir` wherever it is set, as in Kafka.
     assert_eq!(metadata_directory(config), "/variable/controller");

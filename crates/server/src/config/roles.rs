@@ -145,6 +145,9 @@ impl Node<'_> {
         let settings = std::mem::take(&mut topology.controller).into_settings();
         let mut config = ControllerConfig::from_settings(settings)?;
         config.founds_open_cluster = is_open;
+        let count = |key| topology.broker.get(key)?.parse().ok().filter(|it| *it > 0);
+        config.default_partitions = count("num.partitions");
+        config.default_replication_factor = count("default.replication.factor");
         config.initial_users = self.users.credentials.clone();
         config.dynamic_quorum = topology.dynamic_quorum.take();
         config.security.trust = nodes.controller_trust();

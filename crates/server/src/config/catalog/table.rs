@@ -184,7 +184,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
     (Skip("delegation tokens are not supported"),
         "delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms
         delegation.token.max.lifetime.ms"),
-    (Report("it limits the settings of individual consumer groups, which cannot be changed"),
+    (Report("the settings of consumer groups have Trimaran's fixed bounds"),
         "group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms
         group.consumer.max.session.timeout.ms group.consumer.min.assignment.interval.ms
         group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms"),
@@ -283,7 +283,7 @@ pub(super) const TABLE: &[(Rule, &str)] = &[
         "offsets.commit.required.acks"),
     (ReportUnless("true", "a partition is always verified to be part of the transaction"),
         "transaction.partition.verification.enable"),
-    (Only(&["9223372036854775807"], "only initial.broker.registration.timeout.ms limits the start"),
+    (ReportUnless("9223372036854775807", "only initial.broker.registration.timeout.ms limits the start"),
         "server.max.startup.time.ms"),
     (Only(FALSE, "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
     (Only(FALSE, "there is no tiered storage"),
