@@ -499,7 +499,18 @@ mod tests {
         }
         assert_eq!(SubjectName::new(":.:a").unwrap().as_str(), "a");
         let too_long = format!("{longest}x");
-        for invalid in ["", ":.:", ":.:*", "a\n", ":.eu:a", "__GLOBAL", &too_long] {
+        for invalid in ["", ":.:", ":.:*", "a\n", "__GLOBAL", &too_long] {
+            assert!(SubjectName::new(invalid).is_err(), "{invalid:?}");
+        }
+    }
+
+    #[test]
+    fn subject_keeps_another_context_and_needs_a_name_in_it() {
+        let subject = SubjectName::new(":.eu:a").unwrap();
+        assert_eq!(subject.as_str(), ":.eu:a");
+        assert_eq!(subject.context().to_string(), ".eu");
+        assert!(SubjectName::new_scope(":.eu:").unwrap().is_context());
+        for invalid in [":.eu:", ":.eu:*", ":.eu::.us:a", ":.__GLOBAL:a"] {
             assert!(SubjectName::new(invalid).is_err(), "{invalid:?}");
         }
     }
